@@ -20,7 +20,7 @@ from typing import Any
 import confluent_kafka
 from confluent_kafka import KafkaError, KafkaException, TopicPartition
 
-from workloads.foreign_pipe import HELLO_S, Message, Pipe, error_of, to_bytes, to_text
+from workloads.foreign_pipe import ANSWER_S, Message, Pipe, error_of, to_bytes, to_text
 
 _QUEUED = 20_000
 """So many records may be under way: librdkafka's own limit is 100,000, of processes without a
@@ -136,7 +136,7 @@ class Producer:
 
     def begin_transaction(self) -> None:
         """Begin a transaction."""
-        self._call("begin_transaction", HELLO_S)
+        self._call("begin_transaction", ANSWER_S)
 
     def commit_transaction(self, timeout: float = _FOR_EVER_S) -> None:
         """Commit the transaction."""
@@ -158,7 +158,7 @@ class Producer:
 
     def _call(self, op: str, timeout: float, **more: Any) -> None:  # noqa: ANN401
         # The client's own limit ends the call; a second one beside it would be another call.
-        limit_s = max(timeout, HELLO_S) if timeout >= 0 else _FOR_EVER_S
+        limit_s = max(timeout, ANSWER_S) if timeout >= 0 else _FOR_EVER_S
         try:
             self._pipe.call({"op": op, **more}, limit_s)
         finally:
@@ -207,17 +207,17 @@ class Consumer:
     def _assign(self, begun: Sequence[TopicPartition]) -> None:
         offsets = {(p.topic, p.partition): _offset(p) for p in begun}
         wanted = [[*place, offsets.get(place)] for place in self._assigned or ()]
-        self._pipe.call({"op": "assign", "partitions": wanted}, HELLO_S)
+        self._pipe.call({"op": "assign", "partitions": wanted}, ANSWER_S)
 
     def seek(self, partition: TopicPartition) -> None:
         """Go on from an offset."""
         place = [partition.topic, partition.partition, _offset(partition)]
-        self._pipe.call({"op": "seek", "partition": place}, HELLO_S)
+        self._pipe.call({"op": "seek", "partition": place}, ANSWER_S)
 
     def subscribe(self, topics: Sequence[str], **callbacks: Any) -> None:  # noqa: ANN401
         """Join the group."""
         self._callbacks = callbacks
-        self._pipe.call({"op": "subscribe", "topics": list(topics)}, HELLO_S)
+        self._pipe.call({"op": "subscribe", "topics": list(topics)}, ANSWER_S)
 
     def poll(self, timeout: float = _FOR_EVER_S) -> Message | None:
         """Return the next record; None if there is none in time."""
@@ -317,7 +317,7 @@ class Consumer:
 
     def position(self, partitions: Sequence[TopicPartition]) -> list[TopicPartition]:
         """Return what is read next of each partition."""
-        return self._offsets("position", partitions, HELLO_S)
+        return self._offsets("position", partitions, ANSWER_S)
 
     def _offsets(
         self, op: str, partitions: Sequence[TopicPartition], timeout_s: float
@@ -345,12 +345,12 @@ class Consumer:
 
     def consumer_group_metadata(self) -> Any:  # noqa: ANN401 (opaque to who hands it on)
         """Return what a producer needs to commit offsets for this consumer."""
-        return self._pipe.call({"op": "group_metadata"}, HELLO_S)["group"]
+        return self._pipe.call({"op": "group_metadata"}, ANSWER_S)["group"]
 
     def close(self) -> None:
         """Leave the group, and end."""
         self._commit_stored(waits=True)
-        self._pipe.close(HELLO_S)
+        self._pipe.close(ANSWER_S)
 
 
 def _offset(place: TopicPartition) -> int | str | None:

@@ -20,8 +20,14 @@ from confluent_kafka import KafkaError, KafkaException
 
 from harness.core.client_library import CLIENT_COMMAND
 
-HELLO_S = 60.0
-"""The longest that a client may take for what is done at once, its start included."""
+ANSWER_S = 60.0
+"""The longest that a client may take for what is done at once, seconds."""
+_START_S = 150.0
+"""The longest that a client may take to start, seconds.
+
+A producer's process inherits its niceness: on a busy machine a JVM starts with a tenth of the share
+of others. A run waits 180 s for the first acknowledgements.
+"""
 _BURIED_S = 5.0
 
 _NAMES = {
@@ -204,7 +210,7 @@ class Pipe:
                 "config": kafka_config(config),
                 "positions": bool(config.get("enable.partition.eof")),
             },
-            HELLO_S,
+            _START_S,
         )
 
     def post(self, request: dict[str, Any]) -> int:
