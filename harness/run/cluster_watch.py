@@ -121,6 +121,8 @@ class ClusterWatch:
 
     def listen(self, event: Event) -> Awaited:
         """Return what tells, from now on, when the event came first."""
+        # A fault that was healed since the last look was healed before now.
+        self._show(lambda view: view)
         awaited = Awaited(event=event)
         with self._lock:
             self._awaited.append(awaited)

@@ -132,9 +132,11 @@ class Injector:
                 f"Fault {fault_id}, {what}, could not be healed: {error} The agent tries again "
                 "when its lease ends; `kafka-chaos heal` does now."
             ) from error
+        else:
+            # Counted first: the next step may listen for a healing as soon as nothing is in force.
+            self.healed += 1
         finally:
             self.active.remove(entry)
-        self.healed += 1
         self._note({"id": fault_id, "event": "healed", "evidence": _json(evidence)})
         self.tell(f"fault {fault_id}: {what} healed")
         return evidence

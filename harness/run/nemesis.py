@@ -180,7 +180,7 @@ class Nemesis:
         ]  # fmt: skip
         active = self.injector.active
         try:
-            self._listen_for(waiting[:1])
+            self._listen_for_next(waiting)
             while (waiting or active) and not stop.is_set():
                 self._heal_due()
                 now_ns = time.monotonic_ns()
@@ -188,10 +188,8 @@ class Nemesis:
                 if waiting and len(active) < self.max_at_once:
                     next_ns.append(now_ns if self.has_given_up else waiting[0].begins_ns(now_ns))
                     if now_ns >= next_ns[-1]:
-                        # Its own effect may be what the next one waits for.
-                        self._listen_for(waiting[1:2])
                         begun = waiting.pop(0)
-                        self._begin(begun, stop)
+                        self._begin(begun, waiting, stop)
                         self._keep_distances(begun, waiting, begin_ns)
                         continue
                 pause((min(next_ns, default=0) - time.monotonic_ns()) / 1e9, stop)
@@ -206,9 +204,7 @@ class Nemesis:
             finally:
                 self._raise_failures()
 
-    def _keep_distances(
-        self, begun: "_Waiting", waiting: Sequence["_Waiting"], begin_ns: int
-    ) -> None:
+    def _keep_distances(self, begun: _Waiting, waiting: Sequence[_Waiting], begin_ns: int) -> None:
         """Move what is planned within the hold of a fault as far as that came late.
 
         A broker is to lose its power so many seconds after it was cut off, not so many seconds
@@ -225,8 +221,8 @@ class Nemesis:
                 planned_ns = begin_ns + int(entry.step.at_s * 1e9)
                 entry.due_ns = max(entry.due_ns, planned_ns + late_ns)
 
-    def _listen_for(self, waiting: Sequence["_Waiting"]) -> None:
-        for entry in waiting:
+    def _listen_for_next(self, waiting: Sequence[_Waiting]) -> None:
+        for entry in waiting[:1]:
             if entry.step.after is not None:
                 entry.listening_ns = time.monotonic_ns()
                 entry.awaited = self.listen(entry.step.after.event)
@@ -300,7 +296,7 @@ class Nemesis:
         self._destroyed.update(victims)
         return True
 
-    def _begin(self, waiting: "_Waiting", stop: threading.Event) -> None:
+    def _begin(self, waiting: _Waiting, later: Sequence[_Waiting], stop: threading.Event) -> None:
         step = waiting.step
         header = Header(
             fault_id=waiting.fault_id, fault=step.fault, target=phrase(describe(step.target)),
@@ -313,6 +309,10 @@ class Nemesis:
         except KafkaChaosError as error:
             self.injector.refuse(header, error)
             return
+        finally:
+            # The next step waits for an effect of this fault. While victims were chosen, events
+            # still came from the faults before.
+            self._listen_for_next(later)
         injecting = self.injector.hands.submit(self.injector.inject, header, victims)
         self._injecting = [injecting]
         while not injecting.done():
@@ -341,7 +341,7 @@ class Nemesis:
             raise WaitTimeout(_ENDED)
         return False
 
-    def _choose(self, waiting: "_Waiting", stop: threading.Event) -> tuple[Broker, ...]:
+    def _choose(self, waiting: _Waiting, stop: threading.Event) -> tuple[Broker, ...]:
         fault_id, step = waiting.fault_id, waiting.step
         if self.has_given_up:
             raise KafkaChaosError(_ENDED)

@@ -153,6 +153,20 @@ def test_only_what_events_need_is_asked(cluster: Watched, event: Event, asks: bo
             assert not watch.view.committed
 
 
+def test_a_fault_that_was_healed_before_a_step_listens_is_not_its_event(cluster: Any) -> None:
+    watch = ClusterWatch(cluster, events=[Healed()], topics=["orders"], healed=lambda: 1)
+    healed = watch.listen(Healed())
+
+    watch.start()
+    try:
+        cluster.wait(1)
+    finally:
+        watch.stop()
+
+    assert watch.view.healed == 1
+    assert healed.came_ns is None
+
+
 def test_zookeeper_tells_partitions_where_there_is_one(cluster: Watched) -> None:
     state = PartitionState(leader=1, isr=(1, 2), replicas=(1, 2), leader_epoch=3)
     told = {PLACE: state}

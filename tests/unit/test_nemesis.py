@@ -341,6 +341,43 @@ def test_a_step_follows_its_event_by_its_delay(
     assert "after" not in decided[0]
 
 
+def test_a_step_does_not_listen_while_the_step_before_waits_for_full_replicas(run: Run) -> None:
+    events: list[str] = []
+
+    def has_full_isr() -> bool:
+        events.append("?")
+        return events.count("?") == 2
+
+    def listen(event: Event) -> Awaited:
+        events.append("listen")
+        return Awaited(event=event)
+
+    steps = [
+        _step(Recorded("a", events), 1),
+        replace(_step(Recorded("b", events), 1), after=After(event=Healed())),
+    ]
+
+    run(FakeCluster(), steps, has_full_isr=has_full_isr, listen=listen)
+
+    assert events == ["?", "?", "listen", "+a", "-a", "+b", "-b"]
+
+
+def test_a_step_waits_for_its_event_though_the_step_before_hit_nobody(
+    tmp_path: Path, run: Run
+) -> None:
+    events: list[str] = []
+    steps = [
+        _step(Recorded("a", events), 1),
+        replace(_step(Recorded("b", events), 1), after=After(event=Healed(), within_s=6.0)),
+    ]
+
+    run(FakeCluster(), steps, has_full_isr=lambda: False)
+
+    decided = [line for line in _journal(tmp_path) if line["event"] == "decided"]
+    assert events == ["+b", "-b"]
+    assert decided[1]["time_ns"] - decided[0]["time_ns"] == pytest.approx(6e9, abs=0.1e9)
+
+
 def test_an_event_that_does_not_come_is_not_waited_for_for_ever(tmp_path: Path, run: Run) -> None:
     events: list[str] = []
     after = After(event=Healed(), within_s=6.0)
