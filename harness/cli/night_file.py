@@ -42,7 +42,7 @@ def read_night(path: Path, *, below: Flags, seed: int | None) -> NightMatrix:
             common[_own(name)] = found[0].value
     exclude, wrong = _excluded(file, {*common, *choices})
     reject(path, [*mistakes, *wrong])
-    scenarios = [common.get(_SCENARIO), *(each.value for each in choices.get(_SCENARIO, ()))]
+    scenarios = [common.get(_SCENARIO, ""), *(each.value for each in choices.get(_SCENARIO, ()))]
     return NightMatrix(
         make=scenario_of,
         below=below,

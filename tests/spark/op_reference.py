@@ -53,8 +53,8 @@ def _op(event: dict[str, Any], kind: str) -> Done:
     if op.f in ("send", "poll", "txn"):
         for mop in event["value"]:
             if mop[0] == "send":
-                known = mop[2] if isinstance(mop[2], list) else [None, mop[2]]
-                op.sends.append((str(mop[1]), known[0], known[1]))
+                offset, value = mop[2] if isinstance(mop[2], list) else (None, mop[2])
+                op.sends.append((str(mop[1]), offset, value))
             elif len(mop) > 1:
                 op.polls += [(k, o, v) for k, pairs in mop[1].items() for o, v in pairs]
     for entry in event.get("rebalance-log", []):

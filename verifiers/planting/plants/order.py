@@ -202,7 +202,8 @@ def _neighbours(contents: RunContents, *, in_txn: bool) -> Iterator[tuple[Record
         *events.numbers("process")[events.among("f", "error")].tolist(),
         *(row.process for row in contents.found if row.anomaly.endswith("nonmonotonic-send")),
     }
-    calm = contents.sent & ~sends.among("process", *(tainted - {None}))
+    processes = [process for process in tainted if process is not None]
+    calm = contents.sent & ~sends.among("process", *processes)
     cells = sends.cells(calm, "process", "topic", "partition", "op", "value")
     for lane in by_key(cells, itemgetter(1, 2, 3)).values():
         values = [value for *_, value in sorted(lane, key=itemgetter(4))]
