@@ -4,7 +4,7 @@ Run as a program: `python -m tests.mutants [--only WORDS] [--jobs 2]`. `mutants.
 file, what the line says, what it is to say instead, and the tests that must fail then: those of
 `make quick`, and of them only the related ones. A copy of the tree is broken, never the tree. It
 ends with 1 if a mutant survives, and with 2 if one cannot be tried: its line is gone, or its tests
-fail without it.
+fail without it or do not end.
 """
 
 import argparse
@@ -113,12 +113,13 @@ def failure_of(tree: Path, mutant: Mutant) -> str | None:
     """Return what noticed the mutant; None if nothing did.
 
     Raises:
-        RuntimeError: pytest could not run the tests.
+        RuntimeError: pytest could not run the tests, or they did not end in time.
     """
     with mutant.broken_in(tree):
         ended = run_tests(tree, mutant.tests)
     if ended is None:
-        return f"the tests hung for {LIMIT_S} s"
+        # On a busy machine tests that would pass run out of time too.
+        raise RuntimeError(f"the tests did not end within {LIMIT_S} s")
     if ended.returncode == 0:
         return None
     lines = ended.stdout.splitlines()
