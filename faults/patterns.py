@@ -11,6 +11,7 @@ from faults.targets import (
     AllBrokers,
     CoordinatorOf,
     FollowerOf,
+    IsrButOneFollower,
     IsrDownTo,
     LeaderOf,
     OutOfSync,
@@ -24,6 +25,10 @@ from harness.core.scenario import LONGEST_WAIT_S, After, Step
 
 _CUT_S = 1.0
 """Time for a cut to be in force before the leader is hit, seconds."""
+_OVERLAP_S = 1.0
+"""Time for a fault to be in force before the one before it is healed, seconds."""
+_WRITES_S = 4.0
+"""Time for producers to find a new leader and to write to it, seconds."""
 _LATE_S = 5.0
 """What a fault does not bring about so soon after its hold, it does not bring about, seconds."""
 
@@ -158,6 +163,37 @@ class Alternation:
         )  # fmt: skip
 
 
+@pattern("stale_leader")
+@dataclass(frozen=True, slots=True)
+class StaleLeader:
+    """One replica leads alone; it is hit just before the others are back, and so is the next.
+
+    Who comes back finds no leader to copy from and is elected from outside the ISR. So replicas
+    write to the same offsets, each in an epoch that the other has never seen.
+
+    Source: KIP-279, unclean leader election.
+    """
+
+    def fits(self, fault: Fault, deck: Deck) -> bool:
+        """Return whether elections may be unclean, and the fault kills or freezes.
+
+        A leader that is alone in the ISR shuts down too slowly, and cuts that overlap share a link.
+        """
+        traits = fault_traits(fault)
+        stops_at_once = traits.stops_process and traits.ends_lead_by != "shutdown"
+        is_fit = stops_at_once and _keeps_disks(traits) and _has_partition(fault, deck)
+        return deck.unclean_election and is_fit
+
+    def steps(self, fault: Fault, deck: Deck) -> tuple[Step, ...]:
+        """Return all three strokes, of one kind."""
+        leader = _partition(deck)
+        # An election shrinks the ISR at once; a leader that stays may wait for the lag limit.
+        others = IsrButOneFollower(leader.topic, leader.partition)
+        first = Step(at_s=0, fault=fault, target=others, hold_s=_with_writes(deck, "hold"))
+        second = _before_healing(first, leader, hold_s=_with_writes(deck, "next hold"))
+        return first, second, _before_healing(second, leader, hold_s=_longest(deck, "last hold"))
+
+
 @pattern("divided")
 @dataclass(frozen=True, slots=True)
 class Divided:
@@ -274,6 +310,12 @@ def _following(
     )
 
 
+def _before_healing(step: Step, target: Target, *, hold_s: float) -> Step:
+    """Return the fault of a step on another target, just before that step is healed."""
+    overlap_s = min(_OVERLAP_S, step.hold_s / 2)
+    return replace(step, at_s=step.at_s + step.hold_s - overlap_s, target=target, hold_s=hold_s)
+
+
 def _back(fault: Fault) -> tuple[Event, ...]:
     """Return by what it shows that a victim is back: only who was gone answers again."""
     return (BrokerAnswers(), Healed()) if fault_traits(fault).stops_process else (Healed(),)
@@ -292,3 +334,8 @@ def _partition(deck: Deck) -> LeaderOf:
 def _longest(deck: Deck, draw: str) -> float:
     """Return a hold that the cluster does not miss, as far as the deck's holds go."""
     return max(deck.hold_s_of(f"{draw} {turn}") for turn in range(3))
+
+
+def _with_writes(deck: Deck, draw: str) -> float:
+    """Return a hold in which a leader is elected, is found by producers, and writes."""
+    return round(_longest(deck, draw) + _WRITES_S, 1)

@@ -258,6 +258,24 @@ class IsrDownTo:
         return _draw_many(followers, surplus, random) if leader and surplus > 0 else ()
 
 
+@target("isr_but_one_follower")
+@dataclass(frozen=True, slots=True)
+class IsrButOneFollower:
+    """The leader of one partition and all in-sync followers but one, which can lead alone then."""
+
+    traits: ClassVar[TargetTraits] = TargetTraits(needs_followers=1)
+
+    topic: str
+    partition: int = 0
+
+    def choose(self, cluster: ClusterMetadata, random: Random) -> tuple[Broker, ...]:
+        """Return the leader, then followers, drawn; nobody unless a follower is in sync."""
+        leader, followers = _leader_and_followers(cluster, self.topic, self.partition)
+        if not leader or not followers:
+            return ()
+        return (leader, *_draw_many(followers, len(followers) - 1, random))
+
+
 @target("minority")
 @dataclass(frozen=True, slots=True)
 class Minority:

@@ -56,6 +56,7 @@ if TYPE_CHECKING:
     from faults.patterns import Recovering as Recovering
     from faults.patterns import Relapse as Relapse
     from faults.patterns import Returned as Returned
+    from faults.patterns import StaleLeader as StaleLeader
     from faults.patterns import Successor as Successor
     from faults.power_loss import PowerLoss as PowerLoss
     from faults.targets import AllBrokers as AllBrokers
@@ -63,6 +64,7 @@ if TYPE_CHECKING:
     from faults.targets import Controller as Controller
     from faults.targets import CoordinatorOf as CoordinatorOf
     from faults.targets import FollowerOf as FollowerOf
+    from faults.targets import IsrButOneFollower as IsrButOneFollower
     from faults.targets import IsrDownTo as IsrDownTo
     from faults.targets import LastRestarted as LastRestarted
     from faults.targets import LeaderAndFollower as LeaderAndFollower

@@ -232,6 +232,7 @@ def _fitting(mix: Mix, cluster: ClusterSpec, contract: Contract, workload: Workl
         targets=targets,
         limits_s=noticed_within_s(cluster),
         client_limits_s=client_limits_s if mix.around_clients else (),
+        unclean_election=contract.unclean_election,
     )
 
 

@@ -46,6 +46,7 @@ class Deck:
         limits_s: the limits that holds are drawn around, seconds.
         waits_s: the limits after which clients give something up, longer ones too, seconds.
         hold_s: shortest and longest hold, seconds, instead of holds around the limits.
+        unclean_election: whether a replica outside the ISR may be elected.
     """
 
     stream: str
@@ -54,6 +55,7 @@ class Deck:
     limits_s: tuple[float, ...] = ()
     waits_s: tuple[float, ...] = ()
     hold_s: tuple[float, float] | None = None
+    unclean_election: bool = True
 
     def fault(self, draw: str) -> Fault:
         """Return a fault; one that needs the two ends of a link only where there is no other.

@@ -65,6 +65,8 @@ class Mix:
             they are longer, so that fewer faults come.
         hold_s: shortest and longest hold, seconds, instead of holds around the limits.
         gap_s: the shortest rest between two patterns, and before the first, seconds.
+        unclean_election: whether a replica outside the ISR may be elected; a run takes it from its
+            contract.
     """
 
     faults: tuple[Fault, ...]
@@ -75,6 +77,7 @@ class Mix:
     around_clients: bool = False
     hold_s: tuple[float, float] | None = None
     gap_s: float = 3.0
+    unclean_election: bool = True
 
     def __post_init__(self) -> None:
         """Reject a mix of nothing.
@@ -91,7 +94,11 @@ class Mix:
                 raise UsageError(f"No target of this mix fits {name}.")
         if not self._pairs():
             names = ", ".join(describe(pattern)["name"] for pattern in self.patterns) or "none"
-            raise UsageError(f"No pattern ({names}) can be made of these faults and targets.")
+            elections = "" if self.unclean_election else ", with unclean election off"
+            raise UsageError(
+                f"No pattern ({names}) can be made of these faults and targets{elections}: "
+                "change one of these, or choose other --patterns."
+            )
         limits_s = (*self.limits_s, *self.client_limits_s)
         if not self.limits_s or min(limits_s) <= 0:
             raise UsageError(f"Holds cannot be drawn around limits of {limits_s} s.")
@@ -138,7 +145,8 @@ class Mix:
         """Yield the steps of one pattern after the other, without end.
 
         Patterns come in turn, and so do the faults that each of them begins with: one that few
-        faults fit comes as often as any other.
+        faults fit comes as often as any other. One that needs unclean elections comes first: few
+        runs allow them, and a run has time for about half of the patterns.
         """
         fitting_faults: dict[Pattern, list[Fault]] = {}
         for pattern, fault in self._pairs():
@@ -148,12 +156,14 @@ class Mix:
             pattern: _begun(seed, pattern, faults, deck)
             for pattern, faults in fitting_faults.items()
         }
+        clean = replace(deck, unclean_election=False)
+        is_common = {p: p.fits(faults[0], clean) for p, faults in fitting_faults.items()}
         for number in count():
             turns = {
                 pattern: Random(f"{seed}/{number}/{phrase(describe(pattern))}").random()  # noqa: S311 (a draw that its seed repeats, no secret)
                 for pattern in begun
             }
-            for pattern in sorted(turns, key=turns.__getitem__):
+            for pattern in sorted(turns, key=lambda each: (is_common[each], turns[each])):
                 yield next(begun[pattern])
 
     def _deck(self, duration_s: float = math.inf) -> Deck:
@@ -171,6 +181,7 @@ class Mix:
             limits_s=passed,
             waits_s=tuple(s for s in self.client_limits_s if s <= duration_s / _FEWEST_FAULTS),
             hold_s=self.hold_s or (None if passed else _PLAIN_HOLD_S),
+            unclean_election=self.unclean_election,
         )
 
     @property

@@ -17,6 +17,7 @@ from faults.patterns import (
     Recovering,
     Relapse,
     Returned,
+    StaleLeader,
     Successor,
 )
 from faults.power_loss import PowerLoss
@@ -89,6 +90,7 @@ def search() -> Scenario:
                 Relapse(),
                 LastInSync(),
                 Alternation(),
+                StaleLeader(),
                 Divided(),
                 Blackout(),
                 Late(),

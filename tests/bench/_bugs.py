@@ -2,6 +2,7 @@
 
 from collections.abc import Mapping
 from dataclasses import dataclass
+from itertools import pairwise
 from typing import Literal
 
 from harness.core.errors import UsageError
@@ -57,6 +58,11 @@ class Bug:
     workload: str = "send_poll"
     flags: tuple[str, ...] = ()
     goal_min: float | None = None
+
+    @property
+    def allows_unclean_election(self) -> bool:
+        """Whether its flags ask for unclean elections, or leave them to be drawn."""
+        return _CLEAN not in pairwise(self.flags)
 
     def version(self, side: Side) -> Version:
         """Return what is searched on a side."""

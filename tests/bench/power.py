@@ -128,9 +128,11 @@ class Wanted:
 
 
 @functools.cache
-def mix(workload: str) -> Mapping[str, str]:
-    """Return the patterns that a search deals in with a workload, by name, as flags have them."""
-    schedule = configure("search", Overrides(workload_name=workload)).schedule
+def mix(bug: Bug) -> Mapping[str, str]:
+    """Return the patterns that the search for a bug deals, by name, as flags have them."""
+    contract = {"unclean_election": bug.allows_unclean_election}
+    overrides = Overrides(workload_name=bug.workload, contract=contract)
+    schedule = configure("search", overrides).schedule
     assert isinstance(schedule, Mix)
     kinds = map(describe, schedule.dealt)
     return {kind["name"]: phrase(kind) for kind in kinds}
@@ -140,7 +142,7 @@ def _remaining(without: str, bug: Bug) -> list[str]:
     """Return the flags that leave out a pattern; none for none."""
     if not without:
         return []
-    left = [pattern for name, pattern in mix(bug.workload).items() if name != without]
+    left = [pattern for name, pattern in mix(bug).items() if name != without]
     return ["--patterns", ",".join(left)]
 
 
@@ -183,7 +185,7 @@ def _refuse_undealt(patterns: Sequence[str], bugs: Sequence[Bug]) -> None:
     Raises:
         UsageError: no search of the bugs deals it.
     """
-    dealt = dict.fromkeys(name for bug in bugs for name in mix(bug.workload))
+    dealt = dict.fromkeys(name for bug in bugs for name in mix(bug))
     if unknown := sorted(set(patterns) - set(dealt)):
         raise UsageError(
             f"A search deals no pattern {', '.join(unknown)}; it deals {', '.join(dealt)}."
@@ -211,7 +213,7 @@ def main(arguments: list[str]) -> int:
     contributions = [
         each
         for bug in BUGS.values()
-        for name in mix(bug.workload)
+        for name in mix(bug)
         if (each := contribution_of(name, bug, goes, patterns=_remaining(name, bug)))
     ]
     asked = [figures for figures in everything if figures.bug in bugs]
@@ -327,7 +329,7 @@ class Bench:
         try:
             for bug in bugs:
                 for name in without or [""]:
-                    if not name or name in mix(bug.workload):
+                    if not name or name in mix(bug):
                         self._make(self._on_affected(bug, name), journal, stop)
                 if not without:
                     self._make(self._on_fixed(bug), journal, stop)

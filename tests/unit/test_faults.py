@@ -26,6 +26,7 @@ from faults.targets import (
     Controller,
     CoordinatorOf,
     FollowerOf,
+    IsrButOneFollower,
     IsrDownTo,
     LastRestarted,
     LeaderAndFollower,
@@ -695,6 +696,19 @@ def test_an_isr_is_brought_down_to_what_is_asked_and_keeps_its_leader() -> None:
     assert IsrDownTo(3, "orders").choose(cluster, Random(1)) == ()
     with pytest.raises(UsageError, match="its leader stays"):
         IsrDownTo(0, "orders")
+
+
+@pytest.mark.parametrize(
+    ("isr", "victims"), [((3, 2, 1), {(2, 1), (2, 3)}), ((2, 1), {(2,)}), ((2,), {()})]
+)
+def test_one_follower_of_an_isr_is_spared(
+    isr: tuple[int, ...], victims: set[tuple[int, ...]]
+) -> None:
+    cluster = FakeCluster(leader=2, isr=isr)
+
+    chosen = [IsrButOneFollower("orders").choose(cluster, Random(seed)) for seed in range(20)]
+
+    assert {tuple(broker.node_id for broker in brokers) for brokers in chosen} == victims
 
 
 def test_a_broker_is_chosen_by_its_id_and_by_its_youth() -> None:

@@ -7,6 +7,7 @@ from itertools import pairwise
 import pytest
 
 from faults.broker_kill import BrokerKill
+from faults.broker_pause import BrokerPause
 from faults.broker_stop import BrokerStop
 from faults.client_link import ClientLink
 from faults.fetch_stall import FetchStall
@@ -21,6 +22,7 @@ from faults.patterns import (
     Recovering,
     Relapse,
     Returned,
+    StaleLeader,
     Successor,
 )
 from faults.power_loss import PowerLoss
@@ -29,6 +31,7 @@ from faults.targets import (
     Controller,
     CoordinatorOf,
     FollowerOf,
+    IsrButOneFollower,
     IsrDownTo,
     LeaderAndFollower,
     LeaderOf,
@@ -37,11 +40,13 @@ from faults.targets import (
     TransactionCoordinatorOf,
     TwoFollowers,
 )
+from harness.campaigns.configure import Overrides, configure
 from harness.core.errors import UsageError
-from harness.core.fault import Fault, Target, describe, fault_traits
+from harness.core.fault import Fault, Target, describe
 from harness.core.pattern import PATTERNS, Alone, Deck, Pattern, fitting
 from harness.core.scenario import SCENARIOS, Step
 from harness.core.schedule import Mix
+from harness.run.nemesis import opens_pattern, plan
 
 FAULTS: tuple[Fault, ...] = (BrokerKill(), BrokerStop(), Partition())
 TARGETS = (LeaderOf("orders", 0), LeaderOf("orders", 1), Controller(), RandomBroker())
@@ -57,9 +62,8 @@ def deck(stream: str = "7") -> Deck:
 def test_a_pattern_begins_with_the_fault_it_was_given(name: str, stream: str) -> None:
     pattern = PATTERNS[name]()
     cards = replace(deck(stream), targets=(*EVERYBODY, CoordinatorOf("orders-group")))
-    first = next(
-        fault for fault in (BrokerStop(), Link(), ClientLink()) if pattern.fits(fault, cards)
-    )
+    faults = BrokerStop(), BrokerPause(), Link(), ClientLink()
+    first = next(fault for fault in faults if pattern.fits(fault, cards))
 
     steps = pattern.steps(first, cards)
 
@@ -144,6 +148,40 @@ def test_only_who_takes_processes_away_blacks_out_and_only_a_link_divides() -> N
     assert not Divided().fits(Link(), deck())
 
 
+@pytest.mark.parametrize("hold_s", [None, (0.4, 0.9)])
+@pytest.mark.parametrize("stream", [str(n) for n in range(10)])
+def test_a_stale_replica_comes_back_when_its_leader_is_gone(
+    stream: str, hold_s: tuple[float, float] | None
+) -> None:
+    steps = StaleLeader().steps(BrokerKill(), replace(deck(stream), hold_s=hold_s))
+
+    assert [who for who, _ in _words(steps)] == ["isr_but_one_follower", "leader_of", "leader_of"]
+    for before, step in pairwise(steps):
+        assert before.at_s < step.at_s < before.at_s + before.hold_s
+        assert before.at_s + before.hold_s - step.at_s < 1.01
+
+
+def test_only_kills_and_freezes_make_stale_leaders() -> None:
+    faults = (*FAULTS, BrokerPause(), PowerLoss(), Link())
+
+    assert [f for f in faults if StaleLeader().fits(f, deck())] == [BrokerKill(), BrokerPause()]
+
+
+@pytest.mark.parametrize("is_unclean", [True, False])
+def test_stale_leaders_come_first_or_never_as_the_contract_says(is_unclean: bool) -> None:
+    asked = Overrides(contract={"unclean_election": is_unclean}, duration_s=1200)
+
+    for seed in range(5):
+        dealt = [step.pattern for step in plan(configure("search", asked), seed)]
+
+        assert dealt[0] == "stale_leader" if is_unclean else "stale_leader" not in dealt
+
+
+def test_stale_leaders_alone_are_refused_where_elections_are_clean() -> None:
+    with pytest.raises(UsageError, match=r"No pattern \(stale_leader\).*unclean election off"):
+        configure("search", Overrides(patterns=("stale_leader",)))
+
+
 def test_crashes_and_losses_of_power_are_dealt_more_often() -> None:
     faults = (BrokerKill(), PowerLoss(), BrokerStop(), Partition())
     drawn = Counter(
@@ -195,7 +233,7 @@ def test_the_next_coordinator_is_hit_after_its_election(coordinator: Target, ele
     assert describe(second.after.event)["name"] == election
 
 
-@pytest.mark.parametrize("pattern", [Returned(), Relapse(), LastInSync()])
+@pytest.mark.parametrize("pattern", [Returned(), Relapse(), LastInSync(), StaleLeader()])
 @pytest.mark.parametrize("stream", [str(n) for n in range(10)])
 def test_all_steps_speak_of_one_partition(pattern: Pattern, stream: str) -> None:
     steps = pattern.steps(BrokerKill(), deck(stream))
@@ -203,7 +241,7 @@ def test_all_steps_speak_of_one_partition(pattern: Pattern, stream: str) -> None
     places = {
         (step.target.topic, step.target.partition)
         for step in steps
-        if isinstance(step.target, (LeaderOf, FollowerOf, OutOfSync, IsrDownTo))
+        if isinstance(step.target, (LeaderOf, FollowerOf, OutOfSync, IsrDownTo, IsrButOneFollower))
     }
     assert len(places) == 1
 
@@ -274,12 +312,9 @@ def test_every_pattern_has_its_turn_however_few_faults_it_can_begin_with(seed: i
     schedule = SCENARIOS["search"]().schedule
     assert isinstance(schedule, Mix)
 
-    # The first stroke of a division waits for no event either, but comes behind its cut.
-    begun = [
-        step.pattern
-        for step in schedule.steps(seed, 1200)
-        if step.after is None and (step.pattern != "divided" or fault_traits(step.fault).hits_pairs)
-    ]
+    steps = schedule.steps(seed, 1200)
+    begun = [steps[0].pattern]
+    begun += [step.pattern for before, step in pairwise(steps) if opens_pattern(step, before)]
 
     names = {describe(pattern)["name"] for pattern in schedule.patterns}
     assert set(begun[: len(names)]) == names

@@ -176,7 +176,7 @@ def test_goes_without_a_pattern_are_counted_apart() -> None:
     assert figures_of(LOSS, goes, budget_s=1200.0, patterns=patterns).found == 0
     assert patterns[0] == "--patterns"
     assert "returned" not in patterns[1]
-    assert len(patterns[1].split(",")) == len(mix(LOSS.workload)) - 1
+    assert len(patterns[1].split(",")) == len(mix(LOSS)) - 1
 
 
 def test_a_contribution_compares_what_was_found_in_the_time_of_the_shortest_go_without() -> None:
@@ -287,7 +287,7 @@ def test_a_search_takes_the_flags_of_a_bug_and_draws_the_rest(bug: Bug, side: An
 
 @pytest.mark.parametrize("bug", [LOSS, BUGS["kafka12890"]], ids=lambda bug: bug.workload)
 def test_a_search_without_a_pattern_has_all_others(bug: Bug) -> None:
-    dealt = mix(bug.workload)
+    dealt = mix(bug)
     for without in dealt:
         looked = searched_by(list(wanted(bug, without=without).settings))
 
@@ -299,7 +299,12 @@ def test_a_search_without_a_pattern_has_all_others(bug: Bug) -> None:
 
 
 def test_clients_are_cut_off_late_only_where_there_is_a_coordinator() -> None:
-    assert set(mix("consumer_group")) - set(mix("send_poll")) == {"late"}
+    assert set(mix(BUGS["kafka5600"])) - set(mix(LOSS)) == {"late"}
+
+
+@pytest.mark.parametrize("bug", ["kip279", "kip101-divergence"])
+def test_stale_leaders_are_dealt_where_unclean_elections_are_given_or_drawn(bug: str) -> None:
+    assert set(mix(BUGS[bug])) - set(mix(LOSS)) == {"stale_leader"}
 
 
 def searched_by(words: list[str]) -> Search:

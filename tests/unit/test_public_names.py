@@ -17,15 +17,16 @@ NAMES = """
     ClusterBroken ClusterMetadata ClusterSpec CommitsRest CommitsResume ConsumerGroup Contract
     Controller ControllerElected CoordinatorElected CoordinatorOf Deck Disks Divided
     EnvironmentBroken Event Evidence Expectation Fault FaultTraits FetchStall FollowerOf
-    GarbageCollections GcPause GroupRebalances HealFailed Healed HistoryUnreadable IsrDownTo
-    IsrGrew IsrShrank KafkaChaosError Lab LastInSync LastRestarted Late LeaderAndFollower
-    LeaderElected LeaderOf Link Links Majority Minority Mix Nodes OutOfSync OwnCommand Partition
-    Pattern PowerLoss PreconditionUnmet Processes RandomBroker Read Recorder Recovering Relapse
-    Report Returned RunResult Scenario Script SendPoll Sent Severity Step Successor Target
-    TargetTraits TopicSpec TransactionCoordinatorElected TransactionCoordinatorOf
-    TransactionPrepared Transactional TwoFollowers UsageError Verdict Versions View WaitTimeout
-    Workload answers await_answers checker claim event fault launch offences pattern run
-    scenario target verify wait_until workload
+    GarbageCollections GcPause GroupRebalances HealFailed Healed HistoryUnreadable
+    IsrButOneFollower IsrDownTo IsrGrew IsrShrank KafkaChaosError Lab LastInSync LastRestarted
+    Late LeaderAndFollower LeaderElected LeaderOf Link Links Majority Minority Mix Nodes
+    OutOfSync OwnCommand Partition Pattern PowerLoss PreconditionUnmet Processes RandomBroker
+    Read Recorder Recovering Relapse Report Returned RunResult Scenario Script SendPoll Sent
+    Severity StaleLeader Step Successor Target TargetTraits TopicSpec
+    TransactionCoordinatorElected TransactionCoordinatorOf TransactionPrepared Transactional
+    TwoFollowers UsageError Verdict Versions View WaitTimeout Workload answers await_answers
+    checker claim event fault launch offences pattern run scenario target verify wait_until
+    workload
 """
 HEAVY = "pyspark docker confluent_kafka pyarrow numpy typer rich jinja2 yaml"
 
