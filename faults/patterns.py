@@ -175,22 +175,23 @@ class StaleLeader:
     """
 
     def fits(self, fault: Fault, deck: Deck) -> bool:
-        """Return whether elections may be unclean, and the fault kills or freezes.
+        """Return whether elections may be unclean, and the fault is a crash.
 
-        A leader that is alone in the ISR shuts down too slowly, and cuts that overlap share a link.
+        A shutdown or a freeze is in force too late, and cuts that overlap share a link.
         """
-        traits = fault_traits(fault)
-        stops_at_once = traits.stops_process and traits.ends_lead_by != "shutdown"
-        is_fit = stops_at_once and _keeps_disks(traits) and _has_partition(fault, deck)
-        return deck.unclean_election and is_fit
+        is_crash = fault_traits(fault).ends_lead_by == "crash"
+        return deck.unclean_election and is_crash and _has_partition(fault, deck)
 
     def steps(self, fault: Fault, deck: Deck) -> tuple[Step, ...]:
         """Return all three strokes, of one kind."""
         leader = _partition(deck)
         # An election shrinks the ISR at once; a leader that stays may wait for the lag limit.
         others = IsrButOneFollower(leader.topic, leader.partition)
-        first = Step(at_s=0, fault=fault, target=others, hold_s=_with_writes(deck, "hold"))
-        second = _before_healing(first, leader, hold_s=_with_writes(deck, "next hold"))
+        alone_s = round(_longest(deck, "hold") + _WRITES_S, 1)
+        # The stale leader is elected, and then writes about as much as it has missed.
+        stale_s = round(_longest(deck, "next hold") + alone_s, 1)
+        first = Step(at_s=0, fault=fault, target=others, hold_s=alone_s)
+        second = _before_healing(first, leader, hold_s=stale_s)
         return first, second, _before_healing(second, leader, hold_s=_longest(deck, "last hold"))
 
 
@@ -312,8 +313,7 @@ def _following(
 
 def _before_healing(step: Step, target: Target, *, hold_s: float) -> Step:
     """Return the fault of a step on another target, just before that step is healed."""
-    overlap_s = min(_OVERLAP_S, step.hold_s / 2)
-    return replace(step, at_s=step.at_s + step.hold_s - overlap_s, target=target, hold_s=hold_s)
+    return replace(step, at_s=step.at_s + step.hold_s - _OVERLAP_S, target=target, hold_s=hold_s)
 
 
 def _back(fault: Fault) -> tuple[Event, ...]:
@@ -334,8 +334,3 @@ def _partition(deck: Deck) -> LeaderOf:
 def _longest(deck: Deck, draw: str) -> float:
     """Return a hold that the cluster does not miss, as far as the deck's holds go."""
     return max(deck.hold_s_of(f"{draw} {turn}") for turn in range(3))
-
-
-def _with_writes(deck: Deck, draw: str) -> float:
-    """Return a hold in which a leader is elected, is found by producers, and writes."""
-    return round(_longest(deck, draw) + _WRITES_S, 1)

@@ -62,7 +62,7 @@ def deck(stream: str = "7") -> Deck:
 def test_a_pattern_begins_with_the_fault_it_was_given(name: str, stream: str) -> None:
     pattern = PATTERNS[name]()
     cards = replace(deck(stream), targets=(*EVERYBODY, CoordinatorOf("orders-group")))
-    faults = BrokerStop(), BrokerPause(), Link(), ClientLink()
+    faults = BrokerStop(), BrokerKill(), Link(), ClientLink()
     first = next(fault for fault in faults if pattern.fits(fault, cards))
 
     steps = pattern.steps(first, cards)
@@ -71,7 +71,8 @@ def test_a_pattern_begins_with_the_fault_it_was_given(name: str, stream: str) ->
     assert (steps[0].at_s, steps[0].after) == (0, None)
     assert all(step.after is not None or step.at_s > 0 for step in steps[1:])
     assert all(0 <= step.after.delay_s <= 2 for step in steps if step.after)
-    assert all(1.5 <= step.hold_s <= 15 for step in steps)
+    # Two holds of 2.5 limits at most; a stale leader has 4 s more to write.
+    assert all(1.5 <= step.hold_s <= (19 if name == "stale_leader" else 15) for step in steps)
     assert steps == pattern.steps(first, cards)
 
 
@@ -156,15 +157,16 @@ def test_a_stale_replica_comes_back_when_its_leader_is_gone(
     steps = StaleLeader().steps(BrokerKill(), replace(deck(stream), hold_s=hold_s))
 
     assert [who for who, _ in _words(steps)] == ["isr_but_one_follower", "leader_of", "leader_of"]
+    assert steps[1].hold_s > steps[0].hold_s
     for before, step in pairwise(steps):
         assert before.at_s < step.at_s < before.at_s + before.hold_s
         assert before.at_s + before.hold_s - step.at_s < 1.01
 
 
-def test_only_kills_and_freezes_make_stale_leaders() -> None:
+def test_only_kills_make_stale_leaders() -> None:
     faults = (*FAULTS, BrokerPause(), PowerLoss(), Link())
 
-    assert [f for f in faults if StaleLeader().fits(f, deck())] == [BrokerKill(), BrokerPause()]
+    assert [f for f in faults if StaleLeader().fits(f, deck())] == [BrokerKill()]
 
 
 @pytest.mark.parametrize("is_unclean", [True, False])
