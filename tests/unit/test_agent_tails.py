@@ -342,6 +342,20 @@ def test_the_end_is_found_by_the_index_and_beyond_it(disk: Disk, entries: int) -
     assert (end.log_end, end.high_watermark) == (25, None)
 
 
+def test_an_index_may_be_trimmed_while_it_is_read(
+    disk: Disk, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    index = disk.segment(0, v2(0, 5), v2(5, 5)).with_suffix(".index")
+    index.write_bytes(bytes(8 * 1000))
+    untrimmed, stat = index.stat(), Path.stat
+    index.write_bytes(struct.pack(">ii", 5, 100))
+    monkeypatch.setattr(
+        Path, "stat", lambda path, **how: untrimmed if path == index else stat(path, **how)
+    )
+
+    assert [end.log_end for end in ends([disk.folder], {"orders"})] == [10]
+
+
 def test_a_log_that_was_just_rolled_ends_where_its_segment_begins(disk: Disk) -> None:
     disk.segment(0, v2(0, 5))
     disk.segment(5).with_suffix(".index").unlink()

@@ -88,7 +88,8 @@ def _near_the_end(segment: Path, size: int) -> int:
         while low < high:
             middle = (low + high) // 2
             file.seek(middle * _ENTRY.size)
-            _, position = _ENTRY.unpack(file.read(_ENTRY.size))
+            # A broker that rolls the segment meanwhile trims the zeros off.
+            _, position = _ENTRY.unpack(file.read(_ENTRY.size).ljust(_ENTRY.size, b"\0"))
             if 0 < position < size:
                 found, low = position, middle + 1
             else:
