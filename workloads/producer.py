@@ -306,9 +306,10 @@ class SendingProducer:
         words = words_of(fatal)
         _LOG.warning("the producer met a fatal error and is replaced: %s", words)
         self.recorder.event("fatal", detail=words)
-        old = self._producer
-        old.purge(in_queue=True, in_flight=True, blocking=False)
-        old.flush(ORPHAN_FLUSH_S)
+        self._producer.purge(in_queue=True, in_flight=True, blocking=False)
+        # Sends are refused before the fatal error is queued: flush() might still raise it.
+        end_s = time.monotonic() + ORPHAN_FLUSH_S
+        self.drain(lambda: end_s - time.monotonic())
         self._fatal = None
         self.recorder.abandon(error="_FATAL")
         self.recorder.event("error", op=self.used, detail=f"new producer after: {words}")

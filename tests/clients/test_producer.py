@@ -308,22 +308,41 @@ def test_the_order_of_sends_is_not_promised_across_a_new_producer_if_one_is_in_d
     ]
 
 
-def test_a_fatal_error_raised_from_a_poll_replaces_the_producer(run: Run, tmp_path: Path) -> None:
+@pytest.mark.parametrize("is_late", [False, True], ids=["at once", "after a refused send"])
+def test_a_fatal_error_raised_from_a_poll_replaces_the_producer(
+    run: Run, tmp_path: Path, is_late: bool
+) -> None:
+    fatal = KafkaError(KafkaError._FATAL, "out of order sequence", True)
     producer = here(run.kafka.bootstrap, tmp_path)
     recorder = producer.recorder
     producer.send(3)
     dying = producer._producer
 
     class Dying:
-        """Raises as librdkafka's binding does: once, from poll."""
+        """Raises as librdkafka's binding does: once, from poll or flush."""
 
-        def poll(self, _: float) -> int:
-            raise KafkaException(KafkaError(KafkaError._FATAL, "out of order sequence", True))
+        polls = 0
+
+        def produce(self, *_: object) -> None:
+            raise KafkaException(fatal)
+
+        def poll(self, wait_s: float) -> int:
+            self.polls += 1
+            if self.polls == 1 + is_late:
+                raise KafkaException(fatal)
+            return dying.poll(wait_s)
+
+        flush = poll
+
+        def __len__(self) -> int:
+            return len(dying) + (self.polls <= is_late)
 
         def __getattr__(self, name: str) -> object:
             return getattr(dying, name)
 
     producer._producer = Dying()  # type: ignore[assignment]
+    if is_late:
+        producer.send(1)
     producer.poll(0.0)
 
     assert not isinstance(producer._producer, Dying)
