@@ -338,12 +338,15 @@ class _Runs(Generic[R, S]):
         return spent_s + needed_s <= budget_s
 
     def _make(self, cell: Cell[R]) -> bool:
-        """Make the run of a cell and have it judged; return whether it came to its end."""
+        """Make the run of a cell and have it judged; return False if it was interrupted.
+
+        A run that ended early by itself, as when a client dies, is judged like any other.
+        """
         made = self._made.get(cell.key)
         if made is None or not (self._session.store / made["run"] / "run.json").is_file():
             begin = time.monotonic()
             run_dir = self._runner(cell).execute()
-            if run_dir.meta()["state"] != "complete":
+            if self._stop.is_set() and run_dir.meta()["state"] != "complete":
                 return False
             seconds = round(time.monotonic() - begin, 1)
             made = {"settings": cell.settings, "run": run_dir.name, "seconds": seconds}

@@ -252,6 +252,20 @@ def test_a_campaign_goes_on_where_it_was_interrupted(machine: Machine, tmp_path:
     assert seeds(machine) == [1, 2, 2, 3]
 
 
+def test_a_run_that_ends_early_by_itself_is_judged_and_the_campaign_goes_on(
+    machine: Machine, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def lose_a_client(runner: Runner) -> RunDir:
+        run_dir = machine.record_run(runner)
+        if runner.seed == 2:
+            run_dir.update(state="aborted")
+        return run_dir
+
+    monkeypatch.setattr(Runner, "execute", lose_a_client)
+
+    assert spend(Session(store=tmp_path)) == [1, 2, 3]
+
+
 def test_a_campaign_goes_on_where_it_was_killed(
     machine: Machine, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
