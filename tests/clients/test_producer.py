@@ -345,7 +345,7 @@ def test_a_fatal_error_raised_from_a_poll_replaces_the_producer(
         producer.send(1)
     producer.poll(0.0)
 
-    assert not isinstance(producer._producer, Dying)
+    assert type(producer._producer) is type(dying)
     assert producer.send(2) == 2
     producer.drain(lambda: 5.0)
     recorder.close(used=producer.used)
