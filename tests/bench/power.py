@@ -6,7 +6,7 @@
 For each bug and seed `kafka-chaos search` is run on a version that has the bug, in a process of its
 own, until it is found or the budget is spent; then, as long as the median of that, on the version
 that has it fixed, where it must not be found. Every go is a line of power.jsonl in the store, so
-that measurements add up over sessions; the figures are those of all lines with the flags of today.
+that measurements add up; the figures are those of all lines with the flags of today.
 A store holds the goes of one search: after a change of the search, choose another.
 
 Run folders without a finding are removed after each go, but for their verdicts.
@@ -29,11 +29,8 @@ from json import JSONDecodeError, loads
 from pathlib import Path
 from typing import Any
 
-import typer
-
 from harness.campaigns.configure import Overrides, configure
 from harness.cli.console import say
-from harness.cli.main import app
 from harness.cli.process import INTERRUPTED, stoppable
 from harness.core.cluster import ClusterSpec
 from harness.core.duration import parse_duration_s
@@ -195,7 +192,7 @@ def _refuse_undealt(patterns: Sequence[str], bugs: Sequence[Bug]) -> None:
 def main(arguments: list[str]) -> int:
     """Measure, and show the figures; return 1 if a goal was missed, 130 if interrupted."""
     given = _arguments(arguments)
-    bugs = _reached(bugs_of(given.bug), named=bool(given.bug))
+    bugs = bugs_of(given.bug)
     _refuse_undealt(given.without, bugs)
     bench = Bench(
         store=given.store.resolve(),
@@ -244,27 +241,6 @@ def main(arguments: list[str]) -> int:
         }
         sys.stdout.write(canonical_json(document))
     return INTERRUPTED if interrupted else exit_code(goals)
-
-
-def _reached(bugs: Sequence[Bug], *, named: bool) -> list[Bug]:
-    """Return the bugs that a search of this tree can look for.
-
-    Raises:
-        UsageError: one that was named cannot be looked for.
-    """
-    command: Any = typer.main.get_command(app)
-    known = {name for each in command.commands["search"].params for name in each.opts}
-    reached = []
-    for bug in bugs:
-        flags = {word for word in bug.arguments("affected") if word.startswith("--")}
-        if missing := sorted(flags - known):
-            sentence = f"{bug.id} needs a search with {', '.join(missing)}, which there is not"
-            if named:
-                raise UsageError(f"{sentence}: leave it out.")
-            say(f"{sentence}: it is left out.")
-        else:
-            reached.append(bug)
-    return reached
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -480,14 +456,13 @@ def go_of(
         wanted: the go.
         document: as `kafka-chaos search --json` prints it.
         judged_s: returns, by name of a run, how many seconds after the beginning of the search it
-            was judged; None if nobody knows. A run's own `at_s` goes before.
+            was judged; None if nobody knows: then the whole search counts.
         folder: name of the go's folder in the store.
     """
-    at_s = {run["run"]: run.get("at_s") for run in document["runs"] if run.get("run")}
 
     def seconds(entry: Mapping[str, Any]) -> float:
-        known = (at_s.get(entry["run"]), judged_s(entry["run"]), document["elapsed_s"])
-        return float(next(value for value in known if value is not None))
+        run_s = judged_s(entry["run"])
+        return float(document["elapsed_s"]) if run_s is None else run_s
 
     def of_bug(entry: Mapping[str, Any]) -> dict[str, int]:
         shown = {

@@ -106,14 +106,14 @@ def test_the_earliest_judgement_counts_whatever_the_order_of_the_runs() -> None:
 
 
 @pytest.mark.parametrize(
-    ("at_s", "judged_s", "seconds"),
-    [(250.0, 300.0, 250.0), (None, 300.0, 300.0), (None, None, 700.0)],
-    ids=["the document", "the file of the verdict", "the whole search"],
+    ("judged_s", "seconds"),
+    [(300.0, 300.0), (None, 700.0)],
+    ids=["the file of the verdict", "the whole search"],
 )
 def test_when_a_run_was_judged_is_taken_from_who_knows_best(
-    at_s: float | None, judged_s: float | None, seconds: float
+    judged_s: float | None, seconds: float
 ) -> None:
-    said = document(run("a", at_s=at_s), a={"lost-write": 1})
+    said = document(run("a"), a={"lost-write": 1})
 
     assert go_of(wanted(), said, judged_s=lambda _: judged_s, folder="go").seconds == seconds
 
@@ -310,9 +310,6 @@ def test_stale_leaders_are_dealt_where_unclean_elections_are_given_or_drawn(bug:
 def searched_by(words: list[str]) -> Search:
     """Return the search that the command line makes of these words."""
     command: Any = typer.main.get_command(app)
-    if "--client" in words and not _takes_clients(command):
-        at = words.index("--client")
-        words = [*words[:at], *words[at + 2 :]]
     search = command.commands["search"]
     flags = search.make_context("search", words, parent=search.context_class(command)).params
     names = ("kafka", *(setting.name for setting in SETTINGS))
@@ -322,10 +319,6 @@ def searched_by(words: list[str]) -> Search:
         kafka=flags["kafka"] or ClusterSpec().kafka,
         seed=7,
     )
-
-
-def _takes_clients(command: Any) -> bool:
-    return any("--client" in each.opts for each in command.commands["search"].params)
 
 
 # -- the bench -------------------------------------------------------------------------------------
