@@ -157,9 +157,9 @@ class Figures:
         return 3600 * sum(go.runs for go in goes) / elapsed_s if elapsed_s else None
 
     @property
-    def others(self) -> list[tuple[Go, Mapping[str, Any]]]:
+    def others(self) -> list[Mapping[str, Any]]:
         """The runs on the fixed version that found something else that is forbidden."""
-        return [(go, run) for go in self.fixed for run in go.others]
+        return [run for go in self.fixed for run in go.others]
 
     def document(self) -> dict[str, Any]:
         """Return the figures as a JSON object."""
@@ -180,7 +180,7 @@ class Figures:
             "fixed_goes": len(self.fixed),
             "fixed_verdicts": dict(_verdicts(self.fixed)),
             "false_alarms": [go.run for go in self.false_alarms],
-            "others_on_fixed": [dict(run) for _, run in self.others],
+            "others_on_fixed": [dict(run) for run in self.others],
         }
 
 

@@ -1,5 +1,6 @@
 """The page of the bench `power`: docs/power.md, whose notes are kept by hand."""
 
+from collections import Counter
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
@@ -76,6 +77,7 @@ def page(
         *_table(figures),
         "",
         *_alarms(figures),
+        *_other_findings(figures),
         *_settings(figures, goes),
         "",
         *_contributions(contributions),
@@ -140,22 +142,14 @@ def _goal(each: Figures) -> tuple[str]:
 
 def _alarms(figures: Sequence[Figures]) -> list[str]:
     rows = [
-        *(
-            _row(f"`{go.bug}`", each.bug.fixed, go.seed, _counts(go.anomalies), f"`{go.run}`")
-            for each in figures
-            for go in each.false_alarms
-        ),
-        *(
-            _row(f"{go.bug}: another finding", each.bug.fixed, go.seed, _counts(run["anomalies"]),
-                 f"`{run['run']}`")
-            for each in figures
-            for go, run in each.others
-        ),
-    ]  # fmt: skip
+        _row(f"`{go.bug}`", each.bug.fixed, go.seed, _counts(go.anomalies), f"`{go.run}`")
+        for each in figures
+        for go in each.false_alarms
+    ]
     if not rows:
         return []
     return [
-        "## What was found on fixed versions",
+        "## False alarms",
         "",
         "Run folders are named as in the store of the measurement.",
         "",
@@ -163,6 +157,32 @@ def _alarms(figures: Sequence[Figures]) -> list[str]:
         *rows,
         "",
     ]
+
+
+def _other_findings(figures: Sequence[Figures]) -> list[str]:
+    rows = [_other_findings_row(each) for each in figures if each.others]
+    if not rows:
+        return []
+    return [
+        "## Other findings on fixed versions",
+        "",
+        "A version without the bug has other defects. `power.jsonl` names each of these runs with "
+        "its counts; the notes explain them.",
+        "",
+        *_head("bug", "version", "runs with a finding", "anomalies, and in how many runs"),
+        *rows,
+        "",
+    ]
+
+
+def _other_findings_row(each: Figures) -> str:
+    runs_by_anomaly = Counter(name for run in each.others for name in run["anomalies"])
+    return _row(
+        f"`{each.bug.id}`",
+        each.bug.fixed,
+        f"{len(each.others)} of {sum(go.runs for go in each.fixed)}",
+        ", ".join(f"{name} {runs}" for name, runs in runs_by_anomaly.most_common()),
+    )
 
 
 def _counts(anomalies: Mapping[str, int]) -> str:

@@ -606,6 +606,17 @@ def test_the_page_shows_figures_alarms_and_contributions() -> None:
     assert "| `kip101-loss` | `returned` | 20 | 0 of 2, > 20 | 2 of 3, 5.0 |" in text
 
 
+def test_the_page_counts_the_runs_of_a_fixed_version_by_their_other_anomalies() -> None:
+    first = {"run": "go/a", "anomalies": {"duplicate": 40, "client-gave-up": 2}}
+    second = {"run": "go/b", "anomalies": {"client-gave-up": 3}}
+    fixed = [go(side="fixed", others=(first,)), go(side="fixed", others=(second,)), *SILENT]
+
+    text = page(every(figures(60.0, fixed=fixed)), contributions=[], goes=[], notes="")
+
+    assert "| `kip101-loss` | 0.11.0.3 | 2 of 3 | client-gave-up 2, duplicate 1 |" in text
+    assert "## False alarms" not in text
+
+
 def test_notes_are_kept_when_the_page_is_written_anew(tmp_path: Path) -> None:
     path = tmp_path / "docs" / "power.md"
     write_page(path, every(), contributions=[], goes=[])
