@@ -140,6 +140,19 @@ class Figures:
         return f"{'' if self.is_median_known else '≥ '}{self.median_s / 60:.1f}"
 
     @property
+    def fixed_budget_s(self) -> float:
+        """The budget with which a search of the fixed version lasts as long as the median, seconds.
+
+        A search begins no run that may end after its budget. With the median as its budget it
+        would often leave out the very run that found the bug, so it has the time of one run more.
+        Without a median both versions have the same budget.
+        """
+        if self.median_s is None:
+            return self.budget_s
+        run_s = sum(go.elapsed_s for go in self.affected) / sum(go.runs for go in self.affected)
+        return min(self.median_s + run_s, self.budget_s)
+
+    @property
     def false_alarms(self) -> list[Go]:
         """The goes that found the bug where it is not."""
         return [go for go in self.fixed if go.found]

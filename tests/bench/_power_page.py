@@ -127,9 +127,10 @@ def _figures_row(each: Figures) -> str:
     if each.fixed:
         runs = sum(go.runs for go in each.fixed)
         known = sum(go.known for go in each.fixed)
+        minutes = sum(go.elapsed_s for go in each.fixed) / 60
         alarms = (
             f"{len(each.false_alarms)} of {len(each.fixed)} "
-            f"({runs} runs, {runs - known} of them UNKNOWN)"
+            f"({minutes:.0f} minutes, {runs} runs, {runs - known} of them UNKNOWN)"
         )
     else:
         alarms = _NOT_YET

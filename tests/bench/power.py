@@ -154,7 +154,8 @@ def _arguments(arguments: list[str]) -> argparse.Namespace:
     )
     parser.add_argument(
         "--fixed-budget",
-        help="of a search on a fixed version at least; default: the median on the affected one",
+        help="of a search on a fixed version at least; default: the median on the affected one, "
+        "and the time of one run",
     )
     parser.add_argument(
         "--goes", type=int, default=5, help="searches a side; 0: only show what was measured"
@@ -319,8 +320,7 @@ class Bench:
             )
 
     def _on_fixed(self, bug: Bug) -> Iterator[Wanted]:
-        median_s = self.figures(bug, read_goes(self.goes_file)).median_s
-        needed_s = self.budget_s_of(bug) if median_s is None else median_s
+        needed_s = self.figures(bug, read_goes(self.goes_file)).fixed_budget_s
         for seed in self.seeds:
             yield Wanted(
                 bug=bug, side="fixed", seed=seed, budget_s=max(needed_s, self.fixed_budget_s)

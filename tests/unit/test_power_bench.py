@@ -153,6 +153,15 @@ def test_the_median_is_censored_at_the_budget(
     assert (figures(*times).found, figures(*times).median_min) == (found, median)
 
 
+@pytest.mark.parametrize(("at", "budget_s"), [(300.0, 440.0), (1100.0, 1200.0), (None, 1200.0)])
+def test_the_fixed_version_has_time_for_the_run_that_found_the_bug(
+    at: float | None, budget_s: float
+) -> None:
+    five_runs = go(at=at, verdicts={"VALID": 4, "INVALID": 1}, elapsed_s=700.0)
+
+    assert Figures(bug=LOSS, budget_s=1200.0, affected=[five_runs]).fixed_budget_s == budget_s
+
+
 def test_goes_with_other_flags_or_a_smaller_budget_do_not_count() -> None:
     goes = [
         go(at=60.0),
@@ -352,14 +361,14 @@ def bench(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> Callable[..., A
     return call
 
 
-def test_the_fixed_version_is_searched_for_the_median_of_the_affected_one(
+def test_the_fixed_version_has_the_median_of_the_affected_one_and_the_time_of_a_run(
     searches: Searches, bench: Callable[..., Any]
 ) -> None:
     code, said = bench("--bug", "kip101-loss", "--goes", "3")
 
     assert [(each.side, each.seed, each.budget_s) for each in searches] == [
         *(("affected", seed, 1200.0) for seed in (1, 2, 3)),
-        *(("fixed", seed, 120.0) for seed in (1, 2, 3)),
+        *(("fixed", seed, 120.0 + 700.0) for seed in (1, 2, 3)),
     ]
     assert code == 0
     (figure,) = said["bugs"]
@@ -370,9 +379,9 @@ def test_the_fixed_version_is_searched_for_the_median_of_the_affected_one(
 def test_the_fixed_version_may_be_given_more_time(
     searches: Searches, bench: Callable[..., Any]
 ) -> None:
-    bench("--bug", "kip101-loss", "--goes", "1", "--fixed-budget", "10m")
+    bench("--bug", "kip101-loss", "--goes", "1", "--fixed-budget", "30m")
 
-    assert searches[-1].budget_s == 600.0
+    assert searches[-1].budget_s == 1800.0
 
 
 def test_a_bug_that_is_not_found_misses_and_its_fixed_version_gets_the_budget(
@@ -601,7 +610,8 @@ def test_the_page_shows_figures_alarms_and_contributions() -> None:
 
     text = page(every(measured), contributions=[contribution], goes=[], notes="")
 
-    assert "| `kip101-loss` | 0.10.2.2 | 2 of 3 | 5.0 | 10 | 2 | 5 | 0.11.0.3 | 1 of 2 (2" in text
+    assert "| `kip101-loss` | 0.10.2.2 | 2 of 3 | 5.0 | 10 | 2 | 5 | 0.11.0.3 | 1 of 2 (" in text
+    assert "1 of 2 (23 minutes, 2 runs, 0 of them UNKNOWN) |" in text
     assert "| `kip101-loss` | 0.11.0.3 | 3 | lost-write ×2 | `go/a` |" in text
     assert "| `kip101-loss` | `returned` | 20 | 0 of 2, > 20 | 2 of 3, 5.0 |" in text
 
