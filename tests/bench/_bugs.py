@@ -103,6 +103,8 @@ _ALL = (
         anomalies=("replica-divergence",),
         affected=_BEFORE_KIP101,
         fixed=_SINCE_KIP101,
+        # After unclean elections the replicas of the fixed version diverge too: that is kip279.
+        flags=_CLEAN,
         goal_min=15,
     ),
     Bug(

@@ -311,9 +311,13 @@ def test_clients_are_cut_off_late_only_where_there_is_a_coordinator() -> None:
     assert set(mix(BUGS["kafka5600"])) - set(mix(LOSS)) == {"late"}
 
 
-@pytest.mark.parametrize("bug", ["kip279", "kip101-divergence"])
+@pytest.mark.parametrize("bug", ["kip279", "kafka10706"])
 def test_stale_leaders_are_dealt_where_unclean_elections_are_given_or_drawn(bug: str) -> None:
     assert set(mix(BUGS[bug])) - set(mix(LOSS)) == {"stale_leader"}
+
+
+def test_no_unclean_election_is_drawn_where_the_fixed_version_would_diverge_by_it() -> None:
+    assert not BUGS["kip101-divergence"].allows_unclean_election
 
 
 def searched_by(words: list[str]) -> Search:
