@@ -18,9 +18,9 @@ _INTRODUCTION = f"""\
 
 A search is worth what it finds. `kafka-chaos bench power` looks for bugs that are known, the way
 anybody would, with `kafka-chaos search` ([campaigns.md](campaigns.md)): on a version that has the
-bug until it is found or the budget is spent, and as long as the median of that on a version that
-has it no more, where it must not be found. One mix of damage, settings and load serves all bugs; a
-bug's own flags belong to the contract, the workload or the client.
+bug until it is found or the budget is spent, and for the median of that and the time of one run on
+a version that has it no more, where it must not be found. One mix of damage, settings and load
+serves all bugs; a bug's own flags belong to the contract, the workload or the client.
 
 *Found* counts the goes, each with a seed of its own, in which one of the bug's anomalies was found
 where the contract forbids it. The time is that from the beginning of the search until the run that
