@@ -4,9 +4,9 @@
         [--resume] [--page docs/power.md] [--json] [--store runs/power]
 
 For each bug and seed `kafka-chaos search` is run on a version that has the bug, in a process of its
-own, until it is found or the budget is spent; then, as long as the median of that, on the version
-that has it fixed, where it must not be found. Every go is a line of power.jsonl in the store, so
-that measurements add up; the figures are those of all lines with the flags of today.
+own, until it is found or the budget is spent; then, for the median of that and the time of one run,
+on the version that has it fixed, where it must not be found. Every go is a line of power.jsonl in
+the store, so that measurements add up; the figures are those of all lines with the flags of today.
 A store holds the goes of one search: after a change of the search, choose another.
 
 Run folders without a finding are removed after each go, but for their verdicts.
@@ -198,7 +198,7 @@ def main(arguments: list[str]) -> int:
     bench = Bench(
         store=given.store.resolve(),
         budget_s=parse_duration_s(given.budget) if given.budget else None,
-        fixed_budget_s=parse_duration_s(given.fixed_budget) if given.fixed_budget else 0.0,
+        min_fixed_s=parse_duration_s(given.fixed_budget) if given.fixed_budget else 0.0,
         seeds=range(given.seed, given.seed + given.goes),
         resume=given.resume,
     )
@@ -251,14 +251,14 @@ class Bench:
     Attributes:
         store: where goes and their runs lie.
         budget_s: of a search on an affected version, seconds; None: each bug's own.
-        fixed_budget_s: of a search on a fixed version at least, seconds.
+        min_fixed_s: of a search on a fixed version at least, seconds.
         seeds: one a go.
         resume: whether goes that were made are left out.
     """
 
     store: Path
     budget_s: float | None = None
-    fixed_budget_s: float = 0.0
+    min_fixed_s: float = 0.0
     seeds: Sequence[int] = range(1, 6)
     resume: bool = False
 
@@ -322,9 +322,7 @@ class Bench:
     def _on_fixed(self, bug: Bug) -> Iterator[Wanted]:
         needed_s = self.figures(bug, read_goes(self.goes_file)).fixed_budget_s
         for seed in self.seeds:
-            yield Wanted(
-                bug=bug, side="fixed", seed=seed, budget_s=max(needed_s, self.fixed_budget_s)
-            )
+            yield Wanted(bug=bug, side="fixed", seed=seed, budget_s=max(needed_s, self.min_fixed_s))
 
     def _make(self, wanted: Iterator[Wanted], journal: Journal, stop: threading.Event) -> None:
         there = read_goes(self.goes_file) if self.resume else []
