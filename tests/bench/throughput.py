@@ -11,7 +11,8 @@ by round, through the same published ports:
   batch.size and linger.ms; its own "records/sec" counts, which leaves out the start of its JVM;
 - the recorder: several of the real producer processes at once, every record numbered, stamped,
   encoded with its checksum, reserved, and its outcome on disk. From the common start until the
-  last of them has closed its history; the start of the interpreters is left out.
+  last of them has closed its history; the start of the interpreters is left out. As in a run, each
+  leads a session and gives way to the brokers.
 
 The first round warms the brokers and is not counted. What counts is the ratio, for all of them meet
 the same machine: its load average stands beside it.
@@ -35,9 +36,11 @@ from harness.cluster.launch import launch
 from harness.core.cluster import ClusterSpec
 from harness.core.contract import Contract
 from harness.core.errors import EnvironmentBroken
+from harness.core.niceness import give_way
 from harness.machine.images import broker_image
 from tests.bench._goals import Goal, exit_code
 from tests.bench.recording import BATCH, open_recorded
+from workloads.client_config import PRODUCER_NICENESS
 
 TOPIC = "throughput-bench"
 PARTITIONS = 3
@@ -84,7 +87,7 @@ class Bench:
                 subprocess.Popen(
                     [sys.executable, "-m", "tests.bench.throughput",
                      json.dumps([self.bootstrap, process, share, folder])],
-                    stdin=subprocess.PIPE, stdout=subprocess.PIPE,
+                    stdin=subprocess.PIPE, stdout=subprocess.PIPE, start_new_session=True,
                 )
                 for process in range(self.processes)
             ]  # fmt: skip
@@ -127,6 +130,7 @@ def rate_of(output: str, records: int, errors: str = "") -> float:
 
 def send(bootstrap: str, process: int, records: int, folder: str) -> dict[str, float]:
     """Send so many records as the real producer does, once told to, with its whole history."""
+    give_way(PRODUCER_NICENESS)
     producer, recorder = open_recorded(bootstrap, TOPIC, PARTITIONS, Path(folder), process=process)
     # Until it knows the topic's leaders a producer cannot send.
     producer.poll(0.5)
