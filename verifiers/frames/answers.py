@@ -93,6 +93,8 @@ FAMILIES: tuple[Family, ...] = (
 """The answers that only what is written here explains."""
 
 _NAME = r"(?:^|: |code=)(_?[A-Z][A-Z0-9_]+)[:,]"
+# librdkafka reports a connection that ends during a login as _AUTHENTICATION; no broker answered.
+_UNANSWERED_LOGIN = r"_AUTHENTICATION: .* failed: Local: (?:Broker transport failure|Timed out)"
 
 
 @shared_frame("answers")
@@ -113,7 +115,8 @@ def answers(sends: DataFrame, txns: DataFrame, events: DataFrame) -> DataFrame:
     of_txns = txns.where(F.col("error").isNotNull()).select(
         "process", "error", F.lit("txn").alias("to"), ended
     )
-    of_events = events.where(F.col("f") == "error").select(
+    answered = (F.col("f") == "error") & ~F.col("detail").rlike(_UNANSWERED_LOGIN)
+    of_events = events.where(answered).select(
         "process", error_in(F.col("detail")).alias("error"), F.lit("event").alias("to"),
         "topic", "partition", "time_ns", F.col("detail").alias("words"),
     )  # fmt: skip

@@ -9,6 +9,15 @@ S = 1_000_000_000
 _LONG_AFTER = 90 * S
 """The fault of every story is in force at 1 s; so long after it nothing is explained by it."""
 
+_LOGIN_CUT_OFF = (
+    "_AUTHENTICATION: sasl_ssl://127.0.0.1:39049/2: SASL SCRAM-SHA-512 mechanism handshake failed: "
+    "Local: Broker transport failure: broker's supported mechanisms: (n/a)"
+)
+_LOGIN_TIMED_OUT = (
+    "_AUTHENTICATION: SASL authentication error: SaslAuthenticateRequest failed: Local: Timed out"
+)
+_LOGIN_REFUSED = "_AUTHENTICATION: Authentication failed: Invalid username or password"
+
 _PROTOCOL = "the error codes of the Kafka protocol say what a broker means"
 
 
@@ -67,6 +76,15 @@ STORIES = (
             told(9, "_TRANSPORT: localhost:1/1: Disconnected (after 123ms in state UP)"),
             told(9, "commit: REQUEST_TIMED_OUT: Broker: Request timed out"),
             refused(fail(1, 2), "the client ended before it learnt the outcome"),
+        ],
+    ),
+    Story(
+        title="a login that got no answer is no refusal",
+        why="librdkafka names whatever ends a SASL exchange _AUTHENTICATION",
+        ops=[told(9, _LOGIN_CUT_OFF), told(9, _LOGIN_TIMED_OUT), told(9, _LOGIN_REFUSED)],
+        finds=[
+            row("unexplained-answer", "settings", topic=None, partition=None, process=9, at_s=2,
+                error="_AUTHENTICATION", to="event", words=_LOGIN_REFUSED),
         ],
     ),
     Story(
