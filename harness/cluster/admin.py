@@ -203,13 +203,18 @@ class Admin:
             return False
         return True
 
+    @property
+    def deletes_topics(self) -> bool:
+        """Whether brokers of this version delete topics unless told otherwise."""
+        return self._version >= FIRST_DELETIONS
+
     def delete_topics(self, names: Collection[str], *, timeout_s: float = 30.0) -> None:
         """Delete topics, where brokers do so unless told otherwise.
 
         Raises:
             ClusterBroken: one could not be deleted.
         """
-        if self._version < FIRST_DELETIONS:
+        if not self.deletes_topics:
             return
 
         def delete() -> None:

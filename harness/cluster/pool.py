@@ -22,7 +22,9 @@ class ClusterPool:
     One that runs already, outside Docker, is neither started nor removed.
 
     Runs do not disturb each other: each has a topic of its own, and a cluster is given to another
-    run only if every fault in it was healed and every ISR in it is full.
+    run only if every fault in it was healed and every ISR in it is full. Brokers before 1.0 do
+    not delete topics, and a log that one run damaged can keep a broker from starting in the next:
+    each run gets new ones.
 
     Attributes:
         keeps: whether a sound cluster is kept for the next run that wants one just like it.
@@ -61,7 +63,8 @@ class ClusterPool:
             is_sound: whether every fault in it was healed, and all its brokers run.
             say: is told if something was left behind.
         """
-        if self.keeps and is_sound and not isinstance(cluster, OutsideCluster):
+        is_kept = self.keeps and is_sound and cluster.admin.deletes_topics
+        if is_kept and not isinstance(cluster, OutsideCluster):
             try:
                 cluster.agent.heal_all()
                 cluster.admin.delete_topics(topics)

@@ -18,6 +18,7 @@ class Cluster:
     def __init__(self) -> None:
         self.calls: list[str] = []
         self.broken: str = ""
+        self.deletes_topics = True
         self.agent = self.admin = self
 
     def heal_all(self) -> None:
@@ -106,6 +107,18 @@ def test_a_cluster_that_is_not_sound_or_not_to_be_kept_is_removed(
 ) -> None:
     assert use(ClusterPool(keeps=True), run_dir, is_sound=False).calls == ["shut_down"]
     assert use(ClusterPool(), run_dir).calls == ["shut_down"]
+
+
+def test_a_cluster_that_does_not_delete_topics_is_removed(
+    launched: list[Any], run_dir: RunDir
+) -> None:
+    pool = ClusterPool(keeps=True)
+    cluster: Any = pool.acquire(ClusterSpec(), run_dir, say=print)
+    cluster.deletes_topics = False
+
+    pool.release(cluster, ["night-1"], is_sound=True, say=print)
+
+    assert cluster.calls == ["shut_down"]
 
 
 def test_one_cluster_is_not_given_to_two_runs(launched: list[Any], run_dir: RunDir) -> None:
