@@ -16,6 +16,8 @@ _DEATH_S = 10.0
 _RESTART_S = 180.0
 _GIVES_UP_S = 20.0
 """Longer than a JVM needs to write that it starts, after which its log tells how it is, seconds."""
+_FAILED_STARTS = (1, 1, 1)
+"""The last exit statuses of a broker that refuses to start."""
 _TRAFFIC_S = 10.0
 _MENDED_S = 60.0
 """A broker that is just being started accepts nothing while its JVM loads, seconds."""
@@ -104,7 +106,9 @@ def restarted(
     """Start the JVMs, again where one does not stay; each must have a process again that answers.
 
     One that gives up before it has answered, and never comes to the end of its shutdown
-    (KAFKA-4039), is killed, named as `killed`, and started again.
+    (KAFKA-4039), is killed, named as `killed`, and started again. One that ends by itself at every
+    start, as on a log that it cannot recover, is named as `cannot_start`, and the healing is not
+    observed: that is Kafka's doing, which the verifier is to judge.
 
     Args:
         cluster: theirs.
@@ -112,20 +116,32 @@ def restarted(
         hung: those of them that were killed already, since they hung.
 
     Raises:
-        WaitTimeout: a victim does not answer.
+        WaitTimeout: a victim does not answer, for another reason.
     """
     restart = _Restart(cluster, [broker.node_id for broker in hung])
     for broker in victims:
         restart.start(broker)
-    _await_each(victims, restart.has_answered, timeout_s=_RESTART_S)
+    silent: list[Broker] = []
+    try:
+        _await_each(victims, restart.has_answered, timeout_s=_RESTART_S)
+    except WaitTimeout:
+        silent = [broker for broker in victims if broker.node_id not in restart.processes]
+        if not all(_cannot_start(cluster, broker) for broker in silent):
+            raise
     return Evidence(
         "heal",
-        observed=all(restart.processes.values()),
+        observed=not silent and all(restart.processes.values()),
         details={
             "process": {n: p and asdict(p) for n, p in restart.processes.items()},
             **({"killed": restart.killed} if restart.killed else {}),
+            **({"cannot_start": [broker.node_id for broker in silent]} if silent else {}),
         },
+        question="what does the broker's server.log say at its start?" if silent else "",
     )
+
+
+def _cannot_start(cluster: Processes, broker: Broker) -> bool:
+    return cluster.exit_statuses(broker)[-len(_FAILED_STARTS) :] == _FAILED_STARTS
 
 
 @dataclass(slots=True)

@@ -138,7 +138,8 @@ class Injector:
         finally:
             self.active.remove(entry)
         self._note({"id": fault_id, "event": "healed", "evidence": _json(evidence)})
-        self.tell(f"fault {fault_id}: {what} healed")
+        unseen = f"was not seen to be healed: {dict(evidence.details)}"
+        self.tell(f"fault {fault_id}: {what} {'healed' if evidence.observed else unseen}")
         return evidence
 
     def heal_all(self) -> None:

@@ -281,6 +281,34 @@ def test_an_old_broker_that_hangs_once_started_is_killed_to_heal_it(
     cluster.await_full_isr([topic], timeout_s=120)
 
 
+@pytest.mark.nightly
+def test_a_broker_that_cannot_load_its_logs_is_named_by_the_healing(
+    cluster: DockerCluster, leased: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    victim = cluster.brokers[0]
+    stray = "/var/lib/kafka/data/stray"
+
+    assert BrokerKill().inject(leased, [victim]).observed
+    try:
+        # Kafka refuses to start beside a folder that is named after no partition.
+        shell(victim.container, f"mkdir {stray}")
+
+        def has_failed_thrice() -> bool:
+            leased.start(victim)
+            return cluster.exit_statuses(victim)[-3:] == (1, 1, 1)
+
+        wait_until(has_failed_thrice, timeout_s=120, interval_s=1, what="three starts to fail")
+        with monkeypatch.context() as patch:
+            patch.setattr("faults.witness._RESTART_S", 5.0)
+            healed = BrokerKill().heal(leased, [victim])
+    finally:
+        shell(victim.container, f"rmdir {stray}")
+        assert BrokerKill().heal(leased, [victim]).observed
+
+    assert not healed.observed
+    assert healed.details["cannot_start"] == [victim.node_id]
+
+
 def test_a_link_is_cut_between_two_old_brokers_alone(cluster: DockerCluster, leased: Any) -> None:
     leader = wait_until(
         lambda: cluster.leader_of(READY, 0), timeout_s=60, what=f"a leader of {READY}-0"

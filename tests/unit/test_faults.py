@@ -460,6 +460,45 @@ def test_a_broker_that_gives_up_once_started_and_hangs_is_killed_to_heal_it(
     assert healed.details["killed"] == [1]
 
 
+class Unstartable(FakeCluster):
+    """Broker 1 never runs again; each start ends with these exit statuses."""
+
+    statuses: tuple[int, ...] = ()
+
+    def start(self, broker: Broker) -> None:
+        if broker.node_id == 1:
+            self.exits.setdefault(1, []).extend(self.statuses)
+        else:
+            super().start(broker)
+
+
+def test_a_broker_that_ends_at_every_start_is_named_and_not_proven_healed(
+    instant_time: list[float],
+) -> None:
+    cluster = Unstartable()
+    cluster.statuses = (1,)
+    leased = cluster.leased(LEASE)
+    BrokerKill().inject(leased, cluster.brokers[:2])
+
+    healed = BrokerKill().heal(leased, cluster.brokers[:2])
+
+    assert not healed.observed
+    assert healed.details["cannot_start"] == [1]
+
+
+@pytest.mark.parametrize("statuses", [(), (137,)], ids=["never started", "killed by somebody"])
+def test_a_broker_that_stays_down_for_another_reason_fails_the_healing(
+    instant_time: list[float], statuses: tuple[int, ...]
+) -> None:
+    cluster = Unstartable()
+    cluster.statuses = statuses
+    leased = cluster.leased(LEASE)
+    BrokerKill().inject(leased, ONE)
+
+    with pytest.raises(WaitTimeout, match="node 1 to answer"):
+        BrokerKill().heal(leased, ONE)
+
+
 def test_a_broker_that_is_slow_to_start_is_not_killed(instant_time: list[float]) -> None:
     class Slow(FakeCluster):
         def _answer(self, source: Broker, target: Broker) -> Answer:
