@@ -63,8 +63,8 @@ class ClusterPool:
             is_sound: whether every fault in it was healed, and all its brokers run.
             say: is told if something was left behind.
         """
-        is_kept = self.keeps and is_sound and cluster.admin.deletes_topics
-        if is_kept and not isinstance(cluster, OutsideCluster):
+        is_wanted = self.keeps and is_sound
+        if is_wanted and not isinstance(cluster, OutsideCluster) and cluster.admin.deletes_topics:
             try:
                 cluster.agent.heal_all()
                 cluster.admin.delete_topics(topics)
