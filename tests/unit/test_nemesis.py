@@ -122,10 +122,15 @@ def run(tmp_path: Path) -> Iterator[Run]:
         stop: threading.Event | None = None,
         lease_margin_s: float = 30.0,
         hands: Executor | None = None,
+        tell: Callable[[str], None] = lambda _: None,
         **more: Any,
     ) -> None:
         injector = Injector(
-            cluster=cluster, journal=journal, lease_margin_s=lease_margin_s, hands=hands or Inline()
+            cluster=cluster,
+            journal=journal,
+            tell=tell,
+            lease_margin_s=lease_margin_s,
+            hands=hands or Inline(),
         )
         settings = {"max_at_once": 1, "has_full_isr": lambda: True, **more}
         nemesis = Nemesis(injector=injector, seed=7, **settings)
@@ -180,6 +185,23 @@ def test_every_fault_ends_with_its_healing(tmp_path: Path, run: Run) -> None:
 
     assert [line["event"] for line in _journal(tmp_path)] == ["decided", "injected", "healed"]
     assert all(cluster.processes.values())
+
+
+@pytest.mark.parametrize(
+    ("observed", "words"), [(True, "healed"), (False, "was not seen to be healed: {'up': False}")]
+)
+def test_the_console_says_healed_only_if_a_witness_saw_it(
+    run: Run, observed: bool, words: str
+) -> None:
+    told: list[str] = []
+
+    class Witnessed(Recorded):
+        def heal(self, cluster: Cluster, victims: Sequence[Broker]) -> Evidence:
+            return Evidence("heal", observed=observed, details={"up": observed})
+
+    run(FakeCluster(), [_step(Witnessed("a", []), 1)], tell=told.append)
+
+    assert told[-1].partition(" on broker 1 ")[2] == words
 
 
 @pytest.mark.parametrize("second_at_s", [1, 3])
