@@ -412,7 +412,8 @@ def time_needed_s(runs_s: Sequence[float], judgings_s: Sequence[float], *, waiti
     """Return the time until one more run is judged, seconds.
 
     Those that wait are judged while it goes on, itself when nothing else does: so as fast as the
-    fastest, and not like the median, which shares the machine with a run.
+    fastest, and not like the median, which shares the machine with a run. The first judging does
+    not count as the fastest: it starts Spark, and can take ten times as long as the last.
 
     Args:
         runs_s: how long the runs so far took, at least one.
@@ -420,7 +421,7 @@ def time_needed_s(runs_s: Sequence[float], judgings_s: Sequence[float], *, waiti
         waiting: so many wait to be judged.
     """
     beside_s = waiting * median(judgings_s or [0.0])
-    return max(median(runs_s), beside_s) + min(judgings_s, default=0.0)
+    return max(median(runs_s), beside_s) + min(judgings_s[1:], default=0.0)
 
 
 def key_of(settings: Mapping[str, Any]) -> str:

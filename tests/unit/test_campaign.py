@@ -224,8 +224,13 @@ def test_one_run_that_took_long_does_not_end_a_campaign_before_its_time(
 
 @pytest.mark.parametrize(
     ("judgings_s", "waiting", "needed_s"),
-    [([], 1, 120), ([90, 30, 100], 0, 150), ([90, 30, 100], 1, 150), ([90, 30, 100], 2, 210)],
-    ids=["none was judged", "none waits", "one is judged beside", "they outlast the run"],
+    [
+        pytest.param([], 1, 120, id="none was judged"),
+        pytest.param([190], 1, 190, id="only the first was judged, which started Spark"),
+        pytest.param([90, 30, 100], 0, 150, id="none waits"),
+        pytest.param([90, 30, 100], 1, 150, id="one is judged beside"),
+        pytest.param([90, 30, 100], 2, 210, id="they outlast the run"),
+    ],
 )
 def test_what_waits_is_judged_while_one_more_run_goes_on(
     judgings_s: list[float], waiting: int, needed_s: float
