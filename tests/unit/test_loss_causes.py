@@ -10,7 +10,7 @@ from verifiers.replicas.copied import Replica
 from verifiers.situations.loss_causes import copies_destroyed, loss_causes, taken_notes
 
 ALL = (1, 2, 3)
-State = tuple[float, int, tuple[int, ...]]
+State = tuple[float, int | None, tuple[int, ...]]
 Cut = tuple[float, int, int]
 """When a fault cut which broker's log, and to which offset."""
 
@@ -140,6 +140,27 @@ def test_where_nobody_leads_the_log_goes_on_where_the_next_leader_says(tmp_path:
     assert row["words"] == (
         "broker 1 lost the lead of orders-0 to nobody at 10.0 s; the log went on at offset 40"
     )
+
+
+@pytest.mark.parametrize(
+    ("cut", "is_cut_later"),
+    [((15, 2, 40), True), ((15, 2, 41), False), ((5, 1, 40), False), ((35, 1, 40), False)],
+    ids=["the new leader", "above it", "before the change", "after the epoch began"],
+)
+def test_an_epoch_that_begins_where_a_fault_cut_says_nothing_of_the_change_before(
+    cut: Cut, is_cut_later: bool, tmp_path: Path
+) -> None:
+    states: list[State] = [(0, 1, ALL), (10, 2, (2,)), (20, None, (2,)), (30, 2, (2,))]
+    replica = Replica(
+        broker=2, topic="orders", partition=0, segments=(), sizes_bytes=(),
+        epochs=((0, 0), (3, 40)), high_watermark=None, recovery_point=None, log_start=0,
+        in_sync=True, leads=True,
+    )  # fmt: skip
+
+    row, *_ = loss_causes(story(tmp_path, 2, states, [cut]).events(), [replica])
+
+    assert (row["at_ns"], row["cut_to"], row["is_cut_later"]) == (10 * S, 40, is_cut_later)
+    assert ("went on at offset 40" in row["words"]) != is_cut_later
 
 
 @pytest.mark.parametrize(

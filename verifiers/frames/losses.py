@@ -96,7 +96,7 @@ def _explained(absent: DataFrame, loss_causes: DataFrame) -> DataFrame:
         )
     )
     # Before KIP-101 a change of leader leaves no trace of where the new leader's log went on.
-    is_vague = cause["cut_to"].isNull() | absent["offset"].isNull()
+    is_vague = cause["cut_to"].isNull() | cause["is_cut_later"] | absent["offset"].isNull()
     # What a log that was cut did not hold yet has not been taken from it.
     took_it = cause["takes_a_copy"] & F.coalesce(absent["offset"] < cause["cut_end"], F.lit(True))
     return (

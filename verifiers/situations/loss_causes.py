@@ -144,13 +144,14 @@ def _of_change(
     starts: Mapping[TopicPartition, Sequence[tuple[int, int]]],
 ) -> dict[str, Any]:
     leader = change.after.leader
-    begin = _begin(change, starts)
+    epoch, begin = _next_epoch(change, starts)
+    is_cut_later = _is_cut_later(events, change, epoch, begin)
     led = "nobody" if leader is None else f"broker {leader}"
     words = (
         f"broker {change.before.leader} lost the lead of {change.where} to {led} at "
         f"{_seconds(events, change.at_ns)}"
     )
-    if begin is not None:
+    if begin is not None and not is_cut_later:
         whose = "; the" if leader is None else ", whose"
         words += f"{whose} log went on at offset {begin:,}"
     if fault := events.cause_of(change):
@@ -160,6 +161,7 @@ def _of_change(
     return _row(
         *change.partition, words,
         at_ns=change.at_ns, until_ns=until_ns, cut_to=begin, is_lead=True,
+        is_cut_later=is_cut_later,
     )  # fmt: skip
 
 
@@ -172,7 +174,7 @@ def _of_last_known(
         f"broker {change.after.leader} led {change.where}, neither in the ISR nor eligible, from "
         f"{_seconds(events, change.at_ns)} on"
     )
-    begin = _begin(change, starts)
+    _, begin = _next_epoch(change, starts)
     if begin is not None:
         words += f" at offset {begin:,}"
     return _row(
@@ -181,15 +183,33 @@ def _of_last_known(
     )  # fmt: skip
 
 
-def _begin(
+def _next_epoch(
     change: LeaderChange, starts: Mapping[TopicPartition, Sequence[tuple[int, int]]]
-) -> int | None:
-    """Return the offset at which the log went on, under the next leader if nobody led at first.
+) -> tuple[int, int] | tuple[None, None]:
+    """Return the first leader epoch since a change that replicas still know, and its first offset.
 
-    None if no epoch tells.
+    Both are None if they know none.
     """
     epochs = starts.get(change.partition, ())
-    return next((since for epoch, since in epochs if epoch >= change.after.leader_epoch), None)
+    return next((each for each in epochs if each[0] >= change.after.leader_epoch), (None, None))
+
+
+def _is_cut_later(
+    events: RunEvents, change: LeaderChange, epoch: int | None, begin: int | None
+) -> bool:
+    """Return whether a fault cut a log to where an epoch begins, after a change and before it.
+
+    The epoch then tells what the fault left, not where the log went on after the change.
+    """
+    if epoch is None or begin is None:
+        return False
+    states = events.timeline.states[change.partition]
+    begun_ns = next((each.from_ns for each in states if each.leader_epoch >= epoch), FOR_EVER_NS)
+    return any(
+        cut.cause and cut.topic_partition == change.partition and cut.to <= begin
+        for at_ns, cut in events.cuts
+        if change.at_ns < at_ns < begun_ns
+    )
 
 
 def _of_cut(events: RunEvents, at_ns: int, cut: Cut) -> dict[str, Any]:

@@ -112,6 +112,18 @@ STORIES = (
         },
         finds=[lost_by_damage("explained")],
     ),
+    Story(
+        title="lost power is told of before a change of leader whose epoch it took from the log",
+        why="KIP-966: the last replica in sync had the record when it was elected",
+        ops=[ok(*A, 0), ok(*B, 1), ok(*C, 2), final(Rec(*A, 0), Rec(*C, 2))],
+        timeline={
+            "loss_causes": [
+                cause_of_loss(cut_to=1, is_lead=True, is_cut_later=True, words="an election"),
+                _lost_power(at_ns=5, cut_end=2),
+            ]
+        },
+        finds=[lost_by_damage("partly-destroyed")],
+    ),
     *(
         Story(
             title=f"a cut behind lost power of a broker that led {since} makes a loss {kind}",
