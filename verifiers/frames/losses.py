@@ -95,7 +95,8 @@ def _explained(absent: DataFrame, loss_causes: DataFrame) -> DataFrame:
             & (lies_above | holds_another)
         )
     )
-    # Before KIP-101 a change of leader leaves no trace of where the new leader's log went on.
+    # Before KIP-101 a change of leader leaves no trace of where the new leader's log went on; since
+    # then a later cut can erase that trace.
     is_vague = cause["cut_to"].isNull() | cause["is_cut_later"] | absent["offset"].isNull()
     # What a log that was cut did not hold yet has not been taken from it.
     took_it = cause["takes_a_copy"] & F.coalesce(absent["offset"] < cause["cut_end"], F.lit(True))
