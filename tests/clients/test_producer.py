@@ -68,25 +68,6 @@ def test_nothing_of_a_killed_producer_is_unaccounted_for(run: Run) -> None:
     assert "crash" in {event["f"] for event in run.rows("event") if event["process"] == 0}
 
 
-@pytest.mark.parametrize("partitions", [1, PARTITIONS])
-def test_each_partition_is_quiet_in_its_turn(run: Run, partitions: int) -> None:
-    producer = run.start(PRODUCER, rate_per_s=500, partitions=partitions, quiet_s=0.4)
-    # Two rounds: what is quiet first, or last, has no record on one side.
-    producer.await_total("ok", 2 * max(2, partitions) * 200)
-
-    assert producer.stop() == 0
-
-    seal(run.folder)
-    sends = run.rows("send")
-    assert {row["type"] for row in sends} == {"ok"}
-    for partition in range(partitions):
-        times = sorted(row["invoke_ns"] for row in sends if row["partition"] == partition)
-        quiet_ns, last = max((later - earlier, earlier) for earlier, later in pairwise(times))
-        assert quiet_ns >= 0.35e9
-        meanwhile = {row["partition"] for row in sends if last < row["invoke_ns"] < last + quiet_ns}
-        assert bool(meanwhile) is (partitions > 1)
-
-
 def test_a_producer_whose_harness_died_ends_by_itself(run: Run) -> None:
     producer = run.start(PRODUCER)
     producer.await_total("ok", 1)
@@ -230,12 +211,20 @@ def test_wrong_settings_end_with_one_sentence_and_exit_code_2(run: Run) -> None:
     assert "'topic' is 7 and should be a str" in (run.folder / "0.log").read_text()
 
 
-def here(bootstrap: str, folder: Path, *, life_s: float = 0.0, **config: Any) -> SendingProducer:
+def here(
+    bootstrap: str,
+    folder: Path,
+    *,
+    partitions: int = 1,
+    quiet_s: float = 0.0,
+    life_s: float = 0.0,
+    **config: Any,
+) -> SendingProducer:
     """Return a producer in this process."""
     settings = ProducerSettings(
         run_id=RUN_ID, seed=7, process=9, history=str(folder / "9.frames"),
-        bootstrap=bootstrap, topic=TOPIC, partitions=1, record_size_bytes=100, life_s=life_s,
-        single_attempt=False, flush_s=5.0,
+        bootstrap=bootstrap, topic=TOPIC, partitions=partitions, record_size_bytes=100,
+        quiet_s=quiet_s, life_s=life_s, single_attempt=False, flush_s=5.0,
         config={**producer_config(Contract()), "log_level": 0, **config},
     )  # fmt: skip
     return SendingProducer(settings)
@@ -249,6 +238,37 @@ def rows_here(folder: Path, table: bytes) -> list[dict[str, Any]]:
         if (batch.schema.metadata or {}).get(b"table") == table
         for row in batch.to_pylist()
     ]
+
+
+@pytest.mark.parametrize(
+    ("partitions", "expected"),
+    [
+        (1, [set(), {0}, set(), {0}, set()]),
+        (PARTITIONS, [{1, 2, 3}, {0, 2, 3}, {0, 1, 3}, {0, 1, 2}, {1, 2, 3}]),
+    ],
+)
+def test_each_partition_is_quiet_in_its_turn(
+    run: Run, instant_time: list[float], partitions: int, expected: list[set[int]]
+) -> None:
+    # On the test's clock: on a real one, a stalled producer looks like a quiet partition.
+    raw = run.folder / "history" / "raw"
+    producer = here(run.kafka.bootstrap, raw, partitions=partitions, quiet_s=10.0)
+    turns_s = range(1000, 1050, 10)
+
+    for begin_s in turns_s:
+        for after_s in (1.0, 9.0):
+            instant_time[0] = begin_s + after_s
+            producer.send(20)
+
+    producer.drain(lambda: 60.0)
+    producer.recorder.close(used=producer.used)
+    seal(run.folder)
+    sends = run.rows("send")
+    assert {row["type"] for row in sends} == {"ok"}
+    assert [
+        {row["partition"] for row in sends if begin_s < row["invoke_ns"] / 1e9 < begin_s + 10}
+        for begin_s in turns_s
+    ] == expected
 
 
 def test_a_producer_whose_time_is_over_is_replaced_when_its_records_are_sent(

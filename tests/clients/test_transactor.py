@@ -13,7 +13,7 @@ from tests.clients.mock_kafka import PARTITIONS, RUN_ID, TOPIC, MockKafka, Run, 
 from workloads.control import Control
 from workloads.transaction import Owner, TransactionFailed
 from workloads.transactional import Transactional
-from workloads.transactor import Transactor, TransactorSettings
+from workloads.transactor import MOST_WAIT_S, Transactor, TransactorSettings
 
 WORKLOAD = Transactional(
     partitions=PARTITIONS, producers=1, transformers=1, consumers=0, uncommitted=0, subscribers=0,
@@ -90,30 +90,6 @@ def test_a_killed_client_leaves_its_transaction_and_its_sends_in_doubt(run: Run)
     assert {row["txn"] for row in sends if row["type"] == "ok"} == committed
     assert {row["type"] for row in sends} == {"ok", "info"}
     assert not committed & {row["txn"] for row in sends if row["type"] == "info"}
-
-
-def test_one_transaction_in_ten_rests_in_its_middle_until_the_client_is_told_to_stop(
-    run: Run,
-) -> None:
-    client = run.start(SENDING, abort_share=0.0, rate_per_s=500, think_s=1.0)
-    client.await_total("committed", 60)
-
-    assert client.stop() == 0
-
-    seal(run.folder)
-    txns = run.rows("txn")
-    took_s = [(row["complete_ns"] - row["invoke_ns"]) / 1e9 for row in txns]
-    rested = [seconds for seconds in took_s if seconds > 0.1]
-    assert {row["type"] for row in txns} == {"ok"}
-    assert len(txns) / 30 < len(rested) < len(txns) / 4
-    assert max(rested) > 0.5
-
-    endless = run.start(
-        SENDING, history=str(run.folder / "1.frames"), abort_share=0.0, think_s=600.0
-    )
-    # Whatever it says first, soon one of its transactions rests.
-    endless.await_total("committed", 0)
-    assert endless.stop() == 0
 
 
 def test_the_seed_draws_what_transactions_do(run: Run) -> None:
@@ -208,6 +184,22 @@ class Delivered:
         return self._told[2]
 
 
+def here(
+    folder: Path, control: Control, *, takeover_share: float = 0.0, think_s: float = 0.0
+) -> Transactor:
+    """Return a transactor in this process that has its transactional id."""
+    raw = folder / "history" / "raw"
+    raw.mkdir(parents=True)
+    settings = TransactorSettings(
+        run_id=RUN_ID, seed=7, process=5, history=str(raw / "5.frames"), bootstrap="",
+        topic=TOPIC, partitions=PARTITIONS, record_size_bytes=100, transactional_id="one",
+        most_sends=3, abort_share=0.0, takeover_share=takeover_share, timeout_s=60, think_s=think_s,
+    )  # fmt: skip
+    transactor = Transactor(settings, control)
+    transactor.open()
+    return transactor
+
+
 @pytest.mark.parametrize(
     ("is_fenced", "gets_the_id", "outcome", "events"),
     [
@@ -231,16 +223,8 @@ def test_a_commit_after_a_takeover_has_failed_for_certain_if_it_is_refused(
     monkeypatch.setattr(Scripted, "zombie_is_fenced", is_fenced)
     monkeypatch.setattr(Scripted, "successor_gets_the_id", gets_the_id)
     monkeypatch.setattr("workloads.transactor.TransactionalProducer", Scripted)
-    raw = tmp_path / "history" / "raw"
-    raw.mkdir(parents=True)
-    settings = TransactorSettings(
-        run_id=RUN_ID, seed=7, process=5, history=str(raw / "5.frames"), bootstrap="",
-        topic=TOPIC, partitions=PARTITIONS, record_size_bytes=100, transactional_id="one",
-        most_sends=3, abort_share=0.0, takeover_share=1.0, timeout_s=60,
-    )  # fmt: skip
-    transactor = Transactor(settings, Control())
+    transactor = here(tmp_path, Control(), takeover_share=1.0)
 
-    transactor.open()
     transactor.transact()
     transactor.recorder.close(used=transactor.used)
 
@@ -251,3 +235,42 @@ def test_a_commit_after_a_takeover_has_failed_for_certain_if_it_is_refused(
     assert told == events
     asked = [row["detail"] for row in done.rows("event") if row["f"] == "init"]
     assert [words == "unanswered" for words in asked] == [False, not gets_the_id]
+
+
+@pytest.mark.parametrize(("is_stopped", "longest_s"), [(False, 10.0), (True, MOST_WAIT_S)])
+def test_one_transaction_in_ten_rests_until_the_client_is_told_to_stop(
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+    instant_time: list[float],
+    is_stopped: bool,
+    longest_s: float,
+) -> None:
+    control = Control()
+
+    class Waiting(Scripted):
+        """Only its waits take time: on a real clock, a slow commit looks like a rest."""
+
+        def serve(self, wait_s: float) -> None:
+            instant_time[0] += wait_s
+            if is_stopped and wait_s:
+                control.stop.set()
+
+        def commit(self) -> None:
+            self.await_reports(lambda: True, limit_s=0.0)
+            self._sent.clear()
+
+    monkeypatch.setattr(Scripted, "made", [])
+    monkeypatch.setattr("workloads.transactor.TransactionalProducer", Waiting)
+    transactor = here(tmp_path, control, think_s=10.0)
+
+    for _ in range(300):
+        control.stop.clear()
+        transactor.transact()
+
+    transactor.recorder.close(used=transactor.used)
+    seal(tmp_path)
+    txns = Run(tmp_path, cast(MockKafka, None)).rows("txn")
+    took_s = [(row["complete_ns"] - row["invoke_ns"]) / 1e9 for row in txns]
+    assert {row["type"] for row in txns} == {"ok"}
+    assert 20 <= sum(seconds > 0 for seconds in took_s) <= 40
+    assert max(took_s) == pytest.approx(longest_s, rel=0.1)
