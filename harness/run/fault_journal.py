@@ -47,7 +47,7 @@ class FaultJournal(Journal):
                 "fault": what,
                 "target": entry["target"],
                 "victims": " ".join(map(str, entry["victims"])),
-                "hold_s": entry["hold_s"],
+                "hold_s": round(entry["hold_s"], 3),  # a sum of holds has digits that mean nothing
             }
         evidence = entry.get("evidence") or {"observed": None}
         details = evidence.get("details")

@@ -35,7 +35,7 @@ def test_each_line_of_the_journal_is_a_row_with_the_time_of_the_wall(tmp_path: P
     injector = Injector(cluster=FakeCluster(), journal=journal)
     cut = Header(
         fault_id="1", fault=Partition(listener="replication"), target="leader_of(orders, 0)",
-        at_s=1.0, hold_s=5.0,
+        at_s=1.0, hold_s=8.3 + 8.4,
     )  # fmt: skip
     entry = injector.inject(cut, injector.cluster.brokers[:2])
     assert entry is not None
@@ -53,7 +53,7 @@ def test_each_line_of_the_journal_is_a_row_with_the_time_of_the_wall(tmp_path: P
     assert tuple(rows[0]) == COLUMNS
     for row in rows[:3]:
         assert (row["fault"], row["target"], row["victims"], row["hold_s"]) == (
-            "partition(replication)", "leader_of(orders, 0)", "1 2", "5.0",
+            "partition(replication)", "leader_of(orders, 0)", "1 2", "16.7",
         )  # fmt: skip
     assert [row["observed"] for row in rows] == ["", "yes", "yes", "", ""]
     assert rows[1]["details"].startswith("{")
