@@ -24,9 +24,9 @@ serves all bugs; a bug's own flags belong to the contract, the workload or the c
 
 *Found* counts the goes, each with a seed of its own, in which one of the bug's anomalies was found
 where the contract forbids it. The time is that from the beginning of the search until the run that
-found it was judged; a go without a finding counts as the whole budget. Images are built before. The
-goal is for the median; of the bugs without one of their own, some one is to be found within
-{OTHERS_GOAL_MIN:g} minutes. *False alarms* are goes that found the bug where it is fixed.
+found it was judged; a go without a finding counts as the whole budget. Images and clients are made
+before. The goal is for the median; of the bugs without one of their own, some one is to be found
+within {OTHERS_GOAL_MIN:g} minutes. *False alarms* are goes that found the bug where it is fixed.
 
 This page is written by the command; all but its notes is written anew:
 

@@ -32,6 +32,7 @@ from typing import Any
 from harness.campaigns.configure import Overrides, configure
 from harness.cli.console import say
 from harness.cli.process import INTERRUPTED, stoppable
+from harness.core.client_library import ClientLibrary
 from harness.core.cluster import ClusterSpec
 from harness.core.duration import parse_duration_s
 from harness.core.errors import (
@@ -45,6 +46,7 @@ from harness.core.fault import describe, phrase
 from harness.core.run_dir import SCHEMA, Journal, canonical_json, write_atomically
 from harness.core.schedule import Mix
 from harness.core.verdict import Verdict
+from harness.machine.client_packages import ensure_client
 from harness.machine.images import ensure_agent_image, ensure_broker_image
 from tests.bench._bugs import BUGS, OTHERS_GOAL_MIN, Bug, Side, bugs_of
 from tests.bench._goals import exit_code
@@ -390,10 +392,12 @@ def search(wanted: Wanted, store: Path, stop: threading.Event) -> Go:
 
 
 def prepare(wanted: Wanted) -> None:
-    """Build the images that a search needs: how long that takes says nothing of the search."""
-    kafka = wanted.bug.version(wanted.side).kafka or ClusterSpec().kafka
-    ensure_broker_image(kafka, say=say)
+    """Make a search's images and its client: how long that takes says nothing of the search."""
+    version = wanted.bug.version(wanted.side)
+    ensure_broker_image(version.kafka or ClusterSpec().kafka, say=say)
     ensure_agent_image(say=say)
+    if version.client:
+        ensure_client(ClientLibrary.parse(version.client), say=say)
 
 
 def run_search(command: Sequence[str], log: Path, stop: threading.Event) -> tuple[int, str]:

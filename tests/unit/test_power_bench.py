@@ -483,6 +483,27 @@ def test_what_cannot_be_measured_is_refused_before_anything_starts(
 # -- one search ------------------------------------------------------------------------------------
 
 
+@pytest.mark.parametrize(
+    ("bug", "needed"),
+    [
+        ("kip101-loss", ["0.11.0.3"]),
+        ("kafka19012", [ClusterSpec().kafka, "java:3.9.2"]),
+        ("rdk4844", [ClusterSpec().kafka, "librdkafka:2.13.2"]),
+    ],
+)
+def test_the_image_and_the_client_of_a_search_are_made_before_it(
+    monkeypatch: pytest.MonkeyPatch, bug: str, needed: list[str]
+) -> None:
+    made: list[str] = []
+    monkeypatch.setattr(power, "ensure_agent_image", lambda say: None)
+    for maker in ("ensure_broker_image", "ensure_client"):
+        monkeypatch.setattr(power, maker, lambda what, say: made.append(str(what)))
+
+    power.prepare(wanted(BUGS[bug], side="fixed"))
+
+    assert made == needed
+
+
 @pytest.fixture
 def child(monkeypatch: pytest.MonkeyPatch) -> Callable[[str], None]:
     """Replace the program of a search by another."""
