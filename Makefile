@@ -8,6 +8,9 @@ SEED ?= 7
 OLD_KAFKA := 0.10.2.2
 # Two files at a time, the longest first as their names happen to sort.
 TWO_FILES := --numprocesses=2 --dist=loadfile --no-loadscope-reorder
+# Runs its versions of Kafka side by side, so no other file runs beside it: with a third cluster on two
+# cores a broker got a tenth of a core, and did not start in three minutes.
+CLAIMS := tests/suites/test_claims.py
 BENCHES ?= segments verify verify-ops op-cycles verify-runs recording throughput faults start-up
 
 VENV := .venv
@@ -18,7 +21,7 @@ LIMIT := $(shell command -v timeout >/dev/null 2>&1 && echo timeout 1800)
 # Clients and tests are hundreds of processes: where bytecode is forbidden, each compiles all it needs.
 export PYTHONDONTWRITEBYTECODE :=
 
-.PHONY: run test quick night-test night-spark night-suites drawn mutants lint images unit clients spark stories suites benches contracts gallery doctor clean ready
+.PHONY: run test quick night-test night-spark night-suites night-claims drawn mutants lint images unit clients spark stories suites benches contracts gallery doctor clean ready
 .DELETE_ON_ERROR:
 
 run: ready
@@ -37,7 +40,7 @@ quick: $(INSTALLED)
 # What takes minutes for one sentence, and what is drawn anew each time: before a release. A part that
 # fails does not keep the others from being run.
 night-test: ready
-	@$(MAKE) --no-print-directory --keep-going --jobs=1 night-spark night-suites drawn mutants benches
+	@$(MAKE) --no-print-directory --keep-going --jobs=1 night-spark night-suites night-claims drawn mutants benches
 
 night-spark: $(INSTALLED)
 	@echo "== nightly: Spark and clients"
@@ -45,7 +48,11 @@ night-spark: $(INSTALLED)
 
 night-suites: $(INSTALLED)
 	@echo "== nightly: suites"
-	@$(BIN)/pytest -m nightly $(TWO_FILES) --durations=12 tests/suites
+	@$(BIN)/pytest -m nightly $(TWO_FILES) --durations=12 --ignore=$(CLAIMS) tests/suites
+
+night-claims: $(INSTALLED)
+	@echo "== nightly: claims"
+	@$(BIN)/pytest -m nightly --durations=2 $(CLAIMS)
 
 drawn: $(INSTALLED)
 	@echo "== histories drawn anew, by the thousand"
@@ -81,7 +88,9 @@ images: $(INSTALLED)
 
 suites: $(INSTALLED)
 	@echo "== suites: real clusters, real faults"
-	@$(BIN)/pytest $(TWO_FILES) --durations=12 --chaos-seed=$(SEED) tests/suites examples/test_orders_survive.py
+	@$(BIN)/pytest $(TWO_FILES) --durations=12 --chaos-seed=$(SEED) --ignore=$(CLAIMS) \
+	  tests/suites examples/test_orders_survive.py
+	@$(BIN)/pytest --durations=2 --chaos-seed=$(SEED) $(CLAIMS)
 
 benches: $(INSTALLED)
 	@echo "== benches: each ends with 1 below its goal"
