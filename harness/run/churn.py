@@ -78,7 +78,7 @@ class Churn:
         """Make the moves; returns when all have been seen, or their time is over.
 
         Each waits for the group where it has to; those that could only begin long after the last
-        one was planned are left out.
+        one was planned are left out, except the join that gives an empty group a member.
 
         Args:
             stop: when set, no more moves are made.
@@ -97,7 +97,8 @@ class Churn:
                 pause(_TICK_S, self._stop)
             if self._stop.is_set():
                 return
-            if time.monotonic_ns() > begin_ns + int((self._moves[-1].at_s + _LATE_S) * 1e9):
+            is_late = time.monotonic_ns() > begin_ns + int((self._moves[-1].at_s + _LATE_S) * 1e9)
+            if is_late and (move.kind != "join" or self._staying()):
                 # The faults are over by now, and nobody would be hit in the middle of a move.
                 break
             self._make(f"m{number}", move)
@@ -244,14 +245,13 @@ class Churn:
         self._say(client, "joins")
         self._made(number, "join", client)
 
+    def _staying(self) -> list[ClientProcess]:
+        return [c for c in self._members if c.is_running and c.spec.process not in self._leaving]
+
     def _victims(self, random: Random, move: Move) -> list[ClientProcess]:
         """Return one of those that are in the group, if another one is; or all, if all are."""
         self._observe()
-        running = [
-            client
-            for client in self._members
-            if client.is_running and client.spec.process not in self._leaving
-        ]
+        running = self._staying()
         # Who was not seen to come cannot be seen to go.
         there = [client for client in running if client.spec.process in self._present]
         if move.everyone:

@@ -82,12 +82,14 @@ class FakeWatch:
         self.blind = False
         self.strangers: tuple[str, ...] = ()
         self.hidden: int | None = None
+        self.hidden_until_ns = 1 << 62
         self._asked_ns = 0
 
     @property
     def view(self) -> GroupView:
         there = [c for c in self.context.clients if c.is_running or self.blind]
-        there = [client for client in there if client.spec.process != self.hidden]
+        if time.monotonic_ns() < self.hidden_until_ns:
+            there = [client for client in there if client.spec.process != self.hidden]
         self._asked_ns = max(self._asked_ns, time.monotonic_ns() + 1)
         return GroupView(
             asked_ns=self._asked_ns,
@@ -290,6 +292,20 @@ def test_moves_that_could_only_begin_long_after_the_last_was_planned_are_left_ou
 
     # The first one waits for half a minute.
     assert [move.id for move in recorded(context).moves] == ["m1", "m2", "m3"]
+
+
+@pytest.mark.parametrize("kind", ["leave", "crash"])
+def test_a_group_that_all_have_left_gets_a_member_however_late_it_is(
+    tmp_path: Path, kind: MoveKind
+) -> None:
+    context, watch = make(tmp_path)
+    watch.hidden, watch.hidden_until_ns = 200, time.monotonic_ns() + 20 * 10**9
+    join = Move(at_s=1, kind="join")
+
+    run(context, watch, Move(at_s=1, kind=kind, everyone=True), join, join)
+
+    assert [client.is_running for client in context.clients] == [False, False, True]
+    assert recorded(context).why_not() == []
 
 
 def test_an_interrupted_run_makes_no_more_moves(tmp_path: Path) -> None:
