@@ -8,9 +8,10 @@ SEED ?= 7
 OLD_KAFKA := 0.10.2.2
 # Two files at a time, the longest first as their names happen to sort.
 TWO_FILES := --numprocesses=2 --dist=loadfile --no-loadscope-reorder
-# Runs its versions of Kafka side by side, so no other file runs beside it: with a third cluster on two
-# cores a broker got a tenth of a core, and did not start in three minutes.
+# Each of these runs two clusters side by side, so no other file runs beside it: with a third cluster on
+# two cores a broker got a tenth of a core, and did not start in three minutes.
 CLAIMS := tests/suites/test_claims.py
+TWO_CLUSTERS := $(CLAIMS) tests/suites/test_ended_early.py
 BENCHES ?= segments verify verify-ops op-cycles verify-runs recording throughput faults start-up
 
 VENV := .venv
@@ -88,9 +89,9 @@ images: $(INSTALLED)
 
 suites: $(INSTALLED)
 	@echo "== suites: real clusters, real faults"
-	@$(BIN)/pytest $(TWO_FILES) --durations=12 --chaos-seed=$(SEED) --ignore=$(CLAIMS) \
+	@$(BIN)/pytest $(TWO_FILES) --durations=12 --chaos-seed=$(SEED) $(TWO_CLUSTERS:%=--ignore=%) \
 	  tests/suites examples/test_orders_survive.py
-	@$(BIN)/pytest --durations=2 --chaos-seed=$(SEED) $(CLAIMS)
+	@$(BIN)/pytest --durations=4 --chaos-seed=$(SEED) $(TWO_CLUSTERS)
 
 benches: $(INSTALLED)
 	@echo "== benches: each ends with 1 below its goal"
