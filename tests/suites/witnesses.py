@@ -78,6 +78,15 @@ def await_connects(container: str, host: str, port: int = 9092) -> None:
     )
 
 
+def await_started(container: str) -> None:
+    """Wait for a broker that starts to listen: beside another cluster that took over 30 s."""
+    wait_until(
+        lambda: connects(container, "localhost"),
+        timeout_s=180,
+        what=f"the broker of {container} to listen",
+    )
+
+
 def ends(cluster: DockerCluster, leader: Broker) -> tuple[Broker, Broker]:
     """The ends of a link: the leader and a follower."""
     follower = wait_until(
