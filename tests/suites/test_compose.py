@@ -14,6 +14,7 @@ import pytest
 from harness.machine.images import DEFAULT_KAFKA
 from tests.suites.conftest import build_foreign_image
 from tests.suites.known_defects import assert_nothing_new
+from tests.suites.leftovers import left_behind
 from tests.suites.recorded import lost_records
 
 pytestmark = pytest.mark.docker
@@ -57,16 +58,6 @@ def nothing_new(done: subprocess.CompletedProcess[str], store: Path) -> tuple[di
     return json.loads(done.stdout), folder
 
 
-def left_behind(run_name: str) -> list[object]:
-    engine = docker.from_env()
-    ours: dict[str, str | list[str] | bool] = {"label": f"kafka-chaos.run={run_name}"}
-    return [
-        *engine.containers.list(all=True, filters=ours),
-        *engine.networks.list(filters=ours),
-        *engine.volumes.list(filters=ours),
-    ]
-
-
 def test_brokers_of_a_foreign_image_are_broken_and_healed_with_proof(
     tmp_path: Path, environment: dict[str, str]
 ) -> None:
@@ -92,7 +83,7 @@ def test_brokers_of_a_foreign_image_are_broken_and_healed_with_proof(
     for name in ("kafka-1", "kafka-2", "kafka-3"):
         kept = {path.name for path in (folder / "cluster" / name).iterdir()}
         assert kept >= {"effective.json", "server.log", "gc.log"}
-    assert left_behind(folder.name) == []
+    assert left_behind(folder) == []
 
 
 @pytest.mark.nightly
@@ -130,7 +121,7 @@ def test_a_name_that_is_taken_ends_the_run_and_leaves_its_owner_alone(
     assert "container name kafka-2" in " ".join(done.stderr.split())
     assert "Traceback" not in done.stderr
     assert docker.from_env().containers.get(taken_name).status == "running"
-    assert left_behind((tmp_path / "latest").resolve().name) == []
+    assert left_behind(tmp_path / "latest") == []
 
 
 @pytest.mark.parametrize(

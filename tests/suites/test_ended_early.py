@@ -16,6 +16,7 @@ import pytest
 
 from harness.cluster.agent import Agent
 from harness.core.wait import wait_until
+from tests.suites.leftovers import labels_of, left_behind
 
 pytestmark = pytest.mark.docker
 
@@ -50,7 +51,6 @@ def is_in_force(harness: Harness, store: Path) -> bool:
 def ended(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, tuple[Harness, Path]]]:
     """Two runs that were told to end with their first fault in force, each by its signal's name."""
     folder = tmp_path_factory.mktemp("ended")
-    # Runs of one seed that begin in the same second have one name.
     runs = {
         "SIGINT": (
             begin(folder / "sigint", "--faults", "broker_pause", "--seed", "7"),
@@ -83,25 +83,14 @@ def ended(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, tuple[
         subprocess.run([*CLI, "clean"], check=False, timeout=300)
 
 
-def left_behind(run: str) -> list[object]:
-    engine = docker.from_env()
-    label: dict[str, str | list[str] | bool] = {"label": f"kafka-chaos.run={run}"}
-    return [
-        *engine.containers.list(all=True, filters=label),
-        *engine.networks.list(filters=label),
-        *engine.volumes.list(filters=label),
-    ]
-
-
 def test_leases_heal_what_a_killed_harness_left_broken_and_its_history_is_judged(
     ended: dict[str, tuple[Harness, Path]],
 ) -> None:
     _, store = ended["SIGKILL"]
     killed_run = (store / "latest").resolve()
     engine = docker.from_env()
-    run_label = f"kafka-chaos.run={killed_run.name}"
-    labelled: dict[str, str | list[str] | bool] = {"label": run_label}
-    (its,) = engine.containers.list(filters={"label": [run_label, "kafka-chaos.agent"]})
+    labels = labels_of(killed_run)
+    (its,) = engine.containers.list(filters={"label": [*labels, "kafka-chaos.agent"]})
     agent = Agent(its)
 
     def leases() -> list[object]:
@@ -117,7 +106,7 @@ def test_leases_heal_what_a_killed_harness_left_broken_and_its_history_is_judged
     wait_until(lambda: not leases(), timeout_s=180, what="the leases to end", interval_s=1)
     healed = b"".join(agent.stream(["cat", "/run/kafka-chaos/healed.jsonl"])).splitlines()
     assert "mend" in {json.loads(line)["action"].split()[0] for line in healed}
-    for broker in engine.containers.list(filters=labelled):
+    for broker in engine.containers.list(filters={"label": labels}):
         if broker.id != its.id:
             network = f"--net=/proc/{broker.attrs['State']['Pid']}/ns/net"
             rules = b"".join(agent.stream(["nsenter", network, "iptables-save"]))
@@ -138,9 +127,10 @@ def test_leases_heal_what_a_killed_harness_left_broken_and_its_history_is_judged
     assert verdict["counts"]["acked"] > 1000
     assert "phantom" not in verdict["anomalies"]
 
+    assert its in left_behind(killed_run)
     cleaned = subprocess.run([*CLI, "clean"], check=False, timeout=300)
     assert cleaned.returncode == 0
-    assert left_behind(killed_run.name) == []
+    assert left_behind(killed_run) == []
 
 
 def test_the_first_ctrl_c_heals_and_judges_what_there_is(
@@ -155,7 +145,7 @@ def test_the_first_ctrl_c_heals_and_judges_what_there_is(
     assert verdict["verdict"] == "UNKNOWN"
     assert any("interrupted" in reason for reason in verdict["reasons"])
     assert verdict["faults"][0]["proven"], "what was injected was healed, and seen to be"
-    assert left_behind((store / "latest").resolve().name) == []
+    assert left_behind(store / "latest") == []
 
 
 def _command_line(process: Path) -> bytes:

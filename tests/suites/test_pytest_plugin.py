@@ -7,8 +7,9 @@ import subprocess
 import sys
 from pathlib import Path
 
-import docker
 import pytest
+
+from tests.suites.leftovers import left_behind
 
 pytestmark = [pytest.mark.docker, pytest.mark.nightly]
 
@@ -78,7 +79,7 @@ def test_all_workers_share_one_cluster_that_is_broken_behind_them(tmp_path: Path
     injected = [row for row in rows if row["event"] == "injected"]
     assert injected
     assert {row["observed"] for row in injected} == {"yes"}
-    assert left(folder.name) == []
+    assert left_behind(folder) == []
 
 
 def test_the_tests_of_a_module_share_a_cluster(tmp_path: Path) -> None:
@@ -88,9 +89,3 @@ def test_the_tests_of_a_module_share_a_cluster(tmp_path: Path) -> None:
 
     assert "2 passed" in done.stdout, done.stdout + done.stderr
     assert len(set(re.findall(r"BOOTSTRAP (127\S+)", done.stdout))) == 1
-
-
-def left(run: str) -> list[str]:
-    """The containers of a run that are still there."""
-    labels: dict[str, str | list[str] | bool] = {"label": f"kafka-chaos.run={run}"}
-    return [str(each.name) for each in docker.from_env().containers.list(all=True, filters=labels)]

@@ -7,11 +7,11 @@ import subprocess
 import sys
 from pathlib import Path
 
-import docker
 import pytest
 from confluent_kafka import Producer
 
 from harness.core.wait import wait_until
+from tests.suites.leftovers import left_behind
 
 pytestmark = [pytest.mark.docker, pytest.mark.nightly]
 
@@ -65,7 +65,4 @@ def test_a_cluster_for_others_is_broken_until_it_is_told_to_stop(tmp_path: Path)
     assert "no" not in seen
     injected = {row["id"] for row in told if row["event"] == "injected"}
     assert injected == {row["id"] for row in told if row["event"] == "healed"}
-    labels: dict[str, str | list[str] | bool] = {"label": f"kafka-chaos.run={folder.name}"}
-    engine = docker.from_env()
-    assert not engine.containers.list(all=True, filters=labels)
-    assert not engine.networks.list(filters=labels)
+    assert left_behind(folder) == []
