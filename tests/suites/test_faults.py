@@ -27,7 +27,6 @@ from tests.suites.witnesses import (
     accepted,
     await_connects,
     await_end,
-    await_started,
     await_states,
     connects,
     ends,
@@ -577,7 +576,9 @@ def test_whatever_is_broken_heals_by_itself_when_its_lease_ends(
     assert "KC-" in packet_filter(cluster, cut_off)
     wait_until(lambda: java_states(dead.container) == [], timeout_s=5, what="the death")
     await_states(frozen.container, ["S"])
-    await_started(dead.container)
+    await_states(dead.container, ["S"])
+    # A start has the limit that faults give it: beside another cluster one took over 30 s.
+    await_connects(dead.container, "localhost", timeout_s=180)
     for peer in (frozen, dead):
         await_connects(peer.container, f"broker-{cut_off.node_id}")
         await_connects(cut_off.container, f"broker-{peer.node_id}")

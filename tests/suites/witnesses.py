@@ -69,21 +69,12 @@ def connects(container: str, host: str, port: int = 9092) -> bool:
     return shell(container, f"timeout 2 bash -c '</dev/tcp/{host}/{port}'").returncode == 0
 
 
-def await_connects(container: str, host: str, port: int = 9092) -> None:
+def await_connects(container: str, host: str, port: int = 9092, *, timeout_s: float = 30) -> None:
     """Wait for a connection to open: on a busy machine the shell alone may take its two seconds."""
     wait_until(
         lambda: connects(container, host, port),
-        timeout_s=30,
+        timeout_s=timeout_s,
         what=f"a connection from {container} to {host}:{port}",
-    )
-
-
-def await_started(container: str) -> None:
-    """Wait for a broker that starts to listen: beside another cluster that took over 30 s."""
-    wait_until(
-        lambda: connects(container, "localhost"),
-        timeout_s=180,
-        what=f"the broker of {container} to listen",
     )
 
 
