@@ -128,7 +128,8 @@ class Sampler:
                     "isr-count", asked_ns, answered_ns,
                     broker=leader, topic=topic, partition=number, count=int(count),
                 )  # fmt: skip
-                if count < self._min_isr:
+                # A leader counts itself; a broker that does not lead yet says 0.
+                if 0 < count < self._min_isr:
                     self._confirmed[topic, number] = asked_about
 
     def _write(self, what: str, asked_ns: int, answered_ns: int, **more: object) -> None:

@@ -133,6 +133,12 @@ def test_a_leader_is_asked_until_it_knows_that_its_isr_is_too_small(sample: Samp
     assert "topic=orders" in cluster.asked[0][1]
 
 
+def test_a_leader_that_still_follows_is_asked_again(sample: Sample) -> None:
+    lines = sample(Cluster(counts=[0.0, 0.0, 1.0, 1.0]), lambda: {ORDERS: SMALL}, rounds=8)
+
+    assert [line["count"] for line in kinds(lines, "isr-count")] == [0, 0, 1]
+
+
 def test_a_new_shortage_is_asked_about_anew(sample: Sample) -> None:
     cluster = Cluster(counts=[1.0, 1.0, 1.0])
     states: Iterator[PartitionState] = iter([SMALL, SMALL, WHOLE, SMALL, SMALL])

@@ -216,6 +216,7 @@ def test_a_shortage_begins_when_the_leader_itself_has_said_so(tmp_path: Path) ->
         isr_count(9990, 1),  # the state changed while it was asked
         isr_count(25_000, 1),  # the committed state says otherwise
         isr_count(12_000, 1, broker=2),  # this is not the leader
+        isr_count(12_000, 0),  # it has not heard that it leads: the one before may still do so
     ],
 )
 def test_what_leader_and_committed_state_do_not_both_say_is_no_shortage(

@@ -29,10 +29,12 @@ def shortages(timeline: Timeline, min_isr: int) -> list[_Row]:
     next state is appended that has more of them, or another leader. `min_isr` is the lowest
     min.insync.replicas that was in force.
     """
+    # A leader counts itself. A broker that says 0 does not lead, and the one before it may still
+    # acknowledge with all its replicas.
     few = (
         sample
         for sample in timeline.samples
-        if sample.get("sample") == "isr-count" and int(sample["count"]) < min_isr
+        if sample.get("sample") == "isr-count" and 0 < int(sample["count"]) < min_isr
     )
     # A second answer within the same stretch adds nothing to the first.
     first: dict[tuple[str, int, int], _Row] = {}
