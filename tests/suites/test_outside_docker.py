@@ -69,9 +69,11 @@ def _run(cluster: DockerCluster, store: Path, *flags: str) -> dict[str, Any]:
 def test_faults_by_commands_are_proven_and_felt(
     cluster: DockerCluster, commands: str, tmp_path: Path
 ) -> None:
-    flags = ("--faults", commands, "--targets", "leader_of", "--hold", "4s-8s")
+    # Without the cluster's metadata log only the clients tell what was felt. Sends must be five
+    # times slower than in the quiet phase, where they take over a second on a busy machine.
+    flags = ("--faults", commands, "--targets", "leader_of", "--hold", "15s-17s")
 
-    verdict = _run(cluster, tmp_path / "runs", *flags, "--duration", "30s")
+    verdict = _run(cluster, tmp_path / "runs", *flags, "--duration", "45s")
 
     assert verdict["verdict"] == "UNKNOWN"
     assert any("replicas are not compared" in reason for reason in verdict["reasons"])
