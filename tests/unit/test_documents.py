@@ -95,8 +95,9 @@ def test_a_command_is_run_by_a_test_or_something_says_why_not() -> None:
     assert {pattern for pattern, _ in reasons} == NOT_RUN.keys(), "a reason for nothing"
     assert why_not_run("kafka-chaos run --seed 7") is None
     assert why_not_run("kafka-chaos nightly --budget 8h") is not None
-    # Whatever the documents begin with is run.
-    assert {command.split()[1] for command in shown() if why_not_run(command) is None} >= {
+    # Whatever the documents begin with is run. No search is: its default budget is all the time
+    # that a test has.
+    assert {command.split()[1] for command in shown() if why_not_run(command) is None} == {
         "run", "plan", "verify", "report", "matrix", "claims", "doctor", "list", "prune",
     }  # fmt: skip
 
