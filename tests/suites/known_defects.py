@@ -1,4 +1,4 @@
-"""Three defects of others that a gate meets now and then, told by their traces (docs/findings.md).
+"""Defects of others that a gate meets now and then, told by their traces (docs/findings.md).
 
 A run that shows one of them is INVALID, and rightly; a test that meets it has found nothing new.
 Each is told by what its cause leaves behind, never by the anomaly alone.
@@ -19,6 +19,14 @@ from tests.suites.recorded import lost_records, values
 _SKIPPED_MARKER = re.compile(
     r"Couldn't find leader endpoint for partitions (?:Hash)?Set\(([^)]*)\)"
 )
+_STALE_SEQUENCE = re.compile(
+    r"for producer (?P<producer>\d+) at offset \d+ in partition (?P<topic>\S+)-(?P<partition>\d+): "
+    r"(?P<sequence>\d+) \(incoming seq\. number\), \d+ \(earliest seen sequence\)"
+)
+_FATAL_SEQUENCE = re.compile(
+    r"ProduceRequest for (?P<topic>\S+) \[(?P<partition>\d+)\] .*?"
+    r"PID\{Id:(?P<producer>\d+),Epoch:\d+\}, base seq (?P<sequence>\d+),"
+)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -27,15 +35,16 @@ class KnownDefects:
 
     Attributes:
         sends: the sends that one of them concerns, rows of `history/send`.
-        transactions: theirs: process and number.
+        fatal_errors: those of producers that one of them has caused, rows of `anomalies`.
     """
 
     sends: tuple[dict[str, Any], ...]
+    fatal_errors: tuple[dict[str, Any], ...]
 
     @property
     def verdict(self) -> Verdict:
         """What a run is in which nothing else was found."""
-        return Verdict.INVALID if self.sends else Verdict.VALID
+        return Verdict.INVALID if self.sends or self.fatal_errors else Verdict.VALID
 
     @property
     def values(self) -> set[int]:
@@ -48,9 +57,9 @@ class KnownDefects:
         return {(send["process"], send["txn"]) for send in self.sends}
 
     def explain(self, offence: dict[str, Any]) -> bool:
-        """Return whether a row of `anomalies` is about one of these sends, or its transaction."""
+        """Return whether a row of `anomalies` is one of these errors, sends or transactions."""
         detail = dict(offence["detail"])
-        if offence["value"] in self.values:
+        if offence in self.fatal_errors or offence["value"] in self.values:
             return True
         if "txn" in detail and (offence["process"], int(detail["txn"])) in self.transactions:
             return True
@@ -68,14 +77,17 @@ def known_defects(run_dir: Path) -> KnownDefects:
     """Return what the known defects of librdkafka 2.16 and Kafka 4.3.1 have done to a run."""
     sends = ds.dataset(run_dir / "history" / "send").to_table().to_pylist()
     found = (_purged, _unmarked, _repeated)
-    return KnownDefects(sends=tuple(send for of in found for send in of(run_dir, sends)))
+    return KnownDefects(
+        sends=tuple(send for of in found for send in of(run_dir, sends)),
+        fatal_errors=tuple(_refused(run_dir)),
+    )
 
 
 def unexplained_offences(run_dir: Path, defects: KnownDefects) -> list[dict[str, Any]]:
     """Return the rows of `anomalies` that are not permitted and that no known defect explains."""
     report = json.loads((run_dir / "verdict.json").read_text())
     forbidden = {name for name, found in report["anomalies"].items() if not found["permitted"]}
-    rows = ds.dataset(run_dir / "anomalies").to_table().to_pylist()
+    rows = _offences(run_dir)
     return [row for row in rows if row["anomaly"] in forbidden and not defects.explain(row)]
 
 
@@ -85,6 +97,16 @@ def assert_nothing_new(run_dir: Path) -> Verdict:
     assert unexplained_offences(run_dir, known) == [], report["anomalies"]
     assert report["verdict"] == known.verdict.name, report["reasons"]
     return known.verdict
+
+
+def _offences(run_dir: Path) -> list[dict[str, Any]]:
+    rows: list[dict[str, Any]] = ds.dataset(run_dir / "anomalies").to_table().to_pylist()
+    return rows
+
+
+def _logged(run_dir: Path, pattern: re.Pattern[str]) -> list[re.Match[str]]:
+    logs = (run_dir / "cluster").glob("broker-*/server.log")
+    return [found for log in logs for found in pattern.finditer(log.read_text(errors="replace"))]
 
 
 def _purged(run_dir: Path, sends: list[dict[str, Any]]) -> list[dict[str, Any]]:
@@ -116,9 +138,8 @@ def _unmarked(run_dir: Path, sends: list[dict[str, Any]]) -> list[dict[str, Any]
     """
     partitions = {
         partition.strip()
-        for log in (run_dir / "cluster").glob("broker-*/server.log")
-        for skipped in _SKIPPED_MARKER.findall(log.read_text(errors="replace"))
-        for partition in skipped.split(",")
+        for skipped in _logged(run_dir, _SKIPPED_MARKER)
+        for partition in skipped[1].split(",")
     }
     final = values(run_dir, "final")
     return [
@@ -151,3 +172,18 @@ def _repeated(run_dir: Path, sends: list[dict[str, Any]]) -> list[dict[str, Any]
     ).fetchall()
     repeated = {value for (value,) in found}
     return [send for send in sends if send["value"] in repeated]
+
+
+def _refused(run_dir: Path) -> list[dict[str, Any]]:
+    """Return the fatal errors for a batch that a leader refused for its "earliest seen sequence".
+
+    A leader of Kafka 4.3.1 keeps the number of a late batch that it had to verify, although that
+    batch has been written, and refuses the next one (KAFKA-14920).
+    """
+    refused = [refusal.groupdict() for refusal in _logged(run_dir, _STALE_SEQUENCE)]
+    return [
+        offence
+        for offence in _offences(run_dir)
+        if (batch := _FATAL_SEQUENCE.search(dict(offence["detail"]).get("words", "")))
+        and batch.groupdict() in refused
+    ]

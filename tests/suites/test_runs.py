@@ -89,7 +89,8 @@ def test_transactions_are_whole_and_zombies_fenced(run_scenario: RunScenario) ->
     # What docs/findings.md knows of Kafka and its client is neither new nor a fault of the harness.
     known = known_defects(path)
     assert unexplained_offences(path, known) == [], summary(outcome)
-    assert outcome.verdict is not Verdict.INVALID or known.sends, summary(outcome)
+    if outcome.verdict is Verdict.INVALID:
+        assert known.verdict is Verdict.INVALID, summary(outcome)
     assert set(lost_records(path)) <= known.values
     assert torn_transactions(path) <= known.transactions
     # A coordinator that was replaced may know another state of a transaction than its client.

@@ -1,4 +1,4 @@
-"""The suites forgive three known defects of others, told by their traces, and nothing else."""
+"""The suites forgive known defects of others, told by their traces, and nothing else."""
 
 import json
 from pathlib import Path
@@ -129,3 +129,47 @@ def test_a_record_sent_again_under_the_next_epoch_of_its_producer_is_explained(
         assert assert_nothing_new(tmp_path) is Verdict.INVALID
     else:
         assert unexplained_offences(tmp_path, known_defects(tmp_path)) != []
+
+
+GAVE_UP = (
+    "OUT_OF_ORDER_SEQUENCE_NUMBER: ProduceRequest for orders [3] with 1 message(s) failed due to "
+    "sequence desynchronization with broker 3 (PID{Id:0,Epoch:6}, base seq 2, idemp state change "
+    "25705ms ago, last partition error _TIMED_OUT (actions Retry,MsgPossiblyPersisted, base seq "
+    "1..1, base msgid 2, 10195ms ago)"
+)
+REFUSED = (
+    "Out of order sequence number for producer 0 at offset 101 in partition orders-3: "
+    "2 (incoming seq. number), 1 (earliest seen sequence)"
+)
+
+
+@pytest.mark.parametrize(
+    ("log", "explained"),
+    [
+        (REFUSED, True),
+        (REFUSED.replace("earliest seen sequence", "current end sequence number"), False),
+        (REFUSED.replace("producer 0", "producer 7"), False),
+        (REFUSED.replace("orders-3", "orders-4"), False),
+        (REFUSED.replace("2 (incoming", "5 (incoming"), False),
+    ],
+    ids=["its batch", "a gap in the log", "another producer", "another partition", "another batch"],
+)
+def test_a_fatal_error_is_explained_by_a_number_that_the_leader_kept_from_a_verification(
+    tmp_path: Path, log: str, *, explained: bool
+) -> None:
+    gave_up = {"anomaly": "client-gave-up", "value": None, "detail": [("words", GAVE_UP)]}
+    rows = {
+        "history/send": [send(2, 30, 41)],
+        "history/final": [{"value": 40}],
+        "anomalies": [gave_up],
+    }
+    write(tmp_path, {name: pa.Table.from_pylist(found) for name, found in rows.items()})
+    (tmp_path / "cluster" / "broker-3").mkdir(parents=True)
+    (tmp_path / "cluster" / "broker-3" / "server.log").write_text(log)
+    report = {"verdict": "INVALID", "anomalies": {"client-gave-up": {"permitted": False}}}
+    (tmp_path / "verdict.json").write_text(json.dumps(report))
+
+    if explained:
+        assert assert_nothing_new(tmp_path) is Verdict.INVALID
+    else:
+        assert anomalies(tmp_path) == ["client-gave-up"]
