@@ -1,5 +1,6 @@
 """What a benchmark aims at: figures below their goals make it end with 1."""
 
+import math
 import sys
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -11,7 +12,7 @@ class Goal:
 
     Attributes:
         name: what was measured.
-        measured: the figure.
+        measured: the figure; infinite if the measurement ended before it was reached.
         at_most: the largest figure that meets the goal; None if it has no upper bound.
         at_least: the smallest; None if it has no lower bound.
     """
@@ -32,7 +33,8 @@ class Goal:
         """Return the figure beside its bound."""
         bound = f"at most {self.at_most:g}" if self.at_most is not None else ""
         bound = bound or f"at least {self.at_least:g}"
-        return f"{self.name}: {self.measured:g} (goal: {bound})"
+        measured = "not reached" if math.isinf(self.measured) else f"{self.measured:g}"
+        return f"{self.name}: {measured} (goal: {bound})"
 
 
 def exit_code(goals: Sequence[Goal]) -> int:

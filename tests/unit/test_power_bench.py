@@ -686,4 +686,4 @@ def test_an_infinite_median_is_shown_as_such(capsys: pytest.CaptureFixture[str])
 
     assert goal.measured == math.inf
     exit_code([goal])
-    assert "inf (goal: at most 10)" in capsys.readouterr().err
+    assert "not reached (goal: at most 10)" in capsys.readouterr().err
