@@ -16,6 +16,7 @@ from cryptography.hazmat.primitives.serialization import (
 )
 
 from harness.cluster.security import _certificates
+from harness.core.verdict import Verdict
 from harness.core.wait import wait_until
 from harness.machine.images import DEFAULT_KAFKA
 from tests.suites.known_defects import assert_nothing_new
@@ -57,7 +58,9 @@ def test_a_run_on_a_secured_cluster_keeps_no_secret(tmp_path: Path, flags: tuple
         document, _ = run.communicate(timeout=600)
 
     verdict = json.loads(document)
-    assert run.returncode == assert_nothing_new(store / "latest").exit_code
+    # Transactions meet known defects of Kafka now and then (docs/findings.md).
+    due = assert_nothing_new(store / "latest") if "transactional" in flags else Verdict.VALID
+    assert (run.returncode, verdict["verdict"]) == (due.exit_code, due.name), verdict["reasons"]
     assert verdict["counts"]["acked"] > 100
     assert all(fault["proven"] for fault in verdict["faults"])
     assert not [file for file in files if file.exists()]
