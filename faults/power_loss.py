@@ -59,8 +59,8 @@ class PowerLoss:
         """Kill and cut; processes must be gone, and every victim's files shorter by what was cut.
 
         Raises:
-            ClusterBroken: nothing was cut: the offset lies below the recovery point, or there is
-                no such log.
+            ClusterBroken: nothing was cut: the offset lies below the recovery point, there is
+                no such log, or the log is on storage that the run did not create.
         """
         processes = killed(cluster, victims)
         cut: dict[int, tuple[CutLog, ...]] = {}
@@ -81,7 +81,9 @@ class PowerLoss:
             cut[broker.node_id] = logs = tuple(log for log in logs if log.bytes_cut)
             after = cluster.log_sizes(broker)
             missing = {log: before[log] - after.get(log, 0) for log in before}
-            shorter[broker.node_id] = bool(logs) and all(
+            # Bytes alone prove nothing: a broker discards a half-written batch after any crash.
+            has_lost_records = any(log.end_after < log.end_before for log in logs)
+            shorter[broker.node_id] = has_lost_records and all(
                 missing.get((log.topic, log.partition)) == log.bytes_cut for log in logs
             )
         listeners = answers(cluster, victims)

@@ -12,6 +12,8 @@ from docker.models.containers import Container
 from tenacity import retry, retry_if_exception_type, stop_after_attempt, wait_fixed
 from testcontainers.compose import DockerCompose
 
+from harness.cluster.mount_check import RunStorage
+from harness.cluster.mount_copies import MountCopies
 from harness.cluster.topology import Topology
 from harness.cluster.user_topology import explain_collision
 from harness.core.errors import ClusterBroken, EnvironmentBroken
@@ -95,14 +97,25 @@ class ComposeProject:
     Args:
         topology: whose.
         compose_file: its rendered file.
+        labels: the run's labels.
+        copies: volumes that the file uses but Compose did not create; removed with the cluster.
         limit_s: how long `docker compose` may take, seconds.
         is_private: whether the folder of the file is there for it alone, and goes with the cluster.
     """
 
     def __init__(
-        self, topology: Topology, compose_file: Path, *, limit_s: float, is_private: bool = False
+        self,
+        topology: Topology,
+        compose_file: Path,
+        *,
+        labels: Mapping[str, str],
+        copies: MountCopies,
+        limit_s: float,
+        is_private: bool = False,
     ) -> None:
         self._topology = topology
+        self._labels = labels
+        self._copies = copies
         self._private = compose_file.parent if is_private else None
         self._compose = Compose(
             compose_file.parent,
@@ -120,9 +133,30 @@ class ComposeProject:
         """Start everything; returns when the containers run, not when Kafka does.
 
         Raises:
-            ClusterBroken: Compose failed, or took too long.
+            ClusterBroken: Compose failed or took too long, or a container has a mount that the
+                run did not create.
         """
         self._compose.start()
+        self.storage().check_mounts()
+
+    def storage(self) -> RunStorage:
+        """Return the project's containers and the run's volumes, as the engine has them now.
+
+        Raises:
+            ClusterBroken: the engine does not answer.
+        """
+        project = f"{PROJECT_LABEL}={self._topology.project}"
+        run_labels = [f"{name}={value}" for name, value in self._labels.items()]
+        try:
+            containers = self._engine.containers.list(all=True, filters={"label": project})
+            volumes = self._engine.volumes.list(filters={"label": run_labels})
+        except ENGINE_ERRORS as error:
+            raise ClusterBroken(f"Cannot inspect the cluster's mounts: {error}") from error
+        return RunStorage(
+            labels=self._labels,
+            containers=[container.attrs for container in containers],
+            volumes=[volume.attrs for volume in volumes],
+        )
 
     @retry(
         retry=retry_if_exception_type(ClusterBroken),
@@ -157,6 +191,7 @@ class ComposeProject:
                 with contextlib.suppress(docker.errors.APIError):
                     container.kill()
         self._compose.stop()
+        self._copies.remove()
         if self._private:
             shutil.rmtree(self._private, ignore_errors=True)
         self._engine.close()

@@ -386,10 +386,11 @@ class DockerCluster(KafkaCluster):
         offset: int | None = None,
     ) -> tuple[CutLog, ...]:
         """Cut the ends of a dead broker's logs at batch boundaries; nothing brings them back."""
+        log_dirs, container = self._log_dirs(broker), self._containers[broker.node_id].container
+        self._project.storage().check_log_dirs(str(container.id), log_dirs)
         answer = self.ask_agent(
-            broker, "cut_tail", log_dirs=self._log_dirs(broker),
-            topic=topic, partition=partition, offset=offset,
-        )  # fmt: skip
+            broker, "cut_tail", log_dirs=log_dirs, topic=topic, partition=partition, offset=offset
+        )
         return tuple(CutLog(**log) for log in answer["logs"])
 
     def log_sizes(self, broker: Broker) -> dict[tuple[str, int], int]:

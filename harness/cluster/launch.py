@@ -3,7 +3,7 @@
 import logging
 import tempfile
 import time
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from contextlib import ExitStack
 from dataclasses import replace
 from pathlib import Path
@@ -14,14 +14,21 @@ from harness.cluster.containers import ComposeProject
 from harness.cluster.docker_cluster import PROBE_TOPIC, DockerCluster
 from harness.cluster.kafka_cluster import unknown_node
 from harness.cluster.logs import EXITS, settings_in
+from harness.cluster.mount_copies import MountCopies
 from harness.cluster.security import Security, make_security
-from harness.cluster.topology import OFFSETS_PARTITIONS, TRANSACTIONS_PARTITIONS, labels, render
+from harness.cluster.topology import (
+    OFFSETS_PARTITIONS,
+    TRANSACTIONS_PARTITIONS,
+    Topology,
+    labels,
+    render,
+)
 from harness.cluster.user_compose import read_compose_file
 from harness.cluster.user_topology import arrange, complete, image_config, kafka_version
 from harness.cluster.zookeeper import ZooKeeper
 from harness.core.cluster import Broker, ClusterSpec, TopicSpec
 from harness.core.coordinators import OFFSETS_TOPIC, TRANSACTIONS_TOPIC
-from harness.core.errors import ClusterBroken, UsageError
+from harness.core.errors import ClusterBroken, EnvironmentBroken, UsageError
 from harness.core.progress import Say
 from harness.core.version import FIRST_IDEMPOTENCE, numbers
 from harness.core.wait import wait_until
@@ -58,33 +65,38 @@ def launch(spec: ClusterSpec, *, run: str, folder: Path, say: Say) -> DockerClus
     if spec.bootstrap is not None:
         raise UsageError(f"The brokers at {spec.bootstrap} run already: nothing can be started.")
     agent_image = ensure_agent_image(say=say)
+    made_by = labels(run, owner())
+    copies = MountCopies(image=agent_image, labels=made_by)
     security: Security | None = None
-    if spec.compose:
-        file = read_compose_file(Path(spec.compose))
-        images = {node.service: image_config(file, node, say=say) for node in file.nodes}
-        made_by = labels(run, owner())
-        topology = arrange(file, images, labels=made_by, agent_image=agent_image, say=say)
-        topology = replace(topology, properties=spec.client_config)
-    else:
-        image = spec.image or ensure_broker_image(spec.kafka, say=say)
-        security = make_security(spec)
-        topology = render(
-            spec, run=run, owner=owner(), image=image, agent_image=agent_image, security=security
-        )
-    compose_file = folder / "compose.yaml"
-    compose_file.write_text(topology.shown or topology.compose, encoding="utf-8")
-    if topology.shown:
-        compose_file = Path(tempfile.mkdtemp(prefix="kafka-chaos-compose-")) / "compose.yaml"
-        compose_file.write_text(topology.compose, encoding="utf-8")
-    limit_s = _USER_COMPOSE_S if spec.compose else _COMPOSE_S
-    project = ComposeProject(
-        topology, compose_file, limit_s=limit_s, is_private=topology.shown is not None
-    )
-    begin = time.monotonic()
     with ExitStack() as undo:
-        if security:
-            undo.callback(security.remove)
-        undo.callback(_remove, project)
+        undo.callback(_remove, copies.remove)
+        if spec.compose:
+            file = read_compose_file(Path(spec.compose))
+            images = {node.service: image_config(file, node, say=say) for node in file.nodes}
+            topology = arrange(
+                file, images, labels=made_by, agent_image=agent_image, make_copies=copies.make,
+                say=say,
+            )  # fmt: skip
+            topology = replace(topology, properties=spec.client_config)
+        else:
+            image = spec.image or ensure_broker_image(spec.kafka, say=say)
+            security = make_security(spec)
+            if security:
+                undo.callback(security.remove)
+            topology = render(
+                spec, run=run, owner=owner(), image=image, agent_image=agent_image,
+                security=security,
+            )  # fmt: skip
+        project = ComposeProject(
+            topology,
+            _write_compose_file(topology, folder),
+            labels=made_by,
+            copies=copies,
+            limit_s=_USER_COMPOSE_S if spec.compose else _COMPOSE_S,
+            is_private=topology.shown is not None,
+        )
+        begin = time.monotonic()
+        undo.callback(_remove, project.remove)
         project.start()
         cluster = DockerCluster(spec, topology, project, folder, security=security)
         undo.callback(cluster.save_logs)
@@ -96,10 +108,20 @@ def launch(spec: ClusterSpec, *, run: str, folder: Path, say: Say) -> DockerClus
     return cluster
 
 
-def _remove(project: ComposeProject) -> None:
+def _write_compose_file(topology: Topology, folder: Path) -> Path:
+    """Write the run folder's compose.yaml, and return the file to start the cluster from."""
+    path = folder / "compose.yaml"
+    path.write_text(topology.shown or topology.compose, encoding="utf-8")
+    if topology.shown:
+        path = Path(tempfile.mkdtemp(prefix="kafka-chaos-compose-")) / "compose.yaml"
+        path.write_text(topology.compose, encoding="utf-8")
+    return path
+
+
+def _remove(remove: Callable[[], None]) -> None:
     try:
-        project.remove()
-    except ClusterBroken as error:
+        remove()
+    except EnvironmentBroken as error:
         # The first error is the one to tell; `kafka-chaos clean` finds what is left.
         log.warning("Something may be left behind: %s", error)
 

@@ -104,7 +104,34 @@ def read_compose_file(path: Path) -> ComposeFile:
             )
         raise UsageError(f"{path} is no usable Compose file: {last_words(done)}")
     document = json.loads(done.stdout)
+    _reject_unknown_storage(document, str(path))
     return ComposeFile(path=path, document=document, nodes=find_nodes(document, str(path)))
+
+
+def _reject_unknown_storage(document: Mapping[str, Any], where: str) -> None:
+    """Reject storage that `user_mounts` can neither copy nor replace.
+
+    Raises:
+        UsageError: a service has some.
+    """
+    for name, service in (document.get("services") or {}).items():
+        for donor in service.get("volumes_from") or []:
+            if donor.startswith("container:"):
+                raise UsageError(
+                    f"{where}: {name} has volumes_from {donor}, which is outside the run; "
+                    "list the volumes that it needs under volumes."
+                )
+        for mount in service.get("volumes") or []:
+            if mount["type"] not in ("bind", "volume", "tmpfs"):
+                raise UsageError(
+                    f"{where}: {name} has a mount of type {mount['type']}, which cannot be "
+                    "isolated; use bind, volume or tmpfs."
+                )
+        if service.get("provider"):
+            raise UsageError(
+                f"{where}: {name} has a provider, which runs outside the run's containers; "
+                "remove the service."
+            )
 
 
 def find_nodes(document: Mapping[str, Any], where: str) -> tuple[ForeignNode, ...]:

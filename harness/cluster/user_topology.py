@@ -22,14 +22,15 @@ from harness.cluster.user_compose import (
     ForeignNode,
     Service,
     controller_port,
-    data_folders,
     metadata_folder,
     properties_of,
     replication_port,
 )
+from harness.cluster.user_mounts import MakeCopies, escape, isolate_storage
 from harness.core.cache import cache_folder
 from harness.core.errors import EnvironmentBroken
 from harness.core.progress import Say
+from harness.core.version import numbers
 from harness.machine.images import compose_folder
 from harness.machine.programs import last_words, run, run_logged
 from harness.machine.templates import agent_service
@@ -45,17 +46,6 @@ _FETCH_S = 900.0
 _GC_LOG_FLAG = f"-Xlog:gc*:file={ADDED_GC_LOG}:uptimemillis,timenanos,tags:filecount=0"
 # Kafka's scripts make a collection that is asked for run beside the program, without a pause.
 _PAUSE_FLAG = "-XX:-ExplicitGCInvokesConcurrent"
-_USUAL_DATA = (
-    "/var/lib/kafka/data",
-    "/bitnami/kafka",
-    "/tmp/kraft-combined-logs",  # noqa: S108
-    # ZooKeeper's, as Confluent's image, Bitnami's and its own have them.
-    "/var/lib/zookeeper/data",
-    "/var/lib/zookeeper/log",
-    "/bitnami/zookeeper",
-    "/data",
-    "/datalog",
-)
 _GC_LOG_WORD = re.compile(r"-Xlog:[^:]*\bgc\b[^:]*:(?:file=)?\"?([^:\"]+)|-Xloggc:(.+)")
 _JAR = re.compile(r"kafka-(?:server-common|clients)-(\d[\w.+-]*)\.jar")
 _SECRET = re.compile(r"(?i)passw|secret|jaas|token|credential|private|ssl_key|ssl\.key")
@@ -107,6 +97,7 @@ def arrange(
     *,
     labels: Mapping[str, str],
     agent_image: str,
+    make_copies: MakeCopies,
     say: Say,
 ) -> Topology:
     """Return the changed Compose document and its nodes.
@@ -116,13 +107,15 @@ def arrange(
         images: of each node, by service.
         labels: for everything that is made.
         agent_image: fault-agent image.
+        make_copies: copies what the file mounts into volumes of the run.
         say: is told what was changed.
     """
     document = copy.deepcopy(file.document)
     project = f"kc-{uuid.uuid4().hex[:8]}"
     say(_about_flags(file.nodes))
     nodes, chroot = [], ""
-    _make_private(document, labels, say)
+    _isolate_networks(document, labels, say)
+    isolate_storage(document, make_copies=make_copies, labels=labels, say=say)
     for node in file.nodes:
         service = document["services"][node.service]
         image = images[node.service]
@@ -132,7 +125,6 @@ def arrange(
         told = properties_of(environment) | properties_of(service.get("environment") or {})
         _wrap(service, image)
         _add_flags(service, environment)
-        _give_own_data(document, node.service, told, labels, say)
         if node.kind == "zookeeper" and node.port is None:
             node = _published(node, service)
         nodes.append(_node(node, service, told))
@@ -190,48 +182,22 @@ def _about_flags(nodes: Sequence[ForeignNode]) -> str:
     )
 
 
-def _make_private(document: dict[str, Any], labels: Mapping[str, str], say: Say) -> None:
-    """Give the project networks and volumes of its own, whatever they are called elsewhere."""
-    for kind in ("networks", "volumes"):
-        for name, settings in (document.get(kind) or {}).items():
-            before = settings or {}
-            if kind == "volumes" and before.get("external"):
-                continue
-            if before.get("external"):
-                say(f"The external network {name} is left alone: the run gets its own.")
-            own = {k: v for k, v in before.items() if k not in ("name", "external", "labels")}
-            document[kind][name] = {**own, "labels": dict(labels)}
-
-
-def _give_own_data(
-    document: dict[str, Any],
-    name: str,
-    told: Mapping[str, str],
-    labels: Mapping[str, str],
-    say: Say,
-) -> None:
-    """Replace a folder or an outside volume that holds a node's data by a fresh volume."""
-    service = document["services"][name]
-    data = [*data_folders(told), *_USUAL_DATA]
-    for number, mount in enumerate(service.get("volumes") or []):
-        outside = mount["type"] == "bind" or (
-            document.get("volumes", {}).get(mount.get("source") or "", {}).get("external")
-        )
-        target = mount["target"].rstrip("/")
-        if not outside or not any(f"{folder}/".startswith(f"{target}/") for folder in data):
-            continue
-        fresh = f"{name}-data-{number}"
-        service["volumes"][number] = {"type": "volume", "source": fresh, "target": target}
-        document.setdefault("volumes", {})[fresh] = {"labels": dict(labels)}
-        say(f"{mount['source']} is left alone: {name} keeps its data in a volume of the run.")
+def _isolate_networks(document: dict[str, Any], labels: Mapping[str, str], say: Say) -> None:
+    """Give the project networks of its own, whatever they are called elsewhere."""
+    for name, settings in (document.get("networks") or {}).items():
+        before = settings or {}
+        if before.get("external"):
+            say(f"The external network {name} is left alone: the run gets its own.")
+        own = {k: v for k, v in before.items() if k not in ("name", "external", "labels")}
+        document["networks"][name] = {**own, "labels": dict(labels)}
 
 
 def _wrap(service: Service, image: ImageConfig) -> None:
     """Put our supervisor in front of the node's own command."""
     own_entry, own_command = service.get("entrypoint"), service.get("command")
     if own_entry is None:
-        entry = [_escape(word) for word in image.get("Entrypoint") or []]
-        command = own_command or [_escape(word) for word in image.get("Cmd") or []]
+        entry = [escape(word) for word in image.get("Entrypoint") or []]
+        command = own_command or [escape(word) for word in image.get("Cmd") or []]
     else:
         # As in Docker: who sets an entry point does not get the image's command.
         entry, command = list(own_entry), own_command or []
@@ -239,7 +205,7 @@ def _wrap(service: Service, image: ImageConfig) -> None:
     service["command"] = []
     service["restart"] = "no"
     (service.get("deploy") or {}).pop("restart_policy", None)
-    source = _escape(str(compose_folder() / "broker" / "supervisor"))
+    source = escape(str(compose_folder() / "broker" / "supervisor"))
     bound = {"type": "bind", "source": source, "target": _SUPERVISOR, "read_only": True}
     service["volumes"] = [*(service.get("volumes") or []), bound]
     # The image's user may be anyone, so the supervisor's folder is made by the engine.
@@ -254,7 +220,7 @@ def _add_flags(service: Service, of_image: Mapping[str, str]) -> None:
     for name, flag in (("JDK_JAVA_OPTIONS", _GC_LOG_FLAG), ("KAFKA_OPTS", _PAUSE_FLAG)):
         before = environment.get(name)
         if before is None:
-            before = _escape(of_image.get(name, ""))
+            before = escape(of_image.get(name, ""))
         environment[name] = f"{before} {flag}".strip()
     service["environment"] = environment
 
@@ -291,10 +257,6 @@ def _node(node: ForeignNode, service: Service, told: Mapping[str, str]) -> Node:
 
 def _number(text: str | None) -> int | None:
     return int(text) if text and text.isdecimal() else None
-
-
-def _escape(text: str) -> str:
-    return text.replace("$", "$$")
 
 
 # -- what only the running cluster tells -----------------------------------------------------------
@@ -341,7 +303,7 @@ def _bare(word: str) -> str:
 def kafka_version(jvms: Sequence[Jvm | None]) -> str:
     """Return the version in the names of the brokers' jars; "unknown" if they tell none.
 
-    Brokers of several versions are named all, oldest name first.
+    A mixed cluster gives all its versions, the oldest Kafka release first.
     """
     versions = {
         match[1]
@@ -350,7 +312,7 @@ def kafka_version(jvms: Sequence[Jvm | None]) -> str:
         for text in (*jvm.jars, *jvm.words)
         for match in _JAR.finditer(text)
     }
-    return " and ".join(sorted(versions)) or "unknown"
+    return " and ".join(sorted(versions, key=lambda name: (numbers(name), name))) or "unknown"
 
 
 def explain_collision(words: str) -> str | None:

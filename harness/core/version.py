@@ -29,10 +29,43 @@ FIRST_WITH_LARGE_SEGMENTS = (4,)
 SMALLEST_SEGMENT = 1 << 20
 """Bytes."""
 
+_CONFLUENT = re.compile(r"-(?:ccs|ce)\b|\bcp-[a-z-]+:")
+"""A jar's suffix, or an image's name, that marks a Confluent Platform version."""
+_CONFLUENT_PATCH = re.compile(r"-cp\d+")
+"""Up to Confluent Platform 5.2, jars have Kafka's own version and this suffix."""
+_ONLY_CONFLUENT = range(6, 9)
+"""Major versions that are Confluent's without a mark, because Apache Kafka is far from them."""
+_EARLY_CONFLUENT = {(3, 0): (0, 10, 0), (3, 1): (0, 10, 1), (3, 2): (0, 10, 2), (3, 3): (0, 11, 0)}
+
 
 def numbers(version: str) -> tuple[int, ...]:
-    """Return the numbers of a version, as (0, 10, 2, 2) of "0.10.2.2"; empty if it has none."""
-    return tuple(int(part) for part in re.findall(r"\d+", version))
+    """Return the Apache Kafka version in a version string as numbers; empty if it has none.
+
+    "0.10.2.2" is (0, 10, 2, 2). A Confluent Platform version gives the Kafka release that it is
+    based on, with patch level 0 because the two number their patches independently: "7.6.1-ccs" is
+    (3, 6, 0). A mixed cluster, "3.9.1 and 4.3.1", gives its oldest version.
+    """
+    return min(_numbers_of_one(part) for part in version.split(" and "))
+
+
+def _numbers_of_one(version: str) -> tuple[int, ...]:
+    tag = _CONFLUENT_PATCH.sub("", version.rpartition(":")[2])
+    digits = tuple(int(part) for part in re.findall(r"\d+", tag))
+    if len(digits) < 2 or not (_CONFLUENT.search(version) or digits[0] in _ONLY_CONFLUENT):
+        return digits
+    release = _kafka_in_confluent(digits[0], digits[1])
+    return (*release, 0) if len(digits) > 2 else release
+
+
+def _kafka_in_confluent(major: int, minor: int) -> tuple[int, ...]:
+    """Map a Confluent Platform release to Kafka's, as Confluent's interoperability table does."""
+    if major >= 7:
+        return (major - 4, minor)
+    if major == 6:
+        return (2, 6 + minor)
+    if major >= 4:
+        return (major - 3, minor)
+    return _EARLY_CONFLUENT.get((major, minor), (major, minor))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

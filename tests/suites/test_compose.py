@@ -16,6 +16,7 @@ from tests.suites.conftest import build_foreign_image
 from tests.suites.known_defects import assert_nothing_new
 from tests.suites.leftovers import left_behind
 from tests.suites.recorded import lost_records
+from tests.suites.user_data import compose_file_with_data, snapshot
 
 pytestmark = pytest.mark.docker
 
@@ -58,19 +59,25 @@ def nothing_new(done: subprocess.CompletedProcess[str], store: Path) -> tuple[di
     return json.loads(done.stdout), folder
 
 
-def test_brokers_of_a_foreign_image_are_broken_and_healed_with_proof(
-    tmp_path: Path, environment: dict[str, str]
-) -> None:
-    done = run(
-        tmp_path, environment,
-        "--duration", "48s", "--seed", "7",
-        "--faults", "broker_kill,partition(listener=replication),broker_pause,gc_pause",
-    )  # fmt: skip
+def test_faults_work_on_a_foreign_image_and_leave_the_users_data_unchanged(
+    tmp_path, tmp_path_factory, environment, foreign_image
+):
+    data = tmp_path_factory.mktemp("data")
+    with compose_file_with_data(EXAMPLE, foreign_image, data) as file:
+        before = snapshot(data)
+        done = run(
+            tmp_path, environment,
+            "--duration", "48s", "--seed", "7",
+            "--faults", "power_loss,partition(listener=replication),broker_pause,gc_pause",
+            file=file,
+        )  # fmt: skip
 
+    assert snapshot(data) == before
+    assert "a copy without its Kafka and ZooKeeper data" in " ".join(done.stderr.split())
     verdict, folder = nothing_new(done, tmp_path)
     assert verdict["kafka"] == DEFAULT_KAFKA
     assert {fault["name"] for fault in verdict["faults"] if fault["proven"]} == {
-        "broker_kill",
+        "power_loss",
         "broker_pause",
         "gc_pause",
         "partition",

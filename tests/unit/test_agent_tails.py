@@ -175,7 +175,17 @@ def test_the_unwritten_rest_of_a_preallocated_segment_is_no_batch(disk: Disk) ->
 
     (cut,) = cut_tails([disk.folder])
 
-    assert cut.end_before == 5
+    assert (cut.end_before, cut.end_after, cut.bytes_cut) == (5, 0, 100)
+
+
+def test_preallocated_zeros_of_a_flushed_log_are_not_counted_as_lost(disk):
+    path = disk.segment(0, v2(0, 5), bytes(500))
+    disk.recovery_point(5)
+
+    (cut,) = cut_tails([disk.folder])
+
+    assert (cut.end_before, cut.end_after, cut.bytes_cut) == (5, 5, 0)
+    assert path.stat().st_size == 600
 
 
 def test_what_is_no_log_of_kafkas_is_left_alone(disk: Disk) -> None:
@@ -283,6 +293,22 @@ def test_a_dead_brokers_tail_is_cut_and_the_sizes_say_so(container: Disk) -> Non
     ]  # fmt: skip
     assert before == [{"topic": "orders", "partition": 0, "bytes": 200}]
     assert _ask("log_sizes")["logs"] == [{"topic": "orders", "partition": 0, "bytes": 100}]
+
+
+def test_log_sizes_leave_out_preallocated_zeros(container):
+    container.segment(10, v2(10, 5), bytes(500))
+
+    assert _ask("log_sizes")["logs"][0]["bytes"] == 300
+    assert _ask("cut_tail")["logs"][0]["bytes_cut"] == 300
+
+
+@pytest.mark.parametrize("linked", ["", "orders-0", f"orders-0/{0:020}.log"])
+def test_a_link_that_leaves_the_container_is_not_followed(container, tmp_path, linked):
+    (container.folder / linked).rename(tmp_path / "outside")
+    (container.folder / linked).symlink_to(tmp_path / "outside")
+
+    assert "symbolic link" in _ask("cut_tail").get("error", "")
+    assert (container.log / f"{0:020}.log").stat().st_size == 200
 
 
 def test_a_living_broker_is_not_cut(container: Disk, tmp_path: Path) -> None:

@@ -302,6 +302,15 @@ def test_a_power_loss_that_took_nothing_is_an_error() -> None:
         PowerLoss().inject(cluster.leased(LEASE), ONE)
 
 
+def test_a_power_loss_that_removed_bytes_but_no_record_is_not_confirmed():
+    class HalfWrittenBatch(FakeCluster):
+        def cut_tail(self, broker, **where):
+            (log,) = super().cut_tail(broker, **where)
+            return (replace(log, end_after=log.end_before),)
+
+    assert not PowerLoss().inject(HalfWrittenBatch().leased(LEASE), ONE).observed
+
+
 def test_the_power_is_lost_before_the_tail_is_cut() -> None:
     cluster = FakeCluster()
 

@@ -19,6 +19,7 @@ from harness.cluster.user_compose import (
     read_compose_file,
     replication_port,
 )
+from harness.cluster.user_mounts import Copy
 from harness.cluster.user_topology import (
     ADDED_GC_LOG,
     arrange,
@@ -146,7 +147,10 @@ def arranged(found: Document) -> tuple[Topology, Document, list[str]]:
     file = ComposeFile(path=Path("mine.yaml"), document=found, nodes=find_nodes(found, "mine.yaml"))
     images = {node.service: IMAGE for node in file.nodes}
     notes: list[str] = []
-    done = arrange(file, images, labels=LABELS, agent_image="agent-image", say=notes.append)
+    done = arrange(
+        file, images, labels=LABELS, agent_image="agent-image", say=notes.append,
+        make_copies=lambda sources: {s: Copy(volume=f"of-{s.name}", root="/v") for s in sources},
+    )  # fmt: skip
     assert found == before, "what was read stays as it is"
     changed: Document = read_yaml(done.compose)
     return done, changed, notes
@@ -344,16 +348,16 @@ def test_the_project_never_shares_anything_with_the_users_own() -> None:
         assert "external" not in made
         assert made["labels"] == LABELS
     first, second = (changed["services"][name]["volumes"] for name in ("kafka-1", "kafka-2"))
-    assert first[0] == {"type": "volume", "source": "kafka-1-data-0", "target": "/data"}
-    assert second[0]["source"] == "kafka-2-data-0"
-    assert changed["volumes"]["kept"] == {"name": "kept", "external": True}
-    assert changed["services"]["ui"]["volumes"][0]["source"] == "/a"
+    assert first[0] == {"type": "volume", "source": "of-/home/me/data", "target": "/data"}
+    assert second[0]["source"] == "of-kept"
+    assert "kept" not in changed["volumes"]
+    assert changed["services"]["ui"]["volumes"][0]["source"] == "of-/a"
     assert [node.container for node in done.nodes] == [
         "fixed",
         f"{done.project}-kafka-2",
     ]
     assert all(s["labels"].items() >= LABELS.items() for s in changed["services"].values())
-    assert len(notes) == 4
+    assert len(notes) == 5
 
 
 def test_what_a_node_does_not_say_is_learned_from_the_running_broker() -> None:
@@ -409,7 +413,7 @@ def test_the_version_is_the_one_in_the_jars_names() -> None:
 
     assert kafka_version([by_file, None]) == "4.3.1"
     assert kafka_version([by_words]) == "7.6.0-ccs"
-    assert kafka_version([by_file, by_words]) == "4.3.1 and 7.6.0-ccs"
+    assert kafka_version([by_file, by_words]) == "7.6.0-ccs and 4.3.1"
     assert kafka_version([None]) == "unknown"
 
 

@@ -13,7 +13,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from fault_agent import AgentError, attach, ends, network, tails, watch
+from fault_agent import AgentError, attach, copies, ends, network, tails, watch
 from fault_agent import probe as probing
 from fault_agent.arguments import call
 from fault_agent.leases import Action, Healed, Leases, lease_id
@@ -274,14 +274,20 @@ def cut_tail(
     _container(container_pid)
     if (target := jvm_of(container_pid)) is not None:
         raise AgentError(f"The JVM {target.pid} still runs: only a dead broker's logs are cut.")
-    cut = tails.cut_tails(_below(container_pid, log_dirs), topic, partition, offset)
+    folders = _below(container_pid, log_dirs)
+    for folder in map(Path, log_dirs):
+        for path in (folder, *folder.parents)[:-1]:
+            (seen,) = _below(container_pid, [str(path)])
+            if seen.is_symlink() and seen.readlink().is_absolute():
+                raise AgentError(f"{path} is an absolute symbolic link, so no log is truncated.")
+    cut = tails.cut_tails(folders, topic, partition, offset)
     if not cut and topic is not None:
         raise AgentError(f"There is no log of {topic} {'' if partition is None else partition}.")
     return {"logs": [asdict(log) for log in cut]}
 
 
 def log_sizes(container_pid: int, log_dirs: tuple[str, ...]) -> Answer:
-    """Tell the bytes of all segments of each log."""
+    """Return the written bytes of all segments of each log."""
     _container(container_pid)
     return {
         "logs": [
@@ -305,6 +311,12 @@ def log_ends(topics: tuple[str, ...], brokers: tuple[object, ...]) -> Answer:
         return [{"node_id": node_id, **asdict(end)} for end in found]
 
     return {"logs": [log for broker in brokers for log in call(ends_of, broker)]}
+
+
+def copy_mounts(mounts: tuple[object, ...]) -> Answer:
+    """Copy a user's files into a run's volumes; both are mounted in the agent's own container."""
+    requests = [call(copies.Request, mount) for mount in mounts]
+    return {"copies": [asdict(copied) for copied in copies.copy_all(requests)]}
 
 
 def _below(container_pid: int, folders: Sequence[str]) -> list[Path]:
@@ -361,7 +373,7 @@ _ASKING: Mapping[str, Verb] = {
 """Verbs that change nothing, so that their answers need not be kept."""
 _CHANGING: Mapping[str, Verb] = {
     verb.__name__: verb
-    for verb in (signal, wish, cut, mend, gc_storm, gc_stop, cut_tail, heal)
+    for verb in (signal, wish, cut, mend, gc_storm, gc_stop, cut_tail, copy_mounts, heal)
 }  # fmt: skip
 
 

@@ -19,6 +19,8 @@ _CLEAN = ".kafka_cleanshutdown"
 _RECOVERY_POINTS = "recovery-point-offset-checkpoint"
 _HIGH_WATERMARKS = "replication-offset-checkpoint"
 _EPOCHS = "leader-epoch-checkpoint"
+_BATCH_PREFIX = 12
+"""Bytes of a batch's offset and length, which are never all zero."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -46,8 +48,8 @@ class Log:
         return sorted(path for path in self.folder.glob("*.log") if path.stem.isdecimal())
 
     def size_bytes(self) -> int:
-        """Return the bytes of all segments."""
-        return sum(path.stat().st_size for path in self.segments())
+        """Return the written bytes of all segments."""
+        return sum(map(_written_bytes, self.segments()))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -108,10 +110,12 @@ def cut_tails(
         One for each wanted log, those of which nothing was cut among them.
 
     Raises:
-        AgentError: an offset below a recovery point, or a log that cannot be understood.
+        AgentError: an offset below a recovery point, a log that cannot be understood, or a
+            symbolic link in a log.
     """
     plans: list[tuple[Log, Cut, _Place]] = []
     for log_dir in log_dirs:
+        _reject_links(log_dir)
         flushed = _partitions(log_dir / _RECOVERY_POINTS)
         for log in logs_in(log_dir):
             is_wanted = topic in (None, log.topic) and partition in (None, log.partition)
@@ -126,6 +130,15 @@ def cut_tails(
             _carry_out(log, place)
             _lower_high_watermark(log, place.offset)
     return [cut for _, cut, _ in plans]
+
+
+def _reject_links(log_dir: Path) -> None:
+    """Refuse symbolic links: the agent would resolve them outside the broker's container."""
+    logs = [log.folder for log in logs_in(log_dir)]
+    files = (path for folder in logs for path in folder.iterdir())
+    for path in (log_dir / _HIGH_WATERMARKS, *logs, *files):
+        if path.is_symlink():
+            raise AgentError(f"{path.name} is a symbolic link, so no log is truncated.")
 
 
 def _plan(log: Log, recovery_point: int, offset: int | None) -> tuple[Cut, _Place]:
@@ -143,9 +156,9 @@ def _plan(log: Log, recovery_point: int, offset: int | None) -> tuple[Cut, _Plac
         end = place.offset
         if here is None and place.offset >= bound:
             here = place
+    sizes = [_written_bytes(path) for path in segments]
     if here is None:
-        here = _Place(segment=len(segments) - 1, position=segments[-1].stat().st_size, offset=end)
-    sizes = [path.stat().st_size for path in segments]
+        here = _Place(segment=len(segments) - 1, position=sizes[-1], offset=end)
     cut = Cut(
         topic=log.topic,
         partition=log.partition,
@@ -171,6 +184,18 @@ def _boundaries(segments: Sequence[Path], bound: int) -> Iterator[_Place]:
 def _read(path: Path) -> Iterator[Batch]:
     with path.open("rb") as file:
         yield from batches(file, path.stat().st_size, path.name)
+
+
+def _written_bytes(segment: Path) -> int:
+    """Return a segment's size without the zeros that `log.preallocate` puts after its batches."""
+    size = segment.stat().st_size
+    with segment.open("rb") as file:
+        file.seek(max(0, size - _BATCH_PREFIX))
+        if any(file.read(_BATCH_PREFIX)):
+            return size
+        end = max((batch.end for batch in batches(file, size, segment.name)), default=0)
+        file.seek(end)
+        return size if any(file.read(_BATCH_PREFIX)) else end
 
 
 def _carry_out(log: Log, place: _Place) -> None:

@@ -1,0 +1,214 @@
+"""Rewrite a user's Compose document so that no service can reach the user's files.
+
+Nothing here depends on where a broker keeps its logs. Every host path and external volume is
+replaced by a copy in a volume of the run, whichever service mounts it. Read-only mounts are
+replaced too: a broker cannot start on a read-only log directory, a socket accepts connections on a
+read-only mount, and before Docker 25 the mounts below a read-only directory stay writable.
+"""
+
+import stat
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any, Literal
+
+from harness.core.progress import Say
+
+Document = dict[str, Any]
+"""A Compose document, or a part of one, as `docker compose config` prints it."""
+
+_HOST_CAPABILITIES = frozenset({"ALL", "SYS_ADMIN", "SYS_MODULE", "SYS_RAWIO", "DAC_READ_SEARCH"})
+"""With these a container can mount a disk, or open files outside its mounts."""
+_HOST_ACCESS = ("privileged", "devices", "device_cgroup_rules", "use_api_socket")
+
+
+@dataclass(frozen=True, slots=True, order=True)
+class Source:
+    """Storage of the user's: a host path (`bind`), or a Docker volume by its name."""
+
+    kind: Literal["bind", "volume"]
+    name: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Copy:
+    """The run's replacement for a `Source`.
+
+    Attributes:
+        volume: name of the run's volume that holds it.
+        root: path of that volume on the host.
+        host_path: its path on the host if it is only a part of that volume, else None.
+        content: what it holds. `empty`: the source does not exist. `too-large`: nothing, because
+            the source exceeds the limits. `without-data`: all but Kafka and ZooKeeper data.
+    """
+
+    volume: str
+    root: str
+    host_path: str | None = None
+    content: Literal["all", "without-data", "empty", "too-large"] = "all"
+
+
+MakeCopies = Callable[[Sequence[Source]], Mapping[Source, Copy]]
+
+_REPLACEMENTS = {
+    "all": "a copy in a volume of the run",
+    "without-data": "a copy without its Kafka and ZooKeeper data, in a volume of the run",
+    "empty": "an empty volume of the run, because it does not exist",
+    "too-large": "empty storage of the run, because it exceeds 1 GiB or 50,000 files",
+}
+
+
+def isolate_storage(
+    document: Document, *, make_copies: MakeCopies, labels: Mapping[str, str], say: Say
+) -> None:
+    """Change a document in place so that its services mount only storage that the run creates.
+
+    The one exception is a config or secret that is a regular file: Compose mounts it read-only.
+
+    Args:
+        document: a document that `read_compose_file` accepted.
+        make_copies: creates the copies.
+        labels: for the volumes that Compose creates.
+        say: receives one line for each change.
+    """
+    for name, service in document["services"].items():
+        _remove_host_access(name, service, say)
+        _remove_special_mounts(name, service, document, say)
+    mounts = list(_mounts_of_user_storage(document))
+    files = list(_irregular_files(document))
+    users: dict[Source, list[str]] = {}
+    for name, _, source in (*mounts, *files):
+        users.setdefault(source, []).append(name)
+    copies = make_copies(list(users)) if users else {}
+    document["volumes"] = dict(_run_volumes(document, labels, say))
+    for _, mount, source in mounts:
+        _mount_copy(document, mount, source, copies[source])
+    for _, definition, source in files:
+        definition["file"] = escape(copies[source].host_path or copies[source].root)
+    for source, names in users.items():
+        what = source.name if source.kind == "bind" else f"The volume {source.name}"
+        say(
+            f"{what} is not mounted in {', '.join(dict.fromkeys(names))}: "
+            f"it is replaced by {_REPLACEMENTS[copies[source].content]}."
+        )
+
+
+def escape(text: str) -> str:
+    """Protect a value from Compose's variable interpolation."""
+    return text.replace("$", "$$")
+
+
+def _unescape(text: str) -> str:
+    return text.replace("$$", "$")
+
+
+def _remove_host_access(name: str, service: Document, say: Say) -> None:
+    """Remove the settings that give a container the host's files without a mount."""
+    removed = [key for key in _HOST_ACCESS if service.pop(key, None)]
+    for key in ("pid", "ipc"):
+        if str(service.get(key)).partition(":")[0] in ("host", "container"):
+            removed.append(f"{key}: {service.pop(key)}")
+    for capability in list(service.get("cap_add") or []):
+        if capability.upper().removeprefix("CAP_") in _HOST_CAPABILITIES:
+            service["cap_add"].remove(capability)
+            removed.append(f"cap_add: {capability}")
+    for key in ("post_start", "pre_stop"):
+        removed += [
+            f"{key}: privileged" for hook in service.get(key) or [] if hook.pop("privileged", None)
+        ]
+    for setting in removed:
+        say(f"`{setting}` is removed from {name}: it gives access to the host's files.")
+
+
+def _remove_special_mounts(name: str, service: Document, document: Document, say: Say) -> None:
+    for mount in list(service.get("volumes") or []):
+        source = _source_of(mount, document)
+        if source and source.kind == "bind" and _is_special(Path(source.name)):
+            service["volumes"].remove(mount)
+            say(
+                f"{source.name} is not mounted in {name}: "
+                "a socket, device or system directory cannot be copied."
+            )
+
+
+def _is_special(path: Path) -> bool:
+    try:
+        path = path.resolve()
+        mode = path.stat().st_mode
+    except (OSError, RuntimeError):
+        # Missing, or readable only by root. Copying never passes on a special file either.
+        return False
+    is_system = path in map(Path, ("/", "/dev")) or any(map(path.is_relative_to, ("/proc", "/sys")))
+    return is_system or not (stat.S_ISREG(mode) or stat.S_ISDIR(mode))
+
+
+def is_regular_file(path: str) -> bool:
+    """Return whether a host path is known to be a regular file."""
+    try:
+        return Path(path).is_file()
+    except OSError:
+        return False
+
+
+def _mounts_of_user_storage(document: Document) -> Iterator[tuple[str, Document, Source]]:
+    for name, service in document["services"].items():
+        for mount in service.get("volumes") or []:
+            if source := _source_of(mount, document):
+                yield name, mount, source
+
+
+def _irregular_files(document: Document) -> Iterator[tuple[str, Document, Source]]:
+    """Yield the configs and secrets whose `file` is a directory or anything else but a file."""
+    for kind in ("configs", "secrets"):
+        for name, definition in (document.get(kind) or {}).items():
+            path = _unescape(definition.get("file") or "")
+            if path and not is_regular_file(path):
+                yield f"{kind}.{name}", definition, Source("bind", path)
+
+
+def _source_of(mount: Document, document: Document) -> Source | None:
+    """Return the user's storage behind a mount, or None if Compose creates the storage."""
+    if mount["type"] == "bind":
+        return Source("bind", _unescape(mount["source"]))
+    if mount["type"] != "volume" or not mount.get("source"):
+        return None
+    definition = (document.get("volumes") or {}).get(mount["source"]) or {}
+    if definition.get("external"):
+        return Source("volume", definition.get("name") or mount["source"])
+    device = _bound_device(definition)
+    subpath = (mount.get("volume") or {}).get("subpath", "")
+    return Source("bind", _unescape(str(Path(device) / subpath))) if device else None
+
+
+def _bound_device(definition: Document) -> str | None:
+    options = definition.get("driver_opts") or {}
+    is_bind = {"bind", "rbind"} & {flag.strip() for flag in str(options.get("o")).split(",")}
+    device = str(options.get("device"))
+    return device if is_bind and device.startswith("/") else None
+
+
+def _run_volumes(
+    document: Document, labels: Mapping[str, str], say: Say
+) -> Iterator[tuple[str, Document]]:
+    """Yield the volumes that Compose creates: local and labelled, with no other setting kept."""
+    for name, given in (document.get("volumes") or {}).items():
+        definition = given or {}
+        if definition.get("external") or _bound_device(definition):
+            continue
+        default_name = f"{document['name']}_{name}"
+        if definition.get("driver_opts") or definition.get("driver", "local") != "local":
+            say(f"The volume {name} is replaced by an empty local one: its driver is not used.")
+        elif definition.get("name", default_name) != default_name:
+            say(f"The volume {definition['name']} is replaced by an empty volume of the run.")
+        yield name, {"labels": dict(labels)}
+
+
+def _mount_copy(document: Document, mount: Document, source: Source, copy: Copy) -> None:
+    keys = ("target", "read_only", "volume") if source.kind == "volume" else ("target", "read_only")
+    kept = {key: mount[key] for key in keys if key in mount}
+    mount.clear()
+    if copy.host_path:
+        mount.update(type="bind", source=escape(copy.host_path), **kept)
+    else:
+        mount.update(type="volume", source=copy.volume, **kept)
+        document["volumes"][copy.volume] = {"name": copy.volume, "external": True}

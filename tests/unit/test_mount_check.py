@@ -1,0 +1,99 @@
+"""The check of containers' actual mounts, after the start and before a log is truncated."""
+
+from types import SimpleNamespace
+
+import pytest
+
+from harness.cluster.docker_cluster import DockerCluster
+from harness.cluster.mount_check import RunStorage
+from harness.core.cluster import Broker
+from harness.core.errors import ClusterBroken
+
+LABELS = {"kafka-chaos.run": "this", "kafka-chaos.owner": "1@2"}
+VOLUMES = [
+    {"Mountpoint": f"/volumes/{name}", "Labels": labels, "Driver": driver, "Options": options}
+    for name, labels, driver, options in (
+        ("own", LABELS, "local", None),
+        ("users", None, "local", None),
+        ("other-run", LABELS | {"kafka-chaos.run": "other"}, "local", None),
+        ("bound", LABELS, "local", {"o": "bind", "device": "/home"}),
+        ("plugin", LABELS, "nfs", None),
+    )
+]
+
+
+def volume(name, target="/data"):
+    source = f"/volumes/{name}"
+    return {"Type": "volume", "Name": name, "Source": source, "Destination": target, "RW": True}
+
+
+def bind(source, target="/data", *, writable=True):
+    return {"Type": "bind", "Source": source, "Destination": target, "RW": writable}
+
+
+def storage(*mounts, labels=LABELS, **host):
+    named = [{"Source": each["Mountpoint"].rpartition("/")[2]} for each in VOLUMES]
+    container = {
+        "Id": "abc", "Name": "/kafka-1", "Config": {"Labels": labels},
+        "HostConfig": {"Mounts": named, **host}, "Mounts": mounts,
+    }  # fmt: skip
+    return RunStorage(labels=LABELS, containers=[container], volumes=VOLUMES)
+
+
+@pytest.mark.parametrize(
+    "mount",
+    [
+        volume("own"),
+        volume("anonymous"),
+        bind("/volumes/own/nested"),
+        bind(__file__, "/etc/secret", writable=False),
+        {"Type": "tmpfs", "Source": "", "Destination": "/data", "RW": True},
+    ],
+)
+def test_the_runs_own_storage_and_read_only_files_are_accepted(mount):
+    assert storage(mount).check_mounts() is None
+    assert storage(mount).check_log_dirs("abc", ["/data/logs"]) is None
+
+
+@pytest.mark.parametrize(
+    "found",
+    [
+        *(storage(volume(name)) for name in ("users", "other-run", "bound", "plugin")),
+        storage(bind("/home/me/data")),
+        storage(bind("/volumes/own-not")),
+        storage(bind(__file__, "/etc/secret")),
+        storage(bind("/", "/host", writable=False)),
+        storage(volume("by-short-syntax"), Binds=["by-short-syntax:/data:rw"]),
+        storage(volume("inherited"), VolumesFrom=["users-container:rw"]),
+        storage(Privileged=True),
+        storage(Devices=[{"PathOnHost": "/dev/sda"}]),
+    ],
+)
+def test_anything_else_stops_the_start_and_the_truncation(found):
+    with pytest.raises(ClusterBroken, match="Refusing to use kafka-1"):
+        found.check_mounts()
+    with pytest.raises(ClusterBroken, match="Refusing"):
+        found.check_log_dirs("abc", ["/data/logs"])
+
+
+@pytest.mark.parametrize(
+    "found", [storage(labels={}), storage(bind(__file__, "/data/logs/t-0/0.log", writable=False))]
+)
+def test_a_log_in_a_foreign_container_or_with_a_foreign_file_is_not_truncated(found):
+    with pytest.raises(ClusterBroken, match="Refusing to truncate"):
+        found.check_log_dirs("abc", ["/data/logs"])
+
+
+def test_cut_tail_checks_the_storage_before_it_calls_the_agent():
+    requests = []
+    cluster = SimpleNamespace(
+        _log_dirs=lambda broker: ("/data",),
+        _containers={1: SimpleNamespace(container=SimpleNamespace(id="abc"))},
+        _project=SimpleNamespace(storage=lambda: storage(volume("users"))),
+        ask_agent=lambda *args, **kwargs: requests.append(args) or {"logs": []},
+    )
+
+    with pytest.raises(ClusterBroken, match="the volume users is mounted at /data"):
+        DockerCluster.cut_tail(cluster, Broker(1, "kafka-1"))
+
+    assert requests == []
