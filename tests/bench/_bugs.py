@@ -89,7 +89,7 @@ _BEFORE_KIP101, _SINCE_KIP101 = Version(kafka="0.10.2.2"), Version(kafka="0.11.0
 _ALL = (
     Bug(
         id="kip101-loss",
-        meaning="a follower cuts acknowledged records by its stale high watermark",
+        meaning="a follower truncates acknowledged records to its stale high watermark",
         # Where a fault had destroyed a copy the record may be lost on any version.
         anomalies=("lost-write(explained)",),
         affected=_BEFORE_KIP101,
@@ -99,7 +99,7 @@ _ALL = (
     ),
     Bug(
         id="kip101-divergence",
-        meaning="a leader keeps what lay above the high watermark",
+        meaning="replicas keep different records after truncating to their high watermarks",
         anomalies=("replica-divergence",),
         affected=_BEFORE_KIP101,
         fixed=_SINCE_KIP101,
@@ -109,7 +109,7 @@ _ALL = (
     ),
     Bug(
         id="kip279",
-        meaning="the wrong answer to an unknown leader epoch (KAFKA-6361)",
+        meaning="a leader returns the wrong end offset for an unknown epoch (KAFKA-6361)",
         anomalies=("replica-divergence(in-sync)",),
         affected=Version(kafka="1.1.1"),
         fixed=Version(kafka="2.0.1"),
@@ -124,7 +124,7 @@ _ALL = (
     ),
     Bug(
         id="kip966",
-        meaning="the last replica standing leads although it lost its tail",
+        meaning="the last in-sync replica stays leader after losing unflushed records",
         anomalies=("lost-write", "inconsistent-offsets", "dirty-read"),
         affected=Version(kafka="3.9.1"),
         fixed=Version(kafka="4.1.2"),
@@ -144,7 +144,7 @@ _ALL = (
     ),
     Bug(
         id="kafka17754",
-        meaning="a late EndTxn decides the next transaction",
+        meaning="a delayed EndTxn request ends the next transaction",
         anomalies=("G1a(read_committed)", "lost-write(aborted)", "torn-transaction(decided)"),
         affected=Version(kafka="3.8.0"),
         # Brokers from 4.0 on are safe only with a client that speaks transaction version 2, and
@@ -155,7 +155,7 @@ _ALL = (
     ),
     Bug(
         id="kafka10706",
-        meaning="conflicting leader epochs, and a truncation that never ends",
+        meaning="conflicting leader epochs cause an endless truncation loop",
         anomalies=("isr-not-whole",),
         affected=Version(kafka="2.6.0"),
         fixed=Version(kafka="2.6.1"),
@@ -170,7 +170,7 @@ _ALL = (
     ),
     Bug(
         id="kafka19012",
-        meaning="the Java producer gives back a buffer that is still being sent",
+        meaning="the Java producer reuses a buffer that is still in flight",
         # Whole, another batch in its place is read elsewhere; in part, its checksum does not fit.
         anomalies=("corrupt-batch", "corrupt-record", "phantom"),
         affected=Version(client="java:3.9.1"),
@@ -190,7 +190,7 @@ _ALL = (
     ),
     Bug(
         id="rdk4844",
-        meaning="librdkafka's batch consume() moves the position by two at the end of a partition",
+        meaning="librdkafka's batch consume() advances the position by two at partition EOF",
         anomalies=("consume-skip(after-processing)",),
         affected=Version(client="librdkafka:2.13.0"),
         fixed=Version(client="librdkafka:2.13.2"),

@@ -1,94 +1,92 @@
-"""The page of the bench `power`: docs/power.md, whose notes are kept by hand."""
+"""Generate docs/power.md from the trials of `bench power`, keeping the page's notes."""
 
-from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from pathlib import Path
 
 from harness.core.run_dir import write_atomically
 from tests.bench._bugs import OTHERS_GOAL_MIN
-from tests.bench._power_figures import Contribution, Figures, Go
+from tests.bench._power_figures import Contribution, Figures
 
-NOTES_BEGIN = "<!-- The notes begin: what stands from here to their end is kept by hand. -->"
-NOTES_END = "<!-- The notes end. -->"
+NOTES_BEGIN = "<!-- Notes begin: the command keeps the text between these two markers. -->"
+NOTES_END = "<!-- Notes end. -->"
+_OLD_MARKERS = (
+    "<!-- The notes begin: what stands from here to their end is kept by hand. -->",
+    "<!-- The notes end. -->",
+)
 _NOT_YET = "not measured yet"
-_NO_NOTES = "Nothing is noted yet."
 
 _INTRODUCTION = f"""\
-# Power: which known bugs an unscripted search finds
+# Detection power
 
-A search is worth what it finds. `kafka-chaos bench power` looks for bugs that are known, the way
-anybody would, with `kafka-chaos search` ([campaigns.md](campaigns.md)): on a version that has the
-bug until it is found or the budget is spent, and for the median of that and the time of one run on
-a version that has it no more, where it must not be found. One mix of damage, settings and load
-serves all bugs; a bug's own flags belong to the contract, the workload or the client.
+`kafka-chaos bench power` measures which known bugs `kafka-chaos search`
+([campaigns.md](campaigns.md)) finds without a script for them, and how quickly.
 
-*Found* counts the goes, each with a seed of its own, in which one of the bug's anomalies was found
-where the contract forbids it. The time is that from the beginning of the search until the run that
-found it was judged; a go without a finding counts as the whole budget. Images and clients are made
-before. The goal is for the median; of the bugs without one of their own, some one is to be found
-within {OTHERS_GOAL_MIN:g} minutes. *False alarms* are goes that found the bug where it is fixed.
+## Method
 
-This page is written by the command; all but its notes is written anew:
+A *trial* is one search with its own seed. On a version that has the bug, the search runs until it
+reports one of the bug's anomalies as a contract violation, or until its time budget is spent. On a
+version with the fix, it runs for the median time to detection plus the length of one run (at most
+the budget), and must not report the bug.
 
-    kafka-chaos bench power --resume --page docs/power.md
-    kafka-chaos bench power --goes 0 --page docs/power.md     # from what was measured before
+All bugs share one mix of faults, settings and load. A bug's own flags choose only the contract, the
+workload or the client. Everything else is randomised for each run.
+
+Time to detection runs from the start of the search to the verdict of the run that shows the bug.
+It excludes building images and clients. A trial that finds nothing counts as the whole budget.
+
+Each trial is one line of `power.jsonl` in `--store`, and the table counts all trials in that file
+that used the current flags. Use an empty store for a new series.
+
+    kafka-chaos bench power --resume --page docs/power.md                 # measure; takes hours
+    kafka-chaos bench power --goes 0 --store docs --page docs/power.md    # only regenerate the page
+
+## Results
+
+The goal is for the median. "Any" means that at least one of the bugs so marked should be found
+within {OTHERS_GOAL_MIN:g} minutes. The commit is that of kafka-chaos during the trials on the
+affected version. A *false alarm* is a trial that reported the bug on the fixed version.
 
 """
 
 
 def write_page(
-    path: Path,
-    figures: Sequence[Figures],
-    *,
-    contributions: Sequence[Contribution],
-    goes: Sequence[Go],
+    path: Path, figures: Sequence[Figures], *, contributions: Sequence[Contribution]
 ) -> None:
-    """Write the page; the notes that it holds are kept.
-
-    Args:
-        path: the page.
-        figures: of every bug.
-        contributions: of the patterns that were left out.
-        goes: all that were measured.
-    """
+    """Write the page, keeping the notes of the page that it replaces."""
     old = path.read_text(encoding="utf-8") if path.is_file() else ""
     path.parent.mkdir(parents=True, exist_ok=True)
-    write_atomically(
-        path, page(figures, contributions=contributions, goes=goes, notes=notes_of(old))
-    )
+    write_atomically(path, page(figures, contributions=contributions, notes=notes_of(old)))
 
 
 def notes_of(page: str) -> str:
-    """Return the notes in a page; empty if there are none."""
-    _, begin, rest = page.partition(NOTES_BEGIN)
-    notes, end, _ = rest.partition(NOTES_END)
-    return notes.strip() if begin and end else ""
+    """Return the text between the note markers, or "" if the page has none."""
+    for begin_marker, end_marker in ((NOTES_BEGIN, NOTES_END), _OLD_MARKERS):
+        _, begin, rest = page.partition(begin_marker)
+        notes, end, _ = rest.partition(end_marker)
+        if begin and end:
+            return notes.strip()
+    return ""
 
 
-def page(
-    figures: Sequence[Figures],
-    *,
-    contributions: Sequence[Contribution],
-    goes: Sequence[Go],
-    notes: str,
-) -> str:
-    """Return the page; arguments as for `write_page`."""
+def page(figures: Sequence[Figures], *, contributions: Sequence[Contribution], notes: str) -> str:
     lines = [
-        *_table(figures),
-        "",
-        *_alarms(figures),
-        *_other_findings(figures),
-        *_settings(figures, goes),
+        *_head(
+            *("bug", "affected version", "found", "median, min", "goal, min", "runs per hour"),
+            *("commit", "fixed version", "false alarms"),
+        ),
+        *map(_result_row, figures),
         "",
         *_contributions(contributions),
-        "",
-        "## What was tried, and what did not help",
-        "",
         NOTES_BEGIN,
         "",
-        notes or _NO_NOTES,
+        notes,
         "",
         NOTES_END,
+        "",
+        "## The bugs",
+        "",
+        *_head("bug", "defect", "counted anomalies", "workload", "flags", "budget, min"),
+        *map(_bug_row, figures),
     ]
     return _INTRODUCTION + "\n".join(lines) + "\n"
 
@@ -101,155 +99,67 @@ def _head(*names: str) -> list[str]:
     return [_row(*names), f"|{'---|' * len(names)}"]
 
 
-def _table(figures: Sequence[Figures]) -> list[str]:
-    return [
-        *_head(
-            *("bug", "on", "found", "minutes, median", "goal", "situations, median"),
-            *("runs an hour", "fixed in", "false alarms"),
-        ),
-        *map(_figures_row, figures),
-    ]
-
-
-def _figures_row(each: Figures) -> str:
-    bug = each.bug
-    measured = (
-        (
-            f"{each.found} of {len(each.affected)}",
-            each.median_min,
-            *_goal(each),
-            f"{each.situations:g}",
-            f"{each.runs_an_hour:.0f}" if each.runs_an_hour is not None else "",
-        )
-        if each.affected
-        else (_NOT_YET, "", *_goal(each), "", "")
-    )
-    if each.fixed:
-        runs = sum(go.runs for go in each.fixed)
-        known = sum(go.known for go in each.fixed)
-        minutes = sum(go.elapsed_s for go in each.fixed) / 60
-        alarms = (
-            f"{len(each.false_alarms)} of {len(each.fixed)} "
-            f"({minutes:.0f} minutes, {runs} runs, {runs - known} of them UNKNOWN)"
-        )
-    else:
-        alarms = _NOT_YET
-    return _row(f"`{bug.id}`", bug.affected, *measured, bug.fixed, alarms)
-
-
-def _goal(each: Figures) -> tuple[str]:
-    return (f"{each.bug.goal_min:g}" if each.bug.goal_min is not None else "one of them",)
-
-
-def _alarms(figures: Sequence[Figures]) -> list[str]:
-    rows = [
-        _row(f"`{go.bug}`", each.bug.fixed, go.seed, _counts(go.anomalies), f"`{go.run}`")
-        for each in figures
-        for go in each.false_alarms
-    ]
-    if not rows:
-        return []
-    return [
-        "## False alarms",
-        "",
-        "Run folders are named as in the store of the measurement.",
-        "",
-        *_head("bug", "version", "seed", "found", "run"),
-        *rows,
-        "",
-    ]
-
-
-def _other_findings(figures: Sequence[Figures]) -> list[str]:
-    rows = [_other_findings_row(each) for each in figures if each.others]
-    if not rows:
-        return []
-    return [
-        "## Other findings on fixed versions",
-        "",
-        "A version without the bug has other defects. `power.jsonl` names each of these runs with "
-        "its counts; the notes explain them.",
-        "",
-        *_head("bug", "version", "runs with a finding", "anomalies, and in how many runs"),
-        *rows,
-        "",
-    ]
-
-
-def _other_findings_row(each: Figures) -> str:
-    runs_by_anomaly = Counter(name for run in each.others for name in run["anomalies"])
+def _result_row(figures: Figures) -> str:
+    bug, runs_per_hour = figures.bug, figures.runs_an_hour
     return _row(
-        f"`{each.bug.id}`",
-        each.bug.fixed,
-        f"{len(each.others)} of {sum(go.runs for go in each.fixed)}",
-        ", ".join(f"{name} {runs}" for name, runs in runs_by_anomaly.most_common()),
+        f"`{bug.id}`",
+        bug.affected,
+        f"{figures.found} of {len(figures.affected)}" if figures.affected else _NOT_YET,
+        figures.median_min if figures.affected else "",
+        "any" if bug.goal_min is None else f"{bug.goal_min:g}",
+        "" if runs_per_hour is None else f"{runs_per_hour:.0f}",
+        ", ".join(dict.fromkeys(trial.commit for trial in figures.affected)),
+        bug.fixed,
+        _false_alarms(figures),
     )
 
 
-def _counts(anomalies: Mapping[str, int]) -> str:
-    return ", ".join(f"{name} ×{count:,}" for name, count in anomalies.items())
+def _false_alarms(figures: Figures) -> str:
+    if not figures.fixed:
+        return _NOT_YET
+    runs = sum(trial.runs for trial in figures.fixed)
+    unknown = runs - sum(trial.known for trial in figures.fixed)
+    minutes = sum(trial.elapsed_s for trial in figures.fixed) / 60
+    return (
+        f"{len(figures.false_alarms)} of {len(figures.fixed)} ({minutes:.0f} min; {runs} runs, "
+        f"{unknown} UNKNOWN, {len(figures.others)} with other violations)"
+    )
 
 
-def _settings(figures: Sequence[Figures], goes: Sequence[Go]) -> list[str]:
-    counted = [go for each in figures for go in (*each.affected, *each.fixed)]
-    commits = sorted({go.commit for go in counted})
-    out = len([go for go in goes if not go.without]) - len(counted)
-    lines = [
-        "## The settings",
-        "",
-        "What is not given here is drawn for each run.",
-        "",
-        *_head("bug", "what goes wrong", "found as", "workload", "flags of its own", "budget, min"),
-        *(
-            _row(
-                f"`{each.bug.id}`",
-                each.bug.meaning,
-                ", ".join(each.bug.anomalies),
-                each.bug.workload,
-                f"`{' '.join(each.bug.flags)}`" if each.bug.flags else "none",
-                f"{each.budget_s / 60:g}",
-            )
-            for each in figures
-        ),
-    ]
-    if commits:
-        ends = sorted(go.at_utc for go in counted)
-        lines += ["", f"Measured from {ends[0]} to {ends[-1]}, at commit {', '.join(commits)}."]
-    if len(commits) > 1:
-        lines[-1] += " The search may have changed between these commits."
-    if out:
-        lines += ["", f"Goes with other flags or a smaller budget, left out: {out}."]
-    return lines
+def _bug_row(figures: Figures) -> str:
+    bug = figures.bug
+    return _row(
+        f"`{bug.id}`",
+        bug.meaning,
+        ", ".join(f"`{anomaly}`" for anomaly in bug.anomalies),
+        f"`{bug.workload}`",
+        f"`{' '.join(bug.flags)}`" if bug.flags else "none",
+        f"{figures.budget_s / 60:g}",
+    )
 
 
 def _contributions(contributions: Sequence[Contribution]) -> list[str]:
-    lines = [
-        "## What each pattern contributes",
-        "",
-        "The same search without one pattern, all others being there, and with all of them: in how "
-        "many goes the bug was found within so many minutes, and the median.",
-        "",
-    ]
     if not contributions:
-        return [*lines, f"{_NOT_YET.capitalize()}: `--without PATTERN` measures it."]
-    rows = [
-        _row(
-            f"`{each.all_but_it.bug.id}`",
-            f"`{each.pattern}`",
-            f"{each.all_but_it.budget_s / 60:.3g}",
-            _found(each.all_but_it),
-            _found(each.all_patterns),
-        )
-        for each in contributions
-    ]
+        return []
     return [
-        *lines,
-        *_head("bug", "left out", "within, min", "found without it", "found with all"),
-        *rows,
+        "Trials with one fault pattern left out (`--without`), and their median in minutes:",
+        "",
+        *_head("bug", "left out", "budget, min", "found without it", "found with all patterns"),
+        *(
+            _row(
+                f"`{contribution.all_but_it.bug.id}`",
+                f"`{contribution.pattern}`",
+                f"{contribution.all_but_it.budget_s / 60:.3g}",
+                _found(contribution.all_but_it),
+                _found(contribution.all_patterns),
+            )
+            for contribution in contributions
+        ),
+        "",
     ]
 
 
-def _found(each: Figures) -> str:
-    if not each.affected:
+def _found(figures: Figures) -> str:
+    if not figures.affected:
         return _NOT_YET
-    return f"{each.found} of {len(each.affected)}, {each.median_min}"
+    return f"{figures.found} of {len(figures.affected)}, {figures.median_min}"

@@ -170,7 +170,7 @@ def _arguments(arguments: list[str]) -> argparse.Namespace:
         **listed,
     )
     parser.add_argument("--resume", action="store_true", help="leave out the goes that were made")
-    parser.add_argument("--page", type=Path, help="write this page anew; its notes are kept")
+    parser.add_argument("--page", type=Path, help="regenerate this page; its notes are kept")
     parser.add_argument("--json", action="store_true", help="one JSON document on stdout")
     parser.add_argument("--store", type=Path, default=Path("runs/power"), help="where goes lie")
     given = parser.parse_args(arguments)
@@ -224,7 +224,7 @@ def main(arguments: list[str]) -> int:
     ]
     _show(asked, those)
     if given.page:
-        write_page(given.page, everything, contributions=contributions, goes=goes)
+        write_page(given.page, everything, contributions=contributions)
     # What a pattern contributes has no goal.
     goals = [] if given.without else goals_of(asked, everything)
     if given.json:

@@ -620,7 +620,7 @@ def every(*measured: Figures) -> list[Figures]:
 
 
 def test_the_page_has_a_row_for_every_bug_and_says_what_was_not_measured() -> None:
-    text = page(every(), contributions=[], goes=[], notes="")
+    text = page(every(), contributions=[], notes="")
 
     rows = [line for line in text.splitlines() if "not measured yet" in line]
     assert all(any(row.startswith(f"| `{name}` |") for row in rows) for name in BUGS)
@@ -633,52 +633,70 @@ def test_the_page_shows_figures_alarms_and_contributions() -> None:
         pattern="returned", all_patterns=measured, all_but_it=figures(None, None)
     )
 
-    text = page(every(measured), contributions=[contribution], goes=[], notes="")
+    text = page(every(measured), contributions=[contribution], notes="")
 
-    assert "| `kip101-loss` | 0.10.2.2 | 2 of 3 | 5.0 | 10 | 2 | 5 | 0.11.0.3 | 1 of 2 (" in text
-    assert "1 of 2 (23 minutes, 2 runs, 0 of them UNKNOWN) |" in text
-    assert "| `kip101-loss` | 0.11.0.3 | 3 | lost-write ×2 | `go/a` |" in text
+    assert f"| `kip101-loss` | 0.10.2.2 | 2 of 3 | 5.0 | 10 | 5 | {alarm.commit} |" in text
+    assert "| 0.11.0.3 | 1 of 2 (23 min; 2 runs, 0 UNKNOWN, 0 with other violations) |" in text
     assert "| `kip101-loss` | `returned` | 20 | 0 of 2, > 20 | 2 of 3, 5.0 |" in text
 
 
-def test_the_page_counts_the_runs_of_a_fixed_version_by_their_other_anomalies() -> None:
+def test_the_page_counts_the_runs_of_a_fixed_version_with_other_violations() -> None:
     first = {"run": "go/a", "anomalies": {"duplicate": 40, "client-gave-up": 2}}
     second = {"run": "go/b", "anomalies": {"client-gave-up": 3}}
     fixed = [go(side="fixed", others=(first,)), go(side="fixed", others=(second,)), *SILENT]
 
-    text = page(every(figures(60.0, fixed=fixed)), contributions=[], goes=[], notes="")
+    text = page(every(figures(60.0, fixed=fixed)), contributions=[], notes="")
 
-    assert "| `kip101-loss` | 0.11.0.3 | 2 of 3 | client-gave-up 2, duplicate 1 |" in text
-    assert "## False alarms" not in text
+    assert "| 0 of 3 (35 min; 3 runs, 0 UNKNOWN, 2 with other violations) |" in text
 
 
 def test_notes_are_kept_when_the_page_is_written_anew(tmp_path: Path) -> None:
     path = tmp_path / "docs" / "power.md"
-    write_page(path, every(), contributions=[], goes=[])
+    write_page(path, every(), contributions=[])
     path.write_text(
         path.read_text().replace(
             f"{NOTES_BEGIN}\n", f"{NOTES_BEGIN}\nLonger holds did not help.\n\nNor did | bars |.\n"
         )
     )
 
-    write_page(path, every(figures(60.0)), contributions=[], goes=[go(at=60.0), go(at=9.0, seed=7)])
+    write_page(path, every(figures(60.0)), contributions=[])
 
     text = path.read_text()
     assert "Longer holds did not help.\n\nNor did | bars |." in notes_of(text)
     assert "1 of 1" in text
-    assert "left out: 1" in text
     assert (text.count(NOTES_BEGIN), text.count(NOTES_END)) == (1, 1)
 
 
-def test_the_page_of_this_tree_has_every_bug_and_its_goal() -> None:
-    text = (Path(__file__).parents[2] / "docs" / "power.md").read_text(encoding="utf-8")
+def test_notes_between_the_markers_of_an_older_page_are_kept():
+    old = (
+        "<!-- The notes begin: what stands from here to their end is kept by hand. -->\n"
+        "Two cores.\n<!-- The notes end. -->\n"
+    )
 
-    for bug in BUGS.values():
-        goal = "one of them" if bug.goal_min is None else f"{bug.goal_min:g}"
-        (row, *_) = [line for line in text.splitlines() if line.startswith(f"| `{bug.id}` |")]
-        assert f" {bug.affected} |" in row
-        assert f" {goal} |" in row
-        assert f" {bug.fixed} |" in row
+    assert notes_of(old) == "Two cores."
+
+
+DOCS = Path(__file__).parents[2] / "docs"
+
+
+def test_the_published_page_is_generated_from_the_published_trials(tmp_path):
+    published = (DOCS / "power.md").read_text(encoding="utf-8")
+    path = tmp_path / "power.md"
+    path.write_text(published, encoding="utf-8")
+
+    power.main(["--goes", "0", "--store", str(DOCS), "--page", str(path)])
+
+    assert path.read_text(encoding="utf-8") == published
+
+
+@pytest.mark.parametrize("bug", BUGS)
+def test_the_published_trials_of_a_bug_are_one_series(bug):
+    trials = [
+        trial for trial in read_goes(DOCS / "power.jsonl") if trial.bug == bug and not trial.without
+    ]
+
+    assert len({(trial.side, trial.seed) for trial in trials}) == len(trials)
+    assert len({trial.commit for trial in trials if trial.side == "affected"}) == 1
 
 
 def test_an_infinite_median_is_shown_as_such(capsys: pytest.CaptureFixture[str]) -> None:
