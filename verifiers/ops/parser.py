@@ -1,5 +1,6 @@
 """The parser of op histories: every line is checked against the format and turned into rows."""
 
+import codecs
 import re
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
@@ -7,6 +8,7 @@ from typing import Any, Final
 
 import orjson
 
+from harness.core.input_limits import MAX_OP_KEY_CHARS, MAX_OP_LINE_BYTES, MIB
 from verifiers.ops import schema
 
 COMPLETIONS = ("ok", "fail", "info")
@@ -88,9 +90,13 @@ class Parser:
 
     def feed(self, lines: list[bytes]) -> None:
         """Parse some lines; blank ones only count."""
+        if lines and self._first and self._line == 0:
+            lines = [lines[0].removeprefix(codecs.BOM_UTF8), *lines[1:]]
         for line in lines:
             try:
-                if line and not line.isspace():
+                if len(line) > MAX_OP_LINE_BYTES:
+                    self._note(f"is longer than the limit of {MAX_OP_LINE_BYTES // MIB} MiB")
+                elif line and not line.isspace():
                     self._take(line)
             except Malformed as error:
                 self._note(str(error))
@@ -261,14 +267,21 @@ class Parser:
             return known
         if isinstance(key, str):
             self._key_lines.setdefault("str", self._line)
-            return self._keys.setdefault(key, key)
+            return self._keys.get(key) or self._new_key(key)
         raise Malformed(f"has the key {_json(key)}: a key is a whole number or a string")
 
     def _name(self, name: str) -> str:
         # Names in JSON are strings: only a name that is no number shows that keys are strings.
         if _INTEGER.fullmatch(name) is None:
             self._key_lines.setdefault("str", self._line)
-        return self._keys.setdefault(name, name)
+        return self._new_key(name)
+
+    def _new_key(self, key: str) -> str:
+        if len(key) > MAX_OP_KEY_CHARS:
+            raise Malformed(
+                f"has a key of {len(key):,} characters, and the limit is {MAX_OP_KEY_CHARS}"
+            )
+        return self._keys.setdefault(key, key)
 
     def _assigned(self, value: object) -> list[str]:
         if not isinstance(value, list):
@@ -318,7 +331,11 @@ def _event(line: bytes) -> Mapping[str, Any]:
 
 
 def _json(value: object) -> str:
-    return _shown(orjson.dumps(value))
+    try:
+        return _shown(orjson.dumps(value))
+    except orjson.JSONEncodeError:
+        # orjson parses 1,024 levels, but serialises only 254.
+        raise Malformed("has a value that is nested too deeply") from None
 
 
 def _shown(line: bytes) -> str:

@@ -1,5 +1,6 @@
 """Splits of op histories, which workers parse independently."""
 
+import codecs
 import gc
 import json
 import logging
@@ -17,6 +18,7 @@ from pyspark.sql.pandas.types import to_arrow_schema
 from pyspark.sql.types import StructType
 
 from harness.core.grouping import by_key
+from harness.core.input_limits import MAX_OP_LINE_BYTES
 from verifiers.ops.first_look import suspects_of
 from verifiers.ops.lags import worst_lags_of
 from verifiers.ops.parser import OP_COLUMNS, STRETCH_COLUMNS, Parser, Row
@@ -180,19 +182,29 @@ def _suspects(ops: pa.Table, mops: pa.Table) -> list[tuple[str | None, bool]]:
 
 
 def _lines_of(split: Mapping[str, Any]) -> Iterator[list[bytes]]:
-    """Yield the lines that begin in a split, many at a time."""
-    begin, end = split["begin"], split["end"]
+    """Yield the lines that begin in a split, many at a time.
+
+    A line over the limit is truncated, but stays long enough for the parser to reject it.
+    """
+    # Up to the first line break from the byte before it, a split continues an earlier line.
+    is_skipping = split["begin"] > 0
+    position, end = max(split["begin"] - 1, 0), split["end"]
+    longest = len(codecs.BOM_UTF8) + MAX_OP_LINE_BYTES
     with storage.open_input(split["path"]) as file:
-        if begin:
-            file.seek(begin - 1)
-            begin += len(file.readline()) - 1
+        file.seek(position)
         rest = b""
-        while begin < end and (block := file.read(min(end - begin, _BLOCK_BYTES))):
-            begin += len(block)
+        while position < end and (block := file.read(min(end - position, _BLOCK_BYTES))):
+            position += len(block)
+            if is_skipping:
+                _, line_break, block = block.partition(b"\n")
+                is_skipping = not line_break
             *lines, rest = (rest + block).split(b"\n")
+            if len(rest) > longest:
+                lines.append(rest)
+                rest, is_skipping = b"", True
             yield lines
         if rest:
-            yield [rest + file.readline().removesuffix(b"\n")]
+            yield [rest + file.readline(longest + 1).removesuffix(b"\n")]
 
 
 def _batches(
