@@ -35,7 +35,7 @@ def whole() -> list[dict[str, object]]:
 
 def in_doubt(history: History) -> int:
     log = offsets.log(history, by_scan=True)
-    return digests.doubt_of(log, digests.stretches_of(history)).records
+    return digests.count_suspects(log, digests.suspect_value_blocks(history)).records
 
 
 def test_a_history_in_order_leaves_nothing_in_doubt(spark: SparkSession) -> None:
@@ -109,10 +109,10 @@ def test_whatever_was_done_to_a_history_the_same_values_are_found(spark: SparkSe
     damaged = [op for damage in DAMAGES for op in damage(chance.randrange(LENGTH - 8))]
     history = to_history(spark, in_order() + damaged, ends=whole())
     log = offsets.log(history, by_scan=True).persist()
-    stretches = digests.stretches_of(history)
+    stretches = digests.suspect_value_blocks(history)
 
-    chosen = records.values(digests.in_doubt(history, log, stretches)).collect()
-    looked_at = digests.doubt_of(log, stretches).records
+    chosen = records.values(digests.suspect_history(history, log, stretches)).collect()
+    looked_at = digests.count_suspects(log, stretches).records
 
     log.unpersist()
     every = records.values(history).collect()
@@ -139,7 +139,7 @@ def test_an_excerpt_holds_all_places_that_may_have_two_values(spark: SparkSessio
     history = to_history(spark, in_order() + damaged, ends=whole())
     log = offsets.log(history, by_scan=True).persist()
 
-    near = digests.in_doubt(history, log, digests.stretches_of(history))
+    near = digests.suspect_history(history, log, digests.suspect_value_blocks(history))
     chosen = offsets.slots(near, records.values(near), log).collect()
 
     every = offsets.slots(history, records.values(history), log).collect()

@@ -12,13 +12,13 @@ from pyspark.sql import functions as F
 from pyspark.sql.types import IntegerType, LongType, Row, StringType, StructField, StructType
 
 from tests.op_graphs import Deed, Past, check_cycle, edges_of, expected, pasts
-from verifiers.cycles.stretches import stretches
-from verifiers.ops.cycles import concurrent, dependencies, places
+from verifiers.cycles.intervals import cycle_intervals
+from verifiers.ops.cycles import candidate_intervals, concurrent_runs, dependency_anomalies
 from verifiers.ops.edges import BLOCK_BITS, placed, read_edges
 from verifiers.ops.kept import Kept
-from verifiers.ops.neighbours import suspicious_steps
+from verifiers.ops.order_steps import suspicious_steps
 from verifiers.ops.schema import MOPS_SCHEMA, OPS_SCHEMA
-from verifiers.ops.versions import versions_of
+from verifiers.ops.version_order import versions_of
 
 DRAWN = 300
 OPS = StructType(OPS_SCHEMA.fields[:6])
@@ -63,11 +63,11 @@ def search(spark: SparkSession, pasts: Sequence[Past], *, ww_deps: bool) -> list
             "backward": suspicious_steps(mops, shared.values).where("backward"),
             "log": order.withColumn("lowest", F.col("value")),
         }
-        where = kept.keep(places(by_name, ww_deps=ww_deps))
-        rows = dependencies(
+        where = kept.keep(candidate_intervals(by_name, ww_deps=ww_deps))
+        rows = dependency_anomalies(
             {**by_name, "places": where},
-            tangled={row["run"] for row in where.collect()},
-            lonely={row["run"] for row in concurrent(ops).collect()},
+            candidates={row["run"] for row in where.collect()},
+            all_concurrent={row["run"] for row in concurrent_runs(ops).collect()},
             ww_deps=ww_deps,
         ).collect()
     found: list[list[Row]] = [[] for _ in pasts]
@@ -241,4 +241,4 @@ def test_what_is_in_order_is_not_searched(spark: SparkSession) -> None:
     ]
     _, mops, _ = frames_of(spark, [Past(deeds=deeds, order={})])
 
-    assert stretches(read_edges(placed(mops)), bits=BLOCK_BITS).collect() == []
+    assert cycle_intervals(read_edges(placed(mops)), bits=BLOCK_BITS).collect() == []

@@ -14,12 +14,12 @@ from harness.core.verdict import Verdict
 from tests.spark.op_metrics_reference import Lag, Measures, joined, timed
 from tests.spark.test_op_metrics import Story, write
 from tests.spark.test_op_reference import drawn
-from verifiers.ops.checking import OpChecked, OpFound
+from verifiers.ops.checking import BatchResults, HistoryResults
 from verifiers.ops.job import verify_histories
 from verifiers.ops.plots import lag_series, orders, unseen
 from verifiers.ops.plots.axes import Axis
-from verifiers.ops.plots.lag_series import KEY, THREAD, THREAD_KEY, Stretch
-from verifiers.ops.plots.orders import Cell, Order, Suspect
+from verifiers.ops.plots.lag_series import KEY, THREAD, THREAD_KEY, LagInterval
+from verifiers.ops.plots.orders import OffsetCell, Order, Suspect
 from verifiers.ops.plots.series import Series, series_of
 from verifiers.ops.plots.unseen import Layer, Unseen
 from verifiers.ops.reading import read_histories
@@ -38,8 +38,8 @@ def gathered(
 ) -> Mapping[int, Series]:
     """Return the series; with offences, an order is looked for wherever there could be one."""
     read = read_histories(spark, paths)
-    claimed = OpFound(counts={"unseen": 1} if offences else {})
-    checked = OpChecked(by_run=dict.fromkeys(range(len(paths)), claimed), checkers={})
+    claimed = HistoryResults(counts={"unseen": 1} if offences else {})
+    checked = BatchResults(by_run=dict.fromkeys(range(len(paths)), claimed), checkers={})
     try:
         return series_of(read, checked)
     finally:
@@ -87,7 +87,7 @@ def test_what_is_unknown_was_not_sent_and_what_a_failed_op_polled_not_seen(
 
 def test_a_poll_that_did_not_get_what_was_known_is_behind(stored: Mapping[str, Series]) -> None:
     # Offset 2 was known at 3 ms; process 1 polled at 4 ms, and got offset 0 alone.
-    behind = Stretch(
+    behind = LagInterval(
         from_ns=4_000_000, to_ns=4_000_000, lag_ns=1_000_000, process=1, key="0", op=5
     )  # fmt: skip
     lags = stored["duplicate"].lags
@@ -115,8 +115,8 @@ def test_a_duplicate_stands_at_both_of_its_offsets(stored: Mapping[str, Series])
         (1, 0, "ok", "send"), (3, 0, "ok", "send"), (5, 1, "ok", "poll"), (9, 2, "ok", "poll"),
     ]  # fmt: skip
     assert order.rows[3].cells == (
-        Cell(column=1, kind="poll", value=1, suspect=True),
-        Cell(column=2, kind="poll", value=2, suspect=False),
+        OffsetCell(column=1, kind="poll", value=1, suspect=True),
+        OffsetCell(column=2, kind="poll", value=2, suspect=False),
     )
 
 
@@ -176,8 +176,8 @@ def test_a_lag_grows_through_other_ops_and_begins_when_the_next_record_was_known
     (series,) = gathered(spark, write(tmp_path, [story.events])).values()
 
     (member, *_) = series.lags[KEY].members
-    assert (member.key, member.stretches) == (
-        "0", (Stretch(from_ns=30, to_ns=300, lag_ns=270, process=1, key="0", op=9),),
+    assert (member.key, member.intervals) == (
+        "0", (LagInterval(from_ns=30, to_ns=300, lag_ns=270, process=1, key="0", op=9),),
     )  # fmt: skip
 
 
@@ -291,14 +291,14 @@ def test_lags_that_are_shown_are_those_of_a_reference_and_the_worst_of_each_is_t
         assert {one.key: one.worst.lag_ns if one.worst else 0 for one in members} == worst, story
         for grouping in told.values():
             for one in grouping.members:
-                assert len(one.stretches) <= 2 * 4
-                for stretch in one.stretches:
+                assert len(one.intervals) <= 2 * 4
+                for stretch in one.intervals:
                     shown += 1
                     assert true(stretch, lags), f"{stretch}\n{story}"
     assert shown >= 15
 
 
-def true(stretch: Stretch, lags: Sequence[Lag]) -> bool:
+def true(stretch: LagInterval, lags: Sequence[Lag]) -> bool:
     """Return whether every poll within the stretch was as far behind as it shows."""
     mine = [lag for lag in lags if (lag.process, lag.key) == (stretch.process, stretch.key)]
     ends = Lag(stretch.process, stretch.key, stretch.op, stretch.to_ns, stretch.lag_ns) in mine

@@ -118,7 +118,7 @@ def test_a_bad_file_is_described_and_spoils_no_other(
     assert "cannot be read" in told[4][0]
     assert "is a folder" in told[5][0]
     assert told[6][0].startswith("26: has keys that are strings, and line 3 has keys that are")
-    assert "7: has index 6 after 20: indices must rise line by line" in told[7]
+    assert "7: has index 6 after 20: indices must increase" in told[7]
     assert told[8][0].startswith("1: completes an op of process 0 that was not invoked")
 
 

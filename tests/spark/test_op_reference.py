@@ -11,7 +11,7 @@ from pyspark.sql import SparkSession
 from tests.spark.op_reference import Offence, Reference, random_history
 from verifiers.checking.checker import checkers_of_ops
 from verifiers.ops import splits
-from verifiers.ops.checking import OpFound, check_histories
+from verifiers.ops.checking import HistoryResults, check_histories
 from verifiers.ops.frames import FRAMES
 from verifiers.ops.reading import read_histories
 from verifiers.spark.session import tuned
@@ -27,7 +27,7 @@ def drawn(count: int) -> list[list[dict[str, Any]]]:
     return [random_history(seed) for seed in range(FIRST_SEED, FIRST_SEED + count)]
 
 
-def told(found: OpFound) -> dict[str, list[Offence]]:
+def told(found: HistoryResults) -> dict[str, list[Offence]]:
     return {
         name: sorted(((one.key, one.value, one.op) for one in examples), key=str)
         for name, examples in found.examples.items()
@@ -54,7 +54,7 @@ def test_spark_finds_what_a_reference_finds(spark: SparkSession, tmp_path: Path)
     for run, events in enumerate(histories):
         reference = Reference(events)
         expected = {name: sorted(offences, key=str) for name, offences in reference.found.items()}
-        found = checked.by_run.get(run, OpFound())
+        found = checked.by_run.get(run, HistoryResults())
         story = f"seed {FIRST_SEED + run}\n" + "\n".join(map(json.dumps, events))
         assert told(found) == expected, story
         assert {n: c for n, c in found.counts.items() if n in checkers_of_ops(FRAMES)} == {

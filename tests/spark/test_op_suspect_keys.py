@@ -11,7 +11,7 @@ from harness.core.verdict import Verdict
 from verifiers.ops.description import Described
 from verifiers.ops.job import verify_histories
 from verifiers.ops.schema import MOPS_SCHEMA, OPS_SCHEMA
-from verifiers.ops.suspect_keys import first_look, known_suspects, suspect_frame, suspects
+from verifiers.ops.suspect_keys import known_suspects, screen_keys, suspect_frame, suspects
 
 # What one process polls of three records, in two ops; the second goes back to the first record.
 SENT = [(0, 2, 0, "ok", "send", 0, 0, "send", "a", offset, offset, 1) for offset in (1, 2, 3)]
@@ -46,7 +46,7 @@ def test_a_step_is_excused_if_the_process_gave_the_key_up_before(
     ops = spark.createDataFrame([assigned], OPS_SCHEMA)
     mops = spark.createDataFrame([*SENT, *ALL, *AGAIN], MOPS_SCHEMA)
 
-    found = suspects(first_look(mops, ww_deps=False), ops, mops, ww_deps=False)
+    found = suspects(screen_keys(mops, ww_deps=False), ops, mops, ww_deps=False)
 
     assert [tuple(row) for row in found.collect()] == ([] if forgotten else [(0, "a")])
 
@@ -64,7 +64,7 @@ def test_if_writes_depend_on_each_other_all_keys_of_a_run_are_suspected_with_one
     mops = spark.createDataFrame([*OTHER, *order, *seen, *elsewhere], MOPS_SCHEMA)
 
     def found(*, ww_deps: bool) -> set[tuple[Any, ...]]:
-        rows = suspects(first_look(mops, ww_deps=ww_deps), ops, mops, ww_deps=ww_deps)
+        rows = suspects(screen_keys(mops, ww_deps=ww_deps), ops, mops, ww_deps=ww_deps)
         return {tuple(row) for row in rows.collect()}
 
     assert found(ww_deps=False) == {(0, "b")}
@@ -84,7 +84,7 @@ def test_suspects_that_a_parser_told_of_are_keys_or_all_keys_of_a_run(spark: Spa
 
     def found(*, ww_deps: bool) -> set[tuple[Any, ...]]:
         keys = suspect_frame(known_suspects(described, ww_deps=ww_deps), mops)
-        assert keys.columns == first_look(mops, ww_deps=ww_deps).columns
+        assert keys.columns == screen_keys(mops, ww_deps=ww_deps).columns
         return {tuple(row)[:2] for row in keys.collect()}
 
     assert found(ww_deps=False) == {(1, "a"), (2, "a"), (2, "b")}

@@ -19,9 +19,9 @@ from verifiers.spark.session import (
     MANY_ROWS,
     TINY_ROWS,
     archive_of,
+    archive_options,
     find_java,
     tuned,
-    use_of_archive,
 )
 
 
@@ -161,12 +161,12 @@ def test_a_class_archive_is_used_if_one_was_made_for_that_java(
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
     java, other = fake_java(tmp_path / "one", "17.0.15"), fake_java(tmp_path / "two", "21.0.1")
 
-    unmade = use_of_archive(java)
+    unmade = archive_options(java)
     archive_of(java).write_bytes(b"classes")
 
     assert unmade == []
-    assert use_of_archive(java) == [f'"-XX:SharedArchiveFile={archive_of(java)}"']
-    assert use_of_archive(other) == []
+    assert archive_options(java) == [f'"-XX:SharedArchiveFile={archive_of(java)}"']
+    assert archive_options(other) == []
 
 
 def test_spark_knows_that_a_frame_of_no_rows_is_empty_when_it_plans(spark: SparkSession) -> None:
@@ -214,4 +214,4 @@ def test_a_jvm_that_was_killed_is_told_of() -> None:
         [sys.executable, "-c", KILLED], capture_output=True, text=True, timeout=300, check=True
     )
 
-    assert "The JVM of Spark ended while a run was verified (exit status -9)" in done.stdout
+    assert "Spark's JVM stopped during verification (exit status -9)" in done.stdout

@@ -226,7 +226,7 @@ def test_spark_counts_what_plain_python_counts(
     stretch_rows: int,
     in_files: bool,
 ) -> None:
-    monkeypatch.setattr(throughput, "_STRETCH_ROWS", stretch_rows)
+    monkeypatch.setattr(throughput, "_RANGE_ROWS", stretch_rows)
     monkeypatch.setattr(throughput, "_FEWEST_ROWS", stretch_rows)
     sends = sent(random.Random(stretch_rows), 400)
     polls = read(90)

@@ -14,16 +14,16 @@ from verifiers.ops.job import prepare_folder
 from verifiers.ops.judgement import HistoryVerdict, OpOptions
 from verifiers.ops.plots.axes import Axes, Axis
 from verifiers.ops.plots.drawing import write_plots
-from verifiers.ops.plots.lag_picture import lag_picture
-from verifiers.ops.plots.lag_series import KEY, THREAD, Lags, MemberLag, Stretch
-from verifiers.ops.plots.names import safe_names
-from verifiers.ops.plots.order_picture import order_picture
-from verifiers.ops.plots.orders import Cell, OpRow, Order, Orders, Suspect
-from verifiers.ops.plots.plane import Scale, palette, told_time
+from verifiers.ops.plots.file_names import safe_names
+from verifiers.ops.plots.lag_plot import lag_plot
+from verifiers.ops.plots.lag_series import KEY, THREAD, LagInterval, Lags, MemberLag
+from verifiers.ops.plots.order_plot import order_plot
+from verifiers.ops.plots.orders import OffsetCell, OpRow, Order, Orders, Suspect
+from verifiers.ops.plots.plane import Scale, format_duration, palette
 from verifiers.ops.plots.series import Series
-from verifiers.ops.plots.threads import Life, threads_of
+from verifiers.ops.plots.threads import ProcessLifetime, threads_of
 from verifiers.ops.plots.unseen import Layer, Unseen
-from verifiers.ops.plots.unseen_picture import unseen_picture
+from verifiers.ops.plots.unseen_plot import unseen_plot
 from verifiers.report.svg import num
 
 SVG = "{http://www.w3.org/2000/svg}"
@@ -91,7 +91,7 @@ def test_no_two_names_are_the_same_on_any_file_system() -> None:
      (5_000_000_000_000, "5\u202f000\u202fs")],
 )  # fmt: skip
 def test_a_length_of_time_is_told_in_the_unit_that_fits(length_ns: int, told: str) -> None:
-    assert told_time(length_ns) == told
+    assert format_duration(length_ns) == told
 
 
 def test_times_that_begin_near_zero_are_told_as_they_are() -> None:
@@ -132,8 +132,8 @@ def test_pictures_bring_the_colours_of_the_report_along() -> None:
 # -- threads -------------------------------------------------------------------------------------
 
 
-def life(process: int, first: int, last: int, *, ended: bool = False) -> Life:
-    return Life(process=process, first=first, last=last, ended=ended)
+def life(process: int, first: int, last: int, *, ended: bool = False) -> ProcessLifetime:
+    return ProcessLifetime(process=process, first=first, last=last, ended=ended)
 
 
 def test_processes_that_replaced_others_are_one_thread_with_them() -> None:
@@ -157,7 +157,7 @@ def test_a_process_that_ended_known_was_not_replaced() -> None:
 
 
 def test_layers_are_stacked_and_change_where_counts_do() -> None:
-    root = drawn(unseen_picture(SERIES, AXIS))
+    root = drawn(unseen_plot(SERIES, AXIS))
 
     (lowest,) = of_class(root, "b1")[:1]
     (others,) = of_class(root, "others")[:1]
@@ -173,38 +173,38 @@ def test_layers_are_stacked_and_change_where_counts_do() -> None:
 
 
 def test_the_drain_is_marked_from_the_last_send_on() -> None:
-    root = drawn(unseen_picture(SERIES, AXIS))
+    root = drawn(unseen_plot(SERIES, AXIS))
 
     (band,) = of_class(root, "drain")
     track = next(one for one in root.iter() if one.attrib.get("class") == "track").attrib
     begin = float(track["x"]) + 0.8 * float(track["width"])
     assert numbers(band.attrib["d"])[0] == pytest.approx(begin, abs=0.1)
-    assert "final polls: nothing is sent any more" in words(root)
+    assert "final polls: no more sends" in words(root)
     without = Axis(timed=True, low=0, high=10_000_000_000)
-    assert not of_class(drawn(unseen_picture(SERIES, without)), "drain")
+    assert not of_class(drawn(unseen_plot(SERIES, without)), "drain")
 
 
 def test_where_nothing_was_ever_unseen_the_picture_says_so() -> None:
-    assert any("had been seen" in one for one in words(drawn(unseen_picture(Unseen(), AXIS))))
-    assert any("Nothing happened" in one for one in words(drawn(unseen_picture(Unseen(), None))))
+    assert any("had been seen" in one for one in words(drawn(unseen_plot(Unseen(), AXIS))))
+    assert any("Nothing happened" in one for one in words(drawn(unseen_plot(Unseen(), None))))
 
 
 # -- lags ----------------------------------------------------------------------------------------
 
 
-def stretch(from_s: int, to_s: int, lag_s: int) -> Stretch:
-    return Stretch(
+def stretch(from_s: int, to_s: int, lag_s: int) -> LagInterval:
+    return LagInterval(
         from_ns=from_s * 10**9, to_ns=to_s * 10**9, lag_ns=lag_s * 10**9, process=3, key="<k>", op=7
     )
 
 
-def member(thread: int, *stretches: Stretch) -> MemberLag:
-    return MemberLag(thread=thread, key=None, stretches=stretches)
+def member(thread: int, *intervals: LagInterval) -> MemberLag:
+    return MemberLag(thread=thread, key=None, intervals=intervals)
 
 
 def test_a_lag_rises_to_its_last_poll_on_the_scale_of_all_panels() -> None:
     lags = Lags(members=(member(3, stretch(2, 6, 5)), member(1)), count=2, replaced=False)
-    root = drawn(lag_picture(THREAD, lags, AXIS))
+    root = drawn(lag_plot(THREAD, lags, AXIS))
 
     first = next(one for one in root.iter() if one.attrib.get("class") == "track").attrib
     left, top, width, height = (float(first[n]) for n in ("x", "y", "width", "height"))
@@ -223,21 +223,21 @@ def test_a_lag_rises_to_its_last_poll_on_the_scale_of_all_panels() -> None:
 
 def test_members_that_have_no_panel_are_counted() -> None:
     lags = Lags(members=(member(1, stretch(0, 1, 1)),), count=30, replaced=True)
-    told = words(drawn(lag_picture(THREAD, lags, AXIS)))
+    told = words(drawn(lag_plot(THREAD, lags, AXIS)))
 
     assert "29 more are not shown: none of them was further behind." in told
     assert "thread 1" in told
 
 
 def test_what_could_not_be_measured_is_said() -> None:
-    assert any("no times" in one for one in words(drawn(lag_picture(KEY, None, AXIS))))
+    assert any("no times" in one for one in words(drawn(lag_plot(KEY, None, AXIS))))
 
 
 # -- orders --------------------------------------------------------------------------------------
 
 
 def order(
-    *cells: Cell, offsets: dict[int, int] | None = None, kind: str = "ok", key: str = "k"
+    *cells: OffsetCell, offsets: dict[int, int] | None = None, kind: str = "ok", key: str = "k"
 ) -> Order:
     return Order(
         key=key,
@@ -250,13 +250,15 @@ def order(
     )
 
 
-def cell(column: int | None, value: int, *, kind: str = "send", suspect: bool = False) -> Cell:
-    return Cell(column=column, kind=kind, value=value, suspect=suspect)
+def cell(
+    column: int | None, value: int, *, kind: str = "send", suspect: bool = False
+) -> OffsetCell:
+    return OffsetCell(column=column, kind=kind, value=value, suspect=suspect)
 
 
 def test_a_value_stands_at_its_offset_and_is_ringed_if_it_offends() -> None:
     root = drawn(
-        order_picture(
+        order_plot(
             order(cell(0, 5, suspect=True), cell(1, 6, kind="poll"), cell(9, 5, suspect=True))
         )
     )  # fmt: skip
@@ -266,13 +268,13 @@ def test_a_value_stands_at_its_offset_and_is_ringed_if_it_offends() -> None:
     assert told.count("5") == 2
     assert len(of_class(root, "ring")) == 2 + 1  # one explains itself
     assert "value 5 (offset 100, 700): duplicate" in told
-    assert any(one.startswith("Shown are 3 of 40 offsets") for one in told)
+    assert any(one.startswith("Showing 3 of 40 offsets") for one in told)
     # Between 101 and 700 there are offsets that are not shown.
     assert len(of_class(root, "gap")) == 1
 
 
 def test_a_value_whose_offset_nobody_knows_stands_in_a_column_of_its_own() -> None:
-    told = words(drawn(order_picture(order(cell(None, 5, suspect=True), offsets={}))))
+    told = words(drawn(order_plot(order(cell(None, 5, suspect=True), offsets={}))))
 
     assert "unknown" in told
     assert "value 5 (offset unknown): duplicate" in told
@@ -280,23 +282,23 @@ def test_a_value_whose_offset_nobody_knows_stands_in_a_column_of_its_own() -> No
 
 def test_long_values_leave_out_what_all_begin_with() -> None:
     cells = (cell(0, 10995116277760001), cell(1, 10995116277760442), cell(9, 10995116277769983))
-    told = words(drawn(order_picture(order(*cells))))
+    told = words(drawn(order_plot(order(*cells))))
 
     assert {"0001", "0442", "9983"} <= set(told)
-    assert "Values in the picture are without their first digits, 1099511627776." in told
+    assert "Values are shown without their common prefix, 1099511627776." in told
 
 
 def test_several_values_of_one_op_at_one_offset_share_the_cell() -> None:
-    told = words(drawn(order_picture(order(*(cell(0, value) for value in range(6))))))
+    told = words(drawn(order_plot(order(*(cell(0, value) for value in range(6))))))
 
     assert {"0", "1", "+4"} <= set(told)
 
 
 @pytest.mark.parametrize("key", ["<script>", "a" * 500, "\x07\u202e", ""])
 def test_foreign_keys_do_no_harm(key: str) -> None:
-    drawn(order_picture(order(cell(0, 5, suspect=True), key=key)))
+    drawn(order_plot(order(cell(0, 5, suspect=True), key=key)))
     layers = (Layer(key=key, counts=(1,), most=1),)
-    drawn(unseen_picture(Unseen(moments=(0,), layers=layers, keys=1), AXIS))
+    drawn(unseen_plot(Unseen(moments=(0,), layers=layers, keys=1), AXIS))
 
 
 # -- files ---------------------------------------------------------------------------------------
@@ -337,13 +339,13 @@ def test_each_history_has_a_folder_and_a_page_with_all_its_pictures(tmp_path: Pa
     assert files == {"index.html", of_key, *pictures}
     page = (first / "index.html").read_text()
     assert all(f'src="{name}"' in page for name in {of_key, *pictures})
-    assert "2 more keys with offences are not shown." in page
+    assert "2 more keys with violations are not shown." in page
     assert "Because." in page
     assert {path.name for path in second.iterdir()} == {"index.html", *pictures}
     contents = (tmp_path / "plots" / "index.html").read_text()
     assert f'href="{first.name}/index.html"' in contents
     assert f'href="{second.name}/index.html"' in contents
-    assert "cannot be judged" in contents
+    assert "cannot be verified" in contents
     assert "c/index.html" not in contents
 
 

@@ -59,7 +59,7 @@ def test_a_scheme_that_only_spark_knows_needs_spark(monkeypatch: pytest.MonkeyPa
     # Tests beside this one may have started Spark.
     monkeypatch.setattr(storage, "_others", [])
     storage._filesystem.cache_clear()
-    with pytest.raises(EnvironmentBroken, match=r"Only Spark opens viewfs://"):
+    with pytest.raises(EnvironmentBroken, match=r"Only Spark can open viewfs://"):
         storage.filesystem("viewfs://cluster/runs/one")
 
 

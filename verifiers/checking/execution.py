@@ -185,12 +185,12 @@ def _where_digests_differ(
     held: Callable[[DataFrame], DataFrame],
 ) -> _Suspicious:
     tell("Comparing digests of what was acknowledged, polled and finally read, and their order.")
-    stretches = held(digests.stretches_of(history))
+    stretches = held(digests.suspect_value_blocks(history))
     polls, sends = held(presorted.polls(history)), held(presorted.sends(history, []))
     # One of these jobs is planned while workers scan for the other.
     with ThreadPoolExecutor(1, "order") as aside:
         ordering = aside.submit(presorted.are_sorted, polls, sends)
-        doubt = digests.doubt_of(log, stretches)
+        doubt = digests.count_suspects(log, stretches)
         polls_sorted, sends_sorted = ordering.result()
     if doubt.is_large:
         tell(f"{doubt.records:,} records lie where digests differ: looking at every record.")
@@ -201,7 +201,7 @@ def _where_digests_differ(
         values = nothing_like(records.values(history))
     else:
         tell(f"{doubt.records:,} records lie where digests differ: looking at each of them.")
-        doubtful = digests.in_doubt(history, log, stretches)
+        doubtful = digests.suspect_history(history, log, stretches)
         near = replace(
             doubtful,
             sends=held(doubtful.sends),

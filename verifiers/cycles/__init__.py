@@ -1,1 +1,1 @@
-"""Cycles of dependencies: which edges may lie on one, and the search for them."""
+"""Dependency cycles: narrowing down the candidate edges, and searching them."""

@@ -1,4 +1,4 @@
-"""Arrays of a table's columns, and where they change."""
+"""NumPy helpers for the columns of Arrow tables."""
 
 import numpy as np
 import numpy.typing as npt
@@ -10,24 +10,24 @@ Flags = npt.NDArray[np.bool_]
 
 
 def changes(*columns: Longs | Flags) -> Flags:
-    """Return per row whether it differs in any column from the row before; true of the first."""
-    found = np.zeros(len(columns[0]), np.bool_)
-    found[:1] = True
+    """Flag the first row, and each row that differs from the previous one in any column."""
+    changed = np.zeros(len(columns[0]), np.bool_)
+    changed[:1] = True
     for column in columns:
-        found[1:] |= column[1:] != column[:-1]
-    return found
+        changed[1:] |= column[1:] != column[:-1]
+    return changed
 
 
 def longs(table: pa.Table, name: str) -> Longs:
-    """Return a column of integers; -1 stands for null."""
+    """Return an integer column, with -1 for null."""
     return np.asarray(pc.fill_null(table[name], -1).to_numpy(), np.int64)
 
 
 def numbered(*keys: Longs) -> tuple[Longs, Longs, Longs]:
-    """Return the number of each row by its keys, of which the last comes first, as `np.lexsort`.
+    """Assign dense ids to rows by their keys. The last key is the primary one, as in `np.lexsort`.
 
     Returns:
-        The numbers, from 0 in the order of the keys; the rows in that order; a row of each number.
+        Each row's 0-based id, the row indices in sorted order, and one row index per id.
     """
     order = np.lexsort(keys)
     new = changes(*(key[order] for key in keys))

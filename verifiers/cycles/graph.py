@@ -15,19 +15,18 @@ from verifiers.cycles.arrays import Flags, Longs, longs, numbered
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Graph:
-    """Some ops of some runs, and the edges between them.
+    """Ops and their dependency edges, for one or more runs.
 
-    Nodes are numbered from 0, ordered by run and op. Realtime edges are not stored: `ok`, `op` and
-    `invoked` tell them.
+    Nodes are numbered from 0, ordered by run and op. Realtime edges are not stored: they follow
+    from `ok`, `op` and `invoked`.
 
     Attributes:
-        run: per node, its run.
-        op: per node, the index of its completion.
-        invoked: per node, the index of its invocation.
-        ok: per node, whether it ended ok, so that realtime edges lead out of it.
-        source: per edge, the node that it leads from.
-        target: per edge, the node that it leads to.
-        is_write: per edge, whether it is of kind ww, else it is of kind wr.
+        op: per node, the completion index.
+        invoked: per node, the invocation index.
+        ok: per node, whether it completed ok and so has outgoing realtime edges.
+        source: per edge, the start node.
+        target: per edge, the end node.
+        is_write: per edge, true for ww and false for wr.
     """
 
     run: Longs
@@ -40,11 +39,10 @@ class Graph:
 
     @property
     def size(self) -> int:
-        """How many nodes there are."""
         return len(self.op)
 
     def components(self, edges: Flags, *, realtime: bool) -> Longs:
-        """Return per node its strongly connected component by these edges, and, if so, realtime."""
+        """Label each node's strongly connected component, using the selected edges."""
         sources, targets = [self.source[edges]], [self.target[edges]]
         total = self.size
         if realtime:
@@ -59,11 +57,11 @@ class Graph:
         return np.asarray(labels[: self.size], np.int64)
 
     def _clock(self) -> Iterator[tuple[Longs, Longs]]:
-        """Yield a few edges that have the same transitive closure as the realtime edges.
+        """Yield a linear number of edges with the same transitive closure as the realtime edges.
 
-        Each completion of an ok op is a tick, a node of its own behind ours. An op leads to its
-        tick, each tick to the next of the run, and the last tick before an op's invocation to the
-        op. So one op reaches another over ticks exactly if it completed before that was invoked.
+        Each completion of an ok op becomes an extra node, a tick. An op points to its tick, each
+        tick to the next one in the run, and the last tick before an op's invocation to that op. One
+        op then reaches another through ticks exactly if it completed before the other was invoked.
         """
         completing = np.flatnonzero(self.ok)
         tick = self.size + np.arange(len(completing))
@@ -80,10 +78,10 @@ class Graph:
 
 
 def graph_of(edges: pa.Table) -> Graph:
-    """Return the graph of some edges; its edges are numbered as the rows are.
+    """Build a graph whose edge numbers are the table's row numbers.
 
-    Args:
-        edges: run, kind, and for `from` and `to`: op, ok, invoked; no column with nulls.
+    The table needs run, kind, and op, ok and invoked with the prefixes `from_` and `to_`, all
+    without nulls.
     """
     rows = edges.num_rows
     run = np.concatenate([longs(edges, "run")] * 2)
@@ -107,7 +105,7 @@ def _flags(table: pa.Table, name: str) -> Flags:
 
 
 def _slices(run: Longs) -> Iterator[slice]:
-    """Yield where each run's nodes are; they are ordered by run."""
+    """Yield the node range of each run."""
     edges = np.flatnonzero(np.diff(run)) + 1
     bounds = [0, *edges.tolist(), len(run)]
     for begin, end in pairwise(bounds):

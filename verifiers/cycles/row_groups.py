@@ -1,4 +1,4 @@
-"""Whole groups of consecutive rows, read from batches."""
+"""Regroups Arrow batches so that no group of rows is split between tables."""
 
 from collections.abc import Iterable, Iterator, Sequence
 
@@ -9,38 +9,38 @@ import pyarrow.compute as pc
 def whole_groups(
     batches: Iterable[pa.RecordBatch], by: Sequence[str], *, rows: int, most: int | None = None
 ) -> Iterator[pa.Table]:
-    """Yield tables of whole groups; small ones many at a time, a large one by itself.
+    """Yield tables of complete groups: many small groups at a time, or one large group.
 
     Args:
-        batches: the rows, in which those of a group follow each other.
-        by: the columns that make a group; none of them null.
-        rows: a table is yielded as soon as there are so many rows, or a group has ended after that.
-        most: a group is cut off when so many rows of it are at hand, at least `rows`; None is
-            never. One that was cut is yielded by itself, and has at least so many rows.
+        batches: rows in which each group is contiguous.
+        by: the grouping columns, which must not be null.
+        rows: a table is yielded at the first group boundary available after this many rows.
+        most: truncate a group once this many of its rows are buffered (at least `rows`); None never
+            truncates. A truncated group is yielded alone, with at least `most` rows.
     """
     pending: list[pa.RecordBatch] = []
-    held, cut = 0, None
+    buffered, truncated = 0, None
     for batch in batches:
         part = batch
-        if cut is not None:
-            part = batch.slice(_first_other(batch, by, cut))
+        if truncated is not None:
+            part = batch.slice(_first_other(batch, by, truncated))
             if not part.num_rows:
                 continue
-            cut = None
+            truncated = None
         pending.append(part)
-        held += part.num_rows
-        if held < rows:
+        buffered += part.num_rows
+        if buffered < rows:
             continue
         table = pa.Table.from_batches(pending)
-        whole = _before_the_last(table, by)
-        if whole:
-            yield table.slice(0, whole)
-            table = table.slice(whole)
-        pending, held = table.to_batches(), table.num_rows
-        if most is not None and held >= most:
+        complete_rows = _before_the_last(table, by)
+        if complete_rows:
+            yield table.slice(0, complete_rows)
+            table = table.slice(complete_rows)
+        pending, buffered = table.to_batches(), table.num_rows
+        if most is not None and buffered >= most:
             yield table
-            cut = table.slice(held - 1).select(list(by))
-            pending, held = [], 0
+            truncated = table.slice(buffered - 1).select(list(by))
+            pending, buffered = [], 0
     if pending:
         yield pa.Table.from_batches(pending)
 
@@ -51,7 +51,7 @@ def _before_the_last(table: pa.Table, by: Sequence[str]) -> int:
 
 
 def _first_other(batch: pa.RecordBatch, by: Sequence[str], row: pa.Table) -> int:
-    """Return how many rows of a batch come before the first that is not of this group."""
+    """Return the number of leading rows that are in the same group as `row`."""
     other = int(pc.index(_same(batch, by, row), value=False).as_py())
     return batch.num_rows if other < 0 else other
 

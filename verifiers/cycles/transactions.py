@@ -1,8 +1,8 @@
-"""Cycles of transactions in run folders: transactions that read each other's records in a circle.
+"""Finds cycles of transactions that read each other's records, in run folders.
 
-A node is a transaction. An edge of reading leads from the transaction that sent a record to another
-one that was given it; an edge of realtime from one that was committed to every transaction begun
-after that was known. Edges of writing are not made: Kafka does not isolate what transactions write.
+A node is a transaction. A read edge goes from the transaction that sent a record to another that
+consumed it. A realtime edge goes from a committed transaction to every transaction that began after
+the commit returned. There are no write edges, because Kafka does not isolate transactional writes.
 
 Source: G1c in Adya's thesis; elle.txn's cycle search as jepsen.tests.kafka calls it.
 """
@@ -18,8 +18,8 @@ from pyspark.sql import functions as F
 from pyspark.sql.pandas.types import to_arrow_schema
 
 from verifiers.cycles.arrays import numbered
-from verifiers.cycles.search import REALTIME, CyclicComponent, Step, find_cycles, tangled
-from verifiers.cycles.stretches import search_stretches, stretches, within
+from verifiers.cycles.intervals import cycle_intervals, search_intervals, within
+from verifiers.cycles.search import REALTIME, CycleEdge, CyclicComponent, cyclic_edges, find_cycles
 from verifiers.frames.history import History
 from verifiers.spark.columns import INT, LONG, TEXT, declared
 
@@ -31,39 +31,38 @@ TXN_CYCLES_SCHEMA = declared(
     anomaly=TEXT, process=INT, txn=LONG, time_ns=LONG, topic=TEXT, partition=INT, offset=LONG,
     value=LONG, transactions=INT, cycle=TEXT, steps=TEXT,
 )  # fmt: skip
-"""What is found: one row per strongly connected component and name, G1c or G1c-realtime.
+"""One row per strongly connected component and anomaly (G1c or G1c-realtime).
 
-`process` and `txn` are the transaction of the component that ended first, and `time_ns` when it
-did; `transactions` is how many the component has. Of the smallest components, `cycle` names the
-transactions of a short cycle, as process/number, and `steps` what leads from each to the next:
-topic/partition@offset of a record that was sent by the one and read by the other, or "realtime";
-topic, partition, offset and value are those of the first such record.
+`process`, `txn` and `time_ns` identify the component's first transaction to end, and `transactions`
+is the component's size. For the smallest components, `cycle` lists a short cycle as process/number,
+and `steps` lists its edges: "realtime", or topic/partition@offset of the record that was read.
+topic, partition, offset and value describe the first of these records.
 """
 
 _NODE = ("process", "txn", "invoke_ns", "complete_ns")
 
 
 def backward_edges(txn_reads: DataFrame, history: History) -> DataFrame:
-    """Return the reads that lead backward in time: without any there is no cycle (`cycles`)."""
+    """Return the read edges that point backward in time. Every cycle contains one."""
     edges = _read_edges(txn_reads, history)
     return edges.where(F.col("from_place") >= F.col("to_place"))
 
 
 def cycles(txn_reads: DataFrame, history: History) -> DataFrame:
-    """Return the components of the transactions' graph that have a cycle (TXN_CYCLES_SCHEMA).
+    """Return the cyclic components (TXN_CYCLES_SCHEMA).
 
-    Args:
-        txn_reads: the records of transactions that transactions were given.
-        history: their transactions.
+    `txn_reads` holds the transactional records that were consumed within transactions.
     """
     edges = _read_edges(txn_reads, history)
-    near = within(edges, stretches(edges, bits=_BLOCK_BITS), bits=_BLOCK_BITS)
-    return search_stretches(near, partial(_found, span=history.span), TXN_CYCLES_SCHEMA)
+    candidates = within(edges, cycle_intervals(edges, bits=_BLOCK_BITS), bits=_BLOCK_BITS)
+    return search_intervals(
+        candidates, partial(_search_edges, span=history.span), TXN_CYCLES_SCHEMA
+    )
 
 
 def _read_edges(txn_reads: DataFrame, history: History) -> DataFrame:
-    # A committed transaction becomes visible as the last thing that it does; one of unknown
-    # outcome may have been committed long before its client gave up.
+    # A committed transaction becomes visible at its end. One of unknown outcome may have committed
+    # long before its client reported the error.
     place = F.when(F.col("type") == "ok", F.col("complete_ns")).otherwise(F.col("invoke_ns"))
     nodes = history.txns.select(*_NODE, (F.col("type") == "ok").alias("ok"), place.alias("place"))
 
@@ -86,9 +85,9 @@ def _read_edges(txn_reads: DataFrame, history: History) -> DataFrame:
     )  # fmt: skip
 
 
-def _found(edges: pa.Table, *, span: int) -> pa.Table:
-    """Return the cycles among edges (`_read_edges`), each stretch whole; runs on the executors."""
-    edges = tangled(_indexed(edges))
+def _search_edges(edges: pa.Table, *, span: int) -> pa.Table:
+    """Return the cycles in complete intervals of `_read_edges` rows. Runs on the executors."""
+    edges = cyclic_edges(_indexed(edges))
     nodes = {
         op: {name: edges[f"{end}_{name}"][row].as_py() for name in _NODE}
         for end in ("from", "to")
@@ -99,10 +98,10 @@ def _found(edges: pa.Table, *, span: int) -> pa.Table:
 
 
 def _indexed(edges: pa.Table) -> pa.Table:
-    """Return edges with the indices `op` and `invoked` of what they lead from and to.
+    """Add the indices `op` and `invoked` for both ends of each edge.
 
-    All beginnings and ends of transactions are numbered in their order in time; of those at the
-    same moment beginnings come first, so that only what ended before another began precedes it.
+    All transaction starts and ends are numbered in time order. Starts win ties, so one transaction
+    precedes another only if it ended strictly before the other began.
     """
     rows = edges.num_rows
     node = {
@@ -130,10 +129,10 @@ def _row(
         process = nodes[op]["process"]
         return f"{process % span if span else process}/{nodes[op]['txn']}"
 
-    def step(one: Step) -> str:
-        if one.row == REALTIME:
+    def step(cycle_step: CycleEdge) -> str:
+        if cycle_step.row == REALTIME:
             return "realtime"
-        (edge,) = edges.slice(one.row, 1).to_pylist()
+        (edge,) = edges.slice(cycle_step.row, 1).to_pylist()
         topic = edge["key"].partition("/")[2] if span else edge["key"]
         return f"{topic}/{edge['partition']}@{edge['offset']}"
 
@@ -147,12 +146,12 @@ def _row(
     }
     if not component.steps:
         return row
-    record = next(one.row for one in component.steps if one.row != REALTIME)
+    record = next(cycle_step.row for cycle_step in component.steps if cycle_step.row != REALTIME)
     (edge,) = edges.slice(record, 1).to_pylist()
-    around = [one.source for one in (*component.steps, component.steps[0])]
+    cycle_ops = [cycle_step.source for cycle_step in (*component.steps, component.steps[0])]
     return row | {
         **{name: edge[name] for name in ("partition", "offset", "value")},
         "topic": edge["key"],
-        "cycle": " > ".join(map(name, around)),
+        "cycle": " > ".join(map(name, cycle_ops)),
         "steps": ", ".join(map(step, component.steps)),
     }

@@ -1,1 +1,1 @@
-"""Op histories in JSON lines: reading, checking and judging them as Jepsen's Kafka checker does."""
+"""Verification of op histories in JSON lines, with the semantics of Jepsen's Kafka checker."""

@@ -1,85 +1,86 @@
-"""Whether an op history holds enough for a VALID, by the rules of run folders where they apply."""
+"""Adequacy rules for op histories: whether there is enough evidence for VALID."""
 
 from verifiers.adequacy.rule import RULES, Answer, judged, not_applicable
-from verifiers.ops.checking import OpChecked, OpFound
+from verifiers.ops.checking import BatchResults, HistoryResults
 from verifiers.ops.cycles import EMPTY
 from verifiers.ops.description import Described
 
 FEWEST_POLLED = 2
-"""One value that was read once has nothing that it could be compared with: neither order nor a skip
-nor a second copy can show. Whoever wants more than that asks for it by the counts: none lost among
-n acknowledged values allows, with 95 % confidence, that 3/n are (the rule of three).
+"""A single polled value cannot reveal reordering, a skip or a duplicate.
+
+For a stronger bound, use the counts: no loss among n acknowledged values bounds the loss rate at
+3/n with 95% confidence (the rule of three).
 """
 
-_SILENT = {
-    "files-complete": "An op history is one file; a torn line is a problem of its own.",
-    "log-read-whole": "Values that nobody polled are an anomaly of their own, unseen.",
-    "timeline-witnessed": "An op history says nothing about leaders.",
+_NOT_APPLICABLE = {
+    "files-complete": "An op history is one file; a truncated line is a format error.",
+    "log-read-whole": "Values that were never polled are reported as the anomaly unseen.",
+    "timeline-witnessed": "An op history does not record leaders.",
     "losses-explained": "An op history has no contract: every loss is forbidden.",
-    "one-clock": "An op history does not say whose clocks its times were read from.",
+    "one-clock": "An op history does not record which clocks its times come from.",
 }
 
 LOSSES = ("lost-write", "unseen")
-"""Without a timeline one cannot tell kinds of losses; and what nobody read may as well be lost."""
+"""Treated alike: without a timeline, losses cannot be classified and an unseen value may be lost.
+"""
 
 
 def answers(
-    described: Described, found: OpFound, checked: OpChecked, *, contract: bool = False
+    described: Described, found: HistoryResults, checked: BatchResults, *, contract: bool = False
 ) -> dict[str, Answer]:
-    """Return what became of each rule of adequacy in one history, by name.
+    """Return the result of each adequacy rule for one history, by rule name.
 
-    With a `contract` losses may be permitted, and then nothing in the history explains them.
+    A `contract` may permit losses, but an op history has no faults that could explain them.
     """
-    known = {
-        "load-met-damage": _sent(described, found),
-        "readers-read": _polled(described),
+    evaluated = {
+        "load-met-damage": _enough_sent(described, found),
+        "readers-read": _enough_polled(described),
         "checkers-ran": judged(checked.crashes, ran=len(checked.checkers) - len(checked.crashes)),
-        "one-value-one-fate": _unique(found),
+        "one-value-one-fate": _values_unique(found),
     }
-    silent = {name: not_applicable(why) for name, why in _SILENT.items()}
+    skipped = {name: not_applicable(why) for name, why in _NOT_APPLICABLE.items()}
     if contract:
-        known["losses-explained"] = _explained(found)
-    every = silent | known
-    return {name: every[name] for name in RULES if name in every}
+        evaluated["losses-explained"] = _losses_explained(found)
+    results = skipped | evaluated
+    return {name: results[name] for name in RULES if name in results}
 
 
-def _explained(found: OpFound) -> Answer:
+def _losses_explained(found: HistoryResults) -> Answer:
     lost = sum(found.counts.get(name, 0) for name in LOSSES)
     reasons = [
-        f"{lost} acknowledged values were lost, or read by nobody. The contract may permit that, "
-        "but an op history says nothing about damage that would explain it."
+        f"{lost:,} acknowledged values were lost or never read. The contract may permit that, "
+        "but an op history records no faults that could explain it."
     ]
     return judged(reasons if lost else (), lost=lost)
 
 
-def _sent(described: Described, found: OpFound) -> Answer:
+def _enough_sent(described: Described, found: HistoryResults) -> Answer:
     acked = described.counts.get(("send", "ok"), 0)
     reasons = []
     if not described.lines:
         reasons.append("The history is empty: nothing happened in it.")
     elif not acked:
-        reasons.append("No op that is ok sent anything: there was nothing to lose.")
+        reasons.append("No send was acknowledged, so there was nothing to lose.")
     if EMPTY in found.counts:
-        reasons.append("No op depends on another (empty-transaction-graph): nothing was shown.")
+        reasons.append("No op depends on another (empty-transaction-graph): nothing was tested.")
     return judged(reasons, acked=acked)
 
 
-def _polled(described: Described) -> Answer:
+def _enough_polled(described: Described) -> Answer:
     polled = described.counts.get(("poll", "ok"), 0)
     reasons = []
     if described.lines and described.counts.get(("send", "ok")) and polled < FEWEST_POLLED:
         reasons.append(
-            "No op that is ok polled a value: what was sent was never looked at."
+            "No successful op polled a value, so the sent values were never read back."
             if not polled
-            else "Ops that are ok polled one value only: nothing is there that it could be "
-            "compared with. Poll at least two."
+            else "Only one value was polled, so there is nothing to compare. Poll at least two."
         )
     return judged(reasons, polled=polled)
 
 
-def _unique(found: OpFound) -> Answer:
+def _values_unique(found: HistoryResults) -> Answer:
     reasons = [
-        f"Values were sent more than once to one key ({found.repeated} of them): the anomalies "
-        "are defined for values that are unique within their key."
+        f"Values were sent more than once to one key ({found.repeated:,} of them): the anomalies "
+        "are only defined for values that are unique within their key."
     ] if found.repeated else []  # fmt: skip
     return judged(reasons, sent_more_than_once=found.repeated)

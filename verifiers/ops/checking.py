@@ -1,4 +1,4 @@
-"""Running the checkers on op histories, all of them in one job."""
+"""Runs all checkers on a batch of op histories in one Spark job."""
 
 import inspect
 import json
@@ -18,15 +18,15 @@ from verifiers.checking.checker import CHECKERS, checkers_of_ops, looked_at
 from verifiers.checking.crashes import Crashes
 from verifiers.checking.details import columns
 from verifiers.checking.execution import MOST_EXAMPLES, in_one_job, plans_of
-from verifiers.ops.cycles import concurrent, dependencies, places
+from verifiers.ops.cycles import candidate_intervals, concurrent_runs, dependency_anomalies
 from verifiers.ops.frames import FRAMES, as_op_anomalies, frames_of
 from verifiers.ops.kept import Kept
 from verifiers.ops.metrics import MEASURES, Record, marked, measure_of
-from verifiers.ops.neighbours import suspicious_steps
+from verifiers.ops.order_steps import suspicious_steps
 from verifiers.ops.reading import OpHistories
 from verifiers.ops.schema import NAMED_ANOMALY_SCHEMA
-from verifiers.ops.suspect_keys import first_look, known_suspects, suspect_frame, suspects
-from verifiers.ops.versions import versions_of
+from verifiers.ops.suspect_keys import known_suspects, screen_keys, suspect_frame, suspects
+from verifiers.ops.version_order import versions_of
 from verifiers.spark.columns import in_columns
 from verifiers.spark.errors import SPARK_ERRORS
 from verifiers.spark.plans import union
@@ -36,7 +36,7 @@ _LOG = logging.getLogger(__name__)
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class OpExample:
-    """One offence; the columns of NAMED_ANOMALY_SCHEMA, the detail parsed."""
+    """One violation: a row of NAMED_ANOMALY_SCHEMA with its detail parsed."""
 
     key: str | None
     value: int | None
@@ -44,17 +44,16 @@ class OpExample:
     detail: Mapping[str, Any]
 
     def to_json(self) -> dict[str, Any]:
-        """Return the offence as it stands in the document."""
         named = {"key": self.key, "value": self.value, "op": self.op}
         return {name: what for name, what in named.items() if what is not None} | dict(self.detail)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class OpFound:
-    """The findings in one history: offences by anomaly, and at most 32 examples of each.
+class HistoryResults:
+    """Results for one history: violation counts by anomaly, with at most 32 examples each.
 
-    `kinds` are those of the offences, None for offences of no kind. `repeated` is how many values
-    were sent more than once to one key; `measured` are records by measure, which are no offences.
+    `kinds` holds each anomaly's subtypes (None for no subtype). `repeated` counts the values sent
+    more than once to one key. `measured` holds the metric records.
     """
 
     counts: Mapping[str, int] = field(default_factory=dict)
@@ -65,58 +64,59 @@ class OpFound:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class OpChecked:
-    """The findings in all histories, by the position of each that has any.
+class BatchResults:
+    """Results for all histories, keyed by position. Histories without results are omitted.
 
-    `checkers` is "ran" or "crashed", by name; `crashes` is one sentence for each that crashed,
-    `unmeasured` one for each measure that did, by name.
+    `checkers` maps each name to "ran" or "crashed". `crashes` has a message per crashed checker,
+    and `unmeasured` one per crashed metric.
     """
 
-    by_run: Mapping[int, OpFound]
+    by_run: Mapping[int, HistoryResults]
     checkers: Mapping[str, str]
     crashes: tuple[str, ...] = ()
     unmeasured: Mapping[str, str] = field(default_factory=dict)
 
-    def found_in(self, run: int) -> OpFound:
-        """Return what was found in one history, by its position."""
-        return self.by_run.get(run, OpFound())
+    def found_in(self, run: int) -> HistoryResults:
+        return self.by_run.get(run, HistoryResults())
 
 
-_REPEATED, _TANGLED, _LONELY = "\0repeated", "\0tangled", "\0lonely"
-"""Rows among the anomalies that are none: values that were sent twice, histories that may have a
-cycle, and histories whose ops are all concurrent."""
+_REPEATED, _MAY_HAVE_CYCLE, _ALL_CONCURRENT = "\0repeated", "\0tangled", "\0lonely"
+"""Pseudo-anomalies: values sent twice, histories that may have a cycle, and fully concurrent ones.
+"""
 
 _CYCLES = "cycles"
-_LOOKED_FOR = {_REPEATED: "repeated-values", _TANGLED: _CYCLES, _LONELY: _CYCLES}
+_DISPLAY_NAMES = {_REPEATED: "repeated-values", _MAY_HAVE_CYCLE: _CYCLES, _ALL_CONCURRENT: _CYCLES}
 _NUMBER_OR_LIST = re.compile(r"-?\d+|\[.*\]")
 _OF_ALL_KEYS = frozenset({"ops", "mops"})
-"""The frames that are not of suspected keys only."""
+"""The DataFrames that cover all keys, not only the suspect ones."""
 
 
 def check_histories(
     histories: OpHistories, *, ww_deps: bool = False, exact: bool = False
-) -> OpChecked:
-    """Run every checker that applies to op histories over all of them at once.
+) -> BatchResults:
+    """Run every checker that supports op histories on all histories at once.
 
-    A first look at each key (first_look.py) clears the keys that are in order; the checkers run on
-    the others. A checker that crashes leaves its traceback in a file that its sentence names, and
-    stops no other checker: if the one job fails, each checker runs in a job of its own. Metrics are
-    no part of the verdict, and neither is a metric that crashes.
+    Screening first clears the correct keys, and the checkers run on the rest. `exact` skips
+    screening and gives the same verdicts. With `ww_deps`, each write depends on the previous write
+    in the log.
 
-    With `ww_deps` a write depends on the one before it in the log; `exact` leaves out the first
-    look, and the verdicts are the same.
+    If the combined job fails, each checker runs in its own job, so one crash does not stop the
+    others. The crash message names the file with the traceback. A crashed metric does not affect
+    the verdict.
     """
-    # The first look rules out what our own checkers find, and no more.
-    may_be_spared = all(_OF_ALL_KEYS.isdisjoint(looked_at(check)) for check in CHECKERS.values())
+    # Screening only rules out the anomalies of the built-in checkers.
+    can_skip_checkers = all(
+        _OF_ALL_KEYS.isdisjoint(looked_at(check)) for check in CHECKERS.values()
+    )
     history = {"ops": histories.ops, "mops": histories.mops, "lags": histories.lags}
     known = known_suspects(histories.described, ww_deps=ww_deps)
-    # With `ww_deps` those are suspected too whose ops are all concurrent, and Spark tells which.
+    # With `ww_deps`, fully concurrent histories are suspect too, and finding them needs Spark.
     is_clear = not (known or histories.divided or ww_deps)
-    if may_be_spared and is_clear and not exact:
+    if can_skip_checkers and is_clear and not exact:
         return _run(history, {}, ww_deps=ww_deps)
     with Kept() as kept:
         keys = None if exact else _suspects(histories, known, kept, ww_deps=ww_deps)
-        if may_be_spared and keys is not None and keys.isEmpty():
+        if can_skip_checkers and keys is not None and keys.isEmpty():
             return _run(history, {}, ww_deps=ww_deps)
         indeterminate = sum(described.indeterminate for described in histories.described)
         shared = versions_of(histories.mops, kept, indeterminate=indeterminate, keys=keys)
@@ -124,7 +124,7 @@ def check_histories(
         frames = frames_of(histories, shared, suspicious, kept)
         history |= {"log": shared.log, "values": shared.values}
         history["backward"] = suspicious.where("backward")
-        history["places"] = kept.keep(places(history, ww_deps=ww_deps))
+        history["places"] = kept.keep(candidate_intervals(history, ww_deps=ww_deps))
         return _run(history, frames, ww_deps=ww_deps)
 
 
@@ -135,11 +135,11 @@ def _suspects(
     *,
     ww_deps: bool,
 ) -> DataFrame | None:
-    """Return the suspected keys: run, key; None if the first look failed."""
+    """Return run and key of the suspect keys; None if screening failed."""
     mops = histories.mops
     found = suspect_frame(known, mops)
     if divided := histories.divided:
-        screened = first_look(mops.where(F.col("run").isin(divided)), ww_deps=ww_deps)
+        screened = screen_keys(mops.where(F.col("run").isin(divided)), ww_deps=ww_deps)
         found = found.unionByName(kept.keep(screened))
     elif not ww_deps:
         return found.select("run", "key")
@@ -147,45 +147,51 @@ def _suspects(
     try:
         keys.isEmpty()
     except SPARK_ERRORS:
-        _LOG.warning("The first look at the keys crashed: all are checked.", exc_info=True)
+        _LOG.warning("Key screening crashed, so all keys are checked.", exc_info=True)
         return None
     return keys
 
 
 def _run(
     history: Mapping[str, DataFrame], frames: Mapping[str, DataFrame], *, ww_deps: bool
-) -> OpChecked:
-    """Run metrics and checkers; there are no `frames` if no checker has to run."""
+) -> BatchResults:
+    """Run the metrics and checkers. `frames` is empty if no checker needs to run."""
     crashes = Crashes()
-    note = partial(_note, crashes)
+    on_crash = partial(_record_crash, crashes)
     rows: list[Any] = []
     checks = checkers_of_ops(FRAMES)
-    plans = _measures(history, note)
+    plans = _measures(history, on_crash)
     if frames:
         plans |= plans_of(checks, frames, crashes, as_op_anomalies)
-        plans[_REPEATED] = _bare(history["values"].where(F.col("sends") > 1), _REPEATED)
-        plans[_TANGLED] = _bare(history["places"].select("run").distinct(), _TANGLED)
-    plans[_LONELY] = _bare(concurrent(history["ops"]), _LONELY)
-    in_one_job(plans, lambda plans: rows.extend(_first(plans)), note)
-    tangled = {row["run"] for row in rows if row["anomaly"] == _TANGLED}
-    lonely = {row["run"] for row in rows if row["anomaly"] == _LONELY}
-    if tangled or lonely:
-        found = dependencies(history, tangled=tangled, lonely=lonely, ww_deps=ww_deps)
-        in_one_job({_CYCLES: found}, lambda plans: rows.extend(_first(plans)), note)
+        plans[_REPEATED] = _as_anomaly(history["values"].where(F.col("sends") > 1), _REPEATED)
+        plans[_MAY_HAVE_CYCLE] = _as_anomaly(
+            history["places"].select("run").distinct(), _MAY_HAVE_CYCLE
+        )
+    plans[_ALL_CONCURRENT] = _as_anomaly(concurrent_runs(history["ops"]), _ALL_CONCURRENT)
+    in_one_job(plans, lambda plans: rows.extend(_collect_examples(plans)), on_crash)
+    candidates = {row["run"] for row in rows if row["anomaly"] == _MAY_HAVE_CYCLE}
+    all_concurrent = {row["run"] for row in rows if row["anomaly"] == _ALL_CONCURRENT}
+    if candidates or all_concurrent:
+        found = dependency_anomalies(
+            history, candidates=candidates, all_concurrent=all_concurrent, ww_deps=ww_deps
+        )
+        in_one_job({_CYCLES: found}, lambda plans: rows.extend(_collect_examples(plans)), on_crash)
     unmeasured = {
         part: crashes.sentences[name]
         for name in list(crashes.sentences)
         if (part := measure_of(name)) is not None
     }
-    # If the search for places of cycles crashed, it is unknown whether there are cycles.
+    # If the search for candidate intervals crashed, cycles cannot be ruled out.
     crashed = {
-        _CYCLES if name in (_TANGLED, _LONELY) else name: sentence
-        for name, sentence in crashes.sentences.items()
+        _CYCLES if name in (_MAY_HAVE_CYCLE, _ALL_CONCURRENT) else name: message
+        for name, message in crashes.sentences.items()
         if measure_of(name) is None
     }
-    in_order = sorted(rows, key=lambda row: (row["anomaly"], row["rank"], row["kind"] or ""))
-    return OpChecked(
-        by_run={run: _found(of_run) for run, of_run in by_key(in_order, itemgetter("run")).items()},
+    ordered = sorted(rows, key=lambda row: (row["anomaly"], row["rank"], row["kind"] or ""))
+    return BatchResults(
+        by_run={
+            run: _results_of(of_run) for run, of_run in by_key(ordered, itemgetter("run")).items()
+        },
         checkers={name: "crashed" if name in crashed else "ran" for name in (*checks, _CYCLES)},
         crashes=tuple(crashed.values()),
         unmeasured=unmeasured,
@@ -193,47 +199,47 @@ def _run(
 
 
 def _measures(
-    history: Mapping[str, DataFrame], note: Callable[[str, Exception], None]
+    history: Mapping[str, DataFrame], on_crash: Callable[[str, Exception], None]
 ) -> dict[str, DataFrame]:
     plans: dict[str, DataFrame] = {}
     for part, measure in MEASURES.items():
         try:
             wanted = inspect.signature(measure).parameters
             plans[marked(part)] = measure(**{name: history[name] for name in wanted})
-        except Exception as error:  # noqa: BLE001  (whatever it is, the verdicts must be told)
-            note(marked(part), error)
+        except Exception as error:  # noqa: BLE001  (a metric must never block the verdicts)
+            on_crash(marked(part), error)
     return plans
 
 
-def _note(crashes: Crashes, name: str, error: Exception) -> None:
+def _record_crash(crashes: Crashes, name: str, error: Exception) -> None:
     measure = measure_of(name)
     kind = "checker" if measure is None else "metric"
-    crashes.note(name, error, kind=kind, called=measure or _LOOKED_FOR.get(name))
+    crashes.note(name, error, kind=kind, called=measure or _DISPLAY_NAMES.get(name))
 
 
-def _bare(rows: DataFrame, name: str) -> DataFrame:
-    """Return rows under a name, in the columns of NAMED_ANOMALY_SCHEMA; what they lack is null."""
+def _as_anomaly(rows: DataFrame, name: str) -> DataFrame:
+    """Convert rows to NAMED_ANOMALY_SCHEMA under the given name. Missing columns are null."""
     bare = {"anomaly": F.lit(name), "detail": F.lit("{}")}
     return in_columns(rows, NAMED_ANOMALY_SCHEMA, columns(*rows.columns) | bare)
 
 
-def _first(plans: Sequence[DataFrame]) -> list[Any]:
-    """Return the first offences of each anomaly, kind and history, each with its kind's count."""
-    alike = Window.partitionBy("run", "anomaly", "kind")
-    order = alike.orderBy(
+def _collect_examples(plans: Sequence[DataFrame]) -> list[Any]:
+    """Collect the first violations of each history, anomaly and kind, with their total count."""
+    group = Window.partitionBy("run", "anomaly", "kind")
+    order = group.orderBy(
         F.col("detail") == "{}", F.col("key").asc_nulls_last(), "op", "value", "detail"
     )
     return (
         union(plans)
-        .withColumn("count", F.count("*").over(alike))
+        .withColumn("count", F.count("*").over(group))
         .withColumn("rank", F.row_number().over(order))
         .where(F.col("rank") <= MOST_EXAMPLES)
         .collect()
     )
 
 
-def _found(rows: Sequence[Any]) -> OpFound:
-    """Return what was found in the history that all of these rows are of."""
+def _results_of(rows: Sequence[Any]) -> HistoryResults:
+    """Build the results of one history from its rows."""
     by_name = by_key(rows, itemgetter("anomaly"))
     measured = {
         measure: [json.loads(row["detail"]) for row in of_measure]
@@ -241,27 +247,27 @@ def _found(rows: Sequence[Any]) -> OpFound:
         if (measure := measure_of(name)) is not None
     }
     counts = {
-        name: sum({row["kind"]: row["count"] for row in alike}.values())
-        for name, alike in by_name.items()
+        name: sum({row["kind"]: row["count"] for row in group}.values())
+        for name, group in by_name.items()
     }
-    anomalies = {name: alike for name, alike in by_name.items() if not name.startswith("\0")}
-    return OpFound(
+    anomalies = {name: group for name, group in by_name.items() if not name.startswith("\0")}
+    return HistoryResults(
         counts={name: counts[name] for name in anomalies},
         examples={
-            name: tuple(_example(row) for row in alike[:MOST_EXAMPLES])
-            for name, alike in anomalies.items()
+            name: tuple(_example(row) for row in group[:MOST_EXAMPLES])
+            for name, group in anomalies.items()
         },
-        kinds={name: frozenset(row["kind"] for row in alike) for name, alike in anomalies.items()},
+        kinds={name: frozenset(row["kind"] for row in group) for name, group in anomalies.items()},
         repeated=counts.get(_REPEATED, 0),
         measured=measured,
     )
 
 
 def _example(row: Any) -> OpExample:  # noqa: ANN401  (a Row)
-    detail = {name: _fact(fact) for name, fact in json.loads(row["detail"]).items()}
+    detail = {name: _decode(fact) for name, fact in json.loads(row["detail"]).items()}
     return OpExample(key=row["key"], value=row["value"], op=row["op"], detail=detail)
 
 
-def _fact(fact: Any) -> Any:  # noqa: ANN401  (of JSON)
-    """Return a fact of an example: checkers tell numbers and lists as texts."""
+def _decode(fact: Any) -> Any:  # noqa: ANN401  (of JSON)
+    """Decode a field of an example. Checkers encode numbers and lists as strings."""
     return json.loads(fact) if isinstance(fact, str) and _NUMBER_OR_LIST.fullmatch(fact) else fact

@@ -10,8 +10,8 @@ from pyspark.sql import functions as F
 from pyspark.sql.pandas.types import to_arrow_schema
 
 from verifiers.checking.details import columns
-from verifiers.cycles.search import REALTIME, CyclicComponent, Step, find_cycles, tangled
-from verifiers.cycles.stretches import search_stretches, stretches, within
+from verifiers.cycles.intervals import cycle_intervals, search_intervals, within
+from verifiers.cycles.search import REALTIME, CycleEdge, CyclicComponent, cyclic_edges, find_cycles
 from verifiers.ops.edges import BLOCK_BITS, placed, read_edges, write_edges
 from verifiers.ops.schema import NAMED_ANOMALY_SCHEMA
 from verifiers.spark.arrow import frame_of
@@ -19,31 +19,31 @@ from verifiers.spark.columns import INT, in_columns, struct
 from verifiers.spark.plans import union
 
 CYCLES_SCHEMA = NAMED_ANOMALY_SCHEMA
-"""What is found in the graphs: one row per component and name.
+"""One row per strongly connected component and anomaly name.
 
-`op` is the first op of the component, `key` and `value` are null. `detail` says for at least the 8
-smallest components of each name in a history, and for others not (`{}`):
+`op` is the component's first op; `key` and `value` are null. `detail` is filled for at least the 8
+smallest components of each name in a history, and is `{}` for the rest:
 
-- of G0, G1c and those with realtime: `cycle`, the ops of a short cycle, the first repeated last;
-  `steps`, an object per edge: `type` (wr, ww, realtime), `from` and `to`; of wr and ww also `key`,
-  `value`, `from-mop` and `to-mop`, and of ww the later value, `next-value`;
-- of their companions (`…-cycle-exists`): `size`, how many ops of the component have edges of wr or
-  ww within it, and `ops`, the first 32 of them.
+- G0, G1c and their realtime variants: `cycle` lists the ops of a short cycle and ends with the
+  first one again. `steps` has an object per edge with `type` (wr, ww, realtime), `from` and `to`.
+  wr and ww edges add `key`, `value`, `from-mop` and `to-mop`; ww edges also add `next-value`.
+- `…-cycle-exists`: `size` counts the ops with a wr or ww edge inside the component, and `ops` lists
+  the first 32.
 """
 
 EMPTY = "empty-transaction-graph"
-"""No op depends on another one: there is no anomaly, but nothing is proven."""
+"""No op depends on another. This is not an anomaly, but the history tests nothing."""
 _MOST_OPS = 32
 _DEPENDING = ("send", "poll", "txn")
 _FEW_RUNS = 1_000
-"""Not more runs are named in a condition."""
+"""Above this number, runs are selected with a join instead of an IN list."""
 _ENDS = ("run", "from_place", "to_place")
 
 
-def concurrent(ops: DataFrame) -> DataFrame:
-    """Return the runs whose ops (OPS_SCHEMA) were all concurrent: run.
+def concurrent_runs(ops: DataFrame) -> DataFrame:
+    """Return the runs whose ops (OPS_SCHEMA) are all concurrent, and so have no realtime edge.
 
-    They have no realtime edge. A run without any op is not among them.
+    The only column is `run`. Runs without ops are omitted.
     """
     acting = ops.where(F.col("f").isin(*_DEPENDING))
     completed = F.min(F.when(F.col("type") == "ok", F.col("op")))
@@ -57,39 +57,40 @@ def concurrent(ops: DataFrame) -> DataFrame:
     )
 
 
-def places(by_name: Mapping[str, DataFrame], *, ww_deps: bool) -> DataFrame:
-    """Return the stretches of the histories that can contain a cycle (`cycles.stretches`).
+def candidate_intervals(by_name: Mapping[str, DataFrame], *, ww_deps: bool) -> DataFrame:
+    """Return the intervals of each history that can contain a cycle (`cycles.intervals`).
 
-    The shared frame `backward` is what ops polled of writers behind them; with `ww_deps` the log's
-    order makes edges as well.
+    The `backward` DataFrame holds the polls that precede their writer. `ww_deps` adds the edges of
+    the log order.
     """
     edges = by_name["backward"].select(*_ENDS)
     if ww_deps:
         written = write_edges(placed(by_name["mops"]), by_name["log"])
         edges = edges.unionByName(written.select(*_ENDS))
-    return stretches(edges, bits=BLOCK_BITS)
+    return cycle_intervals(edges, bits=BLOCK_BITS)
 
 
-def dependencies(
+def dependency_anomalies(
     by_name: Mapping[str, DataFrame],
     *,
-    tangled: Collection[int],
-    lonely: Collection[int],
+    candidates: Collection[int],
+    all_concurrent: Collection[int],
     ww_deps: bool,
 ) -> DataFrame:
-    """Return the cycles of some histories, and the histories without any edge.
+    """Find cycles, and histories that have no edges.
+
+    At least one of `candidates` and `all_concurrent` must be non-empty.
 
     Args:
-        by_name: the shared frames, and the frame of `places` if any run is tangled.
-        tangled: the runs of that frame.
-        lonely: the runs of `concurrent`; they and `tangled` are not both empty. They are short, an
-            op or so a process. One whose transaction graph has no edge proves nothing.
-        ww_deps: whether the log's order makes edges as well.
+        by_name: the shared DataFrames, with `places` (from `candidate_intervals`) if needed.
+        candidates: the runs that `candidate_intervals` returned.
+        all_concurrent: the runs that `concurrent_runs` returned (about one op per process).
+        ww_deps: whether the log order adds edges.
 
     Returns:
-        CYCLES_SCHEMA. Names: G0, G1c, G0-realtime, G1c-realtime with their companions
-        PL-1-cycle-exists, PL-2-cycle-exists, strong-PL-1-cycle-exists and
-        strong-PL-2-cycle-exists; and empty-transaction-graph.
+        CYCLES_SCHEMA. The names are G0, G1c, G0-realtime and G1c-realtime, their companions
+            PL-1-cycle-exists, PL-2-cycle-exists, strong-PL-1-cycle-exists and
+            strong-PL-2-cycle-exists, and empty-transaction-graph.
 
     Source: elle.txn's cycle search as jepsen.tests.kafka calls it.
     """
@@ -97,38 +98,34 @@ def dependencies(
     def frame_of_runs(runs: Collection[int]) -> DataFrame:
         return frame_of(by_name["mops"].sparkSession, [(run,) for run in runs], struct(run=INT))
 
-    def edges_of(runs: Collection[int], stretches: DataFrame | None = None) -> DataFrame:
+    def edges_of(runs: Collection[int], intervals: DataFrame | None = None) -> DataFrame:
         def among(frame: DataFrame) -> DataFrame:
             if len(runs) <= _FEW_RUNS:
                 return frame.where(F.col("run").isin(*runs))
             return frame.join(F.broadcast(frame_of_runs(runs)), "run", "left_semi")
 
         touched = placed(among(by_name["mops"]))
-        edges = read_edges(touched, stretches)
+        edges = read_edges(touched, intervals)
         if not ww_deps:
             return edges
         return edges.unionByName(write_edges(touched, among(by_name["log"])))
 
     parts = []
-    if tangled:
-        where = by_name["places"]
-        suspects = within(edges_of(tangled, where), where, bits=BLOCK_BITS)
-        parts.append(search_stretches(suspects, search_edges, CYCLES_SCHEMA))
-    if lonely:
-        connected = edges_of(lonely).select("run").distinct()
-        none = frame_of_runs(lonely).join(connected, "run", "left_anti")
+    if candidates:
+        intervals = by_name["places"]
+        suspects = within(edges_of(candidates, intervals), intervals, bits=BLOCK_BITS)
+        parts.append(search_intervals(suspects, search_edges, CYCLES_SCHEMA))
+    if all_concurrent:
+        connected = edges_of(all_concurrent).select("run").distinct()
+        edgeless = frame_of_runs(all_concurrent).join(connected, "run", "left_anti")
         given = {"anomaly": F.lit(EMPTY), "detail": F.lit("{}")} | columns("run")
-        parts.append(in_columns(none, CYCLES_SCHEMA, given))
+        parts.append(in_columns(edgeless, CYCLES_SCHEMA, given))
     return union(parts)
 
 
 def search_edges(edges: pa.Table) -> pa.Table:
-    """Return the cycles among these edges, in the columns of CYCLES_SCHEMA.
-
-    Args:
-        edges: the columns of `edges.read_edges`, of any runs, each stretch whole.
-    """
-    edges = tangled(edges)
+    """Return the cycles (CYCLES_SCHEMA) in complete intervals of `edges.read_edges` rows."""
+    edges = cyclic_edges(edges)
     rows = [
         {"anomaly": name, "run": found.run, "op": found.ops[0], "detail": json.dumps(detail)}
         for found in find_cycles(edges)
@@ -138,7 +135,7 @@ def search_edges(edges: pa.Table) -> pa.Table:
 
 
 def _details(found: CyclicComponent, edges: pa.Table) -> dict[str, dict[str, Any]]:
-    """Return the details of a component by the names of its kind and of its companion."""
+    """Return a component's details, keyed by its anomaly name and companion name."""
     if not found.steps:
         return {found.kind.name: {}, found.kind.companion: {}}
     ops = [step.source for step in found.steps]
@@ -147,11 +144,11 @@ def _details(found: CyclicComponent, edges: pa.Table) -> dict[str, dict[str, Any
     return {found.kind.name: cycle, found.kind.companion: component}
 
 
-def _step(step: Step, edges: pa.Table) -> dict[str, Any]:
+def _step(step: CycleEdge, edges: pa.Table) -> dict[str, Any]:
     ends = {"from": step.source, "to": step.target}
     if step.row == REALTIME:
         return {"type": "realtime", **ends}
     (edge,) = edges.slice(step.row, 1).to_pylist()
     names = ("key", "value", "next_value", "from_mop", "to_mop")
-    known = {name.replace("_", "-"): edge[name] for name in names if edge[name] is not None}
-    return {"type": edge["kind"], **ends, **known}
+    fields = {name.replace("_", "-"): edge[name] for name in names if edge[name] is not None}
+    return {"type": edge["kind"], **ends, **fields}

@@ -1,4 +1,4 @@
-"""The description of a parsed op history: its size, its problems, its suspected keys."""
+"""Summary of a parsed op history file: its counts, format errors and suspect keys."""
 
 import json
 from collections import Counter
@@ -14,7 +14,7 @@ from verifiers.ops.schema import COUNT, PROBLEM, SPLIT
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Problem:
-    """Why a history cannot be judged: its line, from 1, or None for the file as a whole."""
+    """A format error. `line` is 1-based, or None if the error concerns the whole file."""
 
     line: int | None
     words: str
@@ -22,21 +22,19 @@ class Problem:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Described:
-    """The description of one parsed file.
+    """Summary of one parsed file.
 
     Attributes:
-        path: the file; of a URI, for its last part only.
-        problems: why it cannot be judged, by line; at most 8 a split. None of its ops is in the
-            frames then.
-        problem_count: how many lines have one.
-        lines: how many lines it has.
-        counts: completed ops ("op") and their values ("send", "poll"), by type; ops that
-            never completed are not among them.
-        open: ops that never completed.
-        pending: values that these may have sent.
-        suspects: the keys that the first look did not clear (first_look.py), each with whether only
-            the order of the log speaks against it; a key of None stands for all keys. None if the
-            file was divided, so that there was no first look while it was parsed.
+        path: the file. For a URI, only the last component is meaningful.
+        problems: format errors by line, at most 8 per split. If there are any, the file's ops are
+            excluded from the DataFrames.
+        problem_count: number of lines with an error.
+        counts: completed ops ("op") and their values ("send", "poll"), by completion type.
+        open: number of ops that never completed.
+        pending: number of values that those ops may have sent.
+        suspects: keys that screening did not clear, each with a flag that is true if the key is
+            suspect only under `ww_deps`. A key of None means all keys. None if the file has several
+            splits and so was not screened during parsing.
     """
 
     path: PurePath
@@ -50,12 +48,12 @@ class Described:
 
     @property
     def indeterminate(self) -> int:
-        """How many values ops of unknown outcome may have sent."""
+        """Number of values that ops of unknown outcome may have sent."""
         return self.counts.get(("send", "info"), 0) + self.pending
 
 
 def describe(path: PurePath, rows: Sequence[Any]) -> Described:
-    """Return the description of a file from the rows of its splits (pairing.TOLD_COLUMNS)."""
+    """Combine the rows of a file's splits (`pairing.TOLD_COLUMNS`) into a summary."""
     ordered = sorted((row for row in rows if row["row"] == SPLIT), key=itemgetter("split"))
     splits = [json.loads(row["error"]) for row in ordered]
     lines = list(accumulate((split["lines"] for split in splits), initial=0))
@@ -71,16 +69,16 @@ def describe(path: PurePath, rows: Sequence[Any]) -> Described:
     for number, split in enumerate(splits):
         first_line = lines[number] + 1
         problems += [
-            Problem(line=first_line + line, words=words) for line, words in split["problems"]
+            Problem(line=first_line + line, words=message) for line, message in split["problems"]
         ]
         problem_counts[number] = max(problem_counts.get(number, 0), split["problem_count"])
         key_kinds += [(first_line + line, kind) for kind, line in split["keys"].items()]
-        counts.update({(what, kind): many for what, kind, many in split["counts"]})
+        counts.update({(what, kind): count for what, kind, count in split["counts"]})
         if split["first"] is None:
             continue
         if split["first"] <= last:
-            words = f"has index {split['first']} after {last}: indices must rise line by line"
-            problems.append(Problem(line=first_line, words=words))
+            message = f"has index {split['first']} after {last}: indices must increase"
+            problems.append(Problem(line=first_line, words=message))
         last = split["last"]
     problems += _mixed_keys(key_kinds)
     return Described(
@@ -104,9 +102,9 @@ def _mixed_keys(key_kinds: Iterable[tuple[int, str]]) -> list[Problem]:
     if len(first) < 2:
         return []
     (other, before), (kind, line) = first.items()
-    name = {"int": "whole numbers", "str": "strings"}
-    words = (
+    name = {"int": "integers", "str": "strings"}
+    message = (
         f"has keys that are {name[kind]}, and line {before} has keys that are {name[other]}: "
-        "keys of one history are of one type"
+        "all keys of a history must have the same type"
     )
-    return [Problem(line=line, words=words)]
+    return [Problem(line=line, words=message)]

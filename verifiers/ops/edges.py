@@ -1,14 +1,15 @@
-"""The edges of an op history's transaction graph.
+"""Edges of an op history's transaction graph.
 
-A node is a completed op that sends or polls. An edge leads to what must have come later:
+A node is a completed op that sends or polls. An edge points to an op that must have come later:
 
-- `wr`, from the writer of a value to every other op that polled it;
-- `ww`, from the writer of a value to the writer of the next value in the log of their key;
-- `realtime`, from an op that ended ok to every op invoked after that. These edges are never made
-  in Spark: they are a matter of comparing two indices, and proving edges acyclic needs none.
+- `wr`: from the writer of a value to every other op that polled it.
+- `ww`: from the writer of a value to the writer of the next value in the key's log.
+- `realtime`: from an OK op to every op invoked after it completed. These edges are never
+  materialised in Spark: comparing two indices is enough, and proving acyclicity needs none.
 
-Which of them can lie on a cycle is told by the *places* of the ops (`verifiers.cycles.stretches`).
-The places are chosen so that a usual history has few backward edges: see `place_of`.
+Each op has a logical time, its `place`, which limits where a cycle can be (see
+`verifiers.cycles.intervals`). `place_of` chooses it so that a normal history has few backward
+edges.
 
 Source: the ww and wr graphs of jepsen.tests.kafka, the realtime graph of elle.core.
 """
@@ -16,41 +17,40 @@ Source: the ww and wr graphs of jepsen.tests.kafka, the realtime graph of elle.c
 from pyspark.sql import Column, DataFrame, Window
 from pyspark.sql import functions as F
 
-from verifiers.cycles.stretches import block_of
+from verifiers.cycles.intervals import block_of
 
 BLOCK_BITS = 6
-"""64 indices in a block: fine, so that a rare backward edge sends little to the search."""
+"""64 indices per block: small enough that one backward edge adds little to the cycle search."""
 
 _RECORD = ("run", "key", "value")
 _FIELDS = ("op", "mop", "ok", "invoked", "place")
 
 
 def placed(mops: DataFrame) -> DataFrame:
-    """Return the values that ops sent and polled (MOPS_SCHEMA), with the columns that edges need.
+    """Return the columns of `mops` (MOPS_SCHEMA) that edges need.
 
-    Returns:
-        run, key, value, kind (send, poll), op, mop, and of the op: invoked, ok (bool), place.
+    Columns: run, key, value, kind (send, poll), op, mop, and the op's invoked, ok (bool) and place.
     """
     ok = (F.col("type") == "ok").alias("ok")
     place = place_of().alias("place")
     return mops.select("run", "key", "value", "kind", "op", "mop", "invoked", ok, place)
 
 
-def read_edges(touched: DataFrame, stretches: DataFrame | None = None) -> DataFrame:
-    """Return an edge of kind "wr" for every value polled, from its last writer to its reader.
+def read_edges(touched: DataFrame, intervals: DataFrame | None = None) -> DataFrame:
+    """Return a "wr" edge from the last writer of each polled value to its reader.
 
-    Edges that do not lead into one of the stretches are left out, if some are given.
+    If `intervals` is given, only the edges that end in one of them are returned.
 
     Returns:
-        run, kind, key, value, next_value (null), and for both ends, `from_` and `to_`: op (index
-        of its completion), mop (which of its micro-ops), ok (bool), invoked (index), place. Ends
-        of any completion type; none from an op to itself; a value that nobody sent has no edge.
+        run, kind, key, value, next_value (null), and for each end (`from_`, `to_`): op (completion
+            index), mop (micro-op index), ok, invoked, place. Ends may have any completion type.
+            There are no self-edges, and a value that was never sent has no edge.
     """
     polled = touched.where(F.col("kind") == "poll")
-    if stretches is not None:
-        near = F.broadcast(stretches.select("run", "block"))
+    if intervals is not None:
+        blocks = F.broadcast(intervals.select("run", "block"))
         polled = polled.withColumn("block", block_of("place", BLOCK_BITS)).join(
-            near, ["run", "block"]
+            blocks, ["run", "block"]
         )
     readers = polled.select(*_RECORD, *(F.col(field).alias(f"to_{field}") for field in _FIELDS))
     joined = readers.join(_writers(touched), list(_RECORD))
@@ -58,24 +58,22 @@ def read_edges(touched: DataFrame, stretches: DataFrame | None = None) -> DataFr
 
 
 def write_edges(touched: DataFrame, log: DataFrame) -> DataFrame:
-    """Return an edge of kind "ww" from the writer of each value to that of the next in the log.
+    """Return a "ww" edge from the writer of each value to the writer of the next in the log.
 
     Args:
-        touched: the frame of `placed`.
-        log: what lies at each index (`Versions.log`); the lowest value there is in the version
-            order.
+        touched: the result of `placed`.
+        log: `VersionFrames.log`. The lowest value at each index defines the version order.
 
     Returns:
-        The columns of `read_edges`, with the later value in next_value. A value that lies at
-        several indices follows upon the value before the last of them. A record that nobody sent
-        has no edge on either side.
+        The columns of `read_edges`, with the later value in next_value. A value at several indices
+            is ordered by the last of them. A record that was never sent has no edges.
     """
-    along = Window.partitionBy("run", "key").orderBy("index")
-    last = Window.partitionBy(*_RECORD)
+    by_index = Window.partitionBy("run", "key").orderBy("index")
+    by_record = Window.partitionBy(*_RECORD)
     pairs = (
         log.where(F.col("value") == F.col("lowest"))
-        .withColumn("before", F.lag("value").over(along))
-        .withColumn("last", F.max("index").over(last))
+        .withColumn("before", F.lag("value").over(by_index))
+        .withColumn("last", F.max("index").over(by_record))
         .where((F.col("index") == F.col("last")) & F.col("before").isNotNull())
         .select("run", "key", F.col("before").alias("value"), F.col("value").alias("next_value"))
     )
@@ -91,14 +89,14 @@ def write_edges(touched: DataFrame, log: DataFrame) -> DataFrame:
 
 
 def place_of() -> Column:
-    """Return the place of an op, from its columns type, f, op and invoked.
+    """Return an op's logical time, computed from the columns type, f, op and invoked.
 
-    A send is placed at its invocation: nobody polls it before. A poll is placed at its completion:
-    whatever it was given had been sent by then. So between plain sends and polls an edge leads
-    backward only if a record was polled by an op that completed before its send was invoked, which
-    is a cycle in itself. A transaction is placed at its completion as well: its sends become
-    visible when it commits, which is the last thing that it does. One that did not end ok may
-    have committed long before its completion was recorded, and is placed at its invocation.
+    A send is placed at its invocation, because it cannot be polled earlier. A poll is placed at its
+    completion, because everything it returned had been sent by then. An edge between a plain send
+    and a poll therefore points backward only if the poll completed before the send was invoked,
+    which is already a cycle. An OK transaction is placed at its completion: its sends become
+    visible at the commit, its last step. Any other transaction may have committed long before its
+    completion was recorded, so it is placed at its invocation.
     """
     early = (F.col("f") == "send") | ((F.col("f") == "txn") & (F.col("type") != "ok"))
     return F.when(early, F.col("invoked")).otherwise(F.col("op"))

@@ -1,18 +1,17 @@
-"""Op histories in the frames that checkers know of runs, with the allowances of Jepsen's checker.
+"""Converts op histories to the DataFrames that checkers use for runs, with Jepsen's semantics.
 
-A key is a topic, `run/key` by its history and name, and the histories are told apart by that. A
-place in the log is a dense index, so that empty offsets are no records. What differs from a run
-folder, by definition:
+Each key becomes a topic named `run/key`, which keeps the histories apart. Log positions are dense
+indices, so empty offsets leave no gaps. The differences from a run folder are:
 
-- what OK ops polled is the final read, and polls of other ops prove what lies where;
-- an op of unknown outcome happened if an OK op read one of its values; its sends are ok then;
-- how far a key was read is the highest of the values that OK ops read, each at its lowest place: a
-  value below that which nobody read is lost. What nobody read is unseen, lost or not;
-- the steps of a process lead from its last OK op (for sends, also from an INFO op), unless it gave
-  up the key in between; within an op, keys that its rebalance-log names are excused.
+- The polls of OK ops act as the final read. Polls of other ops only show which value is where.
+- An op of unknown outcome took effect if an OK op read one of its values. Its sends count as ok.
+- A key was read up to the highest value that OK ops read, taking each value at its lowest index. An
+  unread value below that is lost. Every unread value is unseen, whether lost or not.
+- A process's steps start from its last OK op (for sends, also an INFO op), unless it released the
+  key in between. Within an op, the keys in its rebalance-log are exempt.
 
-`process` is the number of the history wherever a checker joins by it: numbers of processes need
-not fit into a column of a run folder. The facts that an example tells are in `facts`.
+Where a checker joins on `process`, that column holds the history's number, because an op history's
+process numbers may not fit it. The fields shown in an example are in `facts`.
 
 Source: jepsen.tests.kafka.
 """
@@ -26,10 +25,10 @@ from pyspark.sql.types import MapType, StructType
 from verifiers.checking.details import columns
 from verifiers.checking.polling import TURNS_SCHEMA
 from verifiers.ops.kept import Kept
-from verifiers.ops.neighbours import remembered
+from verifiers.ops.order_steps import while_assigned
 from verifiers.ops.reading import OpHistories
 from verifiers.ops.schema import NAMED_ANOMALY_SCHEMA
-from verifiers.ops.versions import Versions
+from verifiers.ops.version_order import VersionFrames
 from verifiers.replicas.locations import LOCATION_SCHEMA
 from verifiers.run_folder.schema import ABORTED_READS_SCHEMA
 from verifiers.scanning.offsets import SLOTS_SCHEMA
@@ -38,7 +37,7 @@ from verifiers.spark.columns import BOOL, INT, LONG, TEXT, in_columns, struct
 from verifiers.timeline.frames import SCHEMAS as TIMELINE_SCHEMAS
 
 MOST_SKIPPED = 8
-"""So many of the skipped values are named."""
+"""Maximum number of skipped values listed in an example."""
 
 FRAMES = frozenset(
     {
@@ -46,8 +45,11 @@ FRAMES = frozenset(
         "transactors", "aborted_reads", "located", "loss_causes",
     }
 )  # fmt: skip
-"""The frames that op histories have: all but the first two as of run folders, and interleaved:
-neighbours among the sends of an op with values of other ops between them."""
+"""The DataFrames available for op histories.
+
+`interleaved` holds consecutive sends of one op that have another op's values between them. All but
+`ops`, `mops` and `interleaved` also exist for run folders.
+"""
 
 _SEPARATOR = "/"
 _FACTS = MapType(TEXT, TEXT)
@@ -81,23 +83,16 @@ _STEPS = StructType([*TURNS_SCHEMA.fields, *_OF_STEPS.fields])
 
 
 def frames_of(
-    histories: OpHistories, shared: Versions, suspicious: DataFrame, kept: Kept
+    histories: OpHistories, shared: VersionFrames, suspicious: DataFrame, kept: Kept
 ) -> Mapping[str, DataFrame]:
-    """Return the frames by the names that checkers ask for.
+    """Return the FRAMES by name; transactors, aborted_reads, located and loss_causes are empty.
 
-    Args:
-        histories: as they were read.
-        shared: what is known of the values of the keys that are looked at.
-        suspicious: the steps out of order, and the reads that must not be (neighbours.py).
-        kept: holds those that are persisted.
-
-    Returns:
-        FRAMES. In transactors, aborted_reads, located and loss_causes there is nothing.
+    `shared` covers the keys being checked, and `suspicious` is the result of `suspicious_steps`.
     """
     ops, spark = histories.ops, histories.ops.sparkSession
     values = kept.keep(values_of_topics(shared.values, shared.committed))
-    steps = remembered(suspicious.where(F.col("delta") != 1), ops)
-    told = kept.keep(_told(_undisturbed(steps, ops), shared.log))
+    steps = while_assigned(suspicious.where(F.col("delta") != 1), ops)
+    checker_steps = kept.keep(_as_checker_steps(_without_rebalanced(steps, ops), shared.log))
     is_back, is_send = F.col("delta") < 1, F.col("step") == "send"
     in_effect = F.col("internal") | F.col("type").isin("ok", "info")
     return {
@@ -107,9 +102,9 @@ def frames_of(
         "slots": _slots(shared.log, shared.values),
         "txns": ops.select(F.col("run").alias("process"), F.col("op").alias("txn"), "type"),
         "txn_reads": _own_reads(suspicious),
-        "turns": told.where(~is_send),
-        "producing": told.where(is_send & is_back & in_effect),
-        "interleaved": told.where(is_send & F.col("internal") & ~is_back),
+        "turns": checker_steps.where(~is_send),
+        "producing": checker_steps.where(is_send & is_back & in_effect),
+        "interleaved": checker_steps.where(is_send & F.col("internal") & ~is_back),
         "transactors": frame_of(spark, [], struct(process=INT)),
         "aborted_reads": frame_of(spark, [], ABORTED_READS_SCHEMA),
         **no_brokers(spark),
@@ -117,7 +112,7 @@ def frames_of(
 
 
 def no_brokers(spark: SparkSession) -> Mapping[str, DataFrame]:
-    """Return the frames of what brokers tell of lost records, which is nothing here."""
+    """Return empty DataFrames for broker-side evidence of losses, which op histories lack."""
     return {
         "located": frame_of(spark, [], LOCATION_SCHEMA),
         "loss_causes": frame_of(spark, [], TIMELINE_SCHEMAS["loss_causes"]),
@@ -125,9 +120,9 @@ def no_brokers(spark: SparkSession) -> Mapping[str, DataFrame]:
 
 
 def as_op_anomalies(anomaly: str, found: DataFrame) -> DataFrame:
-    """Return what a checker found, in the columns of NAMED_ANOMALY_SCHEMA.
+    """Convert a checker's result to NAMED_ANOMALY_SCHEMA.
 
-    The op is the one that the detail names, as `op`, or as the number of a transaction.
+    `op` is taken from the detail's `op` or `txn` entry.
     """
     separator = F.locate(_SEPARATOR, "topic")
     op = F.coalesce(F.col("detail")["op"], F.col("detail")["txn"])
@@ -148,7 +143,7 @@ def _topic() -> Column:
 
 
 def _facts(**facts: Column | str) -> Column:
-    """Return the facts of an example by name, as texts; lists as JSON."""
+    """Return an example's fields as a map of strings."""
     pairs: list[Column] = []
     for name, fact in facts.items():
         column = F.col(fact) if isinstance(fact, str) else fact
@@ -157,20 +152,20 @@ def _facts(**facts: Column | str) -> Column:
 
 
 def values_of_topics(values: DataFrame, committed: DataFrame) -> DataFrame:
-    """Return what is known of values and of ops that happened (versions.py) as runs know it."""
+    """Convert the `values` and `committed` of VersionFrames to a run's `values` DataFrame."""
     read = values.where(F.col("reader").isNotNull() & F.col("first").isNotNull())
     bounds = read.groupBy("run", "key").agg(
         F.max("first").alias("bound"),
         F.max_by("reader", F.struct("first", -F.col("reader"))).alias("max_read_op"),
     )
-    proven = committed.select("run", F.col("op").alias("writer"), F.lit(True).alias("proven"))
-    known = values.join(bounds, ["run", "key"], "left").join(proven, ["run", "writer"], "left")
+    confirmed = committed.select("run", F.col("op").alias("writer"), F.lit(True).alias("proven"))
+    known = values.join(bounds, ["run", "key"], "left").join(confirmed, ["run", "writer"], "left")
     outcome = F.col("writer_type")
     happened = (outcome == "ok") | ((outcome == "info") & F.col("proven"))
     unread = F.col("reader").isNull()
     is_below = F.coalesce(F.col("latest") <= F.col("bound"), F.lit(False))
     several = F.col("places") > 1
-    # Of what a failed op wrote, whoever read it is to blame.
+    # For a value from a failed op, the violation is attributed to its reader.
     shown_by = F.when(outcome == "fail", F.coalesce("reader", "writer"))
     facts = _facts(
         op=F.coalesce(shown_by, F.col("writer"), F.col("reader")),
@@ -199,18 +194,18 @@ def values_of_topics(values: DataFrame, committed: DataFrame) -> DataFrame:
 
 
 def _slots(log: DataFrame, values: DataFrame) -> DataFrame:
-    """Return the offsets with several values (SLOTS_SCHEMA).
+    """Return the offsets that hold several values (SLOTS_SCHEMA).
 
-    Read of these are those that an OK op polled at any offset: a value that was acknowledged and
-    then lost is not among them.
+    A value counts as read if an OK op polled it at any offset. An acknowledged value that was then
+    lost does not.
     """
     read = values.select("run", "key", "value", F.col("reader").isNotNull().alias("was_read"))
-    crowded = log.where(F.col("lowest") != F.col("highest")).join(read, ["run", "key", "value"])
-    given_out = F.when(F.col("was_read"), F.col("value"))
-    rows = crowded.groupBy("run", "key", "offset", "index").agg(
+    conflicting = log.where(F.col("lowest") != F.col("highest")).join(read, ["run", "key", "value"])
+    read_value = F.when(F.col("was_read"), F.col("value"))
+    rows = conflicting.groupBy("run", "key", "offset", "index").agg(
         F.sort_array(F.collect_set("value")).alias("values"),
-        F.min(given_out).alias("read_low"),
-        F.max(given_out).alias("read_high"),
+        F.min(read_value).alias("read_low"),
+        F.max(read_value).alias("read_high"),
     )
     given = {
         "facts": _facts(offset="offset", index="index", values=F.to_json("values")),
@@ -229,25 +224,25 @@ def _own_reads(suspicious: DataFrame) -> DataFrame:
     return in_columns(own, _READS, {**given, "topic": _topic()})
 
 
-def _undisturbed(steps: DataFrame, ops: DataFrame) -> DataFrame:
-    """Return the steps but those within ops that polled keys which were rebalanced meanwhile."""
-    moved = ops.where(F.col("rebalanced").isNotNull()).select(
+def _without_rebalanced(steps: DataFrame, ops: DataFrame) -> DataFrame:
+    """Drop the poll steps within an op whose key was rebalanced during that op."""
+    rebalanced = ops.where(F.col("rebalanced").isNotNull()).select(
         F.col("run").alias("moved_run"),
         F.col("op").alias("moved_op"),
         F.explode("rebalanced").alias("moved_key"),
     )
-    here = (
+    is_rebalanced = (
         F.col("internal")
         & (F.col("kind") == "poll")
         & (F.col("run") == F.col("moved_run"))
         & (F.col("op") == F.col("moved_op"))
         & (F.col("key") == F.col("moved_key"))
     )
-    return steps.join(moved, here, "left_anti")
+    return steps.join(rebalanced, is_rebalanced, "left_anti")
 
 
-def _told(steps: DataFrame, log: DataFrame) -> DataFrame:
-    """Return steps as turns and pairs of sends: both names of each column are filled."""
+def _as_checker_steps(steps: DataFrame, log: DataFrame) -> DataFrame:
+    """Return steps with the columns of both `turns` (polls) and `producing` (sends)."""
     before = F.col("place") - F.col("delta")
     is_skip = F.col("delta") > 1
     facts = _facts(
@@ -267,7 +262,7 @@ def _told(steps: DataFrame, log: DataFrame) -> DataFrame:
         "prev_position": before,
         "due": before + 1,
         "skipped": F.when(is_skip, F.col("delta") - 1).otherwise(0),
-        # The oracle knows it of sends: the log that a lost record was acknowledged in was cut off.
+        # The oracle treats this kind separately: the lost record's log was truncated.
         "kind": F.when((F.col("kind") == "send") & F.col("unread"), "lost"),
         "facts": facts,
     }

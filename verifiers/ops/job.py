@@ -1,4 +1,4 @@
-"""The verification of op histories, from their paths to their verdicts."""
+"""Entry point: verifies op history files and returns their verdicts."""
 
 import logging
 import os
@@ -15,7 +15,7 @@ from verifiers.spark.session import in_service, open_session, tuned
 
 _LOG = logging.getLogger(__name__)
 _ROW_BYTES = 25
-"""A value takes at least so many bytes of a history, with its share of the line."""
+"""Minimum bytes per value in a history file, used to estimate the row count."""
 
 
 def verify_histories(
@@ -27,24 +27,22 @@ def verify_histories(
     exact: bool = False,
     plots: Path | None = None,
 ) -> tuple[HistoryVerdict, ...]:
-    """Return the verdicts on some op histories, in the order of their paths, from one job.
+    """Verify op histories in one Spark job, and return the verdicts in the order of `paths`.
 
-    The verdict on a file that is no op history is UNKNOWN and names the line; the other files are
-    judged all the same.
+    A malformed file is UNKNOWN, with the line number in the reason. It does not affect other files.
 
     Args:
-        paths: the files, JSON lines (docs/op-history.md); texts are paths or URIs.
-        options: those that permit further anomalies.
-        master: a Spark master; None is all cores of this machine.
-        say: receives progress, in sentences.
-        exact: let every checker check every key, also those that the first look clears.
-        plots: a folder to draw each history into; None draws nothing.
+        paths: paths or URIs of JSON lines files (docs/op-history.md).
+        master: a Spark master; None uses all local cores.
+        say: receives progress messages.
+        exact: skip screening, and run every checker on every key.
+        plots: output folder for plots; None draws none.
 
     Raises:
-        UsageError: the folder for plots cannot be made.
-        EnvironmentBroken: there is no Java, or Spark did not start.
+        UsageError: the folder for plots cannot be created.
+        EnvironmentBroken: Java is missing, or Spark did not start.
     """
-    tell, chosen = say or _LOG.info, options or OpOptions()
+    log, chosen = say or _LOG.info, options or OpOptions()
     if plots is not None:
         prepare_folder(plots)
     begin_ns = time.monotonic_ns()
@@ -56,45 +54,41 @@ def verify_histories(
         try:
             checked = check_histories(histories, ww_deps=chosen.ww_deps, exact=exact)
             end_ns = time.monotonic_ns()
-            lengths_ns = {
+            durations_ns = {
                 "verify": end_ns - begin_ns,
                 "verify: start Spark": started_ns - begin_ns,
                 "verify: read": read_ns - started_ns,
                 "verify: run checkers": end_ns - read_ns,
             }
-            timing_s = {name: round(length / 1e9, 3) for name, length in lengths_ns.items()}
+            timing_s = {name: round(length / 1e9, 3) for name, length in durations_ns.items()}
             described = enumerate(zip(paths, histories.described, strict=True))
             verdicts = tuple(
                 judge_history(str(path), run, file, checked, chosen, timing_s)
                 for run, (path, file) in described
             )
             if plots is not None:
-                # Importing what draws plots takes time.
+                # Imported lazily because it is slow.
                 from verifiers.ops.plots.drawing import draw_plots
 
-                draw_plots(plots, histories, checked, verdicts, tell)
+                draw_plots(plots, histories, checked, verdicts, log)
         finally:
             histories.close()
     ops = sum(verdict.to_json()["counts"]["ops"] for verdict in verdicts)
-    tell(f"Checked {ops:,} ops of {len(paths):,} histories with {len(checked.checkers)} checkers.")
+    log(f"Checked {ops:,} ops of {len(paths):,} histories with {len(checked.checkers)} checkers.")
     return verdicts
 
 
 def prepare_folder(folder: Path) -> None:
-    """Make the folder that plots are written into.
-
-    Raises:
-        UsageError: it cannot be made, or cannot be written to.
-    """
+    """Create the folder for plots. Raises UsageError unless it is writable."""
     try:
         folder.mkdir(parents=True, exist_ok=True)
         writable = os.access(folder, os.W_OK | os.X_OK)
     except OSError as error:
         raise UsageError(
-            f"--plots: {folder} cannot be made ({error.strerror}): name another folder."
+            f"--plots: cannot create {folder} ({error.strerror}). Choose another folder."
         ) from error
     if not writable:
-        raise UsageError(f"--plots: {folder} cannot be written to: name another folder.")
+        raise UsageError(f"--plots: {folder} is not writable. Choose another folder.")
 
 
 def _size_of(path: Path | str) -> int:

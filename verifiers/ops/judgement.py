@@ -1,4 +1,4 @@
-"""The judgement of op histories: which anomalies are permitted, and the verdict."""
+"""Decides the verdict of an op history from its anomalies and adequacy."""
 
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import asdict, dataclass, field, replace
@@ -9,10 +9,10 @@ from harness.core.run_dir import SCHEMA
 from harness.core.verdict import Verdict
 from verifiers.adequacy.rule import Answer, reasons_of
 from verifiers.ops.adequacy import LOSSES, answers
-from verifiers.ops.checking import OpChecked, OpExample
+from verifiers.ops.checking import BatchResults, OpExample
 from verifiers.ops.cycles import EMPTY
 from verifiers.ops.description import Described
-from verifiers.ops.measured import Measured
+from verifiers.ops.metric_summary import HistoryMetrics
 from verifiers.oracle.circumstances import Circumstances
 from verifiers.oracle.table import rule
 
@@ -26,17 +26,18 @@ _SUBSCRIBED = dict.fromkeys(
 )
 _LOG_ORDER = dict.fromkeys(
     ("G1c", "G1c-process", "G1c-realtime", "PL-2-cycle-exists", "strong-PL-2-cycle-exists"),
-    "with --ww-deps writes that mix close such cycles",
+    "with --ww-deps, interleaved writes create such cycles",
 )
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class OpOptions:
-    """The options that permit further anomalies.
+    """Options that permit additional anomalies.
 
-    With `subscribe` rebalances could move consumers between ops; with `ww_deps` a write depends on
-    the one before it in the log; a `contract` permits what it permits in a run of the newest Kafka
-    in which no fault destroyed data on disk.
+    Attributes:
+        subscribe: rebalances may have moved consumers between ops.
+        ww_deps: each write depends on the previous write in the log.
+        contract: permits what it would permit on the newest Kafka, with no data destroyed on disk.
     """
 
     subscribe: bool = False
@@ -44,31 +45,23 @@ class OpOptions:
     contract: Contract | None = None
 
     def permits(self, name: str, kinds: Iterable[str | None] = (None,)) -> str | None:
-        """Return why an anomaly does not make a history INVALID; None if it does.
-
-        Args:
-            name: of the anomaly.
-            kinds: those of its offences.
-        """
+        """Return why an anomaly with these subtypes is permitted; None if it is not."""
         permitted = _ALWAYS | (_SUBSCRIBED if self.subscribe else {})
         permitted |= _LOG_ORDER if self.ww_deps else {}
         if name in permitted or self.contract is None:
             return permitted.get(name)
         circumstances = Circumstances.planned(self.contract, "", destroys=False)
-        rulings = (
+        decisions = (
             [rule(LOSSES[0], None, circumstances)]
             if name in LOSSES
             else [rule(name, kind, circumstances) for kind in kinds]
         )
-        return str(rulings[0].why) if all(ruling.permitted for ruling in rulings) else None
+        return str(decisions[0].why) if all(decision.permitted for decision in decisions) else None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class OpFinding:
-    """All offences of one anomaly in a history, whether they are permitted and why, or why not.
-
-    At most 32 are examples.
-    """
+    """The violations of one anomaly in a history, with at most 32 examples."""
 
     count: int
     permitted: bool
@@ -76,7 +69,7 @@ class OpFinding:
     examples: tuple[OpExample, ...]
 
     def naming(self, record_of: Callable[[int], str | None]) -> "OpFinding":
-        """Return the finding with `record` in each example whose value has a name."""
+        """Return a copy whose examples include the user's name for each value, as `record`."""
         named = tuple(
             example
             if example.value is None or (record := record_of(example.value)) is None
@@ -86,26 +79,24 @@ class OpFinding:
         return replace(self, examples=named)
 
     def to_json(self) -> dict[str, Any]:
-        """Return the finding as it stands in the document."""
         fields = {name: getattr(self, name) for name in ("count", "permitted", "why")}
         return fields | {"examples": [example.to_json() for example in self.examples]}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class HistoryVerdict:
-    """The verdict on one op history, and everything that supports it.
+    """The verdict on one op history, with its evidence.
+
+    For a malformed file, `checkers` and `adequacy` are empty and `measured` is None.
 
     Attributes:
-        history: the file, as it was named.
-        verdict: VALID, INVALID or UNKNOWN.
-        reasons: why it is not VALID; what is forbidden comes first.
-        described: what is known of the file.
-        options: what was permitted on request.
-        timing_s: seconds by phase, of all histories that were verified together.
-        anomalies: what was found, by name.
-        checkers: "ran" or "crashed", by name; empty if the file cannot be judged.
-        measured: metrics, which have no part in the verdict; None if the file cannot be judged.
-        adequacy: what became of each rule of adequacy; empty if the file cannot be judged.
+        history: the file name as given.
+        reasons: why the verdict is not VALID, forbidden anomalies first.
+        described: the file's counts and format errors.
+        timing_s: seconds per phase, for the whole batch of histories.
+        checkers: "ran" or "crashed", by name.
+        measured: metrics, which do not affect the verdict.
+        adequacy: the result of each adequacy rule.
     """
 
     history: str
@@ -116,31 +107,28 @@ class HistoryVerdict:
     timing_s: Mapping[str, float]
     anomalies: Mapping[str, OpFinding] = field(default_factory=dict)
     checkers: Mapping[str, str] = field(default_factory=dict)
-    measured: Measured | None = None
+    measured: HistoryMetrics | None = None
     adequacy: Mapping[str, Answer] = field(default_factory=dict)
 
     @property
     def malformed(self) -> bool:
-        """Whether the file could not be judged."""
         return bool(self.described.problems)
 
     @property
     def values(self) -> frozenset[int]:
-        """The values of all examples."""
         examples = (e for finding in self.anomalies.values() for e in finding.examples)
         return frozenset(e.value for e in examples if e.value is not None)
 
     def naming(self, record_of: Callable[[int], str | None]) -> "HistoryVerdict":
-        """Return the verdict with `record` in each example whose value stands for a record.
+        """Return a copy whose examples include the user's name for each value, as `record`.
 
-        Args:
-            record_of: takes a value; returns how its user knows the record, None if by the value.
+        `record_of` maps a value to that name, or to None if the value identifies itself.
         """
         named = {name: finding.naming(record_of) for name, finding in self.anomalies.items()}
         return replace(self, anomalies=named)
 
     def to_json(self) -> dict[str, Any]:
-        """Return the document of an op history (docs/op-history.md)."""
+        """Return the JSON document described in docs/op-history.md."""
         anomalies = {name: self.anomalies[name].to_json() for name in sorted(self.anomalies)}
         return {
             "schema": SCHEMA,
@@ -174,19 +162,16 @@ def judge_history(
     history: str,
     run: int,
     described: Described,
-    checked: OpChecked,
+    checked: BatchResults,
     options: OpOptions,
     timing_s: Mapping[str, float],
 ) -> HistoryVerdict:
-    """Return the verdict on one history, by what is known of its file and was found in it.
-
-    `history` is its name, `run` its position among those that were checked.
-    """
+    """Return the verdict on the history named `history`, at position `run` in the batch."""
     if described.problems:
         return HistoryVerdict(
             history=history,
             verdict=Verdict.UNKNOWN,
-            reasons=_malformed(history, described),
+            reasons=_format_errors(history, described),
             described=described,
             options=options,
             timing_s=timing_s,
@@ -197,16 +182,18 @@ def judge_history(
         name: OpFinding(
             count=count,
             permitted=permits[name] is not None,
-            why=permits[name] or _unknown(name, options),
+            why=permits[name] or _why_not_permitted(name, options),
             examples=found.examples.get(name, ()),
         )
         for name, count in found.counts.items()
     }
-    bad = [name for name in sorted(anomalies) if not anomalies[name].permitted and name != EMPTY]
-    reasons = tuple(f"{name}: {anomalies[name].count} found." for name in bad)
+    forbidden = [
+        name for name in sorted(anomalies) if not anomalies[name].permitted and name != EMPTY
+    ]
+    reasons = tuple(f"{name}: {anomalies[name].count:,} found." for name in forbidden)
     adequacy = answers(described, found, checked, contract=options.contract is not None)
     reasons += tuple(reasons_of(adequacy))
-    verdict = Verdict.INVALID if bad else Verdict.UNKNOWN if reasons else Verdict.VALID
+    verdict = Verdict.INVALID if forbidden else Verdict.UNKNOWN if reasons else Verdict.VALID
     return HistoryVerdict(
         history=history,
         verdict=verdict,
@@ -217,27 +204,27 @@ def judge_history(
         adequacy=adequacy,
         options=options,
         timing_s=timing_s,
-        measured=Measured(records=found.measured, crashes=checked.unmeasured),
+        measured=HistoryMetrics(records=found.measured, crashes=checked.unmeasured),
     )
 
 
-def _unknown(name: str, options: OpOptions) -> str:
+def _why_not_permitted(name: str, options: OpOptions) -> str:
     if name == EMPTY:
-        return "nothing depends on anything: nothing was shown"
+        return "no op depends on another, so nothing was tested"
     return "never permitted" if options.contract is None else "not permitted by the contract"
 
 
-def _malformed(history: str, described: Described) -> tuple[str, ...]:
-    sentences = [
+def _format_errors(history: str, described: Described) -> tuple[str, ...]:
+    messages = [
         f"{history}: {problem.words}."
         if problem.line is None
         else f"{history}, line {problem.line}, {problem.words}."
         for problem in described.problems
     ]
-    more = described.problem_count - len(sentences)
+    more = described.problem_count - len(messages)
     if more > 0:
-        sentences.append(f"{more} more lines of {history} have problems.")
-    return tuple(sentences)
+        messages.append(f"{more:,} more lines of {history} have problems.")
+    return tuple(messages)
 
 
 def _counts(described: Described) -> dict[str, int]:

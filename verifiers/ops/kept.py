@@ -1,4 +1,4 @@
-"""Frames of op histories that occupy memory for some time."""
+"""Scoped caching of DataFrames."""
 
 from contextlib import ExitStack
 
@@ -8,10 +8,9 @@ from verifiers.spark.plans import keep
 
 
 class Kept(ExitStack):
-    """The frames that occupy memory until this is closed."""
+    """Caches DataFrames, and unpersists them when it is closed."""
 
     def keep(self, frame: DataFrame) -> DataFrame:
-        """Return a frame that holds its rows until then (`verifiers.spark.plans.keep`)."""
-        held = keep(frame)
-        self.callback(held.unpersist)
-        return held
+        cached = keep(frame)
+        self.callback(cached.unpersist)
+        return cached

@@ -1,7 +1,7 @@
-"""How far polls lag behind the log: the worst lag of each process and key.
+"""Realtime lag: how far each process's polls trail the log, per key.
 
-One worker computes it in arrays for a history that it holds as a whole (`worst_lags_of`), Spark for
-histories of any size (`realtime_lags`).
+There are two implementations: `worst_lags_of` uses arrays, for a history that fits in one worker,
+and `realtime_lags` uses Spark, for any size.
 
 Source: `realtime-lag` of jepsen.tests.kafka.
 """
@@ -16,37 +16,38 @@ from verifiers.cycles.arrays import Flags, Longs, changes, longs
 from verifiers.ops.schema import LAG
 
 Worst = tuple[int, str, int, int, int]
-"""A process and key; the largest lag of its polls (ns), when that was invoked (ns), and its op."""
+"""Process, key, largest lag (ns), invocation time of that poll (ns), and its op."""
 
 _NEVER = np.iinfo(np.int64).max
 _NOWHERE = -2
-"""Stands for no position; an assign begins at -1."""
+"""No position. An assign starts at -1."""
 
 
 def realtime_lags(ops: DataFrame, mops: DataFrame) -> DataFrame:
-    """Return the worst lag of each process, by key.
+    """Return the worst lag of each process and key.
 
-    The lag of a poll is a lower bound: for so long, when it was invoked, a record had been known to
-    lie above the highest one that the process was given of the key, this poll included. A process
-    has the keys of its last OK assign, and those that its OK polls and transactions touched since
-    its last assign or subscribe; a key that an assign names again keeps its position. Known to lie
-    at an offset is a record from the moment that an OK or INFO op which sent or polled it, or one
-    above it, completed.
+    A process's position in a key is the highest offset it has received, including the current poll.
+    The lag of a poll is how long, at its invocation, a record above that position had been known to
+    exist. It is a lower bound. A record is known to exist once an OK or INFO op completes that sent
+    or polled its offset or a higher one.
 
-    As long as a position stays the same, its lag only grows: the last OK poll or transaction before
-    it changes, or before the next assign or subscribe, is the only one that is measured. Ops
-    without times are skipped; the times of a process must not go back.
+    A process holds the keys of its last OK assign, plus those that its OK polls and transactions
+    touched since its last assign or subscribe. A key that is assigned again keeps its position.
+
+    Lag only grows while the position is unchanged, so only the last OK poll or transaction before
+    the position changes, or before the next assign or subscribe, is measured. Ops without times are
+    skipped. A process's times must not decrease.
 
     Returns:
-        run, process, key, worst: a struct of lag (ns), after (minus the time), time (of the
-        invocation, ns) and op (index of the completion).
+        run, process, key, worst: a struct of lag (ns), after (the negated time), time (invocation,
+            ns) and op (completion index).
     """
     worst = F.max(_ranked()).alias("worst")
-    return stands(ops, mops).groupBy("run", "process", "key").agg(worst)
+    return lags_by_position(ops, mops).groupBy("run", "process", "key").agg(worst)
 
 
 def watched_lags(parsed: DataFrame) -> DataFrame:
-    """Return the worst lags that were found while histories (PARSED_SCHEMA) were parsed."""
+    """Return the worst lags computed during parsing, from PARSED_SCHEMA rows."""
     rows = parsed.where(F.col("row") == LAG).select(
         "run", "process", "key", "op", F.col("value").alias("lag"), F.col("invoke_ns").alias("time")
     )
@@ -58,27 +59,27 @@ def _ranked() -> Column:
     return F.struct("lag", after, "time", "op")
 
 
-def stands(ops: DataFrame, mops: DataFrame) -> DataFrame:
-    """Return the lag of each process at the last poll of each of its positions.
+def lags_by_position(ops: DataFrame, mops: DataFrame) -> DataFrame:
+    """Return each process's lag at the last poll of each of its positions.
 
     Returns:
-        run, process, key, lag, time, op as above; from_ns (when the op that led to the position
-        completed) and since (when a record was first known to lie above it; null if none was). A
-        lag that is not 0 grew from the later of the two on, by a second each second.
+        run, process, key, lag, time and op as in `realtime_lags`; from_ns (completion of the op
+            that reached the position) and since (when a record above it was first known; null if
+            never). A non-zero lag grows by one second per second from the later of the two.
     """
-    # Each shared frame is used only once: Spark would compute it for each use.
-    stood = _positions(_touched(ops, mops).join(_in_epochs(ops), ["run", "op"]))
-    # A record lies above a position if the offset before its own does not lie below.
+    # Use each shared DataFrame only once: Spark would recompute it for every use.
+    positions = _positions(_touched(ops, mops).join(_in_epochs(ops), ["run", "op"]))
+    # A record is above a position if its offset minus one is at or above it.
     none = F.lit(None)
     known = F.struct(
         (F.col("high") - 1).alias("offset"),
         F.col("complete_ns").alias("known_ns"),
         none.cast("struct<op:bigint,time:bigint,from_ns:bigint>").alias("poll"),
     )
-    asked = F.struct(
+    polled = F.struct(
         F.col("position").alias("offset"), none.cast("long").alias("known_ns"), F.col("poll")
     )
-    both = stood.select("run", "process", "key", F.explode(F.array(known, asked)).alias("one"))
+    both = positions.select("run", "process", "key", F.explode(F.array(known, polled)).alias("one"))
     # A record at a higher offset proves that there is one above this position; peers count too.
     at_or_above = Window.partitionBy("run", "key").orderBy(F.desc("offset"))
     time = F.col("poll.time")
@@ -94,9 +95,9 @@ def stands(ops: DataFrame, mops: DataFrame) -> DataFrame:
 
 
 def _touched(ops: DataFrame, mops: DataFrame) -> DataFrame:
-    """Return what each op sent or polled of each key, or was assigned.
+    """Return the keys that each op sent to, polled or was assigned.
 
-    Columns: run, op, key, high (the highest offset; -1 of an assign), assigned (bool).
+    Columns: run, op, key, high (highest offset; -1 for an assign), assigned (bool).
     """
     offsets = mops.where(F.col("type").isin("ok", "info") & F.col("offset").isNotNull())
     highest = offsets.groupBy("run", "op", "key").agg(F.max("offset").alias("high"))
@@ -108,11 +109,11 @@ def _touched(ops: DataFrame, mops: DataFrame) -> DataFrame:
 
 
 def _in_epochs(ops: DataFrame) -> DataFrame:
-    """Return OK and INFO ops with what each process had polled before, and until its next assign.
+    """Return OK and INFO ops with their epoch, which each assign or subscribe increments.
 
-    Columns: run, op, process, complete_ns; polls (whether it may move a position); epoch (how many
-    assigns and subscribes of the process lie behind, this op included); before, last (structs of op
-    and time: the last measured poll before the op, and that of its epoch; null if there is none).
+    Columns: run, op, process, complete_ns, polls (whether the op can move a position), epoch
+    (counts this op too), before (the last measured poll before the op) and last (the last one in
+    its epoch). `before` and `last` are structs of op and time, or null.
     """
     ok, f = F.col("type") == "ok", F.col("f")
     polls = ok & f.isin("poll", "txn")
@@ -138,35 +139,34 @@ def _in_epochs(ops: DataFrame) -> DataFrame:
 
 
 def _positions(touched: DataFrame) -> DataFrame:
-    """Return the position of each process in each key after its ops, and the last poll there.
+    """Return each process's position in each key after each op, and the last poll from there.
 
-    Args:
-        touched: what `_touched` returns, with what `_in_epochs` knows of the ops.
+    `touched` is the join of `_touched` and `_in_epochs`.
 
     Returns:
-        run, process, key, high, complete_ns (null of an assign); position (the highest offset since
-        the process has had the key), poll (a struct of op, time and from_ns, the completion of the
-        op that led there; null if it was not polled from there, or the process does not have the
-        key).
+        run, process, key, high, complete_ns (null for an assign), position (the highest offset
+            since the process acquired the key) and poll. `poll` is a struct of op, time and from_ns
+            (completion of the op that reached the position). It is null if there was no poll from
+            that position, or if the process does not hold the key.
     """
     along = Window.partitionBy("run", "process", "key").orderBy("op")
     before = F.lag("epoch").over(along)
-    # An assign has a row here if it names the key: then the process keeps its position.
-    still = (before == F.col("epoch")) | (F.col("assigned") & (before + 1 == F.col("epoch")))
+    # An assign has a row here only if it names the key, and then the position is kept.
+    keeps_key = (before == F.col("epoch")) | (F.col("assigned") & (before + 1 == F.col("epoch")))
     following = F.lead("epoch").over(along) == F.col("epoch")
     tenure = Window.partitionBy("run", "process", "key", "tenure").orderBy("op")
     moves = F.col("assigned") | F.col("polls")
-    # Of all ops that led to the position the first counts: 0 minus its time is the largest.
-    sooner = F.try_subtract(F.lit(0), F.col("complete_ns")).alias("sooner")
+    # The first op to reach the position counts: its negated time is the largest.
+    negated_time = F.try_subtract(F.lit(0), F.col("complete_ns")).alias("sooner")
     from_ns = F.try_subtract(F.lit(0), F.col("stand.sooner"))
     from_there = (F.col("poll.op") >= F.col("op")) & F.col("position").isNotNull()
     return (
-        touched.withColumn("fresh", (~F.coalesce(still, F.lit(False))).cast("int"))
+        touched.withColumn("fresh", (~F.coalesce(keeps_key, F.lit(False))).cast("int"))
         .withColumn(
             "poll", F.when(following, F.lead("before").over(along)).otherwise(F.col("last"))
         )
         .withColumn("tenure", F.sum("fresh").over(along))
-        .withColumn("stand", F.max(F.when(moves, F.struct("high", sooner))).over(tenure))
+        .withColumn("stand", F.max(F.when(moves, F.struct("high", negated_time))).over(tenure))
         .withColumn("position", F.col("stand.high"))
         .select(
             "run",
@@ -183,12 +183,7 @@ def _positions(touched: DataFrame) -> DataFrame:
 
 
 def worst_lags_of(ops: pa.Table, mops: pa.Table) -> list[Worst]:
-    """Return the worst lag of each process and key of one history, as `realtime_lags` defines it.
-
-    Args:
-        ops: all its ops, in the columns of OPS_SCHEMA.
-        mops: all values that they sent and polled, in the columns of MOPS_SCHEMA.
-    """
+    """Compute `realtime_lags` for one complete history (OPS_SCHEMA, MOPS_SCHEMA)."""
     happened = pa.array(["ok", "info"])
     ops = ops.filter(pc.is_in(ops["type"], happened)).sort_by(
         [("process", "ascending"), ("op", "ascending")]
@@ -212,55 +207,55 @@ def worst_lags_of(ops: pa.Table, mops: pa.Table) -> list[Worst]:
     until[:-1][same_epoch] = row[1:][same_epoch] - 1
     poll = last_poll[until]
     position = _highest_so_far(tenure, high, assigned | polls[row])
-    asks = (position > _NOWHERE) & (poll >= row)
-    if not asks.any():
+    is_measured = (position > _NOWHERE) & (poll >= row)
+    if not is_measured.any():
         return []
 
     completed = ops["complete_ns"].is_valid().to_numpy()[row] & ~assigned
     known = key[completed], high[completed], longs(ops, "complete_ns")[row[completed]]
-    since = _known_since(known, key[asks], position[asks])
-    time = invoke_ns[poll[asks]]
-    # Times may be any integers of 64 bits: a difference beyond is none.
+    since = _known_since(known, key[is_measured], position[is_measured])
+    time = invoke_ns[poll[is_measured]]
+    # Times may be any 64-bit integers: a difference that overflows counts as 0.
     lag = np.maximum(np.where(since < time, time - since, 0), 0)
-    process, key, asked_by = process[row[asks]], key[asks], op[poll[asks]]
-    # Of equal lags the first counts.
-    order = np.lexsort((asked_by, time, -time, lag, process, key))
+    process, key, poll_op = process[row[is_measured]], key[is_measured], op[poll[is_measured]]
+    # The earliest poll wins a tie.
+    order = np.lexsort((poll_op, time, -time, lag, process, key))
     worst = order[np.append(changes(key, process)[1:], True)]
-    numbers = [column[worst].tolist() for column in (lag, time, asked_by)]
+    numbers = [column[worst].tolist() for column in (lag, time, poll_op)]
     return list(
         zip(process[worst].tolist(), names.take(key[worst]).to_pylist(), *numbers, strict=True)
     )
 
 
 def _touched_rows(ops: pa.Table, mops: pa.Table) -> tuple[Longs, Longs, Longs, Flags, pa.Array]:
-    """Return what each OK or INFO op sent or polled of each key, or was assigned, key by key.
+    """Array version of `_touched`, sorted by key.
 
     Returns:
-        Per op and key: the row of the op, the number of the key, the highest offset (-1 of an
-        assign), whether it is an assign; and the names of the keys.
+        For each op and key: the op's row, the key's number, the highest offset (-1 for an assign)
+            and whether the op is an assign. The last item holds the key names.
     """
     placed = pc.and_(pc.not_equal(mops["type"], "fail"), mops["offset"].is_valid())
     touched = mops.filter(placed).group_by(["op", "key"]).aggregate([("offset", "max")])
     assigns = ops.filter(pc.and_(pc.equal(ops["type"], "ok"), pc.equal(ops["f"], "assign")))
-    kept = [
+    assigned_keys = [
         (of, key)
         for of, keys in zip(*(assigns[name].to_pylist() for name in ("op", "keys")), strict=True)
         for key in dict.fromkeys(keys)
     ]
-    names = [*touched["key"].chunks, pa.array([key for _, key in kept], pa.string())]
+    names = [*touched["key"].chunks, pa.array([key for _, key in assigned_keys], pa.string())]
     keys = pa.chunked_array(names).combine_chunks().dictionary_encode()
     op = longs(ops, "op")
     by_op = np.argsort(op)
-    touching = np.append(longs(touched, "op"), np.array([of for of, _ in kept], np.int64))
+    touching = np.append(longs(touched, "op"), np.array([of for of, _ in assigned_keys], np.int64))
     row = by_op[np.searchsorted(op, touching, sorter=by_op)]
     key = np.asarray(keys.indices.to_numpy(), np.int64)
     order = np.lexsort((row, key))
-    high = np.append(longs(touched, "offset_max"), np.full(len(kept), -1))
+    high = np.append(longs(touched, "offset_max"), np.full(len(assigned_keys), -1))
     return row[order], key[order], high[order], order >= touched.num_rows, keys.dictionary
 
 
 def _highest_so_far(group: Longs, number: Longs, counts: Flags) -> Longs:
-    """Return per row the highest number of the rows so far of its group that count."""
+    """Return the running maximum of `number` within each group, over the rows in `counts`."""
     distinct, rank = np.unique(number, return_inverse=True)
     ranked = group * (len(distinct) + 1) + np.where(counts, rank + 1, 0)
     highest = np.maximum.accumulate(ranked) - group * (len(distinct) + 1)
@@ -268,18 +263,18 @@ def _highest_so_far(group: Longs, number: Longs, counts: Flags) -> Longs:
 
 
 def _known_since(known: tuple[Longs, Longs, Longs], key: Longs, position: Longs) -> Longs:
-    """Return since when a record was known to lie above each position of a key.
+    """Return when a record above each position was first known.
 
-    `known` are keys, offsets and times; all keys ascend.
+    `known` holds keys, offsets and times. Both key arrays must be sorted.
     """
     known_key, offset, time = known
     since = np.full(len(key), _NEVER)
     for of_key in np.unique(key).tolist():
-        mine = slice(*np.searchsorted(known_key, [of_key, of_key + 1]))
-        asking = slice(*np.searchsorted(key, [of_key, of_key + 1]))
-        order = np.argsort(offset[mine])
+        known_rows = slice(*np.searchsorted(known_key, [of_key, of_key + 1]))
+        queries = slice(*np.searchsorted(key, [of_key, of_key + 1]))
+        order = np.argsort(offset[known_rows])
         # A record at a higher offset proves that there is one above this position.
-        soonest = np.minimum.accumulate(time[mine][order][::-1])[::-1]
-        above = np.searchsorted(offset[mine], position[asking], side="right", sorter=order)
-        since[asking] = np.append(soonest, _NEVER)[above]
+        earliest = np.minimum.accumulate(time[known_rows][order][::-1])[::-1]
+        above = np.searchsorted(offset[known_rows], position[queries], side="right", sorter=order)
+        since[queries] = np.append(earliest, _NEVER)[above]
     return since

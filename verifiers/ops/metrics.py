@@ -1,7 +1,7 @@
-"""The metrics of op histories: lags of polls, repeated reads, causes of unknown outcomes.
+"""Metrics of op histories: poll lag, repeated reads and causes of unknown outcomes.
 
-None of it is a verdict. Each measure is one frame of a few rows a history, so that all of them are
-parts of the one job (checking.py). Source: section "metrics" of jepsen.tests.kafka.
+Metrics never affect the verdict. Each is a DataFrame with a few rows per history, so all of them
+run in the checkers' job (checking.py). Source: the "metrics" section of jepsen.tests.kafka.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -15,10 +15,10 @@ from verifiers.ops.schema import NAMED_ANOMALY_SCHEMA
 from verifiers.spark.columns import in_columns
 
 Record = Mapping[str, Any]
-"""One record of a measure (METRIC_SCHEMA)."""
+"""The parsed `detail` of one METRIC_SCHEMA row."""
 
 MOST_SHOWN = 32
-"""So many processes, keys, values and causes of a history are told by name."""
+"""Maximum number of processes, keys, values or causes listed per history."""
 
 LAGS = "realtime-lag"
 WORST, OF_PROCESS, OF_KEY = "worst-realtime-lag", "realtime-lag-process", "realtime-lag-key"
@@ -26,18 +26,17 @@ CONSUMED, REPEATED = "consume-counts", "consume-counts-repeated"
 CAUSES = "info-txn-causes"
 
 METRIC_SCHEMA = NAMED_ANOMALY_SCHEMA
-"""What is measured: a row per record, `anomaly` is the name of the measure.
+"""One row per metric record.
 
-They go the way of anomalies, and are named apart from them (`measure_of`). `value` is the rank of a
-record in its history, from 1, `detail` the record:
+Metrics share the anomalies' schema; a prefix in `anomaly` marks them (`measure_of`). `value` is the
+record's 1-based rank in its history, and `detail` is the record. `of` is the total number of
+records.
 
-- WORST, one row: `process`, `key`, `op` (the index of its completion), `time` (when it was
-  invoked), `lag`, both ns; OF_PROCESS, OF_KEY: the same, the worst of each process and each key,
-  the largest first, and `of`, how many there are;
-- CONSUMED: `times` (how often a process was given a value of a key), `values` (how many of them);
-  the fewest times first;
-- REPEATED: `process`, `key`, `value`, `times` if that is more than 1, and `of`;
-- CAUSES: `error` (absent if none was recorded), `ops` (how many have it), and `of`.
+- WORST (one row): `process`, `key`, `op` (completion index), `time` (invocation, ns), `lag` (ns).
+- OF_PROCESS, OF_KEY: the same for each process or key, largest first, with `of`.
+- CONSUMED: `values` counts the values that a process received `times` times; ascending by `times`.
+- REPEATED: `process`, `key`, `value`, `times` (more than 1) and `of`.
+- CAUSES: `error` (absent if none was recorded), `ops` (number of ops with it) and `of`.
 """
 
 _MARK = "\0metric "
@@ -45,17 +44,17 @@ _VALUE = ("run", "process", "key", "value")
 
 
 def marked(measure: str) -> str:
-    """Return the name of a metric among the anomalies, which no anomaly has."""
+    """Prefix a metric's name so that it cannot collide with an anomaly's."""
     return _MARK + measure
 
 
 def measure_of(name: str) -> str | None:
-    """Return the metric of this name; None if it is an anomaly."""
+    """Return the metric's name without its prefix; None if `name` is an anomaly."""
     return name.removeprefix(_MARK) if name.startswith(_MARK) else None
 
 
 def worst_lags(lags: DataFrame) -> DataFrame:
-    """Return the worst lag of each history, of its processes and of its keys: METRIC_SCHEMA."""
+    """Return the worst lag per history, per process and per key (METRIC_SCHEMA)."""
     sets = [["run"], ["run", "process"], ["run", "key"]]
     most = F.max(F.struct("worst", F.col("process").alias("by"), F.col("key").alias("of")))
     named = (
@@ -73,8 +72,8 @@ def worst_lags(lags: DataFrame) -> DataFrame:
         F.col("most.of").alias("key"),
         *(f"most.worst.{name}" for name in ("op", "time", "lag")),
     )
-    facts = ("process", "key", "op", "time", "lag", "of")
-    return _records(flat, [F.desc("lag"), "time", "process", "key"], *facts)
+    fields = ("process", "key", "op", "time", "lag", "of")
+    return _records(flat, [F.desc("lag"), "time", "process", "key"], *fields)
 
 
 def consume_counts(ops: DataFrame, mops: DataFrame) -> DataFrame:
@@ -83,17 +82,17 @@ def consume_counts(ops: DataFrame, mops: DataFrame) -> DataFrame:
     counted = consumed.groupBy("run", "times").agg(F.count("*").alias("values"))
     distribution = counted.withColumn("measure", F.lit(CONSUMED))
     repeated = consumed.where(F.col("times") > 1).withColumn("measure", F.lit(REPEATED))
-    facts = ("process", "key", "value", "times", "of")
+    fields = ("process", "key", "value", "times", "of")
     return _records(distribution, ["times"], "times", "values").unionByName(
-        _records(repeated, [F.desc("times"), "key", "value", "process"], *facts)
+        _records(repeated, [F.desc("times"), "key", "value", "process"], *fields)
     )
 
 
 def consumptions(ops: DataFrame, mops: DataFrame) -> DataFrame:
-    """Return how often each process was given each value since it first subscribed.
+    """Count how often each process received each value after it first subscribed.
 
-    Columns: run, process, key, value, times. Counted are OK polls and transactions behind the first
-    OK subscribe of their process; what was assigned may be consumed again.
+    Columns: run, process, key, value, times. Only OK polls and transactions after the process's
+    first OK subscribe count, because an assign may legitimately replay records.
     """
     ok = F.col("type") == "ok"
     subscribed = (
@@ -112,7 +111,7 @@ def consumptions(ops: DataFrame, mops: DataFrame) -> DataFrame:
 
 
 def info_causes(ops: DataFrame) -> DataFrame:
-    """Return why ops that send or poll are of unknown outcome: METRIC_SCHEMA."""
+    """Count the errors of sends, polls and transactions of unknown outcome (METRIC_SCHEMA)."""
     unknown = ops.where((F.col("type") == "info") & F.col("f").isin("send", "poll", "txn"))
     causes = unknown.groupBy("run", "error").agg(F.count("*").alias("ops"))
     most = [F.desc("ops"), F.asc_nulls_last("error")]
@@ -124,19 +123,24 @@ MEASURES: Mapping[str, Callable[..., DataFrame]] = {
     CONSUMED: consume_counts,
     CAUSES: info_causes,
 }
-"""What makes METRIC_SCHEMA, by the part of the document that it fills: pure functions of the frames
-of a history, asked for by the names of their parameters: ops, mops, lags (reading.py)."""
+"""Metric functions, keyed by the part of the JSON document that they fill.
+
+Each is pure and returns METRIC_SCHEMA. Its parameter names select its inputs: ops, mops or lags.
+"""
 
 
-def _records(rows: DataFrame, order: Sequence[Column | str], *facts: str) -> DataFrame:
-    """Return the first rows of each measure in an order as records of METRIC_SCHEMA."""
-    alike = Window.partitionBy("run", "measure")
+def _records(rows: DataFrame, order: Sequence[Column | str], *fields: str) -> DataFrame:
+    """Return the top MOST_SHOWN rows of each metric as METRIC_SCHEMA records."""
+    per_metric = Window.partitionBy("run", "measure")
     ranked = rows.withColumns(
-        {"rank": F.row_number().over(alike.orderBy(*order)), "of": F.count("*").over(alike)}
+        {
+            "rank": F.row_number().over(per_metric.orderBy(*order)),
+            "of": F.count("*").over(per_metric),
+        }
     )
     given = {
         **columns("run", value="rank"),
         "anomaly": F.concat(F.lit(_MARK), "measure"),
-        "detail": F.to_json(F.struct(*facts)),
+        "detail": F.to_json(F.struct(*fields)),
     }
     return in_columns(ranked.where(F.col("rank") <= MOST_SHOWN), METRIC_SCHEMA, given)

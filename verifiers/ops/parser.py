@@ -178,7 +178,7 @@ class Parser:
         if type(index) is not int or not 0 <= index < _LIMIT:
             raise Malformed(f"has no index, a whole number from 0 on, but {_json(index)}")
         if index <= self._last:
-            raise Malformed(f"has index {index} after {self._last}: indices must rise line by line")
+            raise Malformed(f"has index {index} after {self._last}: indices must increase")
         if self._first_index is None:
             self._first_index = index
         self._last = index

@@ -1,4 +1,4 @@
-"""The declared columns of op histories, as they are parsed and as checkers know them."""
+"""Spark schemas of parsed op histories and of their anomalies."""
 
 from pyspark.sql.types import ArrayType, StringType, StructField, StructType
 
@@ -13,10 +13,10 @@ OPS_SCHEMA = declared(
 )  # fmt: skip
 """One row per op.
 
-`run` is the position of its file among those that are verified together, `op` the index of its
-completion and `invoked` that of its invocation. An op that never completed is an INFO whose `op` is
-the index of its invocation and whose `complete_ns` is null. `keys` are those of an assign or
-subscribe, `rebalanced` those that its rebalance-log names.
+`run` is the position of the history file among those verified together. `op` is the index of the
+completion and `invoked` the index of the invocation. An op that never completed has type info, `op`
+equal to `invoked` and a null `complete_ns`. `keys` is set for assign and subscribe; `rebalanced`
+holds the keys in the op's rebalance-log.
 """
 
 MOPS_SCHEMA = declared(
@@ -24,11 +24,11 @@ MOPS_SCHEMA = declared(
     run=INT, op=LONG, process=LONG, type=TEXT, f=TEXT, mop=INT, position=INT, kind=TEXT, key=TEXT,
     offset=LONG, value=LONG, invoked=LONG,
 )  # fmt: skip
-"""One row per value that an op sent or polled.
+"""One row per value that an op sent or polled ("mop" is short for micro-op).
 
-`mop` is the index of the micro-op, `position` the order of the values of the op over all its
-micro-ops, `kind` send or poll. Values are those of the completion; of an op that never completed,
-the sends of its invocation, without offsets. `invoked` is as in OPS_SCHEMA.
+`mop` is the index of the micro-op, `position` orders the values across the whole op, and `kind` is
+send or poll. Values come from the completion. An op that never completed contributes the sends of
+its invocation, without offsets.
 """
 
 PARSED_SCHEMA = StructType(
@@ -40,46 +40,43 @@ PARSED_SCHEMA = StructType(
         ),
     ]
 )
-"""What the parser tells of a split of a file: one frame of several kinds of rows (`row`).
+"""Parser output for one split of a file.
 
-Each kind fills its own columns. `line` counts from 0 within the split.
+`row` is the row kind, and each kind fills only its own columns. `line` is 0-based within the split.
 """
 
 OP, MOP, BEGIN, ORPHAN, OPEN, OPEN_MOP, PROBLEM, COUNT, SPLIT, LAG, FILE = range(11)
-"""Kinds of rows of PARSED_SCHEMA.
+"""Row kinds of PARSED_SCHEMA.
 
 OP, MOP
-    an op, a value of one: completed, or of the file's last split.
+    An op and one of its values. The op completed, or is still open at the end of the file.
 BEGIN
-    the first event of a process in a split is this invocation (not told of a file's first split).
+    An invocation that is the first event of its process in a split (not in the first split).
 ORPHAN
-    the first event of a process in a split is this completion; its values are MOPs already.
+    A completion that is the first event of its process in a split. Its values are MOP rows.
 OPEN, OPEN_MOP
-    an invocation that is not completed in its split, a value that it was to send (not told of a
-    file's last split: such ops never complete).
+    An invocation still open at the end of a split other than the last, and a value it sends.
 PROBLEM
-    of a file of several splits: an event that cannot stand where it does: why in `error`.
+    An event that cannot be paired across splits; `error` says why.
 COUNT
-    of a file of several splits: how many ops never complete (`kind` open), and how many values they
-    may have sent (pending), in `value`.
+    For a file with several splits, `value` counts the ops that never complete (`kind` open) or the
+        values that they may have sent (`kind` pending).
 SPLIT
-    one a split: in `error` its summary (`parser.Parser.summary`), a JSON object, with the
-    `suspects` of `description.Described`.
+    One per split. `error` holds `Parser.summary` as JSON, plus `Described.suspects`.
 LAG
-    of a file that is one split: the worst lag of a `process` and `key` (lags.py): `value` is
-    the lag (ns), `invoke_ns` and `op` are of the poll.
+    For a file with one split, the worst lag of a `process` and `key` (lags.py). `value` is the lag
+        in ns; `invoke_ns` and `op` identify the poll.
 FILE
-    a Parquet file that a task has written, of OPs (`kind` ops) or MOPs (mops): its name in `error`;
-    `run` is -1, for a task has parts of many files.
+    A Parquet file written by a task: `kind` is ops or mops and `error` is the file name. `run` is
+        -1 because a task handles several histories.
 """
 
 NAMED_ANOMALY_SCHEMA = declared(
     "key", "value", "op", "kind",
     anomaly=TEXT, run=INT, key=TEXT, value=LONG, op=LONG, kind=TEXT, detail=TEXT,
 )  # fmt: skip
-"""What is found in op histories: one row per offence.
+"""One row per violation.
 
-`key` and `value` say which value, `op` which op (the index of its completion) shows it; each may be
-null. `kind` is what the oracle tells kinds of an anomaly by, null if nothing does. `detail` is a
-JSON object with what else a person wants to know.
+`key` and `value` identify the record and `op` the completion that shows the violation; each may be
+null. `kind` is the subtype that the oracle distinguishes, if any. `detail` is a JSON object.
 """

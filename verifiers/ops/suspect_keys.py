@@ -1,4 +1,4 @@
-"""Which keys of op histories the checkers have to check: those that the first look suspects."""
+"""Selects the keys that the checkers must check: those that screening did not clear."""
 
 from collections.abc import Collection, Sequence
 from functools import partial
@@ -8,21 +8,18 @@ from pyspark.sql import functions as F
 from pyspark.sql.types import StructType
 
 from verifiers.checking.details import columns
-from verifiers.ops.cycles import concurrent
+from verifiers.ops.cycles import concurrent_runs
 from verifiers.ops.description import Described
 from verifiers.ops.edges import place_of
 from verifiers.ops.first_look import KEY_SCHEMA, POLL, SEND, SUSPECT_SCHEMA, screened
-from verifiers.ops.neighbours import remembered
-from verifiers.ops.versions import code_of_type
+from verifiers.ops.order_steps import while_assigned
+from verifiers.ops.version_order import code_of_type
 from verifiers.spark.arrow import frame_of, map_in_arrow
 from verifiers.spark.columns import in_columns
 
 
-def first_look(mops: DataFrame, *, ww_deps: bool) -> DataFrame:
-    """Return what the first look at each key leaves to the checkers (`first_look.screened`).
-
-    With `ww_deps` the order of a key's log makes edges as well.
-    """
+def screen_keys(mops: DataFrame, *, ww_deps: bool) -> DataFrame:
+    """Screen every key with `screened`. `ww_deps` adds the edges of the log order."""
     numbers = mops.select(
         "run",
         "key",
@@ -40,26 +37,23 @@ def first_look(mops: DataFrame, *, ww_deps: bool) -> DataFrame:
 
 
 def suspects(found: DataFrame, ops: DataFrame, mops: DataFrame, *, ww_deps: bool) -> DataFrame:
-    """Return the keys that the checkers have to check: run, key.
+    """Return run and key of the keys to check.
 
-    `found` is what `first_look` and `suspect_frame` returned, of different runs. The edges of
-    `ww_deps` lead from key to key: of a run with one suspect, or whose graph may have no edge at
-    all, every key is one.
+    `found` combines the results of `screen_keys` and `suspect_frame`, which cover different runs.
+    With `ww_deps`, edges connect different keys, so all keys of a run are checked if it has any
+    suspect or if its graph may have no edges.
     """
     steps = found.where(F.col("op").isNotNull()).withColumn("internal", F.lit(False))
     certain = found.where(F.col("op").isNull()).select("run", "key")
-    keys = certain.unionByName(remembered(steps, ops).select("run", "key")).distinct()
+    keys = certain.unionByName(while_assigned(steps, ops).select("run", "key")).distinct()
     if not ww_deps:
         return keys
-    runs = keys.select("run").unionByName(concurrent(ops)).distinct()
+    runs = keys.select("run").unionByName(concurrent_runs(ops)).distinct()
     return _all_keys(mops, runs)
 
 
 def known_suspects(described: Sequence[Described], *, ww_deps: bool) -> set[tuple[int, str | None]]:
-    """Return the keys that the first look suspected while their files were parsed: run and key.
-
-    A key of None stands for all keys of the run.
-    """
+    """Return run and key of the suspects found during parsing. A key of None means all keys."""
     return {
         (run, key)
         for run, history in enumerate(described)
@@ -69,12 +63,12 @@ def known_suspects(described: Sequence[Described], *, ww_deps: bool) -> set[tupl
 
 
 def suspect_frame(known: Collection[tuple[int, str | None]], mops: DataFrame) -> DataFrame:
-    """Return what `known_suspects` returned in the columns of `first_look`, without steps."""
+    """Convert the result of `known_suspects` to SUSPECT_SCHEMA."""
     spark = mops.sparkSession
     keys = frame_of(spark, sorted((run, key) for run, key in known if key is not None), KEY_SCHEMA)
-    whole = sorted((run,) for run, key in known if key is None)
-    if whole:
-        runs = frame_of(spark, whole, StructType(KEY_SCHEMA.fields[:1]))
+    whole_runs = sorted((run,) for run, key in known if key is None)
+    if whole_runs:
+        runs = frame_of(spark, whole_runs, StructType(KEY_SCHEMA.fields[:1]))
         keys = keys.unionByName(_all_keys(mops, runs))
     return in_columns(keys, SUSPECT_SCHEMA, columns(*KEY_SCHEMA.names))
 

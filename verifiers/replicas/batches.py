@@ -182,7 +182,7 @@ def _index(target: str, files: Iterable[_File], number: int) -> list[str]:
     draft = storage.unused(target, f".part-{number}", ".draft")
     with storage.parquet_writer(draft, schema, compression="zstd") as writer:
         for _, key, name in files:
-            with storage.at_hand(name) as segment:
+            with storage.local_copy(name) as segment:
                 for rows in read_headers(segment):
                     keys = [
                         pa.repeat(pa.scalar(value, field.type), rows.num_rows)

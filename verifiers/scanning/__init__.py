@@ -1,1 +1,1 @@
-"""Fast checks of long histories: digests first, and single records only where those differ."""
+"""Fast checks for long histories: compare digests first, and records only where they differ."""

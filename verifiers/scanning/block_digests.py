@@ -1,7 +1,7 @@
-"""Digests of blocks: what each witness names of 64 consecutive offsets, and of 64 values.
+"""Computes digests per source for blocks of 64 offsets, and for blocks of 64 sent values.
 
-One pass of numpy over the files computes what an aggregation by Spark would, and one row per 64
-records reaches Spark, which merges those of a block that is divided between batches of files.
+One NumPy pass over the files replaces a Spark aggregation, so Spark receives only one row per 64
+records. Spark merges the rows of blocks that span batches.
 """
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -30,10 +30,10 @@ from verifiers.spark.arrow import BatchFunction
 from verifiers.spark.columns import INT, LONG, TEXT, struct
 
 BLOCK_BITS = 6
-"""A block has 2 to the power of this many offsets or values: as many as a long has bits."""
+"""A block has 2^6 = 64 offsets or values, one per bit of a long."""
 
 PRODUCERS, FINAL_READ = -1, -2
-"""The witnesses that are no consumers: all producers together, and the final read."""
+"""Source ids of all producers together and of the final read. Consumers use their process."""
 
 Hashes = npt.NDArray[np.uint64]
 
@@ -41,30 +41,38 @@ BLOCK_SCHEMA = struct(
     topic=TEXT,
     partition=INT,
     block=LONG,
-    witness=INT,
+    source=INT,
     bits=LONG,
     records=LONG,
     legible=LONG,
     digest=LONG,
 )
-"""What a witness names of the offsets from `block << 6`: which offsets, in how many records, how
-many of these have a value of this run, and the exclusive or of their hashes."""
+"""One source's view of the offsets from `block << 6`.
 
-STRETCH_SCHEMA = struct(topic=TEXT, stretch=LONG, sends=LONG, values=LONG, placeless=LONG)
-"""Which of the values from `stretch << 6` were sent, in how many sends, and how many of these were
-acknowledged without an offset."""
+`bits` marks the offsets, `records` counts the records, `legible` counts those with a value from
+this run, and `digest` is the XOR of their hashes.
+"""
+
+VALUE_BLOCK_SCHEMA = struct(
+    topic=TEXT, value_block=LONG, sends=LONG, values=LONG, without_offset=LONG
+)
+"""Sends of the values from `value_block << 6`.
+
+`values` is a bit mask, `sends` counts the sends, and `without_offset` counts those that were
+acknowledged without an offset.
+"""
 
 _Fold = tuple[np.ufunc, Callable[[str], Column]]
-"""How rows of one key are merged, by numpy and by Spark."""
+"""The NumPy and Spark functions that merge a column across rows with the same key."""
 
 _UNION: _Fold = (np.bitwise_or, F.bit_or)
 _SUM: _Fold = (np.add, F.sum)
 _BLOCK_FOLDS: Mapping[str, _Fold] = {
     "bits": _UNION, "records": _SUM, "legible": _SUM, "digest": (np.bitwise_xor, F.bit_xor),
 }  # fmt: skip
-_STRETCH_FOLDS: Mapping[str, _Fold] = {"sends": _SUM, "values": _UNION, "placeless": _SUM}
+_VALUE_BLOCK_FOLDS: Mapping[str, _Fold] = {"sends": _SUM, "values": _UNION, "without_offset": _SUM}
 _MOST_ROWS = 1_000_000
-"""A worker merges its rows whenever it has so many."""
+"""A worker merges its buffered rows when it has this many."""
 _SEEN = ["topic", "partition", "offset", "value"]
 _ONE = np.uint64(1)
 _LAST = np.uint64((1 << BLOCK_BITS) - 1)
@@ -73,23 +81,23 @@ _LAST = np.uint64((1 << BLOCK_BITS) - 1)
 def blocks(history: History) -> DataFrame:
     """Return the digests of all acknowledgements, polls and final reads (BLOCK_SCHEMA)."""
 
-    def of(dataset: str, *columns: str, witness: int | None) -> DataFrame:
-        kernel = _merging(partial(_blocks_of, witness=witness), BLOCK_SCHEMA, _BLOCK_FOLDS)
+    def of(dataset: str, *columns: str, source: int | None) -> DataFrame:
+        kernel = _merging(partial(_blocks_of, source=source), BLOCK_SCHEMA, _BLOCK_FOLDS)
         return scan(history, dataset, [*_SEEN, *columns], kernel, BLOCK_SCHEMA)
 
-    sent = of("send", "type", witness=PRODUCERS)
-    polled = of("poll", "problem", "process", witness=None)
-    final = of("final", "problem", witness=FINAL_READ)
-    # The repartition serves what brings all witnesses of a block together, too.
+    sent = of("send", "type", source=PRODUCERS)
+    polled = of("poll", "problem", "process", source=None)
+    final = of("final", "problem", source=FINAL_READ)
+    # The later aggregation over all sources of a block reuses this partitioning.
     parts = sent.unionByName(polled).unionByName(final).repartition("topic", "partition", "block")
     return _merged_by_spark(parts, _BLOCK_FOLDS)
 
 
-def stretches(history: History) -> DataFrame:
-    """Return the digests of the values of all sends (STRETCH_SCHEMA)."""
-    kernel = _merging(_stretches_of, STRETCH_SCHEMA, _STRETCH_FOLDS)
-    parts = scan(history, "send", [*_SEEN, "type"], kernel, STRETCH_SCHEMA)
-    return _merged_by_spark(parts.repartition("topic", "stretch"), _STRETCH_FOLDS)
+def value_blocks(history: History) -> DataFrame:
+    """Return the digests of the values of all sends (VALUE_BLOCK_SCHEMA)."""
+    kernel = _merging(_value_blocks_of, VALUE_BLOCK_SCHEMA, _VALUE_BLOCK_FOLDS)
+    parts = scan(history, "send", [*_SEEN, "type"], kernel, VALUE_BLOCK_SCHEMA)
+    return _merged_by_spark(parts.repartition("topic", "value_block"), _VALUE_BLOCK_FOLDS)
 
 
 def _merged_by_spark(parts: DataFrame, folds: Mapping[str, _Fold]) -> DataFrame:
@@ -98,23 +106,25 @@ def _merged_by_spark(parts: DataFrame, folds: Mapping[str, _Fold]) -> DataFrame:
     return parts.groupBy(*keys).agg(*merged)
 
 
-def _blocks_of(batch: pa.RecordBatch, *, witness: int | None) -> Iterator[pa.RecordBatch]:
-    """Yield what a witness names in a batch; who it is stands in the rows if None is given."""
-    partition, in_one = numbers(batch, "partition")
-    offset, at_one = numbers(batch, "offset")
+def _blocks_of(batch: pa.RecordBatch, *, source: int | None) -> Iterator[pa.RecordBatch]:
+    """Yield the block digests of a batch. If `source` is None, the process column is used."""
+    partition, has_partition = numbers(batch, "partition")
+    offset, has_offset = numbers(batch, "offset")
     value, legible = numbers(batch, "value")
-    kept = in_one & at_one
-    if witness == PRODUCERS:
+    kept = has_partition & has_offset
+    if source == PRODUCERS:
         kept &= is_one_of(batch, "type", ("ok",))
     else:
         legible &= ~is_one_of(batch, "problem", FOREIGN_PROBLEMS)
     topic, texts = codes(batch, "topic")
-    who = None if witness is not None else numbers(batch, "process")[0]
+    process = None if source is not None else numbers(batch, "process")[0]
     rows = np.flatnonzero(kept)
     if not len(rows):
         return
-    rows = rows[grouped([column[rows] for column in (topic, who, partition) if column is not None])]
-    lane = [column[rows] for column in (topic, who, partition) if column is not None]
+    rows = rows[
+        grouped([column[rows] for column in (topic, process, partition) if column is not None])
+    ]
+    lane = [column[rows] for column in (topic, process, partition) if column is not None]
     offset, value, legible = offset[rows], value[rows], legible[rows]
     block = offset >> BLOCK_BITS
     starts = starts_of([*lane, block])
@@ -127,7 +137,7 @@ def _blocks_of(batch: pa.RecordBatch, *, witness: int | None) -> Iterator[pa.Rec
             "topic": texts.take(pa.array(topic[firsts])),
             "partition": partition[firsts],
             "block": block[starts],
-            "witness": who[firsts] if who is not None else np.full(len(firsts), witness),
+            "source": process[firsts] if process is not None else np.full(len(firsts), source),
             "bits": np.bitwise_or.reduceat(bits, starts).view(np.int64),
             "records": np.diff(starts, append=len(rows)),
             "legible": np.add.reduceat(legible.astype(np.int64), starts),
@@ -136,30 +146,30 @@ def _blocks_of(batch: pa.RecordBatch, *, witness: int | None) -> Iterator[pa.Rec
     )
 
 
-def _stretches_of(batch: pa.RecordBatch) -> Iterator[pa.RecordBatch]:
+def _value_blocks_of(batch: pa.RecordBatch) -> Iterator[pa.RecordBatch]:
     topic, texts = codes(batch, "topic")
     values = numbers(batch, "value")[0]
     placed = numbers(batch, "partition")[1] & numbers(batch, "offset")[1]
-    placeless = is_one_of(batch, "type", ("ok",)) & ~placed
+    without_offset = is_one_of(batch, "type", ("ok",)) & ~placed
     for number, name in enumerate(texts.to_pylist()):
         of_topic = topic == number
-        value, nowhere = values[of_topic], placeless[of_topic]
+        value, no_offset = values[of_topic], without_offset[of_topic]
         if not len(value):
             continue
         if bool((value[1:] < value[:-1]).any()):
             order = np.argsort(value)
-            value, nowhere = value[order], nowhere[order]
-        stretch = value >> BLOCK_BITS
-        starts = starts_of([stretch])
+            value, no_offset = value[order], no_offset[order]
+        value_block = value >> BLOCK_BITS
+        starts = starts_of([value_block])
         bits = _ONE << (value.view(np.uint64) & _LAST)
         yield _batch(
-            STRETCH_SCHEMA,
+            VALUE_BLOCK_SCHEMA,
             {
                 "topic": pa.repeat(name, len(starts)),
-                "stretch": stretch[starts],
+                "value_block": value_block[starts],
                 "sends": np.diff(starts, append=len(value)),
                 "values": np.bitwise_or.reduceat(bits, starts).view(np.int64),
-                "placeless": np.add.reduceat(nowhere.astype(np.int64), starts),
+                "without_offset": np.add.reduceat(no_offset.astype(np.int64), starts),
             },
         )
 
@@ -169,7 +179,7 @@ def _merging(
     schema: StructType,
     folds: Mapping[str, _Fold],
 ) -> BatchFunction:
-    """Return a function that merges, by their keys, the rows that one worker has of all batches."""
+    """Return a batch function that merges a worker's rows by key."""
 
     def merge(batches: Iterator[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
         pending: list[pa.RecordBatch] = []
@@ -208,7 +218,7 @@ def _batch(schema: StructType, columns: Mapping[str, pa.Array | Numbers]) -> pa.
 
 
 def _hashes(offset: Numbers, value: Numbers) -> Hashes:
-    """Return a 64-bit hash of each pair: twice the last step of MurmurHash3."""
+    """Return a 64-bit hash of each pair: the MurmurHash3 finaliser, applied twice."""
     return _mixed(_mixed(offset.view(np.uint64) + np.uint64(0x9E3779B97F4A7C15))
                   + value.view(np.uint64))  # fmt: skip
 

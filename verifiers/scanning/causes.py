@@ -1,4 +1,4 @@
-"""Why outcomes are unknown: how many sends and transactions met which error."""
+"""Counts the errors that left sends and transactions with an unknown outcome."""
 
 from collections.abc import Mapping, Sequence
 from operator import itemgetter
@@ -11,21 +11,21 @@ from verifiers.frames.history import History
 from verifiers.run_folder.member import MEMBER, Member, number_by_process
 
 MOST_CAUSES = 32
-"""So many errors of a run are named."""
+"""Maximum number of errors listed per run."""
 
 METRIC = "info-txn-causes"
-"""Its name in verdict.json."""
+"""The metric's key in verdict.json."""
 
 Unknown = Mapping[str | None, int]
-"""How many outcomes are unknown, by the error that was met; None if none was recorded."""
+"""Number of unknown outcomes by error. The key is None if no error was recorded."""
 
 
 def causes(sends: Unknown, txns: Unknown) -> dict[str, Any]:
-    """Return the metric as it stands in verdict.json (docs/run-folder.md), of one run.
+    """Return one run's metric for verdict.json (docs/run-folder.md).
 
     Returns:
-        `distinct`: how many causes there are; `causes`: the most frequent ones with `error`, null
-        if none was recorded, and how many `sends` and `txns` it left unknown.
+        `distinct`: the number of causes. `causes`: the most frequent ones, each with its `error`
+            (null if none was recorded) and its number of `sends` and `txns`.
     """
     numbers = {error: (sends.get(error, 0), txns.get(error, 0)) for error in {**sends, **txns}}
     errors = sorted(numbers, key=lambda error: (-sum(numbers[error]), error is None, error or ""))
@@ -39,7 +39,7 @@ def causes(sends: Unknown, txns: Unknown) -> dict[str, Any]:
 
 
 def unknown_txns(history: History, members: Sequence[Member]) -> Mapping[int, Unknown]:
-    """Return how many transactions of each member have an unknown outcome; runs one small job."""
+    """Count the transactions of unknown outcome in each run of a batch. Runs one small job."""
     unknown = history.txns.where(F.col("type") == "info")
     counted = unknown.groupBy(number_by_process(members).alias(MEMBER), "error").count()
     return {

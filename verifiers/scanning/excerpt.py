@@ -1,6 +1,6 @@
-"""An excerpt of a history: the rows of some blocks of offsets, or of some values.
+"""Extracts the rows of selected offset blocks or values from a history.
 
-Each dataset takes one scan (scan.py); the workers receive what is wanted.
+Each dataset takes one scan (scan.py), and the selection is sent to the workers.
 """
 
 from collections.abc import Iterator, Mapping
@@ -21,31 +21,32 @@ from verifiers.spark.columns import TEXT, struct
 from verifiers.spark.plans import union
 
 _BLOCK_SHIFT = 40
-"""A block of a partition is one number: there are fewer than 2^40 blocks of 64 offsets."""
+"""Packs a partition and a block into one number. A partition has fewer than 2^40 blocks."""
 
 _PLACED = ("topic", "partition", "offset", "value")
 _PACKED = struct(topic=TEXT, packed=BinaryType())
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Wanted:
-    """Which rows an excerpt holds, by topic: those to which any of these applies.
+class RowSelection:
+    """Selects the rows that match any of three sorted arrays per topic.
 
-    All are sorted: `blocks` of 64 offsets (see `block_numbers`), `stretches` of 64 values, values.
+    `blocks` are blocks of 64 offsets (see `block_numbers`), and `value_blocks` are blocks of 64
+    values.
     """
 
     blocks: Mapping[str, Numbers] = field(default_factory=dict)
-    stretches: Mapping[str, Numbers] = field(default_factory=dict)
+    value_blocks: Mapping[str, Numbers] = field(default_factory=dict)
     values: Mapping[str, Numbers] = field(default_factory=dict)
 
 
 def block_numbers(partition: Numbers, block: Numbers) -> Numbers:
-    """Return a number for each block of each partition of a topic."""
+    """Pack each partition and block into one number."""
     return (partition << _BLOCK_SHIFT) | block
 
 
 def by_topic(frame: DataFrame, *columns: str) -> dict[str, list[Numbers]]:
-    """Return columns of whole numbers, by topic, of a frame that has few rows."""
+    """Collect integer columns of a small DataFrame, by topic."""
     table = frame.select("topic", *columns).toArrow()
     return {
         topic: [
@@ -56,7 +57,7 @@ def by_topic(frame: DataFrame, *columns: str) -> dict[str, list[Numbers]]:
     }  # fmt: skip
 
 
-def values_of(history: History, wanted: Wanted) -> dict[str, Numbers]:
+def values_of(history: History, wanted: RowSelection) -> dict[str, Numbers]:
     """Return the values of the wanted rows, sorted, by topic."""
     found = union(
         [
@@ -70,16 +71,16 @@ def values_of(history: History, wanted: Wanted) -> dict[str, Numbers]:
     return {topic: np.unique(np.concatenate(parts)) for topic, parts in by_topic.items()}
 
 
-def _packed_values(wanted: Wanted) -> BatchFunction:
-    """Return one row for each topic of a task: as rows, millions of values take far longer."""
+def _packed_values(wanted: RowSelection) -> BatchFunction:
+    """Pack a task's values into one row per topic. Millions of single rows are far slower."""
 
     def pack(batches: Iterator[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
         by_topic: dict[str, list[Numbers]] = {}
         for batch in _rows(wanted)(batches):
             topic, names = codes(batch, "topic")
-            value, valued = numbers(batch, "value")
+            value, has_value = numbers(batch, "value")
             for number, name in enumerate(names.to_pylist()):
-                by_topic.setdefault(name, []).append(value[valued & (topic == number)])
+                by_topic.setdefault(name, []).append(value[has_value & (topic == number)])
         packed = [np.unique(np.concatenate(parts)).tobytes() for parts in by_topic.values()]
         yield pa.RecordBatch.from_arrays(
             [pa.array(list(by_topic), pa.string()), pa.array(packed, pa.binary())],
@@ -89,7 +90,7 @@ def _packed_values(wanted: Wanted) -> BatchFunction:
     return pack
 
 
-def excerpt(history: History, wanted: Wanted) -> History:
+def excerpt(history: History, wanted: RowSelection) -> History:
     """Return a history that holds only the wanted sends, polls and final reads."""
 
     def of(dataset: str) -> DataFrame:
@@ -99,7 +100,7 @@ def excerpt(history: History, wanted: Wanted) -> History:
     return replace(history, sends=of("send"), polls=of("poll"), final=of("final"), files={})
 
 
-def _rows(wanted: Wanted) -> BatchFunction:
+def _rows(wanted: RowSelection) -> BatchFunction:
     def pick(batches: Iterator[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
         for batch in batches:
             rows = _wanted_of(batch, wanted)
@@ -109,33 +110,35 @@ def _rows(wanted: Wanted) -> BatchFunction:
     return pick
 
 
-def _wanted_of(batch: pa.RecordBatch, wanted: Wanted) -> Flags:
+def _wanted_of(batch: pa.RecordBatch, wanted: RowSelection) -> Flags:
     topic, names = codes(batch, "topic")
-    value, valued = numbers(batch, "value")
-    partition, in_one = numbers(batch, "partition")
-    offset, at_one = numbers(batch, "offset")
-    placed = in_one & at_one
+    value, has_value = numbers(batch, "value")
+    partition, has_partition = numbers(batch, "partition")
+    offset, has_offset = numbers(batch, "offset")
+    placed = has_partition & has_offset
     chosen = np.zeros(batch.num_rows, dtype=np.bool_)
     for number, name in enumerate(names.to_pylist()):
-        if not any(name in asked for asked in (wanted.blocks, wanted.stretches, wanted.values)):
+        if not any(
+            name in selected for selected in (wanted.blocks, wanted.value_blocks, wanted.values)
+        ):
             continue
         rows = np.flatnonzero(topic == number)
-        of, here = value[rows], np.zeros(len(rows), dtype=np.bool_)
+        of, matches = value[rows], np.zeros(len(rows), dtype=np.bool_)
         if name in wanted.blocks:
             block = block_numbers(partition[rows], offset[rows] >> BLOCK_BITS)
-            here |= placed[rows] & _is_in(block, wanted.blocks[name])
-        if name in wanted.stretches:
-            here |= valued[rows] & _is_in(of >> BLOCK_BITS, wanted.stretches[name])
+            matches |= placed[rows] & _is_in(block, wanted.blocks[name])
+        if name in wanted.value_blocks:
+            matches |= has_value[rows] & _is_in(of >> BLOCK_BITS, wanted.value_blocks[name])
         if name in wanted.values:
-            here |= valued[rows] & _is_in(of, wanted.values[name])
-        chosen[rows[here]] = True
+            matches |= has_value[rows] & _is_in(of, wanted.values[name])
+        chosen[rows[matches]] = True
     return chosen
 
 
-def _is_in(numbers_asked: Numbers, known: Numbers) -> Flags:
-    """Return which numbers occur among `known`, which are sorted."""
+def _is_in(candidates: Numbers, known: Numbers) -> Flags:
+    """Flag the numbers that occur in the sorted array `known`."""
     if not len(known):
-        return np.zeros(len(numbers_asked), dtype=np.bool_)
-    at = np.minimum(np.searchsorted(known, numbers_asked), len(known) - 1)
-    found: Flags = known[at] == numbers_asked
+        return np.zeros(len(candidates), dtype=np.bool_)
+    at = np.minimum(np.searchsorted(known, candidates), len(known) - 1)
+    found: Flags = known[at] == candidates
     return found

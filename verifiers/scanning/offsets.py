@@ -1,4 +1,4 @@
-"""Frames by offset: which offsets of a partition hold a record, and which hold more than one."""
+"""DataFrames by offset: which offsets hold a record, and which hold several values."""
 
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
@@ -17,35 +17,32 @@ SLOTS_SCHEMA = struct(
 
 
 def log(history: History, *, by_scan: bool = False) -> DataFrame:
-    """Return which offsets are known to hold a record, and in which blocks all witnesses agree.
+    """Return the offsets known to hold a record, and whether all sources agree on each block.
 
-    Witnesses are the producers' acknowledgements together, each consumer, and the final read.
-
-    Args:
-        history: the recorded frames.
-        by_scan: let numpy scan the records (block_digests.py) instead of Spark. That is faster
-            from a million records on, and the result is the same.
+    The sources are all producer acknowledgements together, each consumer, and the final read.
+    `by_scan` aggregates with NumPy (block_digests.py) instead of Spark. The result is the same, and
+    it is faster from about a million records.
 
     Columns:
-        topic, partition, block: the offsets from `block << 6`.
-        bits: bit i is set if offset `(block << 6) + i` was acknowledged, polled or read finally.
-        final_bits, final_reads: the same of the final read alone, and how many records it gave:
-            more than there are bits if an offset came twice.
-        alike: whether producers and final read are both witnesses here, and every witness names
-            the same offsets, each once, with the same values (digests.py).
-        witnessed: how many records all witnesses name together.
+        topic, partition, block: the 64 offsets from `block << 6`.
+        bits: bit i is set if any source reported offset `(block << 6) + i`.
+        final_bits, final_reads: the same for the final read alone, and its record count, which
+            exceeds the number of bits if an offset was returned twice.
+        alike: whether the producers and the final read both report the block, and all its sources
+            report the same offsets, once each, with the same values (digests.py).
+        `witnessed`: total number of records over all sources.
     """
-    by_witness = block_digests.blocks(history) if by_scan else _by_witness(history)
-    final = F.col("witness") == FINAL_READ
+    by_source = block_digests.blocks(history) if by_scan else _by_source(history)
+    final = F.col("source") == FINAL_READ
     each_once = (F.col("records") == F.bit_count("bits")) & (F.col("legible") == F.col("records"))
     alike = (
-        F.bool_or(F.col("witness") == PRODUCERS)
+        F.bool_or(F.col("source") == PRODUCERS)
         & F.bool_or(final)
         & F.bool_and(each_once)
         & (F.min("bits") == F.max("bits"))
         & (F.min("digest") == F.max("digest"))
     )
-    return by_witness.groupBy(*_BLOCK).agg(
+    return by_source.groupBy(*_BLOCK).agg(
         F.bit_or("bits").alias("bits"),
         F.bit_or(F.when(final, F.col("bits"))).alias("final_bits"),
         F.coalesce(F.max(F.when(final, F.col("records"))), F.lit(0)).alias("final_reads"),
@@ -55,33 +52,32 @@ def log(history: History, *, by_scan: bool = False) -> DataFrame:
 
 
 def bounds(block: int, bits: int) -> tuple[int, int]:
-    """Return the first and the last offset of those that a block of `log` names; not none."""
+    """Return the first and last offset in a non-empty block of `log`."""
     unsigned = bits & (1 << (1 << BLOCK_BITS)) - 1
     lowest = (unsigned & -unsigned).bit_length() - 1
     return (block << BLOCK_BITS) + lowest, (block << BLOCK_BITS) + unsigned.bit_length() - 1
 
 
-def _by_witness(history: History) -> DataFrame:
+def _by_source(history: History) -> DataFrame:
     place = ["topic", "partition", "offset"]
-    acknowledged = _acknowledged(history).select(*place, "value", F.lit(PRODUCERS).alias("witness"))
+    acknowledged = _acknowledged(history).select(*place, "value", F.lit(PRODUCERS).alias("source"))
     polled, finally_read = (
-        reads.select(*place, F.when(legible(), F.col("value")).alias("value"), witness)
-        for reads, witness in (
-            (history.polls, F.col("process").alias("witness")),
-            (history.final, F.lit(FINAL_READ).alias("witness")),
+        reads.select(*place, F.when(legible(), F.col("value")).alias("value"), source)
+        for reads, source in (
+            (history.polls, F.col("process").alias("source")),
+            (history.final, F.lit(FINAL_READ).alias("source")),
         )
     )
     bit = F.expr(f"shiftleft(1L, cast(offset & {(1 << BLOCK_BITS) - 1} as int))")
     return (
         acknowledged.unionByName(polled)
         .unionByName(finally_read)
-        .groupBy("topic", "partition", F.shiftright("offset", BLOCK_BITS).alias("block"), "witness")
+        .groupBy("topic", "partition", F.shiftright("offset", BLOCK_BITS).alias("block"), "source")
         .agg(
             F.bit_or(bit).alias("bits"),
             F.count("*").alias("records"),
             F.count("value").alias("legible"),
-            # Where each offset occurs once, as `alike` demands, the exclusive or of the hashes is
-            # as good as their sum, and cannot overflow.
+            # `alike` requires each offset once, so XOR is as good as a sum and cannot overflow.
             F.bit_xor(F.when(F.col("value").isNotNull(), F.xxhash64("offset", "value"))).alias(
                 "digest"
             ),
@@ -90,7 +86,7 @@ def _by_witness(history: History) -> DataFrame:
 
 
 def _acknowledged(history: History) -> DataFrame:
-    """Return the acknowledged sends whose place is known."""
+    """Return the acknowledged sends with a known partition and offset."""
     placed = F.col("offset").isNotNull() & F.col("partition").isNotNull()
     return history.sends.where((F.col("type") == "ok") & placed)
 
@@ -106,16 +102,17 @@ def _read_twice(log: DataFrame) -> DataFrame:
 
 
 def slots(history: History, values: DataFrame, log: DataFrame) -> DataFrame:
-    """Return the offsets that are known to hold more than one value (SLOTS_SCHEMA).
+    """Return the offsets known to hold more than one value (SLOTS_SCHEMA).
 
-    Two values at one offset cannot both be in order unless the final read returned that offset
-    twice. So only offsets in the blocks of such reads, and of values in `values`, are compared.
+    If two values share an offset, either one of them is suspect or the final read returned that
+    offset twice. Only the blocks of such reads and of the values in `values` are therefore
+    compared.
 
     Columns:
         topic, partition, offset: the key.
-        low, high: the lowest and the highest value known there.
-        read_low, read_high: the same among polls and final reads; null if nobody read there.
-        time_ns: when the last of them was acknowledged; if none was, when the last was read.
+        low, high: the lowest and highest value at the offset.
+        read_low, read_high: the same over polls and final reads; null if the offset was never read.
+        time_ns: time of the last acknowledgement or, without one, of the last read.
     """
     placed = ["topic", "partition", "offset", "value"]
     acknowledged = _acknowledged(history).select(
@@ -132,14 +129,14 @@ def slots(history: History, values: DataFrame, log: DataFrame) -> DataFrame:
         "block", F.shiftright("offset", BLOCK_BITS)
     )
     suspicious = values.select("topic", "value").where(values["first"].isNotNull())
-    near = (
+    suspect_blocks = (
         evidence.join(suspicious, ["topic", "value"], "left_semi")
         .select(*_BLOCK)
         .unionByName(_read_twice(log))
         .distinct()
     )
     # There is at most one block for 64 offsets.
-    suspects = F.broadcast(near)
+    suspects = F.broadcast(suspect_blocks)
     return (
         evidence.join(suspects, _BLOCK, "left_semi")
         .groupBy("topic", "partition", "offset")

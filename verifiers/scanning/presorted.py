@@ -1,20 +1,19 @@
-"""Order checks without a sort: the rows of presorted files that the order checks need.
+"""Selects the rows that the order checks need from presorted files, avoiding a full sort.
 
-A sealed file holds what one client did, in the order in which it did it, so nearly all rows that an
-order check compares lie next to each other in the file. A pass over the files, batch by batch,
-keeps
+A sealed file holds one client's operations in order, so nearly all rows that an order check
+compares are adjacent. A *lane* is the rows of one process in one partition. One pass over the
+batches keeps:
 
--   each pair of consecutive rows that is out of order: the later offset is not the next one
-    (polls), or is not higher (sends);
--   each pair of sends that contains a suspicious value, or has one between them;
--   the first and the last row of each lane in each batch: they are compared across batches.
+- each consecutive pair that is out of order: the later offset is not the next one (polls), or is
+  not higher (sends);
+- each pair of sends that contains or encloses a suspicious value;
+- the first and last row of each lane in each batch, to compare across batches.
 
-A lane is what one process did in one partition. Each row kept names its batch and its number within
-its lane there, so it is known where rows were left out, and that these rows are in order. A window
-over the rows kept finds what a window over all rows would find.
+Each kept row records its batch and its position in the lane, which shows where in-order rows were
+dropped. A window over the kept rows therefore finds the same violations as one over all rows.
 
-This holds only if batches do not overlap in the order of a lane. `are_sorted` detects a file
-that was written in another order; then all rows have to be sorted.
+This requires that the batches of a lane do not overlap. If `are_sorted` detects a file written in
+another order, all rows must be sorted instead.
 """
 
 import os
@@ -34,7 +33,7 @@ from verifiers.spark.arrow import BatchFunction
 from verifiers.spark.columns import INT, LONG, struct
 
 UNSORTED = -1
-"""The place of rows whose lane is not sorted within its batch."""
+"""The `place` of rows whose lane is not sorted within its batch."""
 
 _LANE = ("process", "topic", "partition")
 _POLL_ORDER = ("time_ns", "op", "position")
@@ -49,25 +48,23 @@ def polls(history: History) -> DataFrame:
 
     Columns:
         process, topic, partition, op, position, offset, value, time_ns: as recorded.
-        batch: the batch that held it.
-        place: its number among the rows of its lane in that batch, or UNSORTED.
+        batch: the batch that contained the row.
+        place: the row's position in its lane within that batch, or UNSORTED.
     """
     kernel = _kernel(_POLL_ORDER, None)
     return scan(history, "poll", _POLL_COLUMNS, kernel, _kept_of(POLL_SCHEMA, _POLL_COLUMNS))
 
 
 def sends(history: History, suspicious: Sequence[int]) -> DataFrame:
-    """Return the sends, ok or info, that `producing` needs.
+    """Return the ok and info sends that `producing` needs.
 
-    Args:
-        history: the recorded frames.
-        suspicious: the values that may not be in order, in any order.
+    `suspicious` lists the values that may have an anomaly, in any order.
 
     Columns:
         process, topic, partition, op, offset, value, complete_ns, txn: as recorded; offset is null
-            unless it was acknowledged.
-        batch, place: as of `polls`. A send whose offset is not known has no lane and is always
-            kept: it is no offence unless its value was read, and then it is one of `suspicious`.
+            unless the send was acknowledged.
+        batch, place: as in `polls`. A send without an offset has no lane and is always kept. It can
+            only be a violation if its value was read, and then it is in `suspicious`.
     """
     kernel = _kernel(_SEND_ORDER, np.sort(np.asarray(suspicious, dtype=np.int64)))
 
@@ -79,22 +76,18 @@ def sends(history: History, suspicious: Sequence[int]) -> DataFrame:
 
 
 def are_sorted(polls: DataFrame, sends: DataFrame) -> tuple[bool, bool]:
-    """Return whether the files of polls, and those of sends, are sorted as sealing sorts them.
+    """Return whether the poll files and the send files are in sealed order.
 
-    Runs a job over the rows kept.
-
-    Args:
-        polls: as returned by `polls`.
-        sends: as returned by `sends`, with whichever suspicious values.
+    Runs one job over the results of `polls` and `sends` (with any suspicious values).
     """
-    astray = _astray(polls, _POLL_ORDER).select(F.lit("poll").alias("dataset"))
-    others = _astray(sends, _SEND_ORDER).select(F.lit("send").alias("dataset"))
-    unsorted = {row["dataset"] for row in astray.unionByName(others).distinct().collect()}
+    misordered = _unsorted_parts(polls, _POLL_ORDER).select(F.lit("poll").alias("dataset"))
+    others = _unsorted_parts(sends, _SEND_ORDER).select(F.lit("send").alias("dataset"))
+    unsorted = {row["dataset"] for row in misordered.unionByName(others).distinct().collect()}
     return "poll" not in unsorted, "send" not in unsorted
 
 
-def _astray(kept: DataFrame, order: Sequence[str]) -> DataFrame:
-    """Return a row for each part of a lane that is not in order, or begins before another ends."""
+def _unsorted_parts(kept: DataFrame, order: Sequence[str]) -> DataFrame:
+    """Return a row for each part of a lane that is unsorted or overlaps an earlier part."""
     laned = kept.where(F.col("partition").isNotNull() & F.col("offset").isNotNull())
     key = F.struct(*order)
     spans = laned.groupBy(*_LANE, "batch").agg(
@@ -113,7 +106,7 @@ def _kept_of(schema: StructType, columns: Sequence[str]) -> StructType:
 
 
 def _not_refused(batch: pa.RecordBatch) -> pa.RecordBatch:
-    """Return the sends that are ok or info; an offset that was not acknowledged is not known."""
+    """Return the ok and info sends, with a null offset unless acknowledged."""
     acked = is_one_of(batch, "type", ("ok",))
     rows = batch.select(_SEND_COLUMNS)
     if acked.all():
@@ -125,11 +118,11 @@ def _not_refused(batch: pa.RecordBatch) -> pa.RecordBatch:
 
 
 def _kernel(order: Sequence[str], suspicious: Numbers | None) -> BatchFunction:
-    """Return a function that keeps rows.
+    """Return the batch function that selects rows.
 
     Args:
-        order: the columns by which the rows of a lane are in order.
-        suspicious: the values, sorted, of which the sends are kept; None if the rows are polls.
+        order: the columns that a lane is sorted by.
+        suspicious: sorted values whose sends are kept; None if the rows are polls.
     """
 
     def keep(batches: Iterator[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
@@ -151,25 +144,25 @@ def _kept(
     starts = np.flatnonzero(first)
     place = np.arange(len(lane)) - np.repeat(starts, np.diff(np.append(starts, len(lane))))
 
-    grown = np.diff(numbers(batch, "offset")[0][by_lane])
-    plain = (grown == 1) if suspicious is None else (grown > 0)
+    offset_delta = np.diff(numbers(batch, "offset")[0][by_lane])
+    is_normal = (offset_delta == 1) if suspicious is None else (offset_delta > 0)
     if suspicious is not None:
         value = numbers(batch, "value")[0][by_lane]
-        # A suspicious value lies in [before, after].
-        plain &= np.searchsorted(suspicious, value[:-1]) == np.searchsorted(
+        # Keep the pair if a suspicious value is in [before, after].
+        is_normal &= np.searchsorted(suspicious, value[:-1]) == np.searchsorted(
             suspicious, value[1:], "right"
         )
 
     wanted = first | np.append(~same, True)
-    out_of_order = same & ~plain
+    out_of_order = same & ~is_normal
     wanted[1:] |= out_of_order
     wanted[:-1] |= out_of_order
     wanted |= lane < 0
 
     unsorted = np.unique(lane[1:][same & ~_rising(batch, by_lane, order)])
-    astray = np.isin(lane, unsorted[unsorted >= 0])
-    wanted |= astray
-    place[astray] = UNSORTED
+    misordered = np.isin(lane, unsorted[unsorted >= 0])
+    wanted |= misordered
+    place[misordered] = UNSORTED
 
     kept = batch.take(pa.array(by_lane[wanted]))
     kept = kept.append_column("batch", pa.repeat(pa.scalar(number, pa.int64()), kept.num_rows))
@@ -177,26 +170,26 @@ def _kept(
 
 
 def _lanes(batch: pa.RecordBatch) -> tuple[Numbers, Numbers]:
-    """Return an order that keeps the rows of a lane together, and the lane of each row in it.
+    """Return a row order that groups the lanes, and each row's lane id in that order.
 
-    A lane is a number; it is -1 where partition or offset are not known.
+    The id is -1 if the partition or offset is unknown.
     """
     process = numbers(batch, "process")[0]
     topic = codes(batch, "topic")[0]
     partition, known = numbers(batch, "partition")
     known &= numbers(batch, "offset")[1]
     order = grouped([known.astype(np.int64), topic, process - process.min(), partition])
-    # 24 bits of a partition, 16 of a topic within a batch, the rest of a process.
+    # 24 bits for the partition, 16 for the batch's topic code, and the rest for the process.
     lanes = (process << 40) | (topic << 24) | partition
     return order, np.where(known, lanes, -1)[order]
 
 
 def _rising(batch: pa.RecordBatch, by_lane: Numbers, order: Sequence[str]) -> Flags:
-    """Return whether each row, sorted by lane, comes before the next by its order."""
+    """Flag each row, in lane order, that sorts strictly before the next by the `order` columns."""
     rising = np.zeros(len(by_lane) - 1, dtype=np.bool_)
-    level = np.ones(len(by_lane) - 1, dtype=np.bool_)
+    is_tied = np.ones(len(by_lane) - 1, dtype=np.bool_)
     for name in order:
         column = numbers(batch, name)[0][by_lane]
-        rising |= level & (column[1:] > column[:-1])
-        level &= column[1:] == column[:-1]
+        rising |= is_tied & (column[1:] > column[:-1])
+        is_tied &= column[1:] == column[:-1]
     return rising

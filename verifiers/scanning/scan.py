@@ -1,8 +1,7 @@
-"""Scans: Spark's workers read a dataset's files and apply a function to its Arrow batches.
+"""Scans: Spark workers read a dataset's Parquet files and apply a function to the Arrow batches.
 
-Computations that need one or two numbers of every record of a long history run as numpy in Spark's
-workers. A worker that reads row groups itself avoids the most expensive part of such a scan: the
-JVM's reading the rows and handing them to Python.
+Computations that need only a few numbers from every record run as NumPy in the workers. Reading the
+row groups there avoids the most expensive step: the JVM reading rows and passing them to Python.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -21,7 +20,7 @@ from verifiers.spark import storage
 from verifiers.spark.arrow import BatchFunction, frame_of, map_in_arrow
 
 BATCH_ROWS = 131_072
-"""A function gets so many rows at once: their columns fit into a processor's cache."""
+"""Rows per batch, chosen so that the columns fit in the CPU cache."""
 
 _SHARES_EACH = 2
 _TIMES = ("complete_ns", "time_ns")
@@ -31,7 +30,7 @@ Numbers = npt.NDArray[np.int64]
 Flags = npt.NDArray[np.bool_]
 
 Part = tuple[str, int]
-"""A file, and the number of a row group in it."""
+"""A file name and a row group number."""
 
 
 def scan(
@@ -41,17 +40,10 @@ def scan(
     kernel: BatchFunction,
     schema: StructType,
 ) -> DataFrame:
-    """Return the results of a function on the rows of a dataset, in columns of `schema`.
+    """Apply `kernel` to the `columns` of a dataset (send, poll or final). It must return `schema`.
 
-    The function sees the batches of a row group in their order, and row groups in any; text columns
-    may be encoded by a dictionary. It must not matter to the result how rows are divided.
-
-    Args:
-        history: the recorded frames.
-        dataset: send, poll or final.
-        columns: those that the function asks for.
-        kernel: the function.
-        schema: of what it returns.
+    The batches of a row group arrive in order, but row groups arrive in any order. String columns
+    may be dictionary-encoded. The result must not depend on how the rows are divided.
     """
     frame = {"send": history.sends, "poll": history.polls, "final": history.final}[dataset]
     files = history.files.get(dataset)
@@ -70,10 +62,7 @@ def scan_shares(
     kernel: Callable[[int], BatchFunction],
     schema: StructType,
 ) -> DataFrame:
-    """Return the results of functions on the rows of row groups, as `scan` does.
-
-    Each task reads one of the `shares`, and `kernel` returns the function for it by its number.
-    """
+    """Like `scan`, but each task reads one of `shares` and applies `kernel(share_number)`."""
     if not shares:
         return frame_of(session, [], schema)
     wanted = to_arrow_schema(columns, timezone="UTC")
@@ -83,19 +72,19 @@ def scan_shares(
         for batch in numbers:
             for number in batch.column(0).to_pylist():
                 rows = (rows for part in shares[number] for rows in _rows_of(part, wanted))
-                for made in kernel(number)(rows):
-                    yield made.cast(given) if made.schema != given else made
+                for result in kernel(number)(rows):
+                    yield result.cast(given) if result.schema != given else result
 
     # One row, and so one share, for each task.
     return map_in_arrow(session.range(0, len(shares), 1, len(shares)), read, schema)
 
 
 def _shares(files: Sequence[str], cores: int) -> list[list[Part]]:
-    """Return the row groups of files in the order of time, divided into about equal shares.
+    """Sort the row groups by time, and divide them into shares of about equal size.
 
-    A task costs its worker as much as some hundred thousand rows: so there are a few for each core,
-    and more only of a history so long that to repeat one would take long. What several clients did
-    at one time is about the same places: one worker that sees it has less to say of it.
+    A task's overhead equals a few hundred thousand rows, so there are only a few per core. A very
+    long history gets more, to keep retries short. Clients touch similar offsets at similar times,
+    so time order lets a worker merge more rows.
     """
     # Only speed depends on the times.
     groups = [
@@ -116,7 +105,7 @@ def _shares(files: Sequence[str], cores: int) -> list[list[Part]]:
 
 
 def row_groups(files: Sequence[str]) -> Iterator[tuple[Part, int, pq.Statistics | None]]:
-    """Yield each row group, its number of rows, and the statistics of its times if it has any."""
+    """Yield each row group with its row count and, if present, its time column's statistics."""
     for file, metadata in zip(files, storage.parquet_footers(files), strict=True):
         names = metadata.schema.names
         where = next((names.index(name) for name in names if name in _TIMES), None)
@@ -131,18 +120,18 @@ def _rows_of(part: Part, wanted: pa.Schema) -> Iterator[pa.RecordBatch]:
     """Return the rows of a row group; a column that the file lacks is null.
 
     Raises:
-        HistoryUnreadable: the file is damaged, or is not there.
+        HistoryUnreadable: the file is corrupt or missing.
     """
     file, group = part
     texts = [field.name for field in wanted if pa.types.is_string(field.type)]
     try:
         with storage.open_parquet(file, read_dictionary=texts) as opened:
-            there = set(opened.schema_arrow.names)
-            names = [name for name in wanted.names if name in there]
+            present = set(opened.schema_arrow.names)
+            names = [name for name in wanted.names if name in present]
             for batch in opened.iter_batches(BATCH_ROWS, row_groups=[group], columns=names):
                 columns = [
-                    _as(batch.column(field.name), field.type)
-                    if field.name in there
+                    _cast(batch.column(field.name), field.type)
+                    if field.name in present
                     else pa.nulls(batch.num_rows, field.type)
                     for field in wanted
                 ]
@@ -152,14 +141,14 @@ def _rows_of(part: Part, wanted: pa.Schema) -> Iterator[pa.RecordBatch]:
         raise HistoryUnreadable(f"{file} cannot be read ({reason})") from error
 
 
-def _as(column: pa.Array, kind: pa.DataType) -> pa.Array:
+def _cast(column: pa.Array, kind: pa.DataType) -> pa.Array:
     if column.type == kind or pa.types.is_dictionary(column.type):
         return column
     return column.cast(kind)
 
 
 def numbers(batch: pa.RecordBatch, name: str) -> tuple[Numbers, Flags]:
-    """Return a column of whole numbers with 0 for null, and which rows are not null."""
+    """Return an integer column with 0 for null, and a mask of the non-null rows."""
     column = batch.column(name)
     known = np.ones(batch.num_rows, dtype=np.bool_)
     if column.null_count:
@@ -169,7 +158,7 @@ def numbers(batch: pa.RecordBatch, name: str) -> tuple[Numbers, Flags]:
 
 
 def codes(batch: pa.RecordBatch, name: str) -> tuple[Numbers, pa.Array]:
-    """Return a number for each row's text, -1 for null, and the texts by these numbers."""
+    """Dictionary-encode a string column: each row's code (-1 for null), and the dictionary."""
     encoded = batch.column(name).dictionary_encode()
     indices = encoded.indices
     if indices.null_count:
@@ -178,7 +167,7 @@ def codes(batch: pa.RecordBatch, name: str) -> tuple[Numbers, pa.Array]:
 
 
 def is_one_of(batch: pa.RecordBatch, name: str, wanted: Sequence[str]) -> Flags:
-    """Return which rows have a text that is among `wanted`."""
+    """Flag the rows whose string is in `wanted`."""
     number, texts = codes(batch, name)
     chosen = np.array([text in wanted for text in texts.to_pylist()] + [False], dtype=np.bool_)
     # The last entry is for null, whose number is -1.
@@ -186,10 +175,9 @@ def is_one_of(batch: pa.RecordBatch, name: str, wanted: Sequence[str]) -> Flags:
 
 
 def grouped(keys: Sequence[Numbers]) -> Numbers:
-    """Return an order that keeps the rows of a key together, in their own order.
+    """Return a stable row order that groups equal keys.
 
-    Args:
-        keys: small numbers, not negative; one array for each part of the key.
+    `keys` holds one array of small non-negative integers per key column.
     """
     (first, *others) = keys
     code = first
@@ -203,7 +191,7 @@ def grouped(keys: Sequence[Numbers]) -> Numbers:
 
 
 def starts_of(keys: Sequence[Numbers]) -> Numbers:
-    """Return the rows whose key differs from the row before; there must be rows."""
+    """Return the index of each row that starts a new key. The arrays must not be empty."""
     new = np.zeros(len(keys[0]), dtype=np.bool_)
     new[0] = True
     for key in keys:

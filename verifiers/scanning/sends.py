@@ -1,4 +1,4 @@
-"""What a history tells of sends: those without an acknowledgement, and those in flight."""
+"""Statistics of a history's sends: failed, slow and in flight."""
 
 from collections import Counter
 from collections.abc import Callable, Collection, Mapping, Sequence
@@ -13,44 +13,43 @@ import pyarrow.compute as pc
 from verifiers.run_folder.folder import TopicPartition
 
 COLUMNS = ("type", "error", "topic", "partition", "offset", "invoke_ns", "complete_ns")
-"""What has to be known of each send."""
 
 _REFUSAL = "NOT_ENOUGH_REPLICAS"
-"""Begins the errors by which a leader refuses what it cannot have copied to min.insync.replicas."""
+"""Prefix of the errors that a leader returns when the ISR is below min.insync.replicas."""
 _SLOW_NS = 2_000_000_000
 _MOST_ROWS = 100_000
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SendsWanted:
-    """When sends in flight are counted.
+    """When to count the sends in flight.
 
     Attributes:
-        moments: at these times, ns, by partition.
-        faults: from the first to the second of these times, ns, by the id of the fault.
+        moments: points in time (ns), by partition.
+        faults: start and end time (ns), by fault id.
     """
 
     moments: Mapping[TopicPartition, Sequence[int]]
     faults: Mapping[str, tuple[int, int]]
 
     def renamed(self, named: Callable[[str], str]) -> "SendsWanted":
-        """Return the same of topics of other names."""
+        """Return a copy with each topic name mapped through `named`."""
         moments = {(named(topic), number): at for (topic, number), at in self.moments.items()}
         return replace(self, moments=moments)
 
 
 @dataclass(slots=True, kw_only=True)
 class Sends:
-    """What a history tells of sends.
+    """Statistics of a history's sends.
 
     Attributes:
-        failed: those that were not acknowledged and have a known beginning, at most 100,000.
-        slow: those that were acknowledged after more than 2 s with an offset, at most 100,000.
-        in_flight: how many had no outcome yet at a moment, by partition and time.
-        attempted: how many had no outcome yet at some time while a fault was in force, by its id.
-        acked_after_healing: how many were acknowledged after the last fault was seen to be healed.
-        refused: how many were refused for want of in-sync replicas.
-        unknown: how many have an unknown outcome, by the error that was met, None if none was.
+        failed: unacknowledged sends with a known start time; at most 100,000.
+        slow: sends acknowledged with an offset after more than 2 s; at most 100,000.
+        in_flight: number of sends in flight, by partition and time.
+        attempted: number of sends in flight at any time during a fault, by fault id.
+        acked_after_healing: number acknowledged after the last fault was confirmed healed.
+        refused: number rejected for lack of in-sync replicas.
+        unknown: number with an unknown outcome, by error (None if none was recorded).
     """
 
     failed: list[dict[str, Any]] = field(default_factory=list)
@@ -62,7 +61,7 @@ class Sends:
     unknown: Counter[str | None] = field(default_factory=Counter)
 
     def add(self, more: "Sends") -> None:
-        """Add what another part of the history tells."""
+        """Merge in the statistics of another part of the history."""
         for rows, others in ((self.failed, more.failed), (self.slow, more.slow)):
             rows += others[: _MOST_ROWS - len(rows)]
         self.in_flight.update(more.in_flight)
@@ -72,12 +71,7 @@ class Sends:
         self.unknown.update(more.unknown)
 
     def look_at(self, sends: pa.Table, wanted: SendsWanted) -> None:
-        """Add what some sends tell.
-
-        Args:
-            sends: with the columns COLUMNS; of those whose beginning is not known nothing is told.
-            wanted: when sends in flight are counted.
-        """
+        """Add a table of sends (COLUMNS). Sends without a start time are ignored."""
         sends = sends.filter(pc.is_valid(sends["invoke_ns"]))
         healed_ns = max((end_ns for _, end_ns in wanted.faults.values()), default=0)
         acked = pc.equal(sends["type"], "ok")
@@ -90,8 +84,10 @@ class Sends:
         self.slow += sends.filter(late).slice(0, _MOST_ROWS - len(self.slow)).to_pylist()
         for partition, times in wanted.moments.items():
             topic, number = partition
-            there = pc.and_(pc.equal(sends["topic"], topic), pc.equal(sends["partition"], number))
-            counts = _open_within(sends.filter(there), [(at_ns, at_ns) for at_ns in times])
+            in_partition = pc.and_(
+                pc.equal(sends["topic"], topic), pc.equal(sends["partition"], number)
+            )
+            counts = _open_within(sends.filter(in_partition), [(at_ns, at_ns) for at_ns in times])
             self.in_flight.update(dict(zip(product([partition], times), counts, strict=True)))
         counts = _open_within(sends, wanted.faults.values())
         self.attempted.update(dict(zip(wanted.faults, counts, strict=True)))
@@ -100,7 +96,7 @@ class Sends:
         self.unknown.update(errors.filter(pc.equal(others["type"], "info")).to_pylist())
 
     def renamed(self, named: Callable[[str], str]) -> "Sends":
-        """Return the same of topics of other names."""
+        """Return a copy with each topic name mapped through `named`."""
         return replace(
             self,
             failed=[{**send, "topic": named(send["topic"])} for send in self.failed],
@@ -115,7 +111,7 @@ class Sends:
 
 
 def _open_within(sends: pa.Table, spans: Collection[tuple[int, int]]) -> list[int]:
-    """Return how many sends had begun by the end of each span, and not ended before it began."""
+    """Count the sends that overlap each span."""
     if not spans:
         return []
     begins, ends = zip(*spans, strict=True)

@@ -1,9 +1,9 @@
-"""Sends, reads and latencies over time, and the longest times without an acknowledgement.
+"""Throughput and latency over time, and the longest gaps between acknowledgements.
 
-Spark's workers count them, and see what became of sends. Each task reads what was sent in one
-stretch of time, by whichever producer: the row groups whose times overlap it. So a percentile is
-that of all sends of its bin, nothing is shuffled, and memory is bounded by the sends of a stretch.
-Short runs that are verified together are a stretch each, and a task has several of them.
+The same pass collects the send statistics (sends.py). Each task reads the sends of all producers
+for one time range, from the row groups that overlap it. Percentiles are therefore exact per bin,
+nothing is shuffled, and memory is bounded by the sends in one range. When short runs are verified
+as a batch, each run (a `Member`) is one range, and a task handles several.
 """
 
 import itertools
@@ -52,18 +52,18 @@ SECOND_NS = 1_000_000_000
 MOST_BINS = 2000
 _FINEST_BIN_NS = 100_000_000
 FINE_NS = 10_000_000
-"""Acknowledgements are first gathered so finely; no gap below this is ever the widest of a run."""
+"""Acknowledgements are first merged at this resolution. A shorter gap is never a run's longest."""
 QUANTILES = (0.5, 0.95, 0.99)
-"""Of the latencies that a bin tells."""
+"""The latency quantiles reported per bin."""
 
-_STRETCH_ROWS = 4_000_000
+_RANGE_ROWS = 4_000_000
 _FEWEST_ROWS = 500_000
-"""So many sends are in a stretch at most, and at least; about."""
+"""Approximate maximum and minimum number of sends in a time range."""
 _MOST_STEPS = 100_000
 _OK, _INFO, _FAIL, _RESERVED = range(4)
 _KINDS = ("ok", "info", "fail", "reserved")
 _UNKNOWN = np.iinfo(np.int64).min
-"""Stands for a latency, or the number of a bin, that is not known."""
+"""Marks an unknown latency or bin."""
 
 _SENT = StructType([SEND_SCHEMA[name] for name in COLUMNS])
 _LATENCIES = tuple(f"latency_{number}" for number in range(len(QUANTILES)))
@@ -72,22 +72,25 @@ _COUNTED = struct(
     **dict.fromkeys(("bin", *_KINDS, *_LATENCIES, "polled"), LONG),
     topic=TEXT,
     partition=INT,
-    stretch=LONG,
+    time_range=LONG,
     **dict.fromkeys(("acked", "first_ns", "last_ns", "gap_from_ns", "gap_to_ns"), LONG),
     sends=BinaryType(),
 )
-"""Rows with `sends` hold what a task learnt of a member's sends. Others without a topic are of a
-bin: what was sent in it, of which each is told once; or how many records were polled, by one task.
-Those with a topic are of a partition in a stretch of time."""
+"""Task output, with three kinds of rows.
+
+A row with `sends` holds a task's pickled send statistics for a run. A row with a topic describes
+one partition in one time range. Any other row describes a bin: its sends (reported once), or the
+records that one task counted as polled.
+"""
 
 _POLLED = struct(**{MEMBER: INT}, bin=LONG, polled=LONG)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PartitionGap:
-    """How many sends to a partition were acknowledged, and the longest time without one.
+    """A partition's acknowledgement count, and its longest gap between acknowledgements.
 
-    That time begins and ends within the first and the last acknowledgement of any partition.
+    The gap is bounded by the first and last acknowledgement of any partition.
     """
 
     topic: str
@@ -98,22 +101,19 @@ class PartitionGap:
 
     @property
     def gap_s(self) -> float:
-        """The length of that time."""
         return round((self.gap_to_ns - self.gap_from_ns) / SECOND_NS, 3)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Throughput:
-    """What was sent and read over time.
+    """Sends and reads over time.
 
     Attributes:
         origin_ns: the zero of the time axis.
-        bin_ns: width of a bin.
-        rows: per bin: its begin in seconds after the origin; sends completed ok, info and fail;
-            latency of the acknowledged ones in ms, p50, p95 and p99 (None if there was none);
-            records polled. Bins in which nothing happened are left out.
-        partitions: by topic and number.
-        counts: how many operations there were in all, without the final read's.
+        rows: per non-empty bin: its start in seconds after the origin; the ok, info and fail sends;
+            p50, p95 and p99 acknowledgement latency in ms (None if none); records polled.
+        partitions: sorted by topic and partition.
+        counts: operation totals, excluding the final read.
     """
 
     origin_ns: int
@@ -124,7 +124,7 @@ class Throughput:
 
     @property
     def widest_gap(self) -> dict[str, Any] | None:
-        """The longest time without an acknowledgement, and of which partition; None: no sends."""
+        """The longest acknowledgement gap and its partition; None if nothing was acknowledged."""
         if not self.partitions:
             return None
         widest = max(self.partitions, key=lambda lane: lane.gap_to_ns - lane.gap_from_ns)
@@ -148,38 +148,30 @@ class Throughput:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class _Task:
-    """What is to be learnt of a member.
-
-    Attributes:
-        origin_ns: where the first bin of its time axis begins.
-        bin_ns: how wide its bins are.
-        wanted: what has to be known of its sends.
-    """
+class _RunPlan:
+    """One run's time bins, and when to count its sends in flight."""
 
     origin_ns: int
     bin_ns: int
     wanted: SendsWanted
 
     def bins(self, time_ns: Numbers) -> Numbers:
-        """Return the bin of each time."""
         return (time_ns - self.origin_ns) // self.bin_ns
 
 
-_Tasks = Mapping[int, _Task]
-"""By the number of the member."""
+_RunPlans = Mapping[int, _RunPlan]
 
 _Bounds = tuple[int | None, int | None]
-"""The first bin of a stretch and the one behind its last; None is without a bound."""
+"""The half-open range of bins in a time range. None means unbounded."""
 
 _EVERYTHING: _Bounds = (None, None)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class _Group:
-    """A row group: how many sends it has, and the bins of the first and the last.
+class _RowGroup:
+    """A row group's send count, and the bins of its first and last send.
 
-    These stand for nothing unless they are `known`. It is `whole` if no time is missing in it.
+    The bins are valid only if `known`. `whole` means that no row lacks a time.
     """
 
     part: Part
@@ -191,7 +183,7 @@ class _Group:
 
 
 def bin_width_ns(meta: Mapping[str, Any], origin_ns: int) -> int:
-    """Return the least of 100 ms, 200 ms, 500 ms, 1 s, … that makes at most 2000 bins of a run."""
+    """Return the smallest of 100 ms, 200 ms, 500 ms, 1 s, … that gives at most 2,000 bins."""
     ends = [phase.get("to_ns") for phase in meta.get("phases", [])] + [meta.get("ended_ns")]
     begins = [phase.get("from_ns") for phase in meta.get("phases", [])] + [origin_ns]
     known = [int(end) for end in ends if end is not None]
@@ -209,20 +201,17 @@ def bin_width_ns(meta: Mapping[str, Any], origin_ns: int) -> int:
 def throughputs(
     history: History, members: Sequence[Member], wanted: Sequence[SendsWanted]
 ) -> dict[int, tuple[Throughput, Sends]]:
-    """Return the throughput of each member, and what became of its sends, by its number; one job.
+    """Return each run's throughput and send statistics, by member number. Runs one job.
 
-    Args:
-        history: the recorded frames.
-        members: whose history it is.
-        wanted: of each member, what has to be known of its sends.
+    `wanted` has one entry per member.
     """
     tasks = {
-        member.number: _Task(
+        member.number: _RunPlan(
             origin_ns=member.run.origin_ns,
             bin_ns=bin_width_ns(member.run.meta, member.run.origin_ns),
-            wanted=asked.renamed(member.named),
+            wanted=member_wanted.renamed(member.named),
         )
-        for member, asked in zip(members, wanted, strict=True)
+        for member, member_wanted in zip(members, wanted, strict=True)
     }
     columns = ["time_ns"] if len(members) == 1 else ["time_ns", "topic"]
     polled = scan(history, "poll", columns, _count_polled(tasks), _POLLED)
@@ -235,16 +224,16 @@ def throughputs(
     }
 
 
-def _of_member(member: Member, task: _Task, rows: Sequence[Row]) -> tuple[Throughput, Sends]:
+def _of_member(member: Member, task: _RunPlan, rows: Sequence[Row]) -> tuple[Throughput, Sends]:
     sends = Sends(attempted=Counter(dict.fromkeys(task.wanted.faults, 0)))
     bins: dict[int | None, Counter[str]] = defaultdict(Counter)
     latencies: dict[int | None, list[int | None]] = defaultdict(lambda: [None] * len(QUANTILES))
-    stretches: list[Row] = []
+    time_ranges: list[Row] = []
     for row in rows:
         if row["sends"] is not None:
-            sends.add(pickle.loads(row["sends"]))  # noqa: S301  (our own worker wrote it)
+            sends.add(pickle.loads(row["sends"]))  # noqa: S301  (written by this job's worker)
         elif row["topic"] is not None:
-            stretches.append(row)
+            time_ranges.append(row)
         else:
             bins[row["bin"]].update({name: row[name] or 0 for name in (*_KINDS, "polled")})
             if row[_LATENCIES[0]] is not None:
@@ -262,7 +251,7 @@ def _of_member(member: Member, task: _Task, rows: Sequence[Row]) -> tuple[Throug
             )
             for at in sorted(at for at in bins if at is not None)
         ),
-        partitions=tuple(_widest_gaps(member, stretches)),
+        partitions=tuple(_widest_gaps(member, time_ranges)),
         counts=Counts(
             acked=total["ok"],
             failed=total["fail"],
@@ -276,22 +265,22 @@ def _of_member(member: Member, task: _Task, rows: Sequence[Row]) -> tuple[Throug
 
 
 def _widest_gaps(member: Member, rows: Sequence[Row]) -> Iterator[PartitionGap]:
-    """Yield the widest gap of each partition: within a stretch, between two, or at either end."""
+    """Yield each partition's longest gap: within a time range, between two, or at either end."""
     begin_ns = min((row["first_ns"] for row in rows), default=0)
     end_ns = max((row["last_ns"] for row in rows), default=0)
-    for (topic, partition), stretches in sorted(
+    for (topic, partition), time_ranges in sorted(
         by_key(rows, itemgetter("topic", "partition")).items()
     ):
-        stretches.sort(key=itemgetter("stretch"))
-        gaps = [(begin_ns, stretches[0]["first_ns"]), (stretches[-1]["last_ns"], end_ns)]
+        time_ranges.sort(key=itemgetter("time_range"))
+        gaps = [(begin_ns, time_ranges[0]["first_ns"]), (time_ranges[-1]["last_ns"], end_ns)]
         gaps += [
             (row["gap_from_ns"], row["gap_to_ns"])
-            for row in stretches
+            for row in time_ranges
             if row["gap_from_ns"] is not None
         ]
         gaps += [
             (before["last_ns"], after["first_ns"])
-            for before, after in pairwise(stretches)
+            for before, after in pairwise(time_ranges)
             # Acknowledgements this close together have been merged: there is no gap.
             if before["last_ns"] // FINE_NS != after["first_ns"] // FINE_NS
         ]
@@ -299,17 +288,17 @@ def _widest_gaps(member: Member, rows: Sequence[Row]) -> Iterator[PartitionGap]:
         yield PartitionGap(
             topic=member.own(topic),
             partition=partition,
-            acked=sum(row["acked"] for row in stretches),
+            acked=sum(row["acked"] for row in time_ranges),
             gap_from_ns=since,
             gap_to_ns=until,
         )
 
 
-def _count_sent(history: History, members: Sequence[Member], tasks: _Tasks) -> DataFrame:
-    """Return what was sent: _COUNTED."""
+def _count_sent(history: History, members: Sequence[Member], tasks: _RunPlans) -> DataFrame:
+    """Return the _COUNTED rows of all sends."""
     session = history.sends.sparkSession
     if "send" not in history.files:
-        # What only Spark can read is brought together by Spark: no bin is in two parts.
+        # Only Spark can read this storage. Repartition so that no bin is split.
         sends = history.sends.select(*_SENT.names)
         (task, *others) = tasks.values()
         bins = F.floor((F.col("complete_ns") - task.origin_ns) / task.bin_ns)
@@ -328,21 +317,21 @@ def _count_sent(history: History, members: Sequence[Member], tasks: _Tasks) -> D
 
 
 def _shares(
-    files: Sequence[str], members: Sequence[Member], tasks: _Tasks, cores: int
+    files: Sequence[str], members: Sequence[Member], tasks: _RunPlans, cores: int
 ) -> tuple[list[list[Part]], list[_Bounds]]:
-    """Return the row groups that each task reads, and the stretch of which it counts the sends."""
+    """Return each task's row groups and time range."""
     if len(members) == 1:
         groups = _groups(files, next(iter(tasks.values())))
-        bounds = list(pairwise([None, *_edges(groups, cores), None]))
+        bounds = list(pairwise([None, *_split_bins(groups, cores), None]))
         return [_share(groups, begin, end) for begin, end in bounds], bounds
     # All sends of a member are in one file (run_folder/gathering.py).
     shares = [[(file, group) for (file, group), _, _ in row_groups([name])] for name in files]
     return shares, [_EVERYTHING] * len(shares)
 
 
-def _groups(files: Sequence[str], task: _Task) -> list[_Group]:
+def _groups(files: Sequence[str], task: _RunPlan) -> list[_RowGroup]:
     return [
-        _Group(
+        _RowGroup(
             part=part,
             rows=rows,
             low=0 if times is None else (times.min - task.origin_ns) // task.bin_ns,
@@ -354,15 +343,15 @@ def _groups(files: Sequence[str], task: _Task) -> list[_Group]:
     ]
 
 
-def _edges(groups: Sequence[_Group], cores: int) -> list[int]:
-    """Return the first bins of all stretches but the first; all stretches have about as many sends.
+def _split_bins(groups: Sequence[_RowGroup], cores: int) -> list[int]:
+    """Return the bins at which to split the run into time ranges with about equal send counts.
 
-    They are guessed from where row groups begin and end: a bad guess costs time.
+    They are estimated from row group statistics. A poor estimate only costs time.
     """
     rows = sum(group.rows for group in groups)
-    most = min(max(rows // (2 * cores), _FEWEST_ROWS), _STRETCH_ROWS)
-    stretches = -(-rows // most)
-    if stretches < 2:
+    most = min(max(rows // (2 * cores), _FEWEST_ROWS), _RANGE_ROWS)
+    time_ranges = -(-rows // most)
+    if time_ranges < 2:
         return []
     low, high = min(group.low for group in groups), max(group.high for group in groups)
     step = max(1, -(-(high + 1 - low) // _MOST_STEPS))
@@ -372,12 +361,12 @@ def _edges(groups: Sequence[_Group], cores: int) -> list[int]:
         density[begin] += group.rows / (end - begin)
         density[end] -= group.rows / (end - begin)
     sent = np.cumsum(np.cumsum(density))
-    at = np.searchsorted(sent, rows * np.arange(1, stretches) / stretches)
+    at = np.searchsorted(sent, rows * np.arange(1, time_ranges) / time_ranges)
     return [low + int(step_number) * step for step_number in np.unique(at) if step_number > 0]
 
 
-def _share(groups: Sequence[_Group], begin: int | None, end: int | None) -> list[Part]:
-    """Return the row groups that a stretch may have sends in; unknown times are the first's."""
+def _share(groups: Sequence[_RowGroup], begin: int | None, end: int | None) -> list[Part]:
+    """Return the row groups that may overlap a time range. Unknown times go to the first range."""
     return [
         group.part
         for group in groups
@@ -387,28 +376,28 @@ def _share(groups: Sequence[_Group], begin: int | None, end: int | None) -> list
     ]
 
 
-def _count(tasks: _Tasks, bounds: _Bounds, share: int | None = None) -> BatchFunction:
-    """Return a function that counts the sends of a stretch; of none, every part is one."""
+def _count(tasks: _RunPlans, bounds: _Bounds, share: int | None = None) -> BatchFunction:
+    """Return a function that counts a time range's sends. `share` defaults to the partition id."""
 
     def count(batches: Iterator[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
         sent: dict[int, dict[int, _Bin]] = defaultdict(lambda: defaultdict(_Bin))
         acked: dict[tuple[int, str], list[Numbers]] = defaultdict(list)
-        told: dict[int, Sends] = defaultdict(Sends)
+        stats: dict[int, Sends] = defaultdict(Sends)
         for batch in batches:
             for number, rows in _by_member(batch, tasks):
                 here = rows.filter(_within(rows, tasks[number], bounds))
                 if here.num_rows:
                     _add(here, tasks[number], sent[number])
-                    told[number].look_at(pa.Table.from_batches([here]), tasks[number].wanted)
+                    stats[number].look_at(pa.Table.from_batches([here]), tasks[number].wanted)
                     for topic, table in _acked(here):
                         acked[number, topic].append(table)
         counted: list[dict[str, Any]] = []
         for number, bins in sent.items():
             counted += (bins[at].cell(number, at) for at in sorted(bins))
-            counted.append({MEMBER: number, "sends": pickle.dumps(told[number])})
+            counted.append({MEMBER: number, "sends": pickle.dumps(stats[number])})
         for (number, topic), tables in acked.items():
-            stretch = _part_number() if share is None else share
-            common = {MEMBER: number, "topic": topic, "stretch": stretch}
+            time_range = _part_number() if share is None else share
+            common = {MEMBER: number, "topic": topic, "time_range": time_range}
             counted += ({**common, **gap} for gap in _gaps(tables))
         yield pa.RecordBatch.from_pylist(counted, schema=to_arrow_schema(_COUNTED))
 
@@ -420,8 +409,8 @@ def _part_number() -> int:
     return context.partitionId() if context is not None else 0
 
 
-def _by_member(batch: pa.RecordBatch, tasks: _Tasks) -> Iterator[tuple[int, pa.RecordBatch]]:
-    """Yield the rows of each member, and its number."""
+def _by_member(batch: pa.RecordBatch, tasks: _RunPlans) -> Iterator[tuple[int, pa.RecordBatch]]:
+    """Yield each member's number and rows."""
     if len(tasks) == 1:
         yield next(iter(tasks)), batch
         return
@@ -432,8 +421,8 @@ def _by_member(batch: pa.RecordBatch, tasks: _Tasks) -> Iterator[tuple[int, pa.R
         yield one, batch if chosen.all() else batch.filter(pa.array(chosen))
 
 
-def _within(batch: pa.RecordBatch, task: _Task, bounds: _Bounds) -> pa.Array:
-    """Return which sends end in a stretch; those of which no end is known are in the first one."""
+def _within(batch: pa.RecordBatch, task: _RunPlan, bounds: _Bounds) -> pa.Array:
+    """Flag the sends that complete in a time range. Those without an end go to the first range."""
     begin, end = bounds
     complete, completed = numbers(batch, "complete_ns")
     bins = task.bins(complete)
@@ -442,7 +431,7 @@ def _within(batch: pa.RecordBatch, task: _Task, bounds: _Bounds) -> pa.Array:
 
 
 class _Bin:
-    """What was sent in a bin: how many of each kind, and how long the acknowledged ones took."""
+    """One bin's send counts by outcome, and its acknowledgement latencies."""
 
     def __init__(self) -> None:
         self._kinds = np.zeros(len(_KINDS), np.int64)
@@ -453,7 +442,7 @@ class _Bin:
         self._latencies.append(latency[latency != _UNKNOWN])
 
     def cell(self, member: int, at: int) -> dict[str, Any]:
-        """Return it as a row of _COUNTED."""
+        """Return the bin as a _COUNTED row."""
         cell: dict[str, Any] = dict(zip(_KINDS, self._kinds.tolist(), strict=True))
         cell |= {MEMBER: member, "bin": None if at == _UNKNOWN else at}
         known = np.concatenate(self._latencies)
@@ -464,8 +453,8 @@ class _Bin:
         return cell
 
 
-def _add(batch: pa.RecordBatch, task: _Task, bins: Mapping[int, _Bin]) -> None:
-    """Add sends to their bins; those of which no end is known to the bin _UNKNOWN."""
+def _add(batch: pa.RecordBatch, task: _RunPlan, bins: Mapping[int, _Bin]) -> None:
+    """Add sends to their bins. Those without a completion time go to the bin _UNKNOWN."""
     complete, completed = numbers(batch, "complete_ns")
     invoke, invoked = numbers(batch, "invoke_ns")
     number, names = codes(batch, "type")
@@ -485,9 +474,9 @@ def _add(batch: pa.RecordBatch, task: _Task, bins: Mapping[int, _Bin]) -> None:
 
 
 def _acked(batch: pa.RecordBatch) -> Iterator[tuple[str, Numbers]]:
-    """Return acknowledgements by topic, merged where they lie less than FINE_NS apart.
+    """Yield the acknowledgements of each topic, merged into bins of FINE_NS.
 
-    Rows of the table: partition, number of the fine bin, how many, the first and the last.
+    The matrix rows are partition, fine bin number, count, first time and last time.
     """
     complete, completed = numbers(batch, "complete_ns")
     partition, placed = numbers(batch, "partition")
@@ -538,7 +527,7 @@ def _gaps(tables: Sequence[Numbers]) -> Iterator[dict[str, Any]]:
         yield row
 
 
-def _count_polled(tasks: _Tasks) -> BatchFunction:
+def _count_polled(tasks: _RunPlans) -> BatchFunction:
     def count(batches: Iterator[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
         schema = to_arrow_schema(_POLLED)
         for batch in batches:

@@ -1,1 +1,1 @@
-"""The Spark session, frames through Arrow, and the code that workers of a cluster receive."""
+"""Spark support: the session, Arrow-based DataFrames, storage access and code shipping."""

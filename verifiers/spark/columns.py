@@ -1,4 +1,4 @@
-"""Schemas of frames, as the names and types of their columns."""
+"""Helpers to declare DataFrame schemas and convert rows to them."""
 
 from collections.abc import Mapping
 
@@ -21,26 +21,26 @@ DOUBLE, TEXT = DoubleType(), StringType()
 
 
 def struct(**columns: DataType) -> StructType:
-    """Return the schema that has these columns, in this order; each of them may be null."""
+    """Return a schema in which every column is nullable."""
     return StructType([StructField(name, kind) for name, kind in columns.items()])
 
 
 def declared(*nullable: str, **columns: DataType) -> StructType:
-    """Return the schema that has these columns, of which only those named may be null."""
+    """Return a schema in which only the columns listed in `nullable` are nullable."""
     return StructType(
         [StructField(name, kind, nullable=name in nullable) for name, kind in columns.items()]
     )
 
 
 def in_columns(rows: DataFrame, schema: StructType, given: Mapping[str, Column]) -> DataFrame:
-    """Return rows in the columns of a schema; those that are not given are null."""
+    """Project rows onto a schema. Columns missing from `given` are null."""
     return rows.select(*(converted(given.get(field.name), field) for field in schema.fields))
 
 
 def converted(given: Column | str | None, field: StructField) -> Column:
-    """Return a column, or that of a name, in a field's name and type; null if none is given.
+    """Cast and rename a column to match `field`. None gives a null column.
 
-    Each part of a column is a message to the JVM: an expression in SQL is one.
+    One SQL expression is a single call to the JVM, whereas each Column method is a separate call.
     """
     kind = field.dataType.simpleString()
     if isinstance(given, Column):

@@ -1,4 +1,4 @@
-"""The errors of Spark and of storages, in a line."""
+"""Classifies Spark and storage errors, and shortens them to one line."""
 
 import re
 
@@ -6,25 +6,25 @@ from py4j.protocol import Py4JJavaError
 from pyspark.errors import PySparkException
 
 SPARK_ERRORS = (PySparkException, Py4JJavaError)
-"""What a failed job raises; the latter if Spark has no class of its own for the cause."""
+"""Raised by a failed job. Py4JJavaError is used when Spark has no class for the cause."""
 
 _LONGEST = 300
 _UNREADABLE = re.compile(r"FAILED_READ_FILE|\bat org\.apache\.parquet\.|\bHistoryUnreadable\b")
-_OF_WORKER = re.compile(r"\bHistoryUnreadable: (.+)")
+_WORKER_ERROR = re.compile(r"\bHistoryUnreadable: (.+)")
 
 
 def is_unreadable(error: Exception) -> bool:
-    """Tell whether a job failed because a file of the history could not be read."""
+    """Return whether a job failed because a history file could not be read."""
     return _UNREADABLE.search(str(error)) is not None
 
 
 def first_line(error: BaseException) -> str:
-    """Return the first line of an error's message, shortened; of a Java error, of its cause's."""
-    words = str(error)
+    """Return the shortened first line of an error's message, or of its Java cause."""
+    message = str(error)
     if isinstance(error, Py4JJavaError):
-        # Its own first line names no cause; the Java exception does.
-        words = error.java_exception.getMessage() or ""
-    of_worker = _OF_WORKER.search(words)
-    if of_worker is not None:
-        return of_worker[1][:_LONGEST]
-    return (words.strip().splitlines() or [type(error).__name__])[0][:_LONGEST]
+        # Py4J's own first line does not name the cause.
+        message = error.java_exception.getMessage() or ""
+    worker_error = _WORKER_ERROR.search(message)
+    if worker_error is not None:
+        return worker_error[1][:_LONGEST]
+    return (message.strip().splitlines() or [type(error).__name__])[0][:_LONGEST]

@@ -1,7 +1,7 @@
-"""Hadoop's own file systems, opened by the driver's JVM, where pyarrow has none for a scheme.
+"""Access to Hadoop file systems through the driver's JVM, for schemes that pyarrow lacks.
 
-Files pass through this machine's disk, whole: run folders have small files, and what is large there
-is read by Spark.
+Whole files are staged on the local disk. That is acceptable because Spark itself reads the large
+files of a run folder.
 """
 
 import io
@@ -20,10 +20,10 @@ from verifiers.spark import storage
 
 
 def hadoop_files(session: SparkSession, scheme: str, authority: str) -> pafs.FileSystem:
-    """Return a file system as the session's Hadoop client opens it.
+    """Open a file system with the session's Hadoop client.
 
     Raises:
-        EnvironmentBroken: the client does not know the scheme, or cannot reach the storage.
+        EnvironmentBroken: the scheme is unknown, or the storage is unreachable.
     """
     root = f"{scheme}://{authority}/"
     jvm: Any = session.sparkContext._jvm
@@ -33,25 +33,21 @@ def hadoop_files(session: SparkSession, scheme: str, authority: str) -> pafs.Fil
     except Py4JJavaError as error:
         why = error.java_exception.getMessage()
         raise EnvironmentBroken(
-            f"Spark cannot open {root} ({why}): is what it takes among its jars "
-            "(spark.jars.packages), and its settings among Hadoop's (HADOOP_CONF_DIR)?"
+            f"Spark cannot open {root} ({why}). Check that the connector is in "
+            "spark.jars.packages and that its settings are in HADOOP_CONF_DIR."
         ) from error
-    return pafs.PyFileSystem(_Files(jvm, opened, root))
+    return pafs.PyFileSystem(_HadoopHandler(jvm, opened, root))
 
 
 def reject_unknown(session: SparkSession, name: str) -> None:
-    """Reject what Spark cannot open, before a job fails on it.
-
-    Raises:
-        EnvironmentBroken: Spark lacks what it takes.
-    """
+    """Raise EnvironmentBroken if Spark cannot open the URI, before a job fails on it."""
     if storage.is_uri(name):
         scheme, _, rest = storage.spark_name(name).partition("://")
         hadoop_files(session, scheme, rest.partition("/")[0])
 
 
-class _Files(pafs.FileSystemHandler):  # type: ignore[misc]  # its base has no types
-    """What pyarrow asks of a file system, asked of Hadoop's."""
+class _HadoopHandler(pafs.FileSystemHandler):  # type: ignore[misc]  # its base has no types
+    """Implements pyarrow's file system interface on top of Hadoop's."""
 
     def __init__(self, jvm: Any, opened: Any, root: str) -> None:  # noqa: ANN401  (Java's)
         self._jvm, self._opened, self._root = jvm, opened, root
@@ -105,7 +101,7 @@ class _Files(pafs.FileSystemHandler):  # type: ignore[misc]  # its base has no t
             self._call(
                 self._opened.copyToLocalFile, remove, self._path(path), self._local(copy), raw
             )
-            # It can be read as long as it is open.
+            # The open handle stays readable after the folder is deleted.
             return pa.PythonFile(copy.open("rb"), mode="r")
 
     open_input_stream = open_input_file
@@ -120,7 +116,7 @@ class _Files(pafs.FileSystemHandler):  # type: ignore[misc]  # its base has no t
                 remove, replace, self._local(Path(draft)), self._path(path),
             )  # fmt: skip
 
-        return pa.PythonFile(_Draft(draft, store), mode="w")
+        return pa.PythonFile(_UploadOnClose(draft, store), mode="w")
 
     def _unsupported(self, *_: object) -> None:
         raise NotImplementedError
@@ -149,15 +145,14 @@ class _Files(pafs.FileSystemHandler):  # type: ignore[misc]  # its base has no t
             raise OSError(f"{java.getClass().getSimpleName()}: {java.getMessage()}") from error
 
 
-class _Draft(io.FileIO):
-    """A file of this machine that is stored elsewhere when it is closed."""
+class _UploadOnClose(io.FileIO):
+    """A local file that is uploaded when it is closed."""
 
     def __init__(self, path: str, store: Callable[[], None]) -> None:
         super().__init__(path, "wb")
         self._store = store
 
     def close(self) -> None:
-        """Close the file, then store it."""
         if not self.closed:
             super().close()
             self._store()

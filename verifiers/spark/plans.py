@@ -1,4 +1,4 @@
-"""Plans that stay short: Spark resolves all of a plan again whenever a frame is made from it."""
+"""Keeps query plans short, because Spark re-analyses the whole plan for each derived DataFrame."""
 
 from collections.abc import Sequence
 from typing import Any
@@ -8,10 +8,7 @@ from pyspark.sql.classic.dataframe import DataFrame as ClassicDataFrame
 
 
 def union(frames: Sequence[DataFrame]) -> DataFrame:
-    """Return the rows of frames that have the same columns, by their names.
-
-    With `unionByName`, frame after frame, the time grows with the square of their number.
-    """
+    """Union DataFrames by column name in one step. Chained `unionByName` takes quadratic time."""
     first, *others = frames
     if not others:
         return first
@@ -23,27 +20,27 @@ def union(frames: Sequence[DataFrame]) -> DataFrame:
 
 
 def keep(frame: DataFrame) -> DataFrame:
-    """Return a frame that holds its rows from the first job that needs them until `unpersist`.
+    """Cache a DataFrame from its first use until `unpersist`, and hide its lineage.
 
-    What is made from it has its rows in its plan; with `persist` it has all that made them, which
-    is resolved and searched for kept rows again and again.
+    Derived plans refer directly to the cached rows. With plain `persist` they contain the whole
+    lineage, which Spark analyses and matches against the cache every time.
     """
     frame.persist()
-    return _Kept(frame, _planned(frame, frame._jdf.queryExecution().withCachedData()))
+    return _CachedFrame(frame, _planned(frame, frame._jdf.queryExecution().withCachedData()))
 
 
-class _Kept(ClassicDataFrame):
-    def __init__(self, made_by: DataFrame, rows: Any) -> None:  # noqa: ANN401  (of Java)
-        super().__init__(rows, made_by.sparkSession)
-        self._made_by = made_by
+class _CachedFrame(ClassicDataFrame):
+    def __init__(self, source: DataFrame, rows: Any) -> None:  # noqa: ANN401  (a Java object)
+        super().__init__(rows, source.sparkSession)
+        self._source = source
 
     def unpersist(self, blocking: bool = False) -> DataFrame:  # noqa: FBT001, FBT002  (as Spark's)
-        """Give the memory back; whoever goes on using the rows has them made again."""
-        self._made_by.unpersist(blocking)
+        """Free the cached rows. Any later use recomputes them."""
+        self._source.unpersist(blocking)
         return self
 
 
-def _planned(like: DataFrame, plan: Any) -> Any:  # noqa: ANN401  (both of Java)
+def _planned(like: DataFrame, plan: Any) -> Any:  # noqa: ANN401  (Java objects)
     session = like.sparkSession
     jvm: Any = session.sparkContext._jvm
     dataset = getattr(jvm, "org.apache.spark.sql.classic.Dataset")

@@ -1,8 +1,8 @@
-"""The Spark session: tuned for one machine, or with a cluster's own settings.
+"""Starts the Spark session: tuned for one machine, or with a cluster's own settings.
 
-Half of the time of a short verification goes into loading ten thousand classes into Spark's JVM.
-`verifiers.judging.warm_up` makes an archive of them in the cache folder, which every later JVM on
-this machine maps.
+A short verification spends half its time loading about 10,000 JVM classes.
+`verifiers.judging.warm_up` writes a class data sharing archive to the cache folder, which later
+JVMs on this machine map instead.
 """
 
 import hashlib
@@ -36,13 +36,13 @@ _LOG = logging.getLogger(__name__)
 
 LOCAL_MASTER = "local[*]"
 HEAP_MIB = 2048
-"""Heap of the local JVM, MiB; it is driver and executor in one."""
+"""Heap of the local JVM, which is both driver and executor."""
 TINY_ROWS = 10_000
-"""Compiling the plans for a shorter history takes longer than interpreting them."""
+"""Below this, generating code for a plan takes longer than interpreting it."""
 FEW_ROWS = 1_000_000
-"""A shorter history is not divided."""
+"""Below this, a history is processed in one partition."""
 MANY_ROWS = 50_000_000
-"""Reading a shorter history takes less time than adapting a plan to it."""
+"""Below this, adaptive query execution costs more time than it saves."""
 OLDEST_JAVA = 17
 _VERSION = re.compile(r'version "(?:1\.)?(\d+)')
 _USUAL_PLACES = ("/usr/lib/jvm/default-java", "/usr/lib/jvm/java-21-openjdk-amd64",
@@ -52,17 +52,15 @@ _USUAL_PLACES = ("/usr/lib/jvm/default-java", "/usr/lib/jvm/java-21-openjdk-amd6
 def open_session(
     master: str | None = None, *, heap_mib: int = HEAP_MIB, archive_to: Path | None = None
 ) -> SparkSession:
-    """Return a session whose time zone is UTC, starting a JVM if this process has none.
+    """Return a session in UTC, starting a JVM if this process has none.
 
     Args:
-        master: any Spark master; None is all cores of this machine. Settings of a master other
-            than a local one are left to its own configuration.
-        heap_mib: heap of a local JVM, MiB.
-        archive_to: a local JVM writes a class archive to this file when it ends; None lets it use
-            the archive there is.
+        master: any Spark master; None uses all local cores. A remote master keeps its own settings.
+        heap_mib: heap of a local JVM.
+        archive_to: where a local JVM writes a class archive on exit; None uses the existing one.
 
     Raises:
-        EnvironmentBroken: there is no Java of version 17 or later, or Spark did not start.
+        EnvironmentBroken: Java 17 or later is missing, or Spark did not start.
     """
     wanted = master or LOCAL_MASTER
     active = SparkSession.getActiveSession()
@@ -72,76 +70,75 @@ def open_session(
     os.environ["JAVA_HOME"] = str(java.parent.parent)
     # Unless this is set, workers use the first `python3` on the PATH.
     os.environ.setdefault("PYSPARK_PYTHON", sys.executable)
-    # Workers on this machine import our packages even if they are not installed.
-    ours = str(Path(__file__).parents[2])
+    # Let local workers import this project's packages even if they are not installed.
+    project_root = str(Path(__file__).parents[2])
     known = os.environ.get("PYTHONPATH", "").split(os.pathsep)
-    os.environ["PYTHONPATH"] = os.pathsep.join(dict.fromkeys([ours, *filter(None, known)]))
+    os.environ["PYTHONPATH"] = os.pathsep.join(dict.fromkeys([project_root, *filter(None, known)]))
     if wanted.startswith("local"):
         # Spark resolves this machine's name and fails if it does not resolve.
         os.environ.setdefault("SPARK_LOCAL_HOSTNAME", "localhost")
-    archive = [f'"-XX:ArchiveClassesAtExit={archive_to}"'] if archive_to else use_of_archive(java)
+    archive = [f'"-XX:ArchiveClassesAtExit={archive_to}"'] if archive_to else archive_options(java)
     conf = _configuration(wanted, heap_mib, archive)
-    # The JVM inherits the file and may go on writing to it; it is read only if the start fails.
+    # The JVM inherits this file and may keep writing to it. It is read only if startup fails.
     with tempfile.NamedTemporaryFile(prefix="kafka-chaos-spark-", suffix=".log") as log:
         try:
-            # If a master never answers, the context starts and is stopped a minute later.
+            # If the master never responds, the context still starts, and stops a minute later.
             session = SparkSession(_start(conf, log))
         except Exception as error:
-            why = _last_words(log) or first_line(error)
+            why = _startup_error(log) or first_line(error)
             raise EnvironmentBroken(
-                f"Spark did not start with master {wanted} ({why}): is that master running, and "
-                "does it take applications? Without --master this machine alone is used."
+                f"Spark did not start with master {wanted} ({why}). Check that the master is "
+                "running and accepts applications, or omit --master to run locally."
             ) from error
     jvm: Any = session.sparkContext._jvm
     if type(jvm) is JVMView:
-        jvm.__class__ = _KnownClasses
+        jvm.__class__ = _CachingJvmView
     if not wanted.startswith("local"):
         ship(session.sparkContext)
-    storage.open_others_by(lambda scheme, authority: hadoop_files(session, scheme, authority))
+    storage.set_fallback_opener(lambda scheme, authority: hadoop_files(session, scheme, authority))
     _LOG.debug("spark %s at %s", session.version, wanted)
     return session
 
 
 def archive_of(java: Path) -> Path:
-    """Return the path of the class archive for this Java and our PySpark, if it exists or not.
+    """Return the path of the class archive for this Java and PySpark. It may not exist yet.
 
-    Each version and each folder of Spark and Java has one of its own, because a JVM takes only one
-    that fits; if it does not fit, the JVM goes on without it.
+    The name depends on the versions and locations of both, because a JVM ignores an archive that
+    does not match.
     """
     home = java.resolve().parent.parent
     try:
         release = (home / "release").read_text(errors="replace")
     except OSError:
         release = ""
-    facts = "\n".join([pyspark.__version__, pyspark.__file__, str(home), release])
-    digest = hashlib.sha256(facts.encode()).hexdigest()[:12]
+    identity = "\n".join([pyspark.__version__, pyspark.__file__, str(home), release])
+    digest = hashlib.sha256(identity.encode()).hexdigest()[:12]
     return cache_folder() / f"spark-{pyspark.__version__}-{digest}.jsa"
 
 
-def use_of_archive(java: Path) -> list[str]:
-    """Return the JVM's options for using the archive; none if there is no archive."""
+def archive_options(java: Path) -> list[str]:
+    """Return the JVM options that enable the class archive, if it exists."""
     archive = archive_of(java)
     return [f'"-XX:SharedArchiveFile={archive}"'] if archive.is_file() else []
 
 
-class _KnownClasses(JVMView):  # type: ignore[misc]  # its base has no types
-    """A view of the JVM in which a class, and each of its static methods, is looked up once.
+class _CachingJvmView(JVMView):  # type: ignore[misc]  # its base has no types
+    """A JVM view that caches the lookups of classes and their static methods.
 
-    py4j asks the JVM for a class and for its method whenever our code names them. For a name that
-    is not qualified, as PySpark's `functions`, the JVM then searches all its jars for classes that
-    are not there. The plans of a short verification name some 2,400 of them: that took a third of
-    its time.
+    py4j repeats the lookup on every access. For an unqualified name, such as PySpark's `functions`,
+    the JVM then searches all its jars for classes that do not exist. A short verification makes
+    about 2,400 such lookups, which took a third of its time.
     """
 
     def __getattr__(self, name: str) -> Any:  # noqa: ANN401  (whatever Java has)
         found = super().__getattr__(name)
         if isinstance(found, JavaClass):
-            found = _KnownClass(found._fqn, found._gateway_client)
+            found = _CachingJavaClass(found._fqn, found._gateway_client)
             self.__dict__[name] = found
         return found
 
 
-class _KnownClass(JavaClass):  # type: ignore[misc]  # its base has no types
+class _CachingJavaClass(JavaClass):  # type: ignore[misc]  # its base has no types
     def __getattr__(self, name: str) -> Any:  # noqa: ANN401  (whatever the class has)
         member = super().__getattr__(name)
         if isinstance(member, JavaMember):
@@ -150,14 +147,11 @@ class _KnownClass(JavaClass):  # type: ignore[misc]  # its base has no types
 
 
 def ship(context: SparkContext) -> None:
-    """Send our packages to the workers of a cluster, once an application.
+    """Send this project's packages to a cluster's workers, once per application.
 
-    Where the workers have our packages installed, the sent ones come first, so that driver and
-    workers always have the same version. Libraries cannot be sent: workers need numpy, pyarrow,
-    crc32c and scipy, and the Python of the driver's minor version.
-
-    Args:
-        context: of the application; the archive lies in its own temporary folder.
+    The shipped copy takes precedence over an installed one, so driver and workers run the same
+    version. Libraries cannot be shipped: workers need numpy, pyarrow, crc32c, scipy and the
+    driver's minor version of Python.
     """
     folder = context._temp_dir
     if folder is None or (archive := Path(folder) / "kafka-chaos.zip").exists():
@@ -171,19 +165,19 @@ def ship(context: SparkContext) -> None:
 
 
 def is_local(session: SparkSession) -> bool:
-    """Tell whether all tasks of a session run on this machine, and see its disks."""
+    """Return whether all tasks run on this machine and can read its disks."""
     return str(session.sparkContext.master).startswith("local")
 
 
 @contextmanager
 def in_service(session: SparkSession) -> Iterator[None]:
-    """Raise EnvironmentBroken if the session ended, instead of the error that this caused.
+    """Replace an error caused by the end of the session with one that explains it.
 
-    A master that never answered looks the same: Spark starts, tries for a minute, and gives up.
+    This also covers a master that never responds: Spark starts, retries for a minute and stops.
 
     Raises:
-        EnvironmentBroken: the master went away while it was needed.
-        SparkEnded: so did the JVM of a local session.
+        EnvironmentBroken: the master became unreachable.
+        SparkEnded: the JVM of a local session exited.
     """
     master = session.sparkContext.master
 
@@ -192,39 +186,39 @@ def in_service(session: SparkSession) -> Iterator[None]:
         try:
             return java is None or bool(java.sc().isStopped())
         except (OSError, Py4JError):
-            # The JVM itself does not answer.
+            # The JVM itself does not respond.
             return True
 
-    def gone() -> EnvironmentBroken:
+    def session_error() -> EnvironmentBroken:
         if is_local(session):
             return SparkEnded(
-                f"The JVM of Spark ended while a run was verified ({_exit_status()}), for want of "
-                "memory perhaps: verify the run again."
+                f"Spark's JVM stopped during verification ({_exit_status()}), possibly because it "
+                "ran out of memory. Verify the run again."
             )
         return EnvironmentBroken(
-            f"The Spark master {master} cannot be reached, or went away: is it running, and does "
-            "it take this application? Without --master the verifier runs on this machine alone."
+            f"The Spark master {master} cannot be reached. Check that it is running and accepts "
+            "this application, or omit --master to run locally."
         )
 
     try:
         yield
     except Exception as error:
         if has_ended():
-            raise gone() from error
+            raise session_error() from error
         raise
     if has_ended():
-        raise gone()
+        raise session_error()
 
 
 def _exit_status() -> str:
     gateway = SparkContext._gateway
     status = None if gateway is None else gateway.proc.poll()
-    return "it still runs" if status is None else f"exit status {status}"
+    return "the process is still running" if status is None else f"exit status {status}"
 
 
 @contextmanager
 def tuned(session: SparkSession, *, rows: int) -> Iterator[None]:
-    """Tune a local session for so many rows; restore its settings afterwards."""
+    """Tune a local session for a history of `rows` rows, and restore its settings on exit."""
     wanted: dict[str, str] = {}
     if is_local(session) and rows < MANY_ROWS:
         parts = 1 if rows < FEW_ROWS else session.sparkContext.defaultParallelism
@@ -233,7 +227,7 @@ def tuned(session: SparkSession, *, rows: int) -> Iterator[None]:
             "spark.sql.shuffle.partitions": str(parts),
         }
         if rows < FEW_ROWS:
-            # Filters that follow from others spare a short history nothing.
+            # Inferred filters do not pay off for a short history.
             wanted["spark.sql.constraintPropagation.enabled"] = "false"
         if rows < TINY_ROWS:
             wanted["spark.sql.codegen.wholeStage"] = "false"
@@ -250,10 +244,10 @@ def tuned(session: SparkSession, *, rows: int) -> Iterator[None]:
 
 
 def find_java() -> Path:
-    """Return a Java executable of version 17 or later: JAVA_HOME's, the PATH's, or Debian's.
+    """Return a Java 17+ executable from JAVA_HOME, the PATH or Debian's default locations.
 
     Raises:
-        EnvironmentBroken: there is none; the message says how to get one.
+        EnvironmentBroken: none was found.
     """
     found: list[str] = []
     chosen, on_path = os.environ.get("JAVA_HOME"), shutil.which("java")
@@ -277,12 +271,12 @@ def _version_of(java: Path) -> int | None:
     if not java.is_file():
         return None
     try:
-        answer = subprocess.run(  # noqa: S603  (a path we found, and no input of anybody's)
+        process = subprocess.run(  # noqa: S603  (the path is not untrusted input)
             [str(java), "-version"], capture_output=True, text=True, timeout=20, check=False
         )
     except (OSError, subprocess.TimeoutExpired):
         return None
-    match = _VERSION.search(answer.stderr + answer.stdout)
+    match = _VERSION.search(process.stderr + process.stdout)
     return int(match[1]) if match else None
 
 
@@ -292,9 +286,9 @@ def _configuration(master: str, heap_mib: int, archive: Sequence[str]) -> SparkC
         .setMaster(master)
         .setAppName("kafka-chaos verify")
         .set("spark.sql.session.timeZone", "UTC")
-        # Otherwise every column records where our code made it, by five calls to Java.
+        # Otherwise every column records its Python call site, at five JVM calls each.
         .set("spark.python.sql.dataFrameDebugging.enabled", "false")
-        # Nor is each plan written out in words.
+        # Do not render each plan as a string either.
         .set("spark.sql.maxPlanStringLength", "0")
         .set("spark.sql.ui.explainMode", "simple")
     )
@@ -329,7 +323,7 @@ def _configuration(master: str, heap_mib: int, archive: Sequence[str]) -> SparkC
 
 
 def _s3a_settings() -> dict[str, str]:
-    """Return what Hadoop's client of S3 does not take from the variables that pyarrow's takes."""
+    """Translate the AWS variables that pyarrow reads but Hadoop's S3 client ignores."""
     settings: dict[str, str] = {}
     region = os.environ.get("AWS_REGION") or os.environ.get("AWS_DEFAULT_REGION")
     if region:
@@ -345,15 +339,15 @@ def _start(conf: SparkConf, log: IO[bytes]) -> SparkContext:
     if SparkContext._gateway is not None or SparkContext._active_spark_context is not None:
         # This process has a JVM already and cannot start a second one.
         return SparkContext.getOrCreate(conf)
-    # The JVM's messages (incubator modules, host names) go to a file: they matter only if the start
-    # fails, and the console is for the verdict.
+    # Send the JVM's output (incubator modules, host names) to a file. It only matters if startup
+    # fails, and would clutter the console.
     gateway = launch_gateway(  # type: ignore[no-untyped-call]  # the library has no types
         conf, popen_kwargs={"stdout": log, "stderr": log}
     )
     return SparkContext(gateway=gateway, conf=conf)
 
 
-def _last_words(log: IO[bytes]) -> str:
+def _startup_error(log: IO[bytes]) -> str:
     try:
         lines = Path(log.name).read_text(errors="replace").strip().splitlines()
     except OSError:

@@ -1,12 +1,12 @@
-"""Storage: files and folders on any storage that Spark reads, by their names.
+"""File access by name on any storage that Spark can read.
 
-A name is a path of this machine, or a URI: `hdfs://`, `s3a://` or `s3://`, or any other that Spark
-knows. Python opens files through pyarrow's file systems, on the driver and in tasks alike; the
-file systems of Hadoop that pyarrow does not know are opened by the driver's JVM
-(`verifiers.spark.hadoop`), and in tasks by Spark's own reader only.
+A name is a local path or a URI: `hdfs://`, `s3a://`, `s3://` or any other scheme that Spark
+supports. The driver and the tasks open files through pyarrow. For a Hadoop file system that pyarrow
+lacks, the driver uses its JVM (`verifiers.spark.hadoop`), and tasks can only use Spark's own
+reader.
 
-What is written appears whole or not at all: a draft of a name that nobody else uses is renamed, and
-an object store shows an object only when it is complete.
+Writes are atomic: a uniquely named temporary file is renamed, and an object store only exposes
+complete objects.
 """
 
 import io
@@ -32,39 +32,35 @@ from verifiers.spark.errors import first_line
 _URI = re.compile(r"([a-zA-Z][a-zA-Z0-9+.-]+):/+")
 _S3 = frozenset({"s3", "s3a"})
 _OBJECT_STORES = frozenset({*_S3, "gs", "gcs", "abfs", "abfss"})
-"""Their schemes: nothing is renamed there, and a folder is a common beginning of names."""
+"""Schemes without rename, where a folder is only a name prefix."""
 
 ERRORS = (OSError, RuntimeError, pa.ArrowException)
-"""What opening, reading and writing raises if a storage fails; hdfs-native raises the second."""
+"""Raised when a storage operation fails. hdfs-native raises RuntimeError."""
 
 _AT_ONCE = 8
-"""So many files are copied at the same time."""
+"""Number of files copied in parallel."""
 _COPIED_BYTES = 4 << 20
 _CONNECT_S = 20
 
 _LOCAL = pafs.LocalFileSystem()
 _others: list[Callable[[str, str], pafs.FileSystem]] = []
-"""What opens a file system that pyarrow does not know, by its scheme and authority."""
+"""The fallback opener for file systems that pyarrow lacks, if one is registered."""
 
 
-def open_others_by(opener: Callable[[str, str], pafs.FileSystem]) -> None:
-    """Let this process open file systems that pyarrow does not know.
-
-    Args:
-        opener: returns a file system by the scheme and the authority of a URI.
-    """
+def set_fallback_opener(opener: Callable[[str, str], pafs.FileSystem]) -> None:
+    """Register `opener(scheme, authority)` for the file systems that pyarrow lacks."""
     _others[:] = [opener]
     _filesystem.cache_clear()
 
 
 def is_uri(name: str) -> bool:
-    """Tell whether a name is that of something that does not lie on this machine's disks."""
+    """Return whether a name refers to remote storage. A `file:` URI does not."""
     match = _URI.match(name)
     return match is not None and match[1].lower() != "file"
 
 
 def name_of(given: Path | str) -> str:
-    """Return the name of what a person names: an absolute path, or a URI without a last slash."""
+    """Normalise user input to an absolute path, or to a URI without a trailing slash."""
     text = str(given)
     match = _URI.match(text)
     if match is None:
@@ -75,25 +71,23 @@ def name_of(given: Path | str) -> str:
 
 
 def join(name: str, *parts: str) -> str:
-    """Return the name of something below a folder."""
     return "/".join([name.rstrip("/"), *parts])
 
 
 def root_of(name: str) -> str:
-    """Return what stands for the storage that something lies on."""
+    """Return the scheme and authority, which identify the storage."""
     return "file:" if not is_uri(name) else ":".join(_parts(name)[:2])
 
 
 def last_part(name: str) -> str:
-    """Return the last part of a name, that of a file or folder within its own folder."""
     return name.rstrip("/").rpartition("/")[2]
 
 
 def spark_name(name: str) -> str:
-    """Return the URI by which Spark reads and writes it.
+    """Return the URI to pass to Spark.
 
-    Spark takes a path without a scheme for one of its default file system, which need not be that
-    of this machine. What pyarrow calls s3, Hadoop calls s3a.
+    Spark resolves a path without a scheme against its default file system, which may not be local.
+    Hadoop's name for s3 is s3a.
     """
     if not is_uri(name):
         return f"file://{name}"
@@ -102,15 +96,15 @@ def spark_name(name: str) -> str:
 
 
 def opens_in_tasks(name: str) -> bool:
-    """Tell whether a Spark task can open it by pyarrow."""
+    """Return whether a Spark task can open the name with pyarrow."""
     return not is_uri(name) or _parts(name)[0] in {"hdfs", *_OBJECT_STORES}
 
 
 def filesystem(name: str) -> tuple[pafs.FileSystem, str]:
-    """Return the file system in which something lies, and its path there.
+    """Return a name's file system, and its path there.
 
     Raises:
-        EnvironmentBroken: what it takes to open the file system is not installed, or not reachable.
+        EnvironmentBroken: the client library is missing, or the storage is unreachable.
     """
     if not is_uri(name):
         return _LOCAL, name
@@ -143,9 +137,7 @@ def _filesystem(scheme: str, authority: str) -> pafs.FileSystem:
         except (OSError, pa.ArrowException, NotImplementedError) as error:
             raise _unreachable(name, error) from error
     if not _others:
-        raise EnvironmentBroken(
-            f"Only Spark opens {scheme}:// here, and Spark has not been started."
-        )
+        raise EnvironmentBroken(f"Only Spark can open {scheme}://, and Spark has not been started.")
     return _others[0](scheme, authority)
 
 
@@ -154,13 +146,13 @@ def _hdfs(authority: str) -> pafs.FileSystem:
         from hdfs_native.fsspec import HdfsFileSystem
     except ImportError as error:
         raise EnvironmentBroken(
-            "Reading hdfs:// takes the package hdfs-native: pip install 'kafka-chaos[hdfs]'."
+            "Reading hdfs:// requires the package hdfs-native: pip install 'kafka-chaos[hdfs]'."
         ) from error
 
     host, _, port = authority.partition(":")
     try:
         if port:
-            # The client goes on trying for minutes.
+            # Probe first: the HDFS client would retry for minutes.
             socket.create_connection((host, int(port)), _CONNECT_S).close()
         native = HdfsFileSystem(host or None, int(port) if port else None, skip_instance_cache=True)
     except (OSError, ValueError, RuntimeError) as error:
@@ -175,29 +167,25 @@ def _hdfs(authority: str) -> pafs.FileSystem:
 
 def _unreachable(name: str, error: BaseException) -> EnvironmentBroken:
     return EnvironmentBroken(
-        f"{name} cannot be used ({first_line(error)}): does it exist, is it up, and may this user "
-        "read and write there? See docs/scaling.md for what each storage needs."
+        f"{name} cannot be used ({first_line(error)}). Check that it exists, is reachable, and is "
+        "readable and writable by this user. See docs/scaling.md for the requirements."
     )
 
 
 @contextmanager
 def reachable(name: str) -> Iterator[None]:
-    """Turn the errors of a storage into one sentence that names it.
-
-    Raises:
-        EnvironmentBroken: the storage did not answer, or refused.
-    """
+    """Convert storage errors to an EnvironmentBroken that names the storage."""
     try:
         yield
     except ERRORS as error:
         raise _unreachable(name, error) from error
 
 
-# -- what lies there -------------------------------------------------------------------------------
+# -- metadata --------------------------------------------------------------------------------------
 
 
 def kind_of(name: str) -> str | None:
-    """Return "file" or "folder", or None if there is nothing of that name."""
+    """Return "file" or "folder", or None if the name does not exist."""
     info = _info(name)
     if info.type == pafs.FileType.NotFound:
         return None
@@ -205,11 +193,7 @@ def kind_of(name: str) -> str | None:
 
 
 def size_bytes(name: str) -> int:
-    """Return the size of a file, bytes.
-
-    Raises:
-        FileNotFoundError: there is no such file.
-    """
+    """Raise FileNotFoundError unless the name is a file, and return its size."""
     info = _info(name)
     if not info.is_file:
         raise FileNotFoundError(f"There is no file {name}.")
@@ -222,7 +206,7 @@ def _info(name: str) -> pafs.FileInfo:
 
 
 def files_below(name: str) -> dict[str, int]:
-    """Return the sizes of all files below a folder, by their paths in it, in their order."""
+    """Return the size of every file under a folder, keyed and sorted by relative path."""
     opened, path = filesystem(name)
     found = opened.get_file_info(pafs.FileSelector(path, recursive=True, allow_not_found=True))
     begin = len(path.rstrip("/")) + 1
@@ -234,7 +218,7 @@ def files_below(name: str) -> dict[str, int]:
 
 
 def open_input(name: str) -> IO[bytes]:
-    """Open a file for reading from any place in it."""
+    """Open a file for seekable reading."""
     if not is_uri(name):
         return Path(name).open("rb")
     opened, path = filesystem(name)
@@ -244,18 +228,17 @@ def open_input(name: str) -> IO[bytes]:
 def open_parquet(name: str, **options: Any) -> pq.ParquetFile:  # noqa: ANN401  (pyarrow's own)
     """Open a Parquet file; options are those of `pyarrow.parquet.ParquetFile`."""
     opened, path = filesystem(name)
-    # Where a read takes a round trip, the columns of a row group are fetched together.
+    # On remote storage, fetch a row group's columns together to save round trips.
     return pq.ParquetFile(path, filesystem=opened, pre_buffer=is_uri(name), **options)
 
 
 def parquet_footer(name: str) -> pq.FileMetaData:
-    """Return the footer of a Parquet file."""
     opened, path = filesystem(name)
     return pq.read_metadata(path, filesystem=opened)
 
 
 def parquet_footers(names: Sequence[str]) -> Iterator[pq.FileMetaData]:
-    """Yield the footers of Parquet files, in their order; of files elsewhere, read together."""
+    """Yield the footers of Parquet files in order. Remote files are read in parallel."""
     if not any(map(is_uri, names)):
         yield from map(parquet_footer, names)
         return
@@ -264,24 +247,20 @@ def parquet_footers(names: Sequence[str]) -> Iterator[pq.FileMetaData]:
 
 
 def read_parquet(name: str, columns: list[str] | None = None) -> pa.Table:
-    """Return a Parquet file, or some of its columns."""
     with open_parquet(name) as file:
         return file.read(columns=columns)
 
 
 def fetch(name: str, target: Path) -> None:
-    """Copy a file to a path of this machine, whose folder is made if need be."""
+    """Copy a file to a local path, creating its folder if needed."""
     target.parent.mkdir(parents=True, exist_ok=True)
     with open_input(name) as source, target.open("wb") as copy:
         shutil.copyfileobj(source, copy, _COPIED_BYTES)
 
 
 @contextmanager
-def at_hand(name: str) -> Iterator[Path]:
-    """Give a path of this machine under which a file can be read, as long as that is needed.
-
-    A file that lies elsewhere is copied for so long; the copy has its name.
-    """
+def local_copy(name: str) -> Iterator[Path]:
+    """Yield a local path for a file. A remote file is copied temporarily, under the same name."""
     if not is_uri(name):
         yield Path(name)
         return
@@ -292,7 +271,7 @@ def at_hand(name: str) -> Iterator[Path]:
 
 
 def fetch_all(files: Mapping[str, Path]) -> None:
-    """Copy many files to paths of this machine, by their names."""
+    """Copy files to local paths in parallel."""
     with ThreadPoolExecutor(_AT_ONCE, "fetch") as pool:
         list(pool.map(fetch, files.keys(), files.values()))
 
@@ -301,14 +280,14 @@ def fetch_all(files: Mapping[str, Path]) -> None:
 
 
 def make_folder(name: str) -> None:
-    """Make a folder, and those that it lies in; an object store has none, and none is made."""
+    """Create a folder and its parents. Does nothing on an object store."""
     opened, path = filesystem(name)
     if not _is_object_store(name):
         opened.create_dir(path, recursive=True)
 
 
 def remove(name: str) -> None:
-    """Remove a file, or a folder and all that is in it; nothing happens if there is none."""
+    """Remove a file, or a folder recursively. Does nothing if the name does not exist."""
     opened, path = filesystem(name)
     kind = opened.get_file_info(path).type
     if kind == pafs.FileType.File:
@@ -324,12 +303,12 @@ def parquet_writer(name: str, schema: pa.Schema, **options: Any) -> pq.ParquetWr
 
 
 def unused(folder: str, stem: str, suffix: str) -> str:
-    """Return a name in a folder that no other task, and no other attempt of this one, uses."""
+    """Return a name in a folder that is unique across tasks and task attempts."""
     return join(folder, f"{stem}-{uuid.uuid4().hex}{suffix}")
 
 
 def put(source: Path, name: str) -> None:
-    """Copy a file of this machine to where it is named; readers see all of it or nothing."""
+    """Copy a local file to `name` atomically."""
     opened, path = filesystem(name)
     if _is_object_store(name):
         _copy(source, opened, path)
@@ -337,7 +316,7 @@ def put(source: Path, name: str) -> None:
     try:
         _put(source, opened, path)
     except ERRORS:
-        # Where a DataNode dies, Hadoop's own client goes on with the others.
+        # Fall back to Hadoop's own client, which can continue after a DataNode fails.
         if not (is_uri(name) and _others):
             raise
         scheme, authority, _ = _parts(name)
@@ -363,29 +342,29 @@ def _copy(source: Path, opened: pafs.FileSystem, path: str) -> None:
 
 
 def put_all(files: Mapping[Path, str]) -> None:
-    """Copy many files of this machine to where they are named."""
+    """Copy local files to their names in parallel."""
     with ThreadPoolExecutor(_AT_ONCE, "put") as pool:
         list(pool.map(put, files.keys(), files.values()))
 
 
 def move_file(source: str, target: str) -> None:
-    """Give a file another name on the same storage; what had that name is replaced."""
+    """Rename a file within one storage, replacing the target."""
     opened, path = filesystem(source)
     opened.move(path, filesystem(target)[1])
 
 
 def replace_folder(source: str, target: str) -> None:
-    """Move a folder to another name, also from this machine to a storage; replace what is there."""
+    """Move a folder, replacing the target. A local source may have a remote target."""
     remove(target)
     if not is_uri(source) and is_uri(target):
-        # Spark writes checksums of its own beside files of this machine.
+        # Skip the checksum files that Spark writes next to local files.
         files = [file for file in files_below(source) if not last_part(file).startswith(".")]
         put_all({Path(source) / file: join(target, file) for file in files})
         shutil.rmtree(source)
         return
     opened, path = filesystem(source)
     if _is_object_store(source):
-        # Only objects have names there.
+        # An object store has no folders to rename.
         for file in files_below(source):
             move_file(join(source, file), join(target, file))
         return

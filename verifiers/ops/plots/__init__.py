@@ -1,5 +1,5 @@
-"""The plots of op histories: what was not yet seen, how far behind polls were, and in which order.
+"""Plots of op histories: unseen values, poll lag, and record order around violations.
 
-Spark thins each series to what a picture can show (axes, unseen, lags, orders); the rest draws.
-Nothing here has a part in a verdict, and nothing of it costs anything unless plots are asked for.
+Spark downsamples each series (axes, unseen, lag_series, orders), and the other modules draw SVG.
+Plots never affect a verdict, and are computed only on request.
 """

@@ -1,4 +1,4 @@
-"""The axes of the plots of op histories: from when to when, and when the drain began."""
+"""The horizontal axis of an op history's plots: its range, and the start of the final polls."""
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
@@ -11,15 +11,15 @@ from verifiers.spark.arrow import frame_of
 from verifiers.spark.columns import BOOL, DOUBLE, INT, LONG, declared
 
 AXES_SCHEMA = declared(run=INT, timed=BOOL, low=LONG, width=DOUBLE)
-"""The axis of each history: whether it is one of time, where it begins, and how wide a bin is."""
+"""Each history's axis: whether it shows time, where it starts, and its bin width."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Axis:
-    """The horizontal axis of a history's plots: time in ns, or indices of completions if not timed.
+    """A horizontal axis, in ns if `timed` and otherwise in completion indices.
 
-    `drain` is where polls went on and nothing was sent any more; None if no OK poll or transaction
-    was invoked after the last send.
+    `drain` is the point after which there are only polls; None if no OK poll or transaction was
+    invoked after the last send.
     """
 
     timed: bool
@@ -30,7 +30,7 @@ class Axis:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Axes:
-    """The axes of one history: when ops completed, and time, which is None if no op has a time."""
+    """`moments` is the axis for completions. `times` is None if no op has a time."""
 
     moments: Axis
     times: Axis | None
@@ -77,13 +77,13 @@ def axes_of(ops: DataFrame, mops: DataFrame) -> Mapping[int, Axes]:
 
 
 def axes_frame(spark: SparkSession, axes: Iterable[tuple[int, Axis]], *, bins: int) -> DataFrame:
-    """Return axes as a frame, each divided into so many bins: AXES_SCHEMA."""
+    """Return the axes as a DataFrame (AXES_SCHEMA), each divided into `bins` bins."""
     rows = [(run, axis.timed, axis.low, max(axis.high - axis.low, 1) / bins) for run, axis in axes]
     return F.broadcast(frame_of(spark, rows, AXES_SCHEMA))
 
 
 def bin_of(x: Column, bins: int) -> Column:
-    """Return the bin in which a place of the axis lies, from 0; ends are kept within."""
-    # As doubles, since times may be anything that 64 bits hold.
+    """Return the 0-based bin of `x`, clamped to the axis."""
+    # Use doubles: times may be any 64-bit integers, so their difference could overflow.
     share = (x.cast("double") - F.col("low").cast("double")) / F.col("width")
     return F.greatest(F.lit(0), F.least(F.lit(bins - 1), F.floor(share))).cast("int")

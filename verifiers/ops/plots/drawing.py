@@ -1,7 +1,4 @@
-"""Drawing the plots of op histories beside their verification, which it never disturbs.
-
-Each history has a folder with its pictures and a page of them all.
-"""
+"""Writes the plots of op histories: a folder of SVG files and an HTML page per history."""
 
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
@@ -10,14 +7,14 @@ import jinja2
 
 from harness.core.run_dir import write_atomically
 from verifiers.checking.crashes import Crashes
-from verifiers.ops.checking import OpChecked
+from verifiers.ops.checking import BatchResults
 from verifiers.ops.judgement import HistoryVerdict
-from verifiers.ops.plots.lag_picture import TITLES, lag_picture
-from verifiers.ops.plots.names import safe_names
-from verifiers.ops.plots.order_picture import order_picture
+from verifiers.ops.plots.file_names import safe_names
+from verifiers.ops.plots.lag_plot import TITLES, lag_plot
+from verifiers.ops.plots.order_plot import order_plot
 from verifiers.ops.plots.plane import palette
 from verifiers.ops.plots.series import Series, series_of
-from verifiers.ops.plots.unseen_picture import unseen_picture
+from verifiers.ops.plots.unseen_plot import unseen_plot
 from verifiers.ops.reading import OpHistories
 from verifiers.report import units
 from verifiers.report.templates import page_template
@@ -28,42 +25,31 @@ _MOST_REASONS = 8
 def draw_plots(
     folder: Path,
     histories: OpHistories,
-    checked: OpChecked,
+    checked: BatchResults,
     verdicts: Sequence[HistoryVerdict],
-    tell: Callable[[str], None],
+    log: Callable[[str], None],
 ) -> None:
-    """Draw some histories, each into a folder of its name.
+    """Draw each history into its own subfolder. `histories` must still be open.
 
-    If that fails, a sentence says so and names the file of the traceback: plots have no part in a
-    verdict.
-
-    Args:
-        folder: in which the plots are written.
-        histories: those that can be read still.
-        checked: what was found in them.
-        verdicts: on them, in their order.
-        tell: called with each sentence about what was drawn, or why nothing was.
+    A failure does not affect the verdicts: it is logged with the name of the traceback file.
     """
-    tell("Gathering what the plots show.")
+    log("Computing the plots.")
     try:
         write_plots(folder, series_of(histories, checked), verdicts)
-    except Exception as error:  # noqa: BLE001  (whatever it is, the verdicts must be told)
+    except Exception as error:  # noqa: BLE001  (a plot must never block the verdicts)
         crashes = Crashes()
         crashes.note("plots", error, kind="drawing of", called="plots")
-        tell(crashes.sentences["plots"])
+        log(crashes.sentences["plots"])
     else:
-        tell(f"Plots: {folder / 'index.html'}")
+        log(f"Plots: {folder / 'index.html'}")
 
 
 def write_plots(
     folder: Path, series: Mapping[int, Series], verdicts: Sequence[HistoryVerdict]
 ) -> None:
-    """Write the pictures of some histories, a page for each, and one that leads to them.
+    """Write the plots, a page per history and an index page, replacing earlier output.
 
-    Args:
-        folder: of all of them; what an earlier call wrote for the same history is replaced.
-        series: by position of the history; one that cannot be judged is not there.
-        verdicts: of all histories, in their order.
+    `series` is keyed by position in `verdicts`, and omits malformed histories.
 
     Raises:
         OSError: a file cannot be written.
@@ -80,7 +66,7 @@ def write_plots(
                 "folder": name if run in series else "",
                 "verdict": verdict.verdict.name,
                 "found": ", ".join(sorted(verdict.anomalies))
-                or ("cannot be judged" if verdict.malformed else "nothing"),
+                or ("cannot be verified" if verdict.malformed else "nothing"),
             }
         )
     page = template.render(title="Plots of op histories", style=palette(), histories=histories)
@@ -93,17 +79,17 @@ def _write_history(
     orders = folder / "orders"
     orders.mkdir(parents=True, exist_ok=True)
     for stale in orders.glob("*.svg"):
-        # A key that offended once need not offend now.
+        # The key may no longer have a violation.
         stale.unlink()
     moments = None if series.axes is None else series.axes.moments
     times = None if series.axes is None else series.axes.times
-    drawn = {"unseen.svg": ("sent and not yet seen", unseen_picture(series.unseen, moments))}
+    drawn = {"unseen.svg": ("sent and not yet seen", unseen_plot(series.unseen, moments))}
     for grouping, title in TITLES.items():
-        picture = lag_picture(grouping, series.lags.get(grouping), times)
-        drawn[f"realtime-lag-{grouping}.svg"] = (title, picture)
+        svg = lag_plot(grouping, series.lags.get(grouping), times)
+        drawn[f"realtime-lag-{grouping}.svg"] = (title, svg)
     keys = [order.key for order in series.orders.orders]
     of_keys = {
-        f"orders/{name}.svg": (f"order of key {order.key}", order_picture(order))
+        f"orders/{name}.svg": (f"order of key {order.key}", order_plot(order))
         for name, order in zip(safe_names(keys), series.orders.orders, strict=True)
     }
     for file, (_, content) in (drawn | of_keys).items():
@@ -117,8 +103,8 @@ def _write_history(
         verdict=verdict.verdict.name,
         history=verdict.history,
         reasons=verdict.reasons[:_MOST_REASONS],
-        pictures=drawn,
+        plots=drawn,
         orders=of_keys,
-        more=f"{units.counted(more, 'more key')} with offences are not shown." if more else "",
+        more=f"{units.counted(more, 'more key')} with violations are not shown." if more else "",
     )
     write_atomically(folder / "index.html", page)

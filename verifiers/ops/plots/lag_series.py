@@ -1,4 +1,4 @@
-"""How far behind polls were over time: a series by thread, by key and by both, thinned by Spark."""
+"""Series of poll lag by thread, by key and by both, downsampled by Spark."""
 
 import dataclasses
 from collections.abc import Mapping, Sequence
@@ -9,17 +9,17 @@ from pyspark.sql import DataFrame, Row, Window
 from pyspark.sql import functions as F
 
 from harness.core.grouping import by_key
-from verifiers.ops.lags import stands
+from verifiers.ops.lags import lags_by_position
 from verifiers.ops.plots.axes import Axes, axes_frame, bin_of
 from verifiers.ops.plots.threads import threads_in
 from verifiers.spark.arrow import frame_of
 from verifiers.spark.columns import INT, LONG, declared
 
 BINS = 400
-"""Each keeps the stretch that ends furthest behind, and the one that began first."""
+"""Each bin keeps the interval with the largest lag and the one that started first."""
 
 MOST_MEMBERS = 24
-"""So many members have a panel, those first that were furthest behind."""
+"""Maximum number of panels. The members with the largest lag come first."""
 
 THREAD, KEY, THREAD_KEY = "thread", "key", "thread-key"
 
@@ -28,11 +28,11 @@ _MEMBER = ("run", "grouping", "thread", "of")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Stretch:
-    """A time in which a process stood still in a key, while the log went on.
+class LagInterval:
+    """An interval in which a process's position in a key stayed fixed while the log grew.
 
-    It was behind since `from_ns`, and polled there for the last time at `to_ns`, by `op` (the index
-    of its completion); then it was behind by `lag_ns`.
+    The process fell behind at `from_ns`. Its last poll from that position, `op` (a completion
+    index), was at `to_ns` and had a lag of `lag_ns`.
     """
 
     from_ns: int
@@ -45,28 +45,28 @@ class Stretch:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class MemberLag:
-    """How far behind one member of a grouping was: a thread, a key, or both.
+    """The lag of one member of a grouping: a thread, a key, or both.
 
-    `stretches` are at most two of each bin; a member that never was behind has none.
+    There are at most two `intervals` per bin, and none if the member never lagged.
     """
 
     thread: int | None
     key: str | None
-    stretches: tuple[Stretch, ...]
+    intervals: tuple[LagInterval, ...]
 
     @property
-    def worst(self) -> Stretch | None:
-        """The first of the worst stretches; None if there is none."""
-        stretches = self.stretches
-        return max(stretches, key=lambda one: (one.lag_ns, -one.to_ns), default=None)
+    def worst(self) -> LagInterval | None:
+        """The earliest interval with the largest lag."""
+        intervals = self.intervals
+        return max(intervals, key=lambda interval: (interval.lag_ns, -interval.to_ns), default=None)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Lags:
-    """How far behind the polls of a history were, in one grouping.
+    """The lag of one history under one grouping.
 
-    `members` are the worst of `count`, at most MOST_MEMBERS. `replaced` tells whether a thread is
-    more than one process.
+    `members` holds the worst MOST_MEMBERS out of `count`. `replaced` is true if any thread consists
+    of several processes.
     """
 
     members: tuple[MemberLag, ...]
@@ -77,27 +77,27 @@ class Lags:
 def lag_series(
     ops: DataFrame, mops: DataFrame, axes: Mapping[int, Axes]
 ) -> Mapping[int, Mapping[str, Lags]]:
-    """Return the lags of each history by grouping, by run; of one without times there are none."""
+    """Return the lags by run and grouping. Histories without times are omitted."""
     threads = threads_in(ops)
     timed = [(run, axis.times) for run, axis in axes.items() if axis.times is not None]
     spark = ops.sparkSession
     along = axes_frame(spark, timed, bins=BINS)
     known = F.broadcast(frame_of(spark, list(threads.items()), _THREADS_SCHEMA))
-    found = stands(ops, mops).join(along, "run").join(known, "run", "left")
+    found = lags_by_position(ops, mops).join(along, "run").join(known, "run", "left")
     return {
         run: {
             name: _lags(members, replaced=run in threads)
             for name, members in by_key(rows, itemgetter("grouping")).items()
         }
-        for run, rows in by_key(_thinned(found).collect(), itemgetter("run")).items()
+        for run, rows in by_key(_downsample(found).collect(), itemgetter("run")).items()
     }
 
 
-def _thinned(found: DataFrame) -> DataFrame:
-    """Return the members of each grouping with what is kept of each bin.
+def _downsample(found: DataFrame) -> DataFrame:
+    """Return the retained intervals of each member and bin.
 
-    Columns: run, grouping, thread, of (the key); highest, longest (structs of the fields of
-    Stretch; null if the lag is 0), members, rank.
+    Columns: run, grouping, thread, of (the key), highest and longest (structs with the fields of
+    LagInterval; null if the lag is 0), members, rank.
     """
     thread = F.coalesce(F.col("process") % F.col("threads"), F.col("process")).cast("long")
     no_thread, no_key = F.lit(None).cast("long"), F.lit(None).cast("string")
@@ -111,12 +111,12 @@ def _thinned(found: DataFrame) -> DataFrame:
             for name, of_thread, of_key in members
         )
     )
-    # It is behind from when a record was known that it does not have, or since it stands there.
+    # The lag starts when a newer record is known or the position is reached, whichever is later.
     from_ns = F.least("time", F.greatest("since", "from_ns")).alias("from_ns")
     lag_ns, to_ns = F.col("lag").alias("lag_ns"), F.col("time").alias("to_ns")
     behind = F.col("lag") > 0
-    sooner = F.try_subtract(F.lit(0), F.col("time")).alias("sooner")
-    highest = F.struct(lag_ns, sooner, from_ns, to_ns, "process", "key", "op")
+    negated_time = F.try_subtract(F.lit(0), F.col("time")).alias("sooner")
+    highest = F.struct(lag_ns, negated_time, from_ns, to_ns, "process", "key", "op")
     longest = F.struct(from_ns, to_ns, "process", "key", "op", lag_ns)
     binned = (
         found.select(
@@ -130,12 +130,12 @@ def _thinned(found: DataFrame) -> DataFrame:
         .groupBy(*_MEMBER, "bin")
         .agg(F.max("highest").alias("highest"), F.min("longest").alias("longest"))
     )
-    alike = Window.partitionBy("run", "grouping")
-    order = alike.orderBy(F.desc_nulls_last("worst"), "thread", "of")
+    per_grouping = Window.partitionBy("run", "grouping")
+    order = per_grouping.orderBy(F.desc_nulls_last("worst"), "thread", "of")
     return (
         binned.withColumn("worst", F.max("highest.lag_ns").over(Window.partitionBy(*_MEMBER)))
         .withColumn("rank", F.dense_rank().over(order))
-        .withColumn("members", F.max("rank").over(alike))
+        .withColumn("members", F.max("rank").over(per_grouping))
         .where(F.col("rank") <= MOST_MEMBERS)
         .drop("worst")
     )
@@ -151,14 +151,14 @@ def _lags(rows: Sequence[Row], *, replaced: bool) -> Lags:
 
 
 def _member(rows: Sequence[Row]) -> MemberLag:
-    fields = [field.name for field in dataclasses.fields(Stretch)]
+    fields = [field.name for field in dataclasses.fields(LagInterval)]
     found = {
-        Stretch(**{name: kept[name] for name in fields})
+        LagInterval(**{name: kept[name] for name in fields})
         for row in rows
         for kept in (row["highest"], row["longest"])
         if kept is not None
     }
-    stretches = sorted(
-        found, key=lambda stretch: (stretch.from_ns, stretch.to_ns, stretch.op, stretch.key)
+    intervals = sorted(
+        found, key=lambda interval: (interval.from_ns, interval.to_ns, interval.op, interval.key)
     )
-    return MemberLag(thread=rows[0]["thread"], key=rows[0]["of"], stretches=tuple(stretches))
+    return MemberLag(thread=rows[0]["thread"], key=rows[0]["of"], intervals=tuple(intervals))

@@ -1,4 +1,4 @@
-"""Who put and who found what at which offset, around the offences of a key, chosen by Spark."""
+"""Selects the sends and polls around a key's violations, for the order plots."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
@@ -13,25 +13,25 @@ from verifiers.frames.shared import Frames
 from verifiers.ops.first_look import KEY_SCHEMA
 from verifiers.ops.frames import as_op_anomalies, no_brokers, values_of_topics
 from verifiers.ops.kept import Kept
-from verifiers.ops.versions import Versions
+from verifiers.ops.version_order import VersionFrames
 from verifiers.spark.arrow import frame_of
 from verifiers.spark.columns import INT, LONG, TEXT, declared
 from verifiers.spark.plans import union
 
 ANOMALIES = ("inconsistent-offsets", "duplicate", "lost-write", "G1a", "unseen")
-"""Keys with one of these have a picture; values of the first of them are drawn first."""
+"""Keys with one of these anomalies get a plot. Earlier entries have priority."""
 
 MOST_KEYS = 32
-"""So many keys of a history have a picture, those with the most offences first."""
+"""Maximum keys plotted per history. Those with the most violations come first."""
 
 MOST_VALUES = 16
-"""At most so many values of a key are drawn: of each anomaly those with the lowest offsets."""
+"""Maximum anomalous values drawn per key. The lowest offsets of each anomaly come first."""
 
 AROUND = 2
-"""So many offsets on either side of such a value are shown."""
+"""Offsets shown on each side of an anomalous value."""
 
 MOST_COLUMNS, MOST_ROWS = 60, 100
-"""Offsets and ops of a picture."""
+"""Maximum offsets and ops per plot."""
 
 _KEY = ["run", "key"]
 _VALUE = ["run", "key", "value"]
@@ -39,11 +39,11 @@ _FOUND_SCHEMA = declared(run=INT, key=TEXT, value=LONG, rank=INT)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Cell:
-    """What an op sent to an offset, or polled there (`kind` send or poll).
+class OffsetCell:
+    """A value that an op sent to or polled from an offset (`kind` is send or poll).
 
-    `column` is the place of the offset among all offsets of the key, from 0; None if it is unknown.
-    A `suspect` value has an anomaly itself, others only lie near one that has.
+    `column` is the offset's 0-based rank within the key; None if the offset is unknown. A `suspect`
+    value has an anomaly, and the others are context.
     """
 
     column: int | None
@@ -54,35 +54,32 @@ class Cell:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class OpRow:
-    """An op: index of its completion, process, type, f, and its cells from left to right."""
+    """One op, identified by its completion index, with its cells from left to right."""
 
     op: int
     process: int
     type: str
     f: str
-    cells: tuple[Cell, ...]
+    cells: tuple[OffsetCell, ...]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Suspect:
-    """A value that is drawn, and the anomalies it is drawn for."""
-
     value: int
     anomalies: tuple[str, ...]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Order:
-    """What there is to see of a key around its offences.
+    """Plot data for one key.
 
     Attributes:
-        key: which.
-        counts: offending values by anomaly; of G1a, those that a failed op wrote and an OK op read.
-        suspects: the values that have an anomaly, the lowest first.
-        offsets: by column, of those that are shown.
-        rows: ops, in the order of the history.
-        all_offsets: at how many offsets anything is known to lie, or was sent.
-        all_rows: how many ops sent or polled one of the offsets shown, or a value with an anomaly.
+        counts: anomalous values by anomaly. G1a counts values of failed ops that an OK op read.
+        suspects: the anomalous values, ascending.
+        offsets: the offset of each column shown.
+        rows: ops in history order.
+        all_offsets: number of offsets that any op sent to or polled.
+        all_rows: number of ops that touched a shown offset or an anomalous value.
     """
 
     key: str
@@ -96,29 +93,29 @@ class Order:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Orders:
-    """The orders of one history, and how many of its keys have an offence."""
+    """The plotted keys of one history. `keys` counts all keys with a violation."""
 
     orders: tuple[Order, ...] = ()
     keys: int = 0
 
 
-def order_series(mops: DataFrame, shared: Versions) -> Mapping[int, Orders]:
-    """Return the orders of the histories (MOPS_SCHEMA) that have such an offence, by run."""
+def order_series(mops: DataFrame, shared: VersionFrames) -> Mapping[int, Orders]:
+    """Return the plot data of each history (MOPS_SCHEMA) that has one of ANOMALIES, by run."""
     spark = mops.sparkSession
-    # Cut off from how it was made: the plans of what is made of it would grow with each step.
-    offending = _offending(mops, shared).localCheckpoint()
-    counted = _counted(offending).collect()
+    # Truncate the lineage: otherwise the derived plans would grow with every step.
+    anomalous = _anomalous_values(mops, shared).localCheckpoint()
+    counted = _counted(anomalous).collect()
     keys = frame_of(spark, sorted({(row["run"], row["key"]) for row in counted}), KEY_SCHEMA)
-    found = _suspects(mops, offending, keys).collect()
+    found = _suspects(mops, anomalous, keys).collect()
     of_found = itemgetter(*_FOUND_SCHEMA.names)
     known = frame_of(spark, [of_found(row) for row in found], _FOUND_SCHEMA)
     with Kept() as kept:
         touched = kept.keep(mops.join(F.broadcast(keys), _KEY, "left_semi"))
-        return _told(found, counted, _cells(touched, known).collect())
+        return _orders_by_run(found, counted, _cells(touched, known).collect())
 
 
-def _offending(mops: DataFrame, shared: Versions) -> DataFrame:
-    """Return the values that offend: run, key, value, grave (place in ANOMALIES), once each."""
+def _anomalous_values(mops: DataFrame, shared: VersionFrames) -> DataFrame:
+    """Return the distinct anomalous values: run, key, value, priority (index in ANOMALIES)."""
     values, log = shared.values, shared.log
     known = values_of_topics(values, shared.committed)
     frames = Frames({"values": known, **no_brokers(mops.sparkSession)})
@@ -135,15 +132,15 @@ def _offending(mops: DataFrame, shared: Versions) -> DataFrame:
         **{name: as_op_anomalies(name, rows) for name, rows in about_values.items()},
     }
     graded = [
-        found[name].select(*_VALUE, F.lit(grave).alias("grave"))
-        for grave, name in enumerate(ANOMALIES)
+        found[name].select(*_VALUE, F.lit(priority).alias("priority"))
+        for priority, name in enumerate(ANOMALIES)
     ]
     return union(graded).distinct()
 
 
-def _counted(offending: DataFrame) -> DataFrame:
-    """Return how many values offend: run, key, grave, values; and keys, how many such keys."""
-    by_kind = offending.groupBy(*_KEY, "grave").agg(F.count("*").alias("values"))
+def _counted(anomalous: DataFrame) -> DataFrame:
+    """Count the anomalous values: run, key, priority, values, keys (affected keys in the run)."""
+    by_kind = anomalous.groupBy(*_KEY, "priority").agg(F.count("*").alias("values"))
     in_run = Window.partitionBy("run")
     most = in_run.orderBy(F.desc("total"), "key")
     return (
@@ -154,35 +151,36 @@ def _counted(offending: DataFrame) -> DataFrame:
     )
 
 
-def _suspects(mops: DataFrame, offending: DataFrame, keys: DataFrame) -> DataFrame:
-    """Return the values of some keys that have an anomaly: run, key, value, graves, rank."""
+def _suspects(mops: DataFrame, anomalous: DataFrame, keys: DataFrame) -> DataFrame:
+    """Return the anomalous values to draw: run, key, value, priorities, rank."""
     lowest = (
-        mops.join(offending.select(*_VALUE).distinct(), _VALUE, "left_semi")
+        mops.join(anomalous.select(*_VALUE).distinct(), _VALUE, "left_semi")
         .groupBy(*_VALUE)
         .agg(F.min("offset").alias("lowest"))
     )
-    of_kind = Window.partitionBy(*_KEY, "grave").orderBy(F.asc_nulls_last("lowest"), "value")
-    in_turn = Window.partitionBy(*_KEY).orderBy("turn", "gravest", "value")
+    of_kind = Window.partitionBy(*_KEY, "priority").orderBy(F.asc_nulls_last("lowest"), "value")
+    in_turn = Window.partitionBy(*_KEY).orderBy("turn", "top_priority", "value")
     return (
-        offending.join(F.broadcast(keys), _KEY)
+        anomalous.join(F.broadcast(keys), _KEY)
         .join(lowest, _VALUE)
         .withColumn("turn", F.row_number().over(of_kind))
         .groupBy(*_VALUE)
         .agg(
             F.min("turn").alias("turn"),
-            F.min("grave").alias("gravest"),
-            F.sort_array(F.collect_set("grave")).alias("graves"),
+            F.min("priority").alias("top_priority"),
+            F.sort_array(F.collect_set("priority")).alias("priorities"),
         )
         .withColumn("rank", F.row_number().over(in_turn))
         .where(F.col("rank") <= MOST_VALUES)
-        .select(*_VALUE, "graves", "rank")
+        .select(*_VALUE, "priorities", "rank")
     )
 
 
 def _cells(touched: DataFrame, suspects: DataFrame) -> DataFrame:
-    """Return what is shown: run, key, op, process, type, f, kind, offset, column, value, suspect.
+    """Return the cells to draw.
 
-    And of each key offsets and rows, as they are in all.
+    Columns: run, key, op, process, type, f, kind, offset, column, value, suspect, and the key's
+    total numbers of offsets and rows.
     """
     known = F.broadcast(suspects)
     of_keys = touched.select(*_KEY, "op", "process", "type", "f", "kind", "offset", "value")
@@ -211,30 +209,30 @@ def _cells(touched: DataFrame, suspects: DataFrame) -> DataFrame:
     )
     unplaced = F.col("suspect") & F.col("column").isNull()
     by_op = Window.partitionBy(*_KEY, "op")
-    order = Window.partitionBy(*_KEY).orderBy(F.desc("concerned"), "op")
+    order = Window.partitionBy(*_KEY).orderBy(F.desc("has_suspect"), "op")
     return (
         marked.join(F.broadcast(wanted), [*_KEY, "column"], "left")
         .where(F.col("wanted") | unplaced)
-        .withColumn("concerned", F.max("suspect").over(by_op))
+        .withColumn("has_suspect", F.max("suspect").over(by_op))
         .withColumn("place", F.dense_rank().over(order))
         .withColumn("rows", F.max("place").over(Window.partitionBy(*_KEY)))
         .withColumn("offsets", F.max("offsets").over(Window.partitionBy(*_KEY)))
         .where(F.col("place") <= MOST_ROWS)
-        .drop("rank", "wanted", "concerned", "place")
+        .drop("rank", "wanted", "has_suspect", "place")
         .distinct()
     )
 
 
-def _told(
+def _orders_by_run(
     suspects: Sequence[Row], counted: Sequence[Row], cells: Sequence[Row]
 ) -> Mapping[int, Orders]:
     key_of = itemgetter(*_KEY)
-    looked_at, shown = by_key(suspects, key_of), by_key(cells, key_of)
-    in_order = sorted(counted, key=itemgetter("rank", "grave"))
+    suspects_by_key, shown = by_key(suspects, key_of), by_key(cells, key_of)
+    in_order = sorted(counted, key=itemgetter("rank", "priority"))
     return {
         run: Orders(
             orders=tuple(
-                _order(key, rows, looked_at[run, key], shown[run, key])
+                _order(key, rows, suspects_by_key[run, key], shown[run, key])
                 for key, rows in by_key(of_run, itemgetter("key")).items()
             ),
             keys=of_run[0]["keys"],
@@ -249,9 +247,9 @@ def _order(
     by_op = by_key(cells, itemgetter("op"))
     return Order(
         key=key,
-        counts={ANOMALIES[row["grave"]]: row["values"] for row in counted},
+        counts={ANOMALIES[row["priority"]]: row["values"] for row in counted},
         suspects=tuple(
-            Suspect(value=row["value"], anomalies=tuple(ANOMALIES[g] for g in row["graves"]))
+            Suspect(value=row["value"], anomalies=tuple(ANOMALIES[g] for g in row["priorities"]))
             for row in sorted(suspects, key=lambda row: int(row["value"]))
         ),
         offsets={row["column"]: row["offset"] for row in cells if row["column"] is not None},
@@ -264,7 +262,8 @@ def _order(
 def _op_row(rows: Sequence[Row]) -> OpRow:
     first = rows[0]
     cells = [
-        Cell(**{name: row[name] for name in ("column", "kind", "value", "suspect")}) for row in rows
+        OffsetCell(**{name: row[name] for name in ("column", "kind", "value", "suspect")})
+        for row in rows
     ]
     last = 1 << 63
     cells.sort(key=lambda c: (last if c.column is None else c.column, c.kind != "send", c.value))

@@ -1,4 +1,4 @@
-"""A plane with two axes, in SVG: what curves are drawn on; and the frame of a whole picture."""
+"""SVG building blocks for plots: scales, the plot area and the enclosing document."""
 
 import functools
 import re
@@ -20,26 +20,26 @@ _COLOUR = re.compile(r"\.b[1-9] ")
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Unit:
-    """In what the numbers of an axis are told: its name, and how many of the axis' own it is."""
+    """The display unit of an axis. `size` is its length in the axis's raw values."""
 
     name: str
     size: int
 
 
 FINE_STEPS = (1, 1.2, 1.5, 2, 2.5, 3, 4, 5, 6, 8, 10)
-"""The ends of an axis: at most a third above what it has to show (`units.nice_ceiling`)."""
+"""Candidate axis maxima, at most a third above the data (`units.nice_ceiling`)."""
 
 _NO_UNIT = Unit(name="", size=1)
 _TIMES = (Unit(name="s", size=10**9), Unit(name="ms", size=10**6), Unit(name="µs", size=1000))
 
 
 def unit_of_time(length_ns: int, *, least: int = 2) -> Unit:
-    """Return the largest unit of which a length of time has at least so many; ns if none has."""
+    """Return the largest unit in which the duration is at least `least`; ns if there is none."""
     return next((u for u in _TIMES if length_ns >= least * u.size), Unit(name="ns", size=1))
 
 
-def told_time(length_ns: int) -> str:
-    """Return a length of time with three digits that matter, in the unit that fits it."""
+def format_duration(length_ns: int) -> str:
+    """Format a duration with three significant digits and a suitable unit."""
     unit = unit_of_time(length_ns, least=1)
     number = length_ns / unit.size
     digits = f"{number:.3g}" if number < 1000 else units.count(number)
@@ -48,10 +48,10 @@ def told_time(length_ns: int) -> str:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Scale:
-    """One axis: numbers from low to high lie evenly from `begin` to `end` of the picture.
+    """Maps numbers from `low` to `high` linearly onto SVG coordinates from `begin` to `end`.
 
-    The numbers are in `unit`, and `zero` is the value that is labelled 0. A vertical axis ends
-    above its begin, that is, at a lower number of units of the picture.
+    The numbers are in `unit`, and `zero` is the raw value labelled 0. On a vertical axis, `end` is
+    less than `begin`.
     """
 
     low: float
@@ -64,10 +64,10 @@ class Scale:
 
     @classmethod
     def across(cls, axis: Axis, begin: float, end: float) -> Self:
-        """Return the scale of a history's axis.
+        """Return the horizontal scale of a history.
 
-        Times are those of the history, as in its document; if its clock began long before it, they
-        are counted from its first event.
+        Times are shown as recorded, unless the clock started long before the history. Then they are
+        relative to the first event.
         """
         length = axis.high - axis.low
         zero, unit, title = 0, _NO_UNIT, "index of the completion"
@@ -90,24 +90,24 @@ class Scale:
         )
 
     def at(self, number: float) -> float:
-        """Return the place of a number, kept within the axis."""
+        """Return the coordinate of a number in `unit`, clamped to the axis."""
         share = (number - self.low) / (self.high - self.low)
         return self.begin + min(1.0, max(0.0, share)) * (self.end - self.begin)
 
     def at_value(self, value: int) -> float:
-        """Return the place of a value of the history, kept within the axis."""
+        """Return the coordinate of a raw value, clamped to the axis."""
         return self.at((value - self.zero) / self.unit.size)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Plane:
-    """The rectangle between two axes; y counts downwards in a picture, and numbers rise upwards."""
+    """The plot area between two axes."""
 
     x: Scale
     y: Scale
 
     def frame(self, *, most_x: int, most_y: int, whole_y: bool = False) -> Markup:
-        """Return the ground, the grid, and so many numbers on the axes; vertically, whole ones."""
+        """Draw the background, grid and ticks. `whole_y` omits fractional vertical ticks."""
         top, bottom, left, right = self.y.end, self.y.begin, self.x.begin, self.x.end
         parts = [
             Markup('<rect class="track" x="{}" y="{}" width="{}" height="{}"/>').format(
@@ -129,29 +129,28 @@ class Plane:
         return join(parts)
 
 
-def upright(kind: str, x: float, y: float, words: str) -> Markup:
-    """Return words of a class that are read from below, at a place."""
+def vertical_text(kind: str, x: float, y: float, label: str) -> Markup:
+    """Return text of CSS class `kind`, rotated to read from bottom to top."""
     return Markup('<text class="{}" transform="translate({} {}) rotate(-90)">{}</text>').format(
-        kind, num(x), num(y), words
+        kind, num(x), num(y), label
     )
 
 
-def fitted(words: str, width: float) -> str:
-    """Return foreign words as they can be shown in so much room."""
-    clean = units.visible(words)
+def fit_text(label: str, width: float) -> str:
+    """Sanitise untrusted text and shorten it to fit `width`."""
+    clean = units.visible(label)
     if text_width(clean) <= width:
         return clean
     return units.shortened(clean, max(3, int(width / (text_width("x" * 100) / 100))))
 
 
 def number(value: float) -> str:
-    """Return the number of a tick: 0.25, 1 500, −3."""
-    whole = f"{value:,.10g}".replace(",", units.THIN)
-    return whole.replace("-", "−")
+    """Format a tick label: 0.25, 1,500, −3."""
+    return f"{value:,.10g}".replace("-", "−")
 
 
-def picture(width: float, height: float, described: str, parts: Sequence[Markup]) -> str:
-    """Return a whole SVG file, which brings its colours for light and dark along."""
+def svg_document(width: float, height: float, description: str, parts: Sequence[Markup]) -> str:
+    """Return a standalone SVG document with light and dark colour schemes."""
     return str(
         Markup(
             '<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {w} {h}" width="{w}" '
@@ -164,7 +163,7 @@ def picture(width: float, height: float, described: str, parts: Sequence[Markup]
         ).format(
             w=num(width),
             h=num(height),
-            described=described,
+            described=description,
             style=_style(),
             parts=join(parts),
         )
@@ -173,14 +172,13 @@ def picture(width: float, height: float, described: str, parts: Sequence[Markup]
 
 @functools.cache
 def palette() -> Markup:
-    """Return the colours of the report, for light and dark; its nine of brokers are keys' here."""
+    """Return the report's colours as CSS. Its nine broker colours are used for keys here."""
     lines = (Path(report.__file__).parent / "page.css").read_text(encoding="utf-8").splitlines()
     variables = lines[: next(n for n, line in enumerate(lines) if line.startswith("* {"))]
     colours = [*variables, *(line for line in lines if _COLOUR.match(line)), ""]
-    return Markup("\n".join(colours))  # noqa: S704 - ours
+    return Markup("\n".join(colours))  # noqa: S704 - packaged CSS
 
 
 @functools.cache
 def _style() -> Markup:
-    """Return the style that every picture carries."""
-    return palette() + Markup((_HERE / "picture.css").read_text(encoding="utf-8"))  # noqa: S704 - ours
+    return palette() + Markup((_HERE / "plot.css").read_text(encoding="utf-8"))  # noqa: S704 - packaged CSS

@@ -1,4 +1,4 @@
-"""All that the plots of op histories show, of many histories at once."""
+"""Computes the data for all plots of a batch of op histories."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -6,22 +6,19 @@ from dataclasses import dataclass, field
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
-from verifiers.ops.checking import OpChecked
+from verifiers.ops.checking import BatchResults
 from verifiers.ops.kept import Kept
 from verifiers.ops.plots.axes import Axes, axes_of
 from verifiers.ops.plots.lag_series import Lags, lag_series
 from verifiers.ops.plots.orders import ANOMALIES, Orders, order_series
 from verifiers.ops.plots.unseen import Unseen, unseen_series
 from verifiers.ops.reading import OpHistories
-from verifiers.ops.versions import versions_of
+from verifiers.ops.version_order import versions_of
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Series:
-    """What the plots of one history show.
-
-    `axes` is None if it has no op; `lags` are by grouping, and empty if it has no times.
-    """
+    """Plot data for one history. `axes` is None without ops; `lags` is empty without times."""
 
     axes: Axes | None = None
     unseen: Unseen = field(default_factory=Unseen)
@@ -29,10 +26,10 @@ class Series:
     orders: Orders = field(default_factory=Orders)
 
 
-def series_of(histories: OpHistories, checked: OpChecked) -> Mapping[int, Series]:
-    """Return the series of each history that can be judged, by its position.
+def series_of(histories: OpHistories, checked: BatchResults) -> Mapping[int, Series]:
+    """Return the plot data of each well-formed history, by position.
 
-    An order is looked for only where an offence was found.
+    Record order is computed only for histories with a violation.
     """
     ops, mops = histories.ops, histories.mops
     axes = axes_of(ops, mops)
@@ -53,8 +50,8 @@ def series_of(histories: OpHistories, checked: OpChecked) -> Mapping[int, Series
 
 
 def _orders(mops: DataFrame, runs: list[int], histories: OpHistories) -> Mapping[int, Orders]:
-    concerned = mops.where(F.col("run").isin(runs))
+    selected = mops.where(F.col("run").isin(runs))
     described = [histories.described[run] for run in runs]
     indeterminate = sum(file.indeterminate for file in described)
     with Kept() as kept:
-        return order_series(concerned, versions_of(concerned, kept, indeterminate=indeterminate))
+        return order_series(selected, versions_of(selected, kept, indeterminate=indeterminate))

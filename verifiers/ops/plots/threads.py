@@ -1,4 +1,4 @@
-"""Which processes are one thread: a thread whose op ends unknown goes on as another process."""
+"""Groups processes into threads. After an INFO op, a Jepsen thread gets a new process number."""
 
 from collections.abc import Sequence
 from operator import itemgetter
@@ -10,13 +10,13 @@ from pyspark.sql import functions as F
 from harness.core.grouping import by_key
 
 MOST_PROCESSES = 2_000
-"""Of a history with more, each process is taken for a thread."""
+"""In a history with more processes, each process is treated as a thread."""
 
 
-class Life(NamedTuple):
-    """When a process lived: indices of its first invocation and its last completion.
+class ProcessLifetime(NamedTuple):
+    """Indices of a process's first invocation and last completion.
 
-    If its last op `ended` unknown, its thread could not go on under its number.
+    `ended` means that its last op was INFO, so its thread needed a new process number.
     """
 
     process: int
@@ -26,40 +26,47 @@ class Life(NamedTuple):
 
 
 def threads_in(ops: DataFrame) -> dict[int, int]:
-    """Return how many threads each history had, by run, without those where none can tell."""
-    lives = ops.groupBy("run", "process").agg(
+    """Return the thread count of each history for which it can be inferred, by run."""
+    lifetimes = ops.groupBy("run", "process").agg(
         F.min("invoked").alias("first"),
         F.max("op").alias("last"),
         (F.max_by("type", "op") == "info").alias("ended"),
     )
-    few = lives.withColumn("many", F.count("*").over(Window.partitionBy("run")))
-    rows = few.where(F.col("many") <= MOST_PROCESSES).select("run", *Life._fields).collect()
+    counted = lifetimes.withColumn("many", F.count("*").over(Window.partitionBy("run")))
+    rows = (
+        counted.where(F.col("many") <= MOST_PROCESSES)
+        .select("run", *ProcessLifetime._fields)
+        .collect()
+    )
     counts = {
-        run: threads_of([Life(*life) for _, *life in of_run])
+        run: threads_of([ProcessLifetime(*lifetime) for _, *lifetime in of_run])
         for run, of_run in by_key(rows, itemgetter("run")).items()
     }
     return {run: count for run, count in counts.items() if count is not None}
 
 
-def threads_of(lives: Sequence[Life]) -> int | None:
-    """Return the number n of threads, if processes p, p + n, p + 2 n, … are each one thread.
+def threads_of(lifetimes: Sequence[ProcessLifetime]) -> int | None:
+    """Return the smallest n for which processes p, p + n, p + 2n, … form one thread.
 
-    That is so if each process from n on has one n below it that ended before it began. The smallest
-    such number is returned; None if no process replaced another.
+    Every process p ≥ n must start after process p − n ended. Returns None if no process replaced
+    another.
 
-    Source: a thread of Jepsen whose op ended unknown goes on as its process plus the number of
-    threads.
+    Source: after an INFO op, a Jepsen thread adds the thread count to its process number.
     """
-    by_process = {life.process: life for life in lives}
+    by_process = {lifetime.process: lifetime for lifetime in lifetimes}
     if not by_process or min(by_process) < 0:
         return None
     highest = max(by_process)
     for count in sorted(highest - process for process in by_process if process < highest):
-        if all(_follows(by_process, life, count) for life in lives if life.process >= count):
+        if all(
+            _follows(by_process, lifetime, count)
+            for lifetime in lifetimes
+            if lifetime.process >= count
+        ):
             return count
     return None
 
 
-def _follows(by_process: dict[int, Life], life: Life, count: int) -> bool:
-    before = by_process.get(life.process - count)
-    return before is not None and before.ended and before.last < life.first
+def _follows(by_process: dict[int, ProcessLifetime], lifetime: ProcessLifetime, count: int) -> bool:
+    before = by_process.get(lifetime.process - count)
+    return before is not None and before.ended and before.last < lifetime.first

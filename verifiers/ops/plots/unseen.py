@@ -1,4 +1,4 @@
-"""How many values had been sent and not yet been seen: a series by key, thinned by Spark."""
+"""Series of the values sent but not yet seen, per key, downsampled by Spark."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
@@ -13,20 +13,20 @@ from verifiers.ops.kept import Kept
 from verifiers.ops.plots.axes import Axes, axes_frame, bin_of
 
 BINS = 500
-"""Each keeps its first, last, lowest and highest sum over all keys: at most 2000 moments."""
+"""Each bin keeps the first, last, lowest and highest total, giving at most 2,000 points."""
 
 MOST_NAMED = 8
-"""So many keys have a layer of their own, all others share one."""
+"""Number of keys with their own layer. The remaining keys share one."""
 
 _MOMENT = ("run", "x", "op")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Layer:
-    """The series of one key, or of all that have none of their own, whose key is None.
+    """The series of one key, or of all remaining keys if `key` is None.
 
-    `counts` are the values sent and not yet seen at each moment of the series, `most` how many
-    there ever were, also between the moments (None for the others).
+    `counts` holds the number of unseen values at each point. `most` is the peak before downsampling
+    (None for the shared layer).
     """
 
     key: str | None
@@ -36,10 +36,10 @@ class Layer:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Unseen:
-    """The values of one history that were sent and not yet seen, at rising places of the axis.
+    """The unseen values of one history, at ascending points on the axis.
 
-    The first layers are those of keys with values that are never seen, then those that had most of
-    them; `keys` is how many keys ever had one.
+    Keys with values that are never seen come first, then keys by descending peak. `keys` counts the
+    keys that ever had an unseen value.
     """
 
     moments: tuple[int, ...] = ()
@@ -50,24 +50,24 @@ class Unseen:
 def unseen_series(
     ops: DataFrame, mops: DataFrame, axes: Mapping[int, Axes]
 ) -> Mapping[int, Unseen]:
-    """Return the series of each history, by run; one that is not there never had such a value.
+    """Return the series of each history that ever had an unseen value, by run.
 
-    A value is sent when the first OK op that sent it completed, and seen when the first OK op that
-    polled it did; what was seen before it was sent counts at no time.
+    A value is sent when the first OK op that sent it completes, and seen when the first OK op that
+    polled it completes. A value seen before it was sent is never counted.
     """
     along = axes_frame(ops.sparkSession, ((run, a.moments) for run, a in axes.items()), bins=BINS)
     with Kept() as kept:
-        rows = _thinned(kept.keep(_steps(ops, mops, along))).collect()
+        rows = _downsample(kept.keep(_steps(ops, mops, along))).collect()
     return {run: _series(of_run) for run, of_run in by_key(rows, itemgetter("run")).items()}
 
 
 def _steps(ops: DataFrame, mops: DataFrame, along: DataFrame) -> DataFrame:
-    """Return by how much the count of each key changes with each op: run, bin, key, x, op, step."""
+    """Return each op's change to each key's count: run, bin, key, x, op, step."""
     ok = F.col("type") == "ok"
     x = F.when(F.col("timed"), F.col("complete_ns")).otherwise(F.col("op"))
     when = ops.where(ok).join(along, "run").select("run", "op", x.alias("x"))
     sends, moment = F.col("kind") == "send", F.struct("x", "op")
-    fates = (
+    sent_and_seen = (
         mops.where(ok)
         .select("run", "op", "key", "value", "kind")
         .join(when, ["run", "op"])
@@ -81,7 +81,9 @@ def _steps(ops: DataFrame, mops: DataFrame, along: DataFrame) -> DataFrame:
     both = F.array(
         F.struct("sent.*", F.lit(1).alias("step")), F.struct("seen.*", F.lit(-1).alias("step"))
     )
-    changes = fates.select("run", "key", F.explode(both).alias("one")).select("run", "key", "one.*")
+    changes = sent_and_seen.select("run", "key", F.explode(both).alias("one")).select(
+        "run", "key", "one.*"
+    )
     return (
         changes.where(F.col("op").isNotNull())
         .groupBy("run", "key", "x", "op")
@@ -91,14 +93,13 @@ def _steps(ops: DataFrame, mops: DataFrame, along: DataFrame) -> DataFrame:
     )
 
 
-def _thinned(steps: DataFrame) -> DataFrame:
-    """Return the change of each layer up to each moment that is kept.
+def _downsample(steps: DataFrame) -> DataFrame:
+    """Return each layer's change up to each retained point.
 
-    Columns: run, key (null of those that have no layer of their own), x, order, step; most and
-    keys.
+    Columns: run, key (null for the shared layer), bin, slot, moment, step, rank, most, keys.
     """
-    whole = Window.partitionBy("run", "bin")
-    along = whole.orderBy("x", "op")
+    per_bin = Window.partitionBy("run", "bin")
+    along = per_bin.orderBy("x", "op")
     moment = F.struct("x", "op")
     level = F.struct("level", "x", "op")
     summed = steps.groupBy("run", "bin", "x", "op").agg(F.sum("step").alias("step"))
@@ -110,10 +111,10 @@ def _thinned(steps: DataFrame) -> DataFrame:
         .select("run", "bin", "base")
     )
     kept = (
-        (moment == F.min(moment).over(whole))
-        | (moment == F.max(moment).over(whole))
-        | (level == F.min(level).over(whole))
-        | (level == F.max(level).over(whole))
+        (moment == F.min(moment).over(per_bin))
+        | (moment == F.max(moment).over(per_bin))
+        | (level == F.min(level).over(per_bin))
+        | (level == F.max(level).over(per_bin))
     )
     earlier = along.rowsBetween(Window.unboundedPreceding, -1)
     slots = (
@@ -144,31 +145,31 @@ def _thinned(steps: DataFrame) -> DataFrame:
 
 
 def _ranked(steps: DataFrame) -> DataFrame:
-    """Return the keys in the order in which they deserve a layer: run, key, rank, most, keys."""
+    """Rank the keys for getting their own layer: run, key, rank, most, keys."""
     along = Window.partitionBy("run", "key").orderBy("x", "op")
     counted = steps.withColumn("level", F.sum("step").over(along)).groupBy("run", "key")
-    alike = Window.partitionBy("run")
-    order = alike.orderBy((F.col("left") == 0), F.desc("most"), "key")
+    per_run = Window.partitionBy("run")
+    order = per_run.orderBy((F.col("left") == 0), F.desc("most"), "key")
     return (
         counted.agg(F.max("level").alias("most"), F.sum("step").alias("left"))
         .withColumn("rank", F.row_number().over(order))
-        .withColumn("keys", F.count("*").over(alike))
+        .withColumn("keys", F.count("*").over(per_run))
         .drop("left")
     )
 
 
 def _series(rows: Sequence[Row]) -> Unseen:
-    places = sorted({(row["bin"], row["slot"], row["moment"]) for row in rows})
-    at = {place: number for number, place in enumerate(places)}
+    points = sorted({(row["bin"], row["slot"], row["moment"]) for row in rows})
+    at = {point: number for number, point in enumerate(points)}
     layers = []
     for key, of_key in by_key(sorted(rows, key=itemgetter("rank")), itemgetter("key")).items():
-        steps = [0] * len(places)
+        steps = [0] * len(points)
         for row in of_key:
             steps[at[row["bin"], row["slot"], row["moment"]]] += row["step"]
         most = None if key is None else of_key[0]["most"]
         layers.append(Layer(key=key, counts=tuple(accumulate(steps)), most=most))
-    # Those that share a layer come last: it may have begun before that of a key of its own.
+    # The shared layer always comes last.
     layers.sort(key=lambda layer: layer.key is None)
     return Unseen(
-        moments=tuple(place[2] for place in places), layers=tuple(layers), keys=rows[0]["keys"]
+        moments=tuple(point[2] for point in points), layers=tuple(layers), keys=rows[0]["keys"]
     )

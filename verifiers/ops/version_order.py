@@ -1,7 +1,4 @@
-"""What the frames of op histories are made of: logs, and what is known of each value.
-
-Each is a frame keyed by run; the definitions are those of Jepsen's Kafka checker.
-"""
+"""The version order of each key and the facts about each value, as Jepsen defines them."""
 
 from dataclasses import dataclass
 
@@ -13,22 +10,21 @@ from verifiers.ops.first_look import FAIL, INFO, OK
 from verifiers.ops.kept import Kept
 
 FEW_SENDS = 200_000
-"""So many sends of unknown outcome are broadcast; more are shuffled."""
+"""Up to this many sends of unknown outcome are broadcast; more are shuffled."""
 
 _VALUE = ("run", "key", "value")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Versions:
-    """The shared frames of some op histories; `committed`, `log` and `values` are persisted.
+class VersionFrames:
+    """Shared DataFrames of several op histories. All but `mops` are cached.
 
     Attributes:
-        mops: the values that ops sent and polled of the keys that are looked at (MOPS_SCHEMA).
-        committed: ops of unknown outcome that are known to have happened: run, op. One of the
-            values they wrote was read by an OK op.
-        log: one row per value at an offset: run, key, offset, index (dense, from 0), value,
-            lowest and highest (of the values at that offset).
-        values: one row per value that was sent, or lies in a log (see `values_of`).
+        mops: sent and polled values of the keys being checked (MOPS_SCHEMA).
+        committed: run and op of the INFO ops that took effect: an OK op read one of their values.
+        log: one row per value at an offset: run, key, offset, index (dense, from 0), value, and the
+            lowest and highest value at that offset.
+        values: one row per value that was sent or is in a log (see `values_of`).
     """
 
     mops: DataFrame
@@ -39,22 +35,20 @@ class Versions:
 
 def versions_of(
     mops: DataFrame, kept: Kept, *, indeterminate: int, keys: DataFrame | None = None
-) -> Versions:
-    """Return the shared frames.
+) -> VersionFrames:
+    """Build the shared DataFrames from `mops` (MOPS_SCHEMA).
 
     Args:
-        mops: the values that ops sent and polled (MOPS_SCHEMA).
-        kept: holds those that are persisted.
-        indeterminate: how many values ops of unknown outcome have sent.
-        keys: the keys that are checked: run, key; None is all. All frames but `committed` are of
-            these alone: what an op sent to one key may prove it to have happened in another.
+        indeterminate: number of values sent by ops of unknown outcome.
+        keys: run and key of the keys to check; None means all. `committed` ignores this filter,
+            because a read of one key can confirm an op that also wrote to another.
     """
     committed = kept.keep(_committed(mops, indeterminate))
     if keys is not None:
         mops = mops.join(F.broadcast(keys), ["run", "key"], "left_semi")
     log = kept.keep(log_of(mops, committed, indeterminate=indeterminate))
     values = kept.keep(values_of(mops, log))
-    return Versions(mops=mops, committed=committed, log=log, values=values)
+    return VersionFrames(mops=mops, committed=committed, log=log, values=values)
 
 
 def _committed(mops: DataFrame, indeterminate: int) -> DataFrame:
@@ -68,10 +62,10 @@ def _committed(mops: DataFrame, indeterminate: int) -> DataFrame:
 
 
 def log_of(mops: DataFrame, committed: DataFrame, *, indeterminate: int = 1) -> DataFrame:
-    """Return the values that are known at each offset (see `Versions.log`).
+    """Return the values known at each offset (see `VersionFrames.log`).
 
-    The evidence are polls of ops of every type, and sends with a known offset of ops that happened.
-    Empty offsets have no index, so transaction markers leave no gaps.
+    The evidence is every poll, and every send with a known offset whose op took effect. Empty
+    offsets have no index, so transaction markers leave no gaps.
     """
     polled = F.col("kind") == "poll"
     placed = (F.col("kind") == "send") & F.col("offset").isNotNull()
@@ -80,38 +74,36 @@ def log_of(mops: DataFrame, committed: DataFrame, *, indeterminate: int = 1) -> 
     evidence = evidence.select(*columns)
     if indeterminate:
         unknown = mops.where(placed & (F.col("type") == "info"))
-        proven = unknown.join(committed, ["run", "op"], "left_semi").select(*columns)
-        evidence = evidence.unionByName(proven)
-    in_order = Window.partitionBy("run", "key").orderBy("offset")
-    there = Window.partitionBy("run", "key", "offset")
+        confirmed = unknown.join(committed, ["run", "op"], "left_semi").select(*columns)
+        evidence = evidence.unionByName(confirmed)
+    by_offset = Window.partitionBy("run", "key").orderBy("offset")
+    same_offset = Window.partitionBy("run", "key", "offset")
     return evidence.distinct().select(
         *columns,
-        (F.dense_rank().over(in_order) - 1).cast("long").alias("index"),
-        F.min("value").over(there).alias("lowest"),
-        F.max("value").over(there).alias("highest"),
+        (F.dense_rank().over(by_offset) - 1).cast("long").alias("index"),
+        F.min("value").over(same_offset).alias("lowest"),
+        F.max("value").over(same_offset).alias("highest"),
     )
 
 
 def code_of_type() -> Column:
-    """Return the type of an op as a number: OK, INFO or FAIL; the least is the most certain."""
+    """Return an op's type as OK, INFO or FAIL. The minimum is the most successful outcome."""
     of_type = F.col("type")
     return F.when(of_type == "ok", OK).when(of_type == "info", INFO).otherwise(FAIL)
 
 
 def values_of(mops: DataFrame, log: DataFrame) -> DataFrame:
-    """Return what is known of each value, in one shuffle.
+    """Return one row per run, key and value, using one shuffle.
 
     Columns:
-        run, key, value: the key.
-        writer, writer_type, writer_process: the last op that wrote it; null if none did.
-        sends: how many micro-ops wrote it.
+        writer, writer_type, writer_process: the last op that wrote the value; null if none did.
+        sends: number of micro-ops that wrote it.
         acked: whether an OK op wrote it.
-        place: where in the history that op stands (edges.py).
+        place: the writer's logical time (`edges.place_of`).
         reader: the first OK op that read it; null if none did.
-        first, latest: its lowest and highest dense index; null if it lies in no log.
-        last: the highest of those that the version order leaves it.
-        places: at how many offsets it lies.
-        lowest_offset, highest_offset: of these.
+        first, latest: its lowest and highest dense index; null if it is not in the log.
+        last: its highest index in the version order.
+        places, lowest_offset, highest_offset: the number and range of the offsets that hold it.
     """
     sent, ok = F.col("kind") == "send", F.col("type") == "ok"
     touched = mops.select(
@@ -122,14 +114,14 @@ def values_of(mops: DataFrame, log: DataFrame) -> DataFrame:
         F.when(sent, place_of()).alias("place"),
         F.when(~sent & ok, F.col("op")).alias("reader"),
     )
-    lying = log.select(
+    in_log = log.select(
         *_VALUE,
         "index",
         "offset",
         F.when(F.col("value") == F.col("lowest"), F.col("index")).alias("order"),
     )
     return (
-        touched.unionByName(lying, allowMissingColumns=True)
+        touched.unionByName(in_log, allowMissingColumns=True)
         .groupBy(*_VALUE)
         .agg(
             F.max("writer").alias("writer"),

@@ -1,4 +1,4 @@
-"""The metrics of one op history, for its document and its line on the console."""
+"""Formats the metrics of one op history for its JSON document and the console."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
@@ -17,15 +17,15 @@ from verifiers.ops.metrics import (
 
 _MOST_CAUSES = 3
 _NO_LAG: Record = {"time": 0, "lag": 0}
-_UNSAID = "no reason recorded"
+_NO_REASON = "no reason recorded"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Measured:
-    """The metrics of one history, which are no part of the verdict.
+class HistoryMetrics:
+    """The metrics of one history. They do not affect the verdict.
 
-    `records` are by measure, in the order of their ranks; of what did not happen there are none.
-    `crashes` are sentences by part of the document that could not be measured.
+    `records` maps each metric to its records in rank order. `crashes` maps each part of the
+    document that could not be computed to an error message.
     """
 
     records: Mapping[str, Sequence[Record]] = field(default_factory=dict)
@@ -36,8 +36,8 @@ class Measured:
         document: dict[str, Any] = {
             WORST: _with_seconds(self._worst or _NO_LAG),
             LAGS: {
-                "processes": self._many(OF_PROCESS),
-                "keys": self._many(OF_KEY),
+                "processes": self._total(OF_PROCESS),
+                "keys": self._total(OF_KEY),
                 "by-process": [_with_seconds(record) for record in self._of(OF_PROCESS)],
                 "by-key": [_with_seconds(record) for record in self._of(OF_KEY)],
             },
@@ -45,11 +45,11 @@ class Measured:
                 "distribution": {
                     str(record["times"]): record["values"] for record in self._of(CONSUMED)
                 },
-                "repeated": self._many(REPEATED),
-                "examples": [_bare(record) for record in self._of(REPEATED)],
+                "repeated": self._total(REPEATED),
+                "examples": [_without_total(record) for record in self._of(REPEATED)],
             },
             CAUSES: {
-                "distinct": self._many(CAUSES),
+                "distinct": self._total(CAUSES),
                 "causes": [
                     {"error": cause.get("error"), "ops": cause["ops"]} for cause in self._of(CAUSES)
                 ],
@@ -61,7 +61,7 @@ class Measured:
 
     @property
     def sentence(self) -> str | None:
-        """The metrics in one line; None if there is nothing to mention."""
+        """A one-line summary; None if there is nothing to report."""
         parts = []
         worst = self._worst
         if worst is not None and worst["lag"] > 0:
@@ -69,16 +69,16 @@ class Measured:
                 f"worst realtime lag {worst['lag'] / 1e9:.3g} s (process {worst['process']}, "
                 f"key {worst['key']}, op {worst['op']})"
             )
-        again = self._many(REPEATED)
-        if again:
-            plural = "value" if again == 1 else "values"
-            parts.append(f"{again} {plural} given out more than once to one subscriber")
+        repeated = self._total(REPEATED)
+        if repeated:
+            plural = "value" if repeated == 1 else "values"
+            parts.append(f"{repeated:,} {plural} delivered more than once to one subscriber")
         causes = self._of(CAUSES)
         if causes:
-            named = [f"{_cause(cause)} ({cause['ops']})" for cause in causes[:_MOST_CAUSES]]
-            more = self._many(CAUSES) - len(named)
+            named = [f"{_cause(cause)} ({cause['ops']:,})" for cause in causes[:_MOST_CAUSES]]
+            more = self._total(CAUSES) - len(named)
             named += [f"{more} more"] if more > 0 else []
-            parts.append(f"outcomes unknown by {', '.join(named)}")
+            parts.append(f"unknown outcomes caused by {', '.join(named)}")
         parts += self.crashes.values()
         return "; ".join(parts) or None
 
@@ -89,20 +89,20 @@ class Measured:
     def _of(self, measure: str) -> Sequence[Record]:
         return self.records.get(measure, ())
 
-    def _many(self, measure: str) -> int:
-        """Return how many records there are in all."""
+    def _total(self, measure: str) -> int:
+        """Return the total number of records, including those that are not listed."""
         return next((int(record["of"]) for record in self._of(measure)), 0)
 
 
-def _bare(record: Record) -> dict[str, Any]:
-    return {name: what for name, what in record.items() if name != "of"}
+def _without_total(record: Record) -> dict[str, Any]:
+    return {name: value for name, value in record.items() if name != "of"}
 
 
 def _with_seconds(record: Record) -> dict[str, Any]:
     seconds = {f"{name}_s": record[name] / 1e9 for name in ("time", "lag")}
-    return _bare(record) | seconds
+    return _without_total(record) | seconds
 
 
 def _cause(record: Record) -> str:
-    error = str(record.get("error", _UNSAID))
+    error = str(record.get("error", _NO_REASON))
     return error if len(error) <= 60 else f"{error[:60]}…"

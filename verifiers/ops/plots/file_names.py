@@ -1,4 +1,4 @@
-"""Names of files that are made of foreign words: safe on any file system, and never the same."""
+"""Turns untrusted strings into unique file names that are safe on any file system."""
 
 import hashlib
 import re
@@ -10,15 +10,15 @@ _LONGEST = 60
 
 
 def safe_names(texts: Sequence[str]) -> tuple[str, ...]:
-    """Return a name for each of some words, in their order.
+    """Return a file name for each string, in order.
 
-    A word that is a safe name already keeps it, unless one before it has that name, in whatever
-    case. Others, and words that come again, carry a part of their hash, or a number.
+    A safe string is used as it is, unless an earlier name matches it case-insensitively. Unsafe and
+    repeated strings get a hash suffix, and a counter if needed.
     """
     names: dict[str, str] = {}
     for text in texts:
         plain = _UNSAFE.sub("_", text)[:_LONGEST].lstrip(".-") or "key"
-        # A string of JSON may hold half of a surrogate pair.
+        # A JSON string may contain a lone surrogate.
         digest = hashlib.sha256(text.encode("utf-8", "surrogatepass")).hexdigest()[:8]
         first = plain if plain == text else f"{plain}-{digest}"
         possible = chain([first], (f"{plain}-{digest}-{n}" for n in count(2)))
