@@ -12,7 +12,7 @@ from pathlib import Path
 from harness.core.cache import cache_folder
 from harness.core.errors import EnvironmentBroken, WaitTimeout
 from harness.core.progress import Say
-from harness.machine import images, install
+from harness.machine import engine, images, install
 from harness.machine.agent_check import try_agent
 from harness.machine.programs import last_words, run, run_checked
 
@@ -115,7 +115,8 @@ def checks(versions: Sequence[str] = ()) -> tuple[Check, ...]:
         Check(
             name="Docker engine",
             cost="no cluster can be started; `verify`, `report` and `plan` work without it",
-            remedy="apt-get install docker.io (or start it: systemctl start docker)",
+            remedy="start it (systemctl start docker); if there is none, apt-get install "
+            "--no-remove docker.io, and on Debian 13 also docker-cli",
             attempt=_try_engine,
             repair=lambda say: install.provide_engine(say=say),
             quick=True,
@@ -187,15 +188,17 @@ def examine(
     findings: dict[str, Finding] = {}
     for check in wanted:
         lacking = [name for name in check.needs if name in findings and not findings[name].ok]
+        remedy = check.remedy
         if lacking:
             ok, detail = False, f"not tried, for it needs: {lacking[0]}"
         elif trusted and check.name in trusted and not check.quick:
             ok, detail = True, f"{trusted[check.name]} (tried before)"
         else:
-            ok, detail = _try(check, fix=fix, say=say)
-        finding = Finding(
-            name=check.name, ok=ok, detail=detail, cost=check.cost, remedy=check.remedy
-        )
+            try:
+                ok, detail = _try(check, fix=fix, say=say)
+            except engine.AccessDenied as error:
+                ok, detail, remedy = False, "this user may not open its socket", error.remedy
+        finding = Finding(name=check.name, ok=ok, detail=detail, cost=check.cost, remedy=remedy)
         findings[check.name] = finding
         say(finding.line())
     return tuple(findings.values())
@@ -205,6 +208,8 @@ def _try(check: Check, *, fix: bool, say: Say) -> tuple[bool, str]:
     """Return whether a check passed, and what was seen or what is wrong."""
     try:
         return True, check.attempt(say)
+    except engine.AccessDenied:
+        raise  # no installation can fix it
     except (EnvironmentBroken, WaitTimeout) as error:
         reason = str(error)
     if fix and check.repair is not None:
@@ -219,18 +224,24 @@ def _try(check: Check, *, fix: bool, say: Say) -> tuple[bool, str]:
 
 
 def _try_engine(_: Say) -> str:
-    return run_checked(
+    done = run(
         ["docker", "version", "--format", "{{.Server.Version}}, API {{.Server.APIVersion}}"],
         timeout_s=_CLI_S,
-        purpose="ask the engine for its version",
     )
+    if done.returncode != 0:
+        engine.reject_denied_access(done.stderr)
+        raise EnvironmentBroken(f"Could not ask the engine for its version: {last_words(done)}")
+    return done.stdout.strip()
 
 
 def _try_compose(_: Say) -> str:
     done = run(["docker", "compose", "version", "--short"], timeout_s=_CLI_S)
     version = done.stdout.strip().removeprefix("v")
-    if done.returncode != 0 or not re.match(r"[2-9]\.|\d\d+\.", version):
-        raise EnvironmentBroken("the Docker CLI has no Compose plug-in of version 2 or later")
+    parts = re.match(r"(\d+)\.(\d+)\.(\d+)", version) if done.returncode == 0 else None
+    if parts is None or tuple(map(int, parts.groups())) < install.MIN_COMPOSE:
+        found = f"Compose {version}" if parts else "no Compose plug-in"
+        needed = ".".join(map(str, install.MIN_COMPOSE))
+        raise EnvironmentBroken(f"the Docker CLI has {found}, and {needed} or later is needed")
     return version
 
 

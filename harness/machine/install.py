@@ -1,73 +1,55 @@
-"""Installing what a run needs: on Debian and Ubuntu, as root; elsewhere a word on how to do it."""
+"""Installing what a run needs: as root on Debian and Ubuntu; elsewhere errors say how."""
 
 import os
 import shutil
 import subprocess
 import tempfile
-from collections.abc import Sequence
 from pathlib import Path
 
 from harness.core.cache import cache_folder
 from harness.core.errors import EnvironmentBroken, WaitTimeout
 from harness.core.progress import Say
 from harness.core.wait import wait_until
+from harness.machine import apt, engine
 from harness.machine.programs import last_words, run, run_checked, run_logged, tail
 
-_APT_S = 900
+MIN_COMPOSE = (2, 23, 1)
+"""The first release with inline `configs.content`, which compose/cluster.yaml.j2 uses."""
+
 _ENGINE_S = 60
 _PLUGIN_FOLDER = Path("/usr/local/lib/docker/cli-plugins")
 _MIRROR_QUESTION = "$(LABEL)|$(COMPONENT)|$(REPO_URI)"
 
 
-def may_install() -> bool:
-    """Tell whether packages can be installed from here: apt, and root."""
-    return os.geteuid() == 0 and shutil.which("apt-get") is not None
-
-
-def install_packages(packages: Sequence[str], *, say: Say) -> None:
-    """Install Debian packages.
-
-    Raises:
-        EnvironmentBroken: we may not, apt is missing, or it failed.
-    """
-    if not may_install():
-        raise EnvironmentBroken(
-            f"Installing needs root and apt: `apt-get install {' '.join(packages)}`."
-        )
-    install = ["install", "-y", "--no-install-recommends", *packages]
-    for words, what in (
-        (["update"], "the list of packages up to date"),
-        (install, f"{', '.join(packages)} available"),
-    ):
-        run_logged(
-            ["apt-get", "-q", "-o", "DPkg::Lock::Timeout=300", *words],
-            log=cache_folder() / f"apt-{words[0]}.log",
-            timeout_s=_APT_S,
-            what=what,
-            say=say,
-            environment={"DEBIAN_FRONTEND": "noninteractive"},
-        )
-
-
 def provide_engine(*, say: Say) -> None:
-    """Install the Docker engine if there is none, start it, and wait until it answers.
+    """Install the Docker engine if there is none, start it, and wait until it responds.
 
     Raises:
-        EnvironmentBroken: it is somewhere else (`DOCKER_HOST`), or did not come up; the message
-            shows the last lines of its log.
+        EnvironmentBroken: `DOCKER_HOST` or a Docker context selects another engine, installing
+            would remove a package, or the engine did not start.
     """
-    if host := os.environ.get("DOCKER_HOST"):
+    if selection := engine.other_engine():
         raise EnvironmentBroken(
-            f"DOCKER_HOST names the engine {host}, which does not answer: start it there, or unset "
-            "DOCKER_HOST."
+            f"{selection} selects another Docker engine, so none is installed or started here: "
+            "start that engine and run as the user who selected it, or select the default one."
         )
     if shutil.which("dockerd") is None or shutil.which("docker") is None:
-        install_packages(["docker.io", "iptables"], say=say)
+        apt.update_lists(say=say)
+        apt.install(_missing_engine_packages(), say=say)
+    _start_engine(say)
+
+
+def _missing_engine_packages() -> list[str]:
+    engine_packages = ["docker.io", "iptables"]
+    # From Debian 13 on, docker.io holds the daemon only.
+    if shutil.which("docker") is not None or apt.candidate_version("docker-cli") is None:
+        return engine_packages
+    return ["docker-cli"] if shutil.which("dockerd") else [*engine_packages, "docker-cli"]
+
+
+def _start_engine(say: Say) -> None:
     if os.geteuid() != 0:
-        raise EnvironmentBroken(
-            "Starting the Docker engine needs root: `systemctl start docker`. If it runs, join "
-            "its group: `usermod --append --groups docker $USER`, then log in again."
-        )
+        raise EnvironmentBroken("Starting the Docker engine needs root: `systemctl start docker`.")
     log = cache_folder() / "dockerd.log"
     if Path("/run/systemd/system").is_dir():
         say("Starting the Docker engine with systemd.")
@@ -105,21 +87,27 @@ def _engine_answers() -> bool:
 def provide_compose(*, say: Say) -> None:
     """Install Compose v2 as a plug-in of the Docker CLI.
 
-    Ubuntu and Docker's own repositories have a package. Debian 12 has only version 1, so there the
-    one file is taken from Debian 13's package; the machine's package sources stay as they are.
+    Ubuntu, Debian 13 and Docker's own repository have a package. Debian 12 has only version 1, so
+    there the plug-in is extracted from Debian 13's package, without changing the package sources.
 
     Raises:
         EnvironmentBroken: we may not, or none of the ways worked.
     """
-    if not may_install():
+    if not apt.may_install():
         raise EnvironmentBroken(
             'Installing Compose v2 needs root and apt: see "Install the Docker Compose plugin" '
             "in the Docker manual."
         )
-    for package in ("docker-compose-v2", "docker-compose-plugin"):
-        if _is_offered(package):
-            install_packages([package], say=say)
+    plugin = _PLUGIN_FOLDER / "docker-compose"
+    if os.path.lexists(plugin):
+        # The Docker CLI prefers this file to any packaged plug-in.
+        raise EnvironmentBroken(f"{plugin} exists and is not overwritten: update or remove it.")
+    apt.update_lists(say=say)
+    for package in ("docker-compose-v2", "docker-compose-plugin", "docker-compose"):
+        if (apt.candidate_version(package) or ()) >= MIN_COMPOSE:
+            apt.install([package], say=say)
             return
+    say(f"The Compose plug-in of Debian 13's docker-compose will be installed as {plugin}.")
     with tempfile.TemporaryDirectory(prefix="kafka-chaos-compose-") as folder:
         _unpack_compose(Path(folder), say)
 
@@ -155,13 +143,15 @@ def _unpack_compose(folder: Path, say: Say) -> None:
     run_logged(
         ["apt-get", *apart, "update", "-q"],
         log=cache_folder() / "apt-trixie.log",
-        timeout_s=_APT_S,
+        timeout_s=apt.TIMEOUT_S,
         what="the list of Debian 13's packages",
         say=say,
     )
     say("Fetching docker-compose from Debian 13.")
     done = run(
-        ["apt-get", *apart, "download", "-q", "docker-compose"], timeout_s=_APT_S, folder=folder
+        ["apt-get", *apart, "download", "-q", "docker-compose"],
+        timeout_s=apt.TIMEOUT_S,
+        folder=folder,
     )
     package = next(folder.glob("docker-compose_*.deb"), None)
     if package is None:
@@ -186,15 +176,12 @@ def provide_debootstrap(*, say: Say) -> None:
     """
     if shutil.which("debootstrap") is not None:
         raise EnvironmentBroken("debootstrap is there, so nothing could be installed to help.")
-    install_packages(["debootstrap", "debian-archive-keyring"], say=say)
+    apt.update_lists(say=say)
+    apt.install(["debootstrap", "debian-archive-keyring"], say=say)
 
 
 def provide_java(*, say: Say) -> None:
     """Install a Java runtime that Spark takes: 17 where there is one, else the release's own."""
     java17 = "openjdk-17-jre-headless"
-    install_packages([java17 if _is_offered(java17) else "default-jre-headless"], say=say)
-
-
-def _is_offered(package: str) -> bool:
-    policy = run(["apt-cache", "policy", package], timeout_s=60).stdout
-    return "Candidate:" in policy and "Candidate: (none)" not in policy
+    apt.update_lists(say=say)
+    apt.install([java17 if apt.candidate_version(java17) else "default-jre-headless"], say=say)

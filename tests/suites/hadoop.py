@@ -21,7 +21,7 @@ import pyspark
 
 from harness.core.cache import cache_folder
 from harness.core.wait import wait_until
-from harness.machine.install import install_packages
+from harness.machine import apt
 from tests.spark.judging import environment
 from verifiers.spark.session import find_java
 
@@ -90,7 +90,8 @@ def _jars(
         if folder.is_dir():
             return folder
         if shutil.which("mvn") is None:
-            install_packages(["maven"], say=print)
+            apt.update_lists(say=print)
+            apt.install(["maven"], say=print)
         draft = folder.with_name(f"{name}.draft")
         shutil.rmtree(draft, ignore_errors=True)
         draft.mkdir()

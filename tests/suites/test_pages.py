@@ -10,7 +10,7 @@ from playwright.sync_api import Browser, ConsoleMessage, Page, sync_playwright
 
 from harness.campaigns.known import KnownFindings
 from harness.campaigns.night_index import write_index
-from harness.machine.install import install_packages, may_install
+from harness.machine import apt
 from tests.unit import report_fixture as fixture
 from tests.unit.test_known import LOSS, OTHER, TODAY, nights_before
 from tests.unit.test_night_index import ran
@@ -47,8 +47,9 @@ PAGES: dict[str, Callable[[Path], Path]] = {
 @pytest.fixture(scope="module")
 def browser() -> Iterator[Browser]:
     """Chromium of the machine; installed where that may be."""
-    if shutil.which("chromium") is None and may_install():
-        install_packages(["chromium"], say=print)
+    if shutil.which("chromium") is None and apt.may_install():
+        apt.update_lists(say=print)
+        apt.install(["chromium"], say=print)
     program = shutil.which("chromium")
     assert program is not None, "The pages are to be seen in Chromium: apt-get install chromium."
     with sync_playwright() as playwright:
