@@ -1,6 +1,7 @@
 """A running cluster as Kafka itself tells of it, wherever its brokers are."""
 
 import copy
+import logging
 import time
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
@@ -17,17 +18,21 @@ from harness.cluster.zookeeper import ZooKeeper
 from harness.core.access import Access
 from harness.core.cluster import Answer, Broker, ClusterSpec, Lease, TopicSpec
 from harness.core.errors import ClusterBroken, UsageError, WaitTimeout
+from harness.core.internal_topics import INTERNAL_TOPICS, ReplicationSettings
 from harness.core.run_dir import Journal, canonical_json, write_atomically
 from harness.core.version import numbers
 from harness.core.view import Partition, PartitionState
 from harness.core.wait import wait_until
+from harness.deprecated.members import ClusterAliases
+
+log = logging.getLogger(__name__)
 
 _ONE_ANSWER_S = 3.0
 _UNKNOWN_VERSION = (999,)
 _VAIN = "in vain"
 
 
-class KafkaCluster(ABC):
+class KafkaCluster(ClusterAliases, ABC):
     """What is asked of Kafka, and needs nobody else; see `harness.core.cluster.Cluster`.
 
     Attributes:
@@ -178,6 +183,27 @@ class KafkaCluster(ABC):
         if states and (topic, partition) not in states:
             raise UsageError(f"The cluster has no partition {partition} of topic {topic!r}.")
         return states.get((topic, partition))
+
+    def internal_topics(self) -> dict[str, ReplicationSettings]:
+        """Return the effective settings of the internal topics, by topic name.
+
+        A topic is left out if it does not exist or the cluster does not describe it.
+        """
+        # A metadata request that names a missing internal topic would create it.
+        states = self._source.partitions()
+        # Before 0.11 a topic's configuration holds its overrides only.
+        broker_defaults = next(iter(self._settings.values()), {})
+        settings = {}
+        for topic in INTERNAL_TOPICS:
+            replicas = [len(state.replicas) for (name, _), state in states.items() if name == topic]
+            if not replicas:
+                continue
+            try:
+                config = {**broker_defaults, **self.admin.topic_config(topic)}
+                settings[topic] = ReplicationSettings.of(config, replication_factor=min(replicas))
+            except (ClusterBroken, UsageError, KeyError) as error:
+                log.warning("The settings of %s could not be read: %s", topic, error)
+        return settings
 
     def registered(self, *, timeout_s: float = 3.0) -> frozenset[int]:
         """Return the ids of the brokers that are registered; empty if nobody can be asked."""

@@ -4,6 +4,7 @@ import time
 from collections.abc import Mapping, Sequence
 
 from harness.cluster.metadata import MetadataSource
+from harness.core.internal_topics import INTERNAL_TOPICS
 from harness.core.run_dir import Journal
 from harness.core.view import PartitionState
 from harness.run.watcher import Watcher
@@ -26,12 +27,22 @@ class Monitor:
             up a fault's.
         topics: whose partitions are watched.
         journal: timeline.jsonl.
+        internal_journal: receives the same lines for the internal topics; None: they are not
+            watched. Under KRaft the metadata log has their history.
     """
 
-    def __init__(self, source: MetadataSource, topics: Sequence[str], journal: Journal) -> None:
+    def __init__(
+        self,
+        source: MetadataSource,
+        topics: Sequence[str],
+        journal: Journal,
+        internal_journal: Journal | None = None,
+    ) -> None:
         self._source = source
         self._topics = frozenset(topics)
-        self._journal = journal
+        self._journals = dict.fromkeys(topics, journal)
+        if internal_journal is not None:
+            self._journals |= dict.fromkeys(INTERNAL_TOPICS, internal_journal)
         self.watcher = Watcher("monitor", self._look, every_s=_EVERY_S, at_end=self._tell_last)
         self._known: dict[tuple[str, int], PartitionState] = {}
         # When a question was asked that still showed the known state.
@@ -39,8 +50,9 @@ class Monitor:
 
     @property
     def states(self) -> Mapping[tuple[str, int], PartitionState]:
-        """What was seen last, by topic and partition."""
-        return dict(self._known)
+        """The latest state of each partition under test."""
+        # Copied first, because the monitor's thread adds entries.
+        return {key: state for key, state in dict(self._known).items() if key[0] in self._topics}
 
     def _tell_last(self) -> None:
         for key, state in self._known.items():
@@ -50,7 +62,7 @@ class Monitor:
     def _look(self) -> None:
         asked_ns = time.monotonic_ns()
         for key, state in self._source.partitions(timeout_s=1.0).items():
-            if key[0] not in self._topics:
+            if key[0] not in self._journals:
                 continue
             known = self._known.get(key)
             if known is None or _signs(known) != _signs(state):
@@ -65,7 +77,7 @@ class Monitor:
             "leader_epoch": state.leader_epoch,
             "version": state.version,
         }
-        self._journal.append(
+        self._journals[key[0]].append(
             {
                 "time_ns": time.monotonic_ns(),
                 "topic": key[0],

@@ -19,6 +19,7 @@ from harness.core.client_library import ClientRuntime
 from harness.core.clock import clock_name
 from harness.core.cluster import ClusterSpec, TopicSpec
 from harness.core.errors import KafkaChaosError, WaitTimeout
+from harness.core.internal_topics import INTERNAL_TIMELINE
 from harness.core.progress import Progress
 from harness.core.run_dir import REPLICA_LIMIT_BYTES, SCHEMA, Journal, RunDir, write_atomically
 from harness.core.wait import pause, wait_until
@@ -93,15 +94,22 @@ class Runner:
         except BaseException as error:
             if isinstance(error, KafkaChaosError):
                 self._reasons.append(str(error))
-            run_dir.update(state="aborted", reasons=self._reasons, ended_ns=time.monotonic_ns())
+            run_dir.update(
+                state="aborted",
+                stopped=self.stop.is_set(),
+                reasons=self._reasons,
+                ended_ns=time.monotonic_ns(),
+            )
             seal(run_dir.path)
             raise
-        if self.stop.is_set():
+        stopped = self.stop.is_set()
+        if stopped:
             self._reasons.append("The run was interrupted before its plan was carried out.")
         elif self._ended_early:
             self._reasons.append("The run was ended before its plan was carried out.")
         run_dir.update(
-            state="aborted" if self.stop.is_set() or self._ended_early else "complete",
+            state="aborted" if stopped or self._ended_early else "complete",
+            stopped=stopped,
             reasons=self._reasons,
             ended_ns=time.monotonic_ns(),
         )
@@ -124,7 +132,10 @@ class Runner:
             # Brokers of a user's own Compose file tell their version only now.
             run_dir.update(cluster_timing_s=cluster.timing_s, **_described(cluster.spec))
         timeline = stack.enter_context(closing(Journal(run_dir.path / "timeline.jsonl")))
-        monitor = Monitor(cluster.metadata(), names, timeline)
+        internal = None
+        if cluster.zookeeper is not None:
+            internal = stack.enter_context(closing(Journal(run_dir.path / INTERNAL_TIMELINE)))
+        monitor = Monitor(cluster.metadata(), names, timeline, internal)
         samples = stack.enter_context(closing(Journal(run_dir.path / "samples.jsonl")))
         sampler = Sampler(cluster, lambda: monitor.states, self.run.contract.min_isr, samples)
         refusals = Watcher("count of refusals", cluster.save_refusals, every_s=_REFUSALS_EVERY_S)
@@ -143,6 +154,9 @@ class Runner:
         self._left_down = bool(context.left_down)
         self._ended_early = context.ended_early
         self._recover(context)
+        # Kafka creates an internal topic when a client first needs it, so they are read late.
+        settings = cluster.internal_topics()
+        run_dir.update(internal_topics={name: asdict(each) for name, each in settings.items()})
         self._final_reads(context)
 
     def _stop_watching(self, watcher: Watcher) -> None:
@@ -263,6 +277,7 @@ class Runner:
                     "name": topic.name,
                     "partitions": topic.partitions,
                     "replication_factor": topic.replication_factor,
+                    "config": dict(topic.config),
                 }
                 for topic in self.run.topics()
             ],

@@ -331,3 +331,17 @@ def test_a_link_is_cut_between_two_old_brokers_alone(cluster: DockerCluster, lea
         healed = fault.heal(leased, pair)
 
     assert healed.observed
+
+
+@pytest.mark.nightly
+def test_the_loss_of_a_group_coordinator_is_seen_in_zookeeper_mode(run_scenario):
+    outcome = run_scenario(
+        "mixed", seed=3, cluster={"kafka": OLDEST}, workload_name="consumer_group",
+        faults=("broker_kill",), targets=("leader_of(__consumer_offsets)",), duration_s=25,
+    )  # fmt: skip
+
+    assert outcome.report.situations["group-coordinator-lost"]["count"] > 0
+    # Before 0.11 brokers allow unclean election by default, whatever the data topic sets.
+    assert outcome.run_dir.meta()["internal_topics"] == {
+        "__consumer_offsets": {"replication_factor": 3, "min_isr": 1, "unclean_election": True}
+    }

@@ -14,7 +14,12 @@ from harness.core.errors import UsageError
 from harness.core.version import numbers
 from verifiers.checking.checker import CHECKERS
 from verifiers.checking.contracts import COLUMNS, in_a_line, main, markdown_page
-from verifiers.oracle.circumstances import ACKS_0, Circumstances
+from verifiers.oracle.circumstances import (
+    ACKS_0,
+    UNCOUNTED_RETRY_REPEATS,
+    Circumstances,
+    InternalTopic,
+)
 from verifiers.oracle.row import Chapter, Reason, Row, forbidden, permitted
 from verifiers.oracle.table import TABLE, rule
 
@@ -49,7 +54,21 @@ def circumstances(replicas: int, place: tuple[Any, ...]) -> Circumstances | None
     except UsageError:
         return None
     planned = Circumstances.planned(contract, kafka, destroys=destroyed)
-    return replace(planned, last_known_led=led, clients_renew_epochs=renew)
+    return replace(
+        planned, last_known_led=led, clients_renew_epochs=renew, offsets_topic=InternalTopic()
+    )
+
+
+# No row combines an internal topic with other conditions, so these are not part of the product.
+WEAK_INTERNAL_TOPICS = [
+    Circumstances(contract=Contract(), kafka="4.3.1", **{name: topic})
+    for name in ("offsets_topic", "transactions_topic")
+    for topic in (
+        InternalTopic(unclean_election=True),
+        InternalTopic(copies_destroyed=True),
+        InternalTopic(unclean_election=None),
+    )
+]
 
 
 @cache
@@ -89,7 +108,12 @@ def test_a_stronger_contract_never_permits_more(anomaly: str, kind: str | None) 
     rows = swept(anomaly, kind)
     for place, row in rows.items():
         if row.permitted:
+            # Only a leader that waits for its followers returns NOT_LEADER after it has appended,
+            # so this is the one anomaly that acks=all permits and acks=1 does not.
+            needs_acks_all = row.given is UNCOUNTED_RETRY_REPEATS
             for below in weaker(place):
+                if needs_acks_all and below[1] != place[1]:
+                    continue
                 assert below not in rows or rows[below].permitted, (place, below)
 
 
@@ -97,6 +121,10 @@ def test_a_stronger_contract_never_permits_more(anomaly: str, kind: str | None) 
 def test_every_row_is_reached(chapter: Chapter) -> None:
     reached = [
         row for kind in (None, *chapter.kinds) for row in swept(chapter.anomaly, kind).values()
+    ]
+
+    reached += [
+        chapter.rule(kind, at) for kind in (None, *chapter.kinds) for at in WEAK_INTERNAL_TOPICS
     ]
 
     assert {id(row) for row in reached} == {id(row) for row in chapter.rows}
@@ -221,7 +249,7 @@ def test_the_page_tells_every_row_and_marks_every_contract() -> None:
 @pytest.mark.parametrize(
     ("anomaly", "line"),
     [
-        ("lost-commit", "Permitted by unclean election, copies destroyed; else forbidden."),
+        ("lost-commit", "copies of __transaction_state destroyed; else forbidden."),
         ("phantom", "Never permitted."),
         ("unseen", "No offence: it leaves the verdict UNKNOWN."),
     ],

@@ -23,6 +23,7 @@ from harness.core.cluster import Broker, ClusterSpec, TopicSpec
 from harness.core.contract import Contract
 from harness.core.errors import ClusterBroken, HealFailed, WaitTimeout
 from harness.core.fault import Evidence
+from harness.core.internal_topics import ReplicationSettings
 from harness.core.progress import Progress
 from harness.core.run_dir import RunDir
 from harness.core.scenario import SCENARIOS, Scenario, Step
@@ -44,6 +45,11 @@ class Cluster(FakeCluster):
     partitions_error: Exception | None = None
 
     unanswered = 0
+    zookeeper: Any = None
+
+    def internal_topics(self):
+        settings = ReplicationSettings(replication_factor=3, min_isr=1, unclean_election=True)
+        return {"__consumer_offsets": settings}
 
     def create_topic(self, topic: TopicSpec) -> None:
         self.__dict__.setdefault("topics", []).append(topic)
@@ -278,6 +284,25 @@ def test_a_cluster_that_is_to_be_kept_is_not_given_back(execute: Execute) -> Non
     _, unsound = execute(ShortRun(lambda c: c.note(["It failed."])), keep="failed")
 
     assert (always.released, sound.released, unsound.released) == ([], [True], [])
+
+
+def test_the_settings_of_the_internal_topics_are_recorded(execute):
+    run_dir, _ = execute(ShortRun())
+
+    assert run_dir.meta()["internal_topics"] == {
+        "__consumer_offsets": {"replication_factor": 3, "min_isr": 1, "unclean_election": True}
+    }
+
+
+@pytest.mark.parametrize("zookeeper", [None, object()], ids=["kraft", "zookeeper"])
+def test_the_internal_topics_are_monitored_in_zookeeper_mode(execute, zookeeper):
+    offsets = TopicSpec(name="__consumer_offsets", partitions=1, replication_factor=3)
+
+    run_dir, _ = execute(ShortRun(partitions=1), zookeeper=zookeeper, topics=[offsets])
+
+    internal = [line["topic"] for line in run_dir.lines("internal-timeline.jsonl")]
+    assert internal == (["__consumer_offsets"] if zookeeper else [])
+    assert [line["topic"] for line in run_dir.lines("timeline.jsonl")] == ["orders"]
 
 
 def test_a_monitor_that_failed_is_a_reason(execute: Execute) -> None:

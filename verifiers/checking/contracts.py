@@ -55,12 +55,31 @@ Kafka broke a promise, and it leaves the verdict UNKNOWN. What no row speaks of 
 Some rows forbid and say what is known: a bug or a weakness of the version is an explanation, and no
 excuse.
 
+## Internal topics
+
+Committed offsets are stored in `__consumer_offsets`, and transaction state in
+`__transaction_state`. Rows that name one of these topics use its own replication factor,
+min.insync.replicas and election setting. All other rows use the data topic's. `--min-isr` and
+`--unclean-election` change the data topic only.
+
+| topic | replication factor | min.insync.replicas | unclean election |
+|---|---|---|---|
+| `__consumer_offsets` | `offsets.topic.replication.factor` | the broker's `min.insync.replicas` (default 1) | the broker's `unclean.leader.election.enable` (default off, on before 0.11) |
+| `__transaction_state` | `transaction.state.log.replication.factor` | `transaction.state.log.min.isr` (default 2) | off |
+
+A run reads the effective values, topic overrides included, after the last fault has healed, and
+stores them as `internal_topics` in `run.json`. If a run folder lacks them, they are derived from
+the brokers' configuration as in the table. That is not possible for `__consumer_offsets` on a
+cluster that the run did not start, so a lost commit is then UNKNOWN. The values are those that a
+broker reports: give isolated controllers the same `unclean.leader.election.enable`.
+
 ## Overview
 
 ● permitted · ◐ permitted of some kinds · empty: forbidden or UNKNOWN. Replication factor 3,
 min.insync.replicas=2, five requests in flight and endless retries where nothing else is said;
-*power lost* stands for any fault that destroys data on disk.
-"""
+*power lost* stands for any fault that destroys data on disk. The internal topics have Kafka's
+defaults.
+"""  # noqa: E501 (a Markdown table row cannot be wrapped)
 
 
 def chapters() -> list[Chapter]:

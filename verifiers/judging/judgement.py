@@ -3,12 +3,13 @@
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from harness.core.coordinators import OFFSETS_TOPIC, TRANSACTIONS_TOPIC
 from harness.core.verdict import Verdict
 from verifiers.adequacy.rule import Answer, reasons_of
 from verifiers.checking.checker import CHECKERS
 from verifiers.checking.execution import Found
 from verifiers.judging.evidence import in_words, lost_when
-from verifiers.oracle.circumstances import Circumstances
+from verifiers.oracle.circumstances import Circumstances, InternalTopic
 from verifiers.run_folder.folder import RunInput
 from verifiers.run_folder.result import AnomalyFinding, JudgedFault
 from verifiers.situations.effects import Effect
@@ -24,6 +25,7 @@ def judge_findings(
     *,
     copies_destroyed: bool = False,
     last_known_led: bool = False,
+    internal_topics: Mapping[str, InternalTopic] | None = None,
 ) -> dict[str, AnomalyFinding]:
     """Return every anomaly that was found, the worst first, each judged by its kinds.
 
@@ -33,7 +35,9 @@ def judge_findings(
         loss_causes: the damage that lost records, in words, and how many each lost.
         copies_destroyed: whether faults destroyed every copy that an acknowledgement stands for.
         last_known_led: whether a last known leader led that was neither in the ISR nor eligible.
+        internal_topics: by topic name; a topic that is left out was not allowed to lose anything.
     """
+    internal = internal_topics or {}
     circumstances = Circumstances(
         contract=run.contract,
         kafka=run.kafka,
@@ -41,6 +45,9 @@ def judge_findings(
         copies_destroyed=copies_destroyed,
         last_known_led=last_known_led,
         clients_renew_epochs=run.clients_renew_epochs,
+        clients_obey_retries=run.clients_obey_retries,
+        offsets_topic=internal.get(OFFSETS_TOPIC, InternalTopic()),
+        transactions_topic=internal.get(TRANSACTIONS_TOPIC, InternalTopic()),
     )
     findings: dict[str, AnomalyFinding] = {}
     names = {anomaly for anomaly, _ in found.counts}

@@ -4,7 +4,36 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from harness.core.contract import Contract
+from harness.core.coordinators import OFFSETS_TOPIC, TRANSACTIONS_TOPIC
+from harness.core.internal_topics import ReplicationSettings, settings_at_creation
 from harness.core.version import FIRST_RENEWED_EPOCHS, numbers
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class InternalTopic:
+    """The two ways in which an internal topic of a correct cluster loses acknowledged writes.
+
+    None means that the run folder does not show it.
+
+    Attributes:
+        unclean_election: whether the topic allows unclean election and has more than one replica.
+        copies_destroyed: whether faults destroyed data on every replica in the ISR of one of its
+            partitions, and on at least the topic's own min.insync.replicas.
+    """
+
+    unclean_election: bool | None = False
+    copies_destroyed: bool | None = False
+
+    @classmethod
+    def of(cls, settings: ReplicationSettings, *, copies_destroyed: bool | None) -> "InternalTopic":
+        return cls(
+            unclean_election=settings.unclean_election and settings.replication_factor > 1,
+            copies_destroyed=copies_destroyed,
+        )
+
+    @property
+    def is_unknown(self) -> bool:
+        return self.unclean_election is None or self.copies_destroyed is None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -16,12 +45,17 @@ class Circumstances:
         kafka: version of the brokers, as on Maven Central; one without numbers (brokers of a
             user's own that do not tell) counts as the newest.
         destroyed: whether a fault took away data that a broker had on its disk.
-        copies_destroyed: whether faults did so on every replica in the ISR of a partition, and on
-            min.insync.replicas of them or more.
+        copies_destroyed: whether faults did so on every replica in the ISR of a partition under
+            test, and on min.insync.replicas of them or more.
         last_known_led: whether a partition without an ISR was given a leader that was no eligible
             leader replica: the last known leader (KIP-966).
         clients_renew_epochs: whether clients take a new epoch for each transaction from brokers
             that give one, as those since 4.0 do (KIP-890, part 2).
+        clients_obey_retries: whether `retries=0` stops every retry. It does in the Java client.
+            librdkafka does not count a retry after an error that refreshes metadata, such as
+            NOT_LEADER_OR_FOLLOWER, or of a request that it had not sent yet.
+        offsets_topic: `__consumer_offsets`, which holds committed offsets.
+        transactions_topic: `__transaction_state`, which holds the state of transactions.
     """
 
     contract: Contract
@@ -30,15 +64,28 @@ class Circumstances:
     copies_destroyed: bool = False
     last_known_led: bool = False
     clients_renew_epochs: bool = False
+    clients_obey_retries: bool = False
+    offsets_topic: InternalTopic = InternalTopic()
+    transactions_topic: InternalTopic = InternalTopic()
 
     @classmethod
     def planned(cls, contract: Contract, kafka: str, *, destroys: bool) -> "Circumstances":
-        """Return what faults may bring about: one that destroys data may hit a lonely leader."""
+        """Return the worst that faults can cause, with Kafka's defaults for the internal topics.
+
+        A fault that destroys data may hit a leader that is alone in its ISR.
+        """
+
+        def by_default(topic: str) -> InternalTopic:
+            settings = settings_at_creation(topic, {}, kafka)
+            return InternalTopic.of(settings, copies_destroyed=destroys and settings.min_isr == 1)
+
         return cls(
             contract=contract,
             kafka=kafka,
             destroyed=destroys,
             copies_destroyed=destroys and contract.min_isr == 1,
+            offsets_topic=by_default(OFFSETS_TOPIC),
+            transactions_topic=by_default(TRANSACTIONS_TOPIC),
         )
 
     def is_before(self, *version: int) -> bool:
@@ -111,6 +158,14 @@ MAY_REPEAT = Condition(
 MAY_REORDER = Condition(
     "idempotence off (as before 0.11), retries, and more than one request in flight",
     lambda at: MAY_REPEAT.holds(at) and at.contract.max_in_flight > 1,
+)
+UNCOUNTED_RETRY_REPEATS = Condition(
+    "idempotence off, retries=0, acks=all, and a client other than Java's",
+    lambda at: not at.idempotent and not at.clients_obey_retries and at.contract.acks == "all",
+)
+UNCOUNTED_RETRY_REORDERS = Condition(
+    "idempotence off, retries=0, more than one request in flight, and a client other than Java's",
+    lambda at: not at.idempotent and not at.clients_obey_retries and at.contract.max_in_flight > 1,
 )
 EARLY_IDEMPOTENCE = Condition(
     "idempotence on, Kafka 0.11, and more than one request in flight",

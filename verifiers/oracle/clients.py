@@ -7,6 +7,7 @@ from verifiers.oracle.circumstances import (
     FORGETS_PRODUCERS,
     LAST_REPLICA_DESTROYED,
 )
+from verifiers.oracle.internal_topics import transaction_state_lost
 from verifiers.oracle.row import chapter, forbidden, permitted, undecided
 
 _ENDS = (
@@ -46,8 +47,9 @@ CLIENTS = (
             source="KIP-98, EndTxnRequest; Kafka protocol, error code 48",
         ),
         undecided(
-            "The cluster does not let this client in: whether it is meant to, its ACLs and "
-            "listeners say.",
+            "The cluster rejected this client. After UNSUPPORTED_VERSION or _UNSUPPORTED_FEATURE, "
+            "the brokers lack a feature that the client needs: compare their versions and feature "
+            "levels. After any other error, check the credentials, listeners and ACLs.",
             "refused",
             source="Kafka protocol, error codes 29, 30, 31, 35, 53 and 58",
         ),
@@ -69,7 +71,11 @@ CLIENTS = (
             source="librdkafka, as in its issues 4605 and 4849",
         ),
         reasons.unclean_election("sequence"),
-        reasons.copies_destroyed("sequence", "destroyed"),
+        reasons.copies_destroyed("sequence"),
+        *transaction_state_lost(
+            *("sequence", "fenced", "partly-destroyed", "destroyed"),
+            destroyed=("sequence", "destroyed"),
+        ),
         forbidden(reasons.LAST_REPLICA_STANDING, "partly-destroyed", given=LAST_REPLICA_DESTROYED),
         forbidden(
             "The contract forbids it, though brokers of 0.11 remember the last batch of an "

@@ -6,6 +6,7 @@ from verifiers.oracle.circumstances import (
     ENDS_AHEAD_OF_ITS_LEADER,
     LAST_REPLICA_DESTROYED,
 )
+from verifiers.oracle.internal_topics import transaction_state_lost
 from verifiers.oracle.row import chapter, forbidden, undecided
 
 CLUSTER = (
@@ -15,6 +16,7 @@ CLUSTER = (
         "coordinator will never write one, or ought to have.",
         reasons.unclean_election(),
         reasons.copies_destroyed(),
+        *transaction_state_lost(),
         forbidden(reasons.LAST_REPLICA_STANDING, given=LAST_REPLICA_DESTROYED),
         forbidden(
             "The contract forbids it, though Kafka up to 3.9 is known for it: a late request may "

@@ -3,6 +3,7 @@
 from verifiers.frames.consumption import AT_MOST_ONCE, EXACTLY_ONCE, MAY_SKIP
 from verifiers.oracle import reasons
 from verifiers.oracle.circumstances import MAY_LOSE
+from verifiers.oracle.internal_topics import commits_lost, transaction_state_lost
 from verifiers.oracle.row import Reason, chapter, forbidden, permitted, undecided
 from verifiers.run_folder.group import WHY_BEHIND
 
@@ -58,8 +59,11 @@ GROUPS = (
             source=_SEMANTICS,
             by="at-least-once processing",
         ),
+        # A consumer whose position is beyond the end of a truncated log restarts earlier.
         reasons.unclean_election(),
         reasons.copies_destroyed(),
+        *commits_lost(),
+        *transaction_state_lost(EXACTLY_ONCE, "partly-destroyed"),
         forbidden(
             "Who commits before processing processes only what an acknowledged commit covers, and "
             "a coordinator refuses the commits of members whose group has moved on without them.",
@@ -75,8 +79,9 @@ GROUPS = (
     chapter(
         "lost-commit",
         "A group was told of an earlier offset than one whose commit was acknowledged.",
-        reasons.unclean_election(),
-        reasons.copies_destroyed(),
+        *commits_lost(),
+        # Offsets that were sent to a transaction are lost if its coordinator forgets the commit.
+        *transaction_state_lost(),
         reasons.LAST_KNOWN_COMMIT,
         *reasons.PARTLY_DESTROYED,
         forbidden(_COMMIT_STAYS),

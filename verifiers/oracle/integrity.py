@@ -2,6 +2,7 @@
 
 from verifiers.oracle import reasons
 from verifiers.oracle.circumstances import DECIDES_LATE, LAST_REPLICA_DESTROYED
+from verifiers.oracle.internal_topics import transaction_state_lost
 from verifiers.oracle.row import Reason, chapter, forbidden, permitted, undecided
 
 _UNCOMMITTED = Reason(
@@ -17,6 +18,9 @@ INTEGRITY = (
         "transaction; the kinds name who read the latter.",
         permitted(_UNCOMMITTED, "read_uncommitted", by="read_uncommitted"),
         reasons.copies_destroyed("destroyed"),
+        *transaction_state_lost(
+            "read_committed", "partly-destroyed", "destroyed", destroyed=("destroyed",)
+        ),
         forbidden(reasons.DECIDED_LATE, "read_committed", given=DECIDES_LATE),
         forbidden(reasons.LAST_REPLICA_STANDING, "partly-destroyed", given=LAST_REPLICA_DESTROYED),
         forbidden(
@@ -61,6 +65,9 @@ INTEGRITY = (
         "Some records of a committed transaction can be read, and others never.",
         reasons.unclean_election(),
         reasons.copies_destroyed("destroyed"),
+        *transaction_state_lost(
+            "decided", "partly-destroyed", "destroyed", destroyed=("destroyed",)
+        ),
         forbidden(reasons.LAST_KNOWN_LEADER, "last-known"),
         *reasons.DIVERGENT,
         forbidden(reasons.DECIDED_LATE, "decided", given=DECIDES_LATE),
@@ -81,6 +88,7 @@ INTEGRITY = (
         "zombie-commit",
         "A client's commit was acknowledged after another client had taken over its transactional "
         "id.",
+        *transaction_state_lost(),
         forbidden(
             "The second client's first call raises the epoch and aborts what was open, so the "
             "coordinator refuses the first one.",

@@ -2,6 +2,7 @@
 
 from verifiers.oracle import reasons
 from verifiers.oracle.circumstances import ACKS_0, ACKS_1, DECIDES_LATE
+from verifiers.oracle.internal_topics import transaction_state_lost
 from verifiers.oracle.row import chapter, forbidden, permitted
 
 LOSSES = (
@@ -16,6 +17,7 @@ LOSSES = (
         permitted(reasons.ACKS_1_IS_THE_LEADER_ALONE, given=ACKS_1, by="acks=1"),
         reasons.unclean_election(),
         reasons.copies_destroyed("destroyed"),
+        *transaction_state_lost("aborted", destroyed=("destroyed",)),
         forbidden(reasons.LAST_KNOWN_LEADER, "last-known"),
         forbidden(reasons.DECIDED_LATE, "aborted", given=DECIDES_LATE),
         forbidden(reasons.COMMITTED_AND_ABORTED, "aborted"),

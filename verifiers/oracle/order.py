@@ -7,6 +7,8 @@ from verifiers.oracle.circumstances import (
     MAY_REORDER,
     MAY_REPEAT,
     UNCLEAN,
+    UNCOUNTED_RETRY_REORDERS,
+    UNCOUNTED_RETRY_REPEATS,
 )
 from verifiers.oracle.row import Reason, Row, chapter, forbidden, permitted
 
@@ -20,6 +22,16 @@ _LATER_PASS = Reason(
     "Without idempotence and with more than one request in flight, a retry lets later requests "
     "pass.",
     "Kafka documentation, max.in.flight.requests.per.connection",
+)
+_UNCOUNTED_REPEAT = Reason(
+    "librdkafka retries after NOT_LEADER_OR_FOLLOWER even with retries=0, and with acks=all the "
+    "old leader may already have appended the record.",
+    "librdkafka, rdkafka_request.c; KAFKA-13574",
+)
+_UNCOUNTED_REORDER = Reason(
+    "librdkafka retries after NOT_LEADER_OR_FOLLOWER even with retries=0, and a later request may "
+    "be appended first.",
+    "librdkafka, rdkafka_request.c",
 )
 _REBALANCED = Reason(
     "Under `subscribe` the group may move a partition between two polls, back to its committed "
@@ -70,6 +82,7 @@ _REVERSED: tuple[Row, ...] = (
         given=MAY_REPEAT,
         by=_RETRYING,
     ),
+    permitted(_UNCOUNTED_REPEAT, "duplicate", given=UNCOUNTED_RETRY_REPEATS, by=_RETRYING),
     permitted(
         "One of the two records was lost, as the contract permits, and the offset it "
         "was acknowledged at belongs to a log that was cut off.",
@@ -79,6 +92,7 @@ _REVERSED: tuple[Row, ...] = (
         by="the loss itself",
     ),
     permitted(_LATER_PASS, given=MAY_REORDER, by=_RETRYING),
+    permitted(_UNCOUNTED_REORDER, given=UNCOUNTED_RETRY_REORDERS, by=_RETRYING),
     forbidden(
         "One of the two records was lost, though the contract forbids that, and the offset it was "
         "acknowledged at belongs to a log that was cut off.",
@@ -98,6 +112,7 @@ ORDER = (
         "duplicate",
         "One record lies at more than one offset.",
         permitted(reasons.WRITTEN_AGAIN, given=MAY_REPEAT, by=_RETRYING),
+        permitted(_UNCOUNTED_REPEAT, given=UNCOUNTED_RETRY_REPEATS, by=_RETRYING),
         reasons.unclean_election("moved"),
         reasons.copies_destroyed("moved"),
         reasons.shown_by_one("moved"),

@@ -79,6 +79,12 @@ class RunInput:
         return client is not None and ClientLibrary.parse(client).renews_epochs
 
     @property
+    def clients_obey_retries(self) -> bool:
+        """Whether `retries=0` is known to stop every retry, as it does in the Java client."""
+        client = self.meta.get("client")
+        return client is not None and ClientLibrary.parse(client).kind == "java"
+
+    @property
     def subscribed(self) -> frozenset[int]:
         """Processes of the consumers whose partitions a group assigns."""
         clients = self.meta.get("clients", [])

@@ -24,10 +24,12 @@ from itertools import pairwise, product, zip_longest
 from typing import Any
 
 from harness.core.coordinators import OFFSETS_TOPIC, TRANSACTIONS_TOPIC
+from harness.core.internal_topics import INTERNAL_TOPICS, ReplicationSettings
 from verifiers.frames.history import ANY_PARTITION
 from verifiers.replicas.copied import Replica, epoch_starts
 from verifiers.replicas.cuts import Cut
 from verifiers.run_folder.folder import TopicPartition
+from verifiers.run_folder.internal_topics import internal_settings
 from verifiers.run_folder.journal import FOR_EVER_NS, FaultSpan
 from verifiers.situations.events import LeaderChange, RunEvents
 from verifiers.spark.columns import BOOL
@@ -115,10 +117,14 @@ def taken_notes(causes: Iterable[Mapping[str, Any]]) -> dict[str, int | None]:
 
 
 def copies_destroyed(events: RunEvents) -> bool:
-    """Return whether faults destroyed every copy of some partition, of internal topics too."""
+    """Return whether faults destroyed every copy of some partition under test."""
     if not events.timeline.states:
         return _may_have_destroyed(events)
-    topics = {topic for topic, _ in events.timeline.states}
+    return isr_destroyed(events, events.tested)
+
+
+def isr_destroyed(events: RunEvents, topics: Iterable[str]) -> bool:
+    """Return whether faults truncated every ISR member of some partition of these topics."""
     return any(True for _ in _of_destroyed_copies(events, topics))
 
 
@@ -258,20 +264,34 @@ def _of_destroyed_copies(events: RunEvents, topics: Iterable[str]) -> Iterator[d
     replica that was cut more than once may have lost a record by any of them, so there is a row for
     each choice of one cut a replica.
     """
-    for partition, states in events.states(of=topics):
+    settings_by_topic = {topic: _settings(events, topic) for topic in topics}
+    for partition, states in events.states(of=settings_by_topic):
+        if (settings := settings_by_topic[partition[0]]) is None:
+            continue
         cuts: list[tuple[int, Cut]] = []
         for at_ns, cut in events.cuts:
             if not cut.cause or cut.topic_partition != partition:
                 continue
-            if cuts and _is_full_between(events, states, cuts[-1][0], at_ns):
+            if cuts and _is_full_between(settings.replication_factor, states, cuts[-1][0], at_ns):
                 cuts.clear()
             cuts.append((at_ns, cut))
-            for gone in _choices(_gone(events, states, cuts)):
+            for gone in _choices(_gone(events, states, cuts, settings.min_isr)):
                 yield _of_cut(events, at_ns, cut) | {
                     "until_ns": min(gone_ns for gone_ns, _ in gone),
                     "cut_to": max(each.to for _, each in gone),
                     "destroys": True,
                 }
+
+
+def _settings(events: RunEvents, topic: str) -> ReplicationSettings | None:
+    if topic in INTERNAL_TOPICS:
+        return internal_settings(events.run, topic)
+    contract = events.run.contract
+    return ReplicationSettings(
+        replication_factor=contract.replication_factor,
+        min_isr=contract.min_isr,
+        unclean_election=contract.unclean_election,
+    )
 
 
 def _of_coordinators(events: RunEvents) -> Iterator[dict[str, Any]]:
@@ -306,9 +326,8 @@ def _choices(cuts: Sequence[tuple[int, Cut]]) -> Iterator[Sequence[tuple[int, Cu
 
 
 def _is_full_between(
-    events: RunEvents, states: Sequence[PartitionState], from_ns: int, to_ns: int
+    replicas: int, states: Sequence[PartitionState], from_ns: int, to_ns: int
 ) -> bool:
-    replicas = events.run.contract.replication_factor
     return any(
         len(state.isr) >= replicas and from_ns < state.after_ns and state.from_ns <= to_ns
         for state in states
@@ -316,7 +335,10 @@ def _is_full_between(
 
 
 def _gone(
-    events: RunEvents, states: Sequence[PartitionState], cuts: Sequence[tuple[int, Cut]]
+    events: RunEvents,
+    states: Sequence[PartitionState],
+    cuts: Sequence[tuple[int, Cut]],
+    min_isr: int,
 ) -> Sequence[tuple[int, Cut]]:
     """Return the cuts that destroyed every copy in the ISR at the last of them, none if one stayed.
 
@@ -327,14 +349,13 @@ def _gone(
     fault = events.fault_on(last.broker, at_ns)
     since_ns = fault.decided_ns if fault else at_ns
     hit = {cut.broker for _, cut in cuts}
-    needed = events.run.contract.min_isr
     for state, following in zip_longest(states, states[1:]):
         until_ns = following.from_ns if following else FOR_EVER_NS
         if state.after_ns > at_ns or until_ns < since_ns or not hit.issuperset(state.isr):
             continue
-        if len(state.isr) >= needed:
+        if len(state.isr) >= min_isr:
             return [each for each in cuts if each[1].broker in state.isr]
-        if len(hit) >= needed:
+        if len(hit) >= min_isr:
             return cuts
     return ()
 

@@ -2,9 +2,9 @@
 
 Under KRaft every change stands in the metadata log, with the time at which the controller appended
 it, by the clock of its machine, which samples.jsonl lets us place on ours (`Clock`). Under
-ZooKeeper timeline.jsonl has the version of each state that was seen: between two answers of one
-version nothing changed. Where neither is there, as in folders of earlier runs, nothing is known
-for sure, and there are no states.
+ZooKeeper timeline.jsonl and internal-timeline.jsonl have the version of each state that was seen:
+between two answers of one version nothing changed. Where neither source is there, as in folders of
+earlier runs, nothing is known for sure, and there are no states.
 """
 
 import json
@@ -15,6 +15,7 @@ from operator import attrgetter, itemgetter
 from pathlib import Path
 
 from harness.core.grouping import by_key
+from harness.core.internal_topics import INTERNAL_TIMELINE
 from harness.core.run_dir import RunDir, write_atomically
 from verifiers.run_folder.folder import TopicPartition
 from verifiers.run_folder.journal import Line
@@ -89,7 +90,10 @@ def read_timeline(path: Path) -> Timeline:
     clock = Clock.read(samples)
     logs = read_metadata_logs(path / "cluster")
     log = furthest(logs)
-    states = _by_versions(lines) if log is None else _by_log(log, clock)
+    if log is None:
+        states = _by_versions([*lines, *folder.lines(INTERNAL_TIMELINE)])
+    else:
+        states = _by_log(log, clock)
     return Timeline(states=states, samples=samples, lines=lines, log=log, clock=clock, logs=logs)
 
 

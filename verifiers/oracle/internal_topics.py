@@ -1,0 +1,74 @@
+"""Rules for the anomalies that follow when an internal topic loses acknowledged writes."""
+
+from collections.abc import Callable
+
+from harness.core.coordinators import OFFSETS_TOPIC, TRANSACTIONS_TOPIC
+from verifiers.oracle.circumstances import Circumstances, Condition, InternalTopic
+from verifiers.oracle.row import Row, permitted, undecided
+
+
+def commits_lost(*kinds: str) -> tuple[Row, ...]:
+    """Return the rows for kinds (default: all) that a loss in `__consumer_offsets` causes."""
+    return _rows(OFFSETS_TOPIC, "offset commits", lambda at: at.offsets_topic, kinds, kinds)
+
+
+def transaction_state_lost(*kinds: str, destroyed: tuple[str, ...] = ()) -> tuple[Row, ...]:
+    """Return the rows for kinds (default: all) that a loss in `__transaction_state` causes.
+
+    Args:
+        kinds: the kinds that such a loss can cause.
+        destroyed: the kinds that the checker reports once faults have destroyed every copy, if it
+            distinguishes them.
+    """
+    return _rows(
+        TRANSACTIONS_TOPIC,
+        "transaction state",
+        lambda at: at.transactions_topic,
+        kinds,
+        destroyed or kinds,
+    )
+
+
+def _rows(
+    topic: str,
+    contents: str,
+    state: Callable[[Circumstances], InternalTopic],
+    kinds: tuple[str, ...],
+    destroyed_kinds: tuple[str, ...],
+) -> tuple[Row, ...]:
+    return (
+        permitted(
+            f"{topic} allows unclean leader election, so a replica outside its ISR may become the "
+            f"coordinator without the latest {contents}.",
+            *kinds,
+            source="Kafka documentation, unclean.leader.election.enable; KIP-106",
+            by=f"unclean election of {topic}",
+            given=Condition(
+                f"unclean election on for `{topic}`, and more than one replica",
+                lambda at: bool(state(at).unclean_election),
+            ),
+        ),
+        permitted(
+            f"Acknowledged is not flushed: faults destroyed {contents} on every replica in the ISR "
+            f"of {topic}, which has its own min.insync.replicas.",
+            *destroyed_kinds,
+            source="KIP-966",
+            by=f"copies of {topic} destroyed",
+            given=Condition(
+                f"faults destroyed data on every replica in an ISR of `{topic}`, its "
+                "min.insync.replicas or more",
+                lambda at: bool(state(at).copies_destroyed),
+            ),
+        ),
+        undecided(
+            f"The run folder lacks the settings or the ISRs of {topic}, so it does not show "
+            f"whether the cluster was allowed to lose {contents}.",
+            *kinds,
+            source="internal_topics in run.json; docs/run-folder.md",
+            given=Condition(
+                f"the settings of `{topic}` are unknown, or faults truncated it and its ISRs are "
+                "unknown",
+                lambda at: state(at).is_unknown,
+            ),
+        ),
+    )
