@@ -112,7 +112,7 @@ def _told(run_dir: RunDir) -> Iterator[tuple[int, re.Match[str]]]:
     """Yield what brokers told of leaders and ISRs, behind when, by their clock, milliseconds."""
     for _, log in broker_logs(run_dir):
         for line in log.read_text(errors="replace").splitlines():
-            if (said := _PUBLISHED.search(line)) and (at_ms := logged_ms(line)) is not None:
+            if (said := _PUBLISHED.search(line)) and (at_ms := logged_ms(line, 0)) is not None:
                 yield at_ms, said
 
 

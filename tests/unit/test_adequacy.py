@@ -278,13 +278,6 @@ def test_a_gap_breaks_the_rule_that_asks_for_it(
     "change",
     [
         pytest.param(
-            lambda g: (
-                g.fates(doubtful=9, found=4, lost=3, deleted=2),
-                g.meta["cluster"].update(config={"log.retention.ms": "1000"}),
-            ),
-            id="deleted by retention",
-        ),
-        pytest.param(
             lambda g: g.read(1, ReadCount(rows=455, first=0, last=454)), id="close to the end"
         ),
         pytest.param(
@@ -297,6 +290,37 @@ def test_what_only_looks_like_a_gap_breaks_nothing(change: Change, given: Given)
     change(given)
 
     assert reasons_of(apply_rules(given.evidence())) == []
+
+
+KEEP = {"retention.ms": "-1", "retention.bytes": "-1", "cleanup.policy": "delete"}
+
+
+@pytest.mark.parametrize(
+    ("topic", "broker", "excused"),
+    [
+        (KEEP, {"log.retention.ms": "1000"}, False),
+        (KEEP, {"log.retention.bytes": "1000", "log.cleanup.policy": "compact"}, False),
+        (None, {"log.retention.ms": "1000"}, False),
+        ({}, {"log.retention.check.interval.ms": "1000"}, False),
+        ({}, {"log.retention.hours": "168"}, False),
+        ({}, {"log.retention.ms": "-1", "log.retention.minutes": "1"}, False),
+        ({}, {"log.retention.ms": "1000"}, True),
+        ({}, {"log.retention.minutes": "1"}, True),
+        ({}, {"log.retention.bytes": "1000"}, True),
+        ({}, {"log.cleanup.policy": "compact"}, True),
+        ({**KEEP, "retention.ms": "1000"}, {}, True),
+    ],
+)
+def test_only_the_topics_effective_retention_excuses_a_missing_front(topic, broker, excused, given):
+    given.fates(doubtful=9, found=4, lost=3, deleted=2)
+    given.meta["cluster"].update(config=broker)
+    given.meta["ended_ns"] = given.evidence().run.origin_ns + 120 * 10**9
+    if topic is not None:
+        given.meta["topics"][0]["config"] = topic
+
+    answer = RULES["log-read-whole"](given.evidence())
+
+    assert any("below the first offset" in reason for reason in answer.reasons) is not excused
 
 
 def test_control_records_and_aborted_ones_are_no_rows(given: Given) -> None:

@@ -26,6 +26,10 @@ RECOVERED = (
     "[2026-11-21 14:08:18,021] WARN [LogLoader partition=orders-1, dir=/data] Corruption found in "
     "segment 0, truncating to offset 33 (…)\n"
 )
+EMPTIED = (
+    "[2026-11-21 14:08:18,021] DEBUG [UnifiedLog partition=orders-0, dir=/d] Truncate and start at "
+    "offset 6581, logStartOffset: 6581 (…)\n"
+)
 FETCHER = (
     "[2026-11-21 14:08:18,020] INFO [ReplicaFetcher replicaId=3, leaderId=1, fetcherId=0] "
     "Truncating partition orders-0 with TruncationState(offset=6581, completed=true) due to "
@@ -45,6 +49,8 @@ FETCHER = (
         (OLD.replace("offset 12", "offset 0"), []),
         (RECOVERED, [("orders", 1, 33)]),
         (FETCHER, []),
+        (NEW + EMPTIED, [("orders", 0, 6581)]),
+        (EMPTIED, []),
         ("", []),
     ],
 )

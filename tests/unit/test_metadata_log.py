@@ -1,8 +1,18 @@
 """The metadata log of KRaft, from its bytes to the changes of a partition."""
 
+import struct
 from pathlib import Path
 
-from tests.metadata import batch, change, leader_change, no_op, partition, topic, write_metadata
+from tests.metadata import (
+    batch,
+    change,
+    frame,
+    leader_change,
+    no_op,
+    partition,
+    topic,
+    write_metadata,
+)
 from verifiers.timeline.metadata_log import (
     Change,
     MetadataLog,
@@ -115,3 +125,15 @@ def test_records_that_end_too_early_tell_nothing(tmp_path: Path) -> None:
 
 def test_a_run_without_a_metadata_log_has_none(tmp_path: Path) -> None:
     assert furthest(read_metadata_logs(tmp_path / "cluster")) is None
+
+
+def test_brokers_register_with_record_0_and_controllers_with_27(tmp_path):
+    # RegisterBrokerRecord and RegisterControllerRecord both begin with the node id.
+    records = [frame(0, struct.pack(">i", 2)), frame(27, struct.pack(">i", 101))]
+
+    log = read(tmp_path, batch(0, 1000, records))
+
+    assert [(change.node_id, change.state) for change in log.registrations] == [
+        (2, "registered"),
+        (101, "registered as a controller"),
+    ]

@@ -4,11 +4,16 @@ r"""Who cut a log, where and when, by the brokers' own logs.
     1.0 –           [Log partition=orders-0, dir=…] Truncating to offset 62400
     3.0 –           [UnifiedLog partition=orders-0, dir=…] Truncating to offset 62400
 
-A log is also emptied whole ("Truncating fully", "Truncate and start at offset"), and cut while it
-is recovered after a crash ("Corruption found in segment …, truncating to offset"). Up to 0.11 a cut
-is announced before the broker looks whether there is anything to cut, and then says that it "has no
-effect". A follower that asks for an offset beyond its leader's end takes that end for its own,
-without asking for epochs, and says so afterwards:
+A log is also truncated while it is recovered after a crash ("Corruption found in segment …,
+truncating to offset"). Up to 0.11 a truncation is logged before the broker checks whether there is
+anything to remove, and then followed by "has no effect".
+
+Kafka logs "Truncate and start at offset" at DEBUG only, and it is not read. A truncation below the
+first segment has logged "Truncating to offset" before. A follower that restarts at its leader's log
+start offset drops only records that the leader has already deleted, which explains no loss.
+
+A follower that fetches beyond its leader's log end offset truncates to that offset without an epoch
+request, and logs it afterwards:
 
     0.10.2 – 0.11   Current offset 900 for partition [orders,0] out of range; reset offset to 100
     1.0 –           Current offset 900 for partition orders-0 is out of range, which typically
@@ -30,7 +35,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from harness.core.run_dir import RunDir
-from verifiers.run_folder.broker_logs import broker_logs, in_utc, logged_ms
+from verifiers.run_folder.broker_logs import broker_logs, in_utc, logged_ms, utc_offset_of
 from verifiers.run_folder.folder import TopicPartition
 from verifiers.run_folder.journal import Line, fault_spans
 
@@ -38,11 +43,10 @@ _PLACE, _TO = r"(?P<topic>\S+)-(?P<partition>\d+)", r"(?P<to>\d+)"
 _OLD = re.compile(rf"Truncating log {_PLACE} to offset {_TO}")
 _CUTS = (
     _OLD,
-    re.compile(rf"Truncate and start log '?{_PLACE}'? to {_TO}"),
     re.compile(rf"Corruption found in segment \d+ of log {_PLACE}, truncating to offset {_TO}"),
     re.compile(
-        rf"partition={_PLACE}[,\]].*?(?:Truncating to|[Tt]runcat(?:e|ing)(?: fully)? and "
-        rf"start(?:ing)? at|Corruption found in segment \d+, truncating to) offset {_TO}"
+        rf"partition={_PLACE}[,\]].*?(?:Truncating to|"
+        rf"Corruption found in segment \d+, truncating to) offset {_TO}"
     ),
 )
 _NO_EFFECT = re.compile(rf"Truncating {_PLACE} to {_TO} has no effect")
@@ -125,6 +129,7 @@ def read_cuts(path: Path, broker: int) -> list[Cut]:
     """Return the truncations that a broker's log tells of, in their order."""
     found: list[Cut] = []
     kept: dict[TopicPartition, int] = {}
+    utc_offset_ms = utc_offset_of(path)
     with path.open("rb") as file:
         for content in file:
             if b"runcat" not in content and b"out of range" not in content:
@@ -140,7 +145,7 @@ def read_cuts(path: Path, broker: int) -> list[Cut]:
                 topic, partition, _ = place = _told_place(reset)
                 if kept.get((topic, partition)) != int(reset["asked"]):
                     _mark(found, place)
-            elif (cut := _cut(line, broker)) is not None:
+            elif (cut := _cut(line, broker, utc_offset_ms)) is not None:
                 found.append(cut)
     return found
 
@@ -161,7 +166,7 @@ def _told_place(told: re.Match[str]) -> tuple[str, int, int]:
     return (told["topic"], int(told["partition"]), int(told["to"]))
 
 
-def _cut(line: str, broker: int) -> Cut | None:
+def _cut(line: str, broker: int, utc_offset_ms: int) -> Cut | None:
     found = next((match for pattern in _CUTS if (match := pattern.search(line))), None)
     # What an old broker says of every new follower's empty log proves no cut.
     if found is None or (found.re is _OLD and found["to"] == "0"):
@@ -171,5 +176,5 @@ def _cut(line: str, broker: int) -> Cut | None:
         topic=found["topic"],
         partition=int(found["partition"]),
         to=int(found["to"]),
-        at_ms=logged_ms(line),
+        at_ms=logged_ms(line, utc_offset_ms),
     )

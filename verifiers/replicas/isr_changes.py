@@ -10,17 +10,30 @@ r"""Who left the ISR and who came back, by the leaders' own logs.
 The last has all that the leader decided by, on one clock: the time of the line less that of the
 last catching up is how long it has waited.
 
+Since 2.8 a leader does not log "Expanding ISR". It logs only the result, so the ISR before an
+expansion is taken from the partition's previous line, such as the one for becoming its leader:
+
+    2.8 –       [Partition t-0 broker=1] ISR updated to 1,2 and version updated to 4
+                [Broker id=1] Leader t-0 … starts at leader epoch 1 …, ISR [1], …
+
 Source: kafka.cluster.Partition, maybeShrinkIsr and maybeExpandIsr.
 """
 
 import re
 from dataclasses import dataclass
 
-from verifiers.run_folder.broker_logs import logged_ms
+from verifiers.run_folder.broker_logs import logged_ms, stated_utc_offset
 
 _LINE = re.compile(
     r"Partition \[?(?P<topic>[\w.-]+)[,-](?P<partition>\d+)\]? .*?(?:Shrinking|Expanding) ISR "
-    r"(?:for partition \S+ )?from (?P<before>[\d,]+) to (?P<after>[\d,]+)"
+    r"(?:for partition \S+ )?from (?P<before>[\d,]+) to (?P<isr>[\d,]+)"
+)
+_UPDATED = re.compile(
+    r"Partition (?P<topic>[\w.-]+)-(?P<partition>\d+) .*?ISR updated to \[?(?P<isr>[\d,]+)"
+)
+_LEADING = re.compile(
+    r"(?:Leader|become-leader state change for) (?P<topic>[\w.-]+)-(?P<partition>\d+) "
+    r".*?ISR \[(?P<isr>[\d,]+)\]"
 )
 _OUT = re.compile(r"\(brokerId: (\d+), endOffset: -?\d+(?:, lastCaughtUpTimeMs: (-?\d+))?\)")
 
@@ -57,18 +70,34 @@ def isr_changes_in(text: str) -> list[IsrChange]:
 
     A leader says what it wants: where the controller refuses, the change is announced again.
     """
-    return [
-        IsrChange(
-            topic=match["topic"],
-            partition=int(match["partition"]),
-            at_ms=at_ms,
-            before=_ids(match["before"]),
-            after=_ids(match["after"]),
-            caught_up_ms={int(node): int(caught) for node, caught in _OUT.findall(line) if caught},
-        )
-        for line in text.splitlines()
-        if (match := _LINE.search(line)) and (at_ms := logged_ms(line)) is not None
-    ]
+    lines = text.splitlines()
+    utc_offset_ms = stated_utc_offset(lines) or 0
+    changes = []
+    isr_by_partition: dict[tuple[str, int], frozenset[int]] = {}
+    for line in lines:
+        match = _LINE.search(line) or _UPDATED.search(line) or _LEADING.search(line)
+        if match is None or (at_ms := logged_ms(line, utc_offset_ms)) is None:
+            continue
+        topic, partition = match["topic"], int(match["partition"])
+        after = _ids(match["isr"])
+        if match.re is _LINE:
+            before = _ids(match["before"])
+        else:
+            before = isr_by_partition.get((topic, partition), after)
+        isr_by_partition[topic, partition] = after
+        if match.re is _LINE or (match.re is _UPDATED and after > before):
+            caught_up_ms = {int(node): int(ms) for node, ms in _OUT.findall(line) if ms}
+            changes.append(
+                IsrChange(
+                    topic=topic,
+                    partition=partition,
+                    at_ms=at_ms,
+                    before=before,
+                    after=after,
+                    caught_up_ms=caught_up_ms,
+                )
+            )
+    return changes
 
 
 def _ids(text: str) -> frozenset[int]:

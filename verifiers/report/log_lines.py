@@ -13,7 +13,7 @@ from harness.core.run_dir import RunDir
 from verifiers.report.fields import Json
 from verifiers.report.model import FaultRecord, LogLine, Partition
 from verifiers.report.units import visible
-from verifiers.run_folder.broker_logs import broker_logs, in_utc, logged_ms
+from verifiers.run_folder.broker_logs import broker_logs, in_utc, logged_ms, utc_offset_of
 
 _MOST = 14
 """Kinds of lines around one fault."""
@@ -23,9 +23,9 @@ _LONGEST = 240
 _STAMP = 24
 """Signs of a line's time, `[2026-11-25 03:54:19,203`."""
 _TELLING = (
-    "Truncat", "Shrinking ISR", "Expanding ISR", "elected", "nclean", "fenced", "leader epoch",
-    "starts at", "Recovering unflushed", "Loading producer state", "hut down", "hutting down",
-    "started (kafka.server",
+    "Truncat", "Shrinking ISR", "Expanding ISR", "ISR updated", "elected", "nclean", "fenced",
+    "leader epoch", "starts at", "Recovering unflushed", "Loading producer state", "hut down",
+    "hutting down", "started (kafka.server", "as part of log truncation",
 )  # fmt: skip
 _WORRYING = {"ERROR": 1, "FATAL": 1, "WARN": 2}
 _NOISE = ("no open connection", "meta.properties", "Connection to node", "disconnected")
@@ -54,18 +54,24 @@ def around(
     if ahead_ns is None or not moments:
         return {}
 
-    def stamp(at_s: float) -> str:
-        at_ms = round((origin_ns + at_s * 1e9 + ahead_ns) / 1e6)
+    def stamp(at_s: float, utc_offset_ms: int) -> str:
+        at_ms = round((origin_ns + at_s * 1e9 + ahead_ns) / 1e6) + utc_offset_ms
         return f"[{in_utc(at_ms).replace('.', ',')}"
 
-    windows = [(stamp(s - _BEFORE_S), stamp(s + _AFTER_S), fault_id) for fault_id, s in moments]
     names = re.compile(
         "|".join(re.escape(f"{topic}-{n}") + r"\b" for topic, n in partitions) or "$^"
     )
     found: dict[str, list[tuple[int, LogLine]]] = {}
     for node, path in broker_logs(RunDir(run_dir)):
+        offset_ms = utc_offset_of(path)
+        windows = [
+            (stamp(at_s - _BEFORE_S, offset_ms), stamp(at_s + _AFTER_S, offset_ms), fault_id)
+            for fault_id, at_s in moments
+        ]
         for line, inside in _within(path, windows):
-            if (rank := _rank(line, names)) is None or (at_ms := logged_ms(line)) is None:
+            if (rank := _rank(line, names)) is None or (
+                at_ms := logged_ms(line, offset_ms)
+            ) is None:
                 continue
             at_s = (at_ms * 1e6 - ahead_ns - origin_ns) / 1e9
             told = rank, LogLine(at_s=at_s, node=node, text=line[_STAMP + 2 :])

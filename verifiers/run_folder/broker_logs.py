@@ -1,12 +1,17 @@
 """The brokers' own logs: whose they are, and when a line was written."""
 
 import re
+from collections import deque
+from collections.abc import Iterable
 from datetime import UTC, datetime
 from pathlib import Path
 
 from harness.core.run_dir import REPLICAS_MANIFEST, RunDir
 
 _TIME = re.compile(r"\[(\d{4}-\d\d-\d\d \d\d:\d\d:\d\d(?:[,.]\d{3})?)\]")
+_START = re.compile(r"Kafka startTimeMs: (\d+)")
+_ZONE_STEP_MS = 15 * 60_000
+"""Every time zone is a whole number of quarter hours from UTC."""
 
 
 def broker_logs(folder: RunDir) -> list[tuple[int, Path]]:
@@ -33,15 +38,61 @@ def node_folders(folder: RunDir) -> list[tuple[int, Path]]:
     return found
 
 
-def logged_ms(line: str) -> int | None:
-    """Return when a line was written, milliseconds since 1970; None if it does not say.
+def logged_ms(line: str, utc_offset_ms: int) -> int | None:
+    """Return a line's time by the broker's clock, in ms since 1970; None if it has no timestamp.
 
-    It is by the broker's clock, which shows UTC in our images.
+    Args:
+        line: a line of a broker's log. Its timestamp is in local time and names no zone.
+        utc_offset_ms: how far that local time is ahead of UTC; see `utc_offset_of`.
     """
     when = _TIME.search(line)
     if when is None:
         return None
-    return round(datetime.fromisoformat(f"{when[1]}+00:00").timestamp() * 1000)
+    return round(datetime.fromisoformat(f"{when[1]}+00:00").timestamp() * 1000) - utc_offset_ms
+
+
+def utc_offset_of(log: Path) -> int:
+    """Return how far the timestamps of `cluster/<node>/server.log` are ahead of UTC, in ms.
+
+    The built-in images log UTC, but a user's Compose file may set any time zone. One offset is used
+    for the whole log, so a change to or from daylight saving time during a run is not followed.
+    """
+    with log.open(encoding="utf-8", errors="replace") as lines:
+        stated_ms = stated_utc_offset(lines)
+    return _estimated_utc_offset(log) if stated_ms is None else stated_ms
+
+
+def stated_utc_offset(lines: Iterable[str]) -> int | None:
+    """Return a log's offset from UTC in ms, by the start time that Kafka logs since 2.3."""
+    for line in lines:
+        if (start := _START.search(line)) and (local_ms := logged_ms(line, 0)) is not None:
+            return _nearest_zone_ms(local_ms - int(start[1]))
+    return None
+
+
+def _estimated_utc_offset(log: Path) -> int:
+    """Compare a log's last timestamp with the clock samples: the log is saved as the run ends."""
+    run = log.parent.parent.parent
+    if not (run / "run.json").is_file():
+        return 0
+    folder = RunDir(run)
+    if not folder.meta().get("cluster", {}).get("compose"):
+        return 0
+    clock_ms = [
+        int(sample["host_ns"]) // 1_000_000
+        for sample in folder.lines("samples.jsonl")
+        if sample.get("sample") == "clock"
+    ]
+    with log.open(encoding="utf-8", errors="replace") as lines:
+        last = deque(filter(_TIME.match, lines), maxlen=1)
+    local_ms = logged_ms(last[0], 0) if last else None
+    if local_ms is None or not clock_ms or min(clock_ms) <= local_ms <= max(clock_ms):
+        return 0
+    return _nearest_zone_ms(local_ms - max(clock_ms))
+
+
+def _nearest_zone_ms(difference_ms: int) -> int:
+    return round(difference_ms / _ZONE_STEP_MS) * _ZONE_STEP_MS
 
 
 def in_utc(at_ms: int) -> str:

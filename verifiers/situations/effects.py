@@ -8,6 +8,7 @@ from typing import Literal
 from harness.core.coordinators import OFFSETS_TOPIC, TRANSACTIONS_TOPIC
 from verifiers.run_folder.journal import FaultSpan
 from verifiers.situations.events import RunEvents
+from verifiers.timeline.metadata_log import CONTROLLER_REGISTERED
 
 Felt = Literal["felt", "unfelt", "unproven"]
 
@@ -81,7 +82,8 @@ def _signs(events: RunEvents, fault: FaultSpan, latencies: Sequence[Latency]) ->
             break
     for at_ns, event in events.registrations:
         if event.node_id in fault.victims and fault.covers(at_ns):
-            yield f"broker {event.node_id} was {event.state} {_after(fault, at_ns)}"
+            role = "node" if event.state == CONTROLLER_REGISTERED else "broker"
+            yield f"{role} {event.node_id} was {event.state} {_after(fault, at_ns)}"
             break
     for at_ns, cut in events.cuts:
         if cut.broker in fault.victims and fault.covers(at_ns):

@@ -21,7 +21,7 @@ from harness.core.coordinators import OFFSETS_TOPIC, TRANSACTIONS_TOPIC
 from harness.core.grouping import by_key
 from harness.core.run_dir import RunDir
 from verifiers.replicas.cuts import Cut
-from verifiers.run_folder.broker_logs import broker_logs, logged_ms
+from verifiers.run_folder.broker_logs import broker_logs, logged_ms, utc_offset_of
 from verifiers.run_folder.folder import RunInput, TopicPartition, partition_name
 from verifiers.run_folder.journal import FaultSpan, fault_spans
 from verifiers.run_folder.large_files import LargeFiles
@@ -237,6 +237,7 @@ class RunEvents:
         """When, at the latest, which broker logged a line of each kind (`_LOG_LINES`), in order."""
         found: dict[str, list[tuple[int, int]]] = {kind: [] for kind in _LOG_LINES}
         for broker, file in broker_logs(RunDir(self.run.path)):
+            utc_offset_ms = utc_offset_of(file)
             with file.open("rb") as content:
                 dated = b""
                 for line in content:
@@ -245,7 +246,7 @@ class RunEvents:
                     kinds = [kind for kind, form in _LOG_LINES.items() if form.search(line)]
                     if not kinds:
                         continue
-                    at_ns = self._placed(logged_ms(dated.decode(errors="replace")))
+                    at_ns = self._placed(logged_ms(dated.decode(errors="replace"), utc_offset_ms))
                     if at_ns is not None:
                         found[kinds[0]].append((at_ns, broker))
         return {kind: sorted(lines) for kind, lines in found.items()}

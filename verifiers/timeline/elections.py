@@ -13,7 +13,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-from verifiers.run_folder.broker_logs import in_utc, logged_ms
+from verifiers.run_folder.broker_logs import in_utc, logged_ms, utc_offset_of
 from verifiers.timeline.partition_states import Timeline
 
 _CLAIMS = (
@@ -48,11 +48,12 @@ def _claims(file: Path) -> Iterator[tuple[int, int, str, int]]:
 
     Every such line names the node.
     """
+    utc_offset_ms = utc_offset_of(file)
     with file.open("rb") as content:
         for line in content:
             if b" to Leader(" not in line and b"ncremented" not in line:
                 continue
-            at_ms = logged_ms(line.decode(errors="replace"))
+            at_ms = logged_ms(line.decode(errors="replace"), utc_offset_ms)
             claim = next((found for one in _CLAIMS if (found := one.search(line))), None)
             if at_ms is None or claim is None:
                 continue

@@ -1,9 +1,9 @@
 """The metadata log of a KRaft cluster: every change of a partition's leader and ISR, in order.
 
 A record is a frame: its version, the kind of record and the kind's version, all unsigned varints,
-then the fields. Of interest are topics (2), partitions (3) and their changes (5), and whether a
-broker is fenced (7, 8, 17, 27); a change of the metadata's own leader, the active controller, is a
-control record of type 2.
+then the fields. Of interest are topics (2), partitions (3) and their changes (5), the registration
+of a broker (0) or a controller (27), and whether a broker is fenced (7, 8, 17); a change of the
+metadata's own leader, the active controller, is a control record of type 2.
 
 Source: metadata/src/main/resources/common/metadata/*.json of Kafka 2.8 to 4.3; KIP-500, KIP-595,
 KIP-966 for the eligible leader replicas. PartitionRegistration.merge has the rule that a change
@@ -18,8 +18,12 @@ from typing import Any
 
 from verifiers.replicas.records import DAMAGE, Fields, Record, read_v2_batches
 
+CONTROLLER_REGISTERED = "registered as a controller"
+"""The state of a `NodeChange` for a controller's registration (KIP-919)."""
+
 _TOPIC, _PARTITION, _CHANGE = 2, 3, 5
-_FENCE, _UNFENCE, _REGISTRATION_CHANGE, _REGISTER = 7, 8, 17, 27
+_REGISTER_BROKER, _FENCE, _UNFENCE, _REGISTRATION_CHANGE = 0, 7, 8, 17
+_REGISTER_CONTROLLER = 27
 _NO_LEADER = -1
 _LEADER_CHANGE = 2
 _SHORTS = Struct(">hh")
@@ -67,7 +71,7 @@ class NodeChange:
         at_ms: when, as of `Change`.
         node_id: which.
         state: "controller"; or of a registration "registered" (and fenced until it has caught up),
-            "unfenced", "fenced", or "shutting down" in order.
+            "unfenced", "fenced", "shutting down" (controlled), or `CONTROLLER_REGISTERED`.
         epoch: of the quorum.
     """
 
@@ -174,7 +178,12 @@ def _add(
         ]
 
 
-_STATES = {_FENCE: "fenced", _UNFENCE: "unfenced", _REGISTER: "registered"}
+_STATES = {
+    _FENCE: "fenced",
+    _UNFENCE: "unfenced",
+    _REGISTER_BROKER: "registered",
+    _REGISTER_CONTROLLER: CONTROLLER_REGISTERED,
+}
 _CHANGED_STATES = {b"\x01": "fenced", b"\xff": "unfenced"}
 
 

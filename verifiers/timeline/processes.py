@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Any
 
 from harness.core.run_dir import RunDir
-from verifiers.run_folder.broker_logs import logged_ms
+from verifiers.run_folder.broker_logs import logged_ms, utc_offset_of
 from verifiers.run_folder.folder import RunInput
 from verifiers.run_folder.journal import FaultSpan, fault_spans
 from verifiers.timeline.clock import Clock
@@ -127,10 +127,11 @@ def _complaints(log: Path) -> Iterator[tuple[str, int, str]]:
 
     The exception behind a complaint is the line after it.
     """
+    utc_offset_ms = utc_offset_of(log)
     with log.open("rb") as content:
         for line, following in pairwise(chain(content, [b"["])):
             complaint = _COMPLAINT.match(line)
-            if complaint and (at_ms := logged_ms(_text(line))) is not None:
+            if complaint and (at_ms := logged_ms(_text(line), utc_offset_ms)) is not None:
                 follows = "" if following.startswith(b"[") else f" {_text(following)}"
                 text = _text(line[complaint.end() :]) + follows
                 yield complaint[1].decode(), at_ms, text[:_LONGEST_WORD]

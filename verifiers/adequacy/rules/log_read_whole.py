@@ -5,9 +5,7 @@ from collections.abc import Iterator, Mapping
 from verifiers.adequacy.evidence import Evidence
 from verifiers.adequacy.rule import Answer, judged, named, rule
 from verifiers.run_folder.folder import End, TopicPartition, partition_name
-
-_DELETES = ("log.retention.", "retention.", "log.cleanup.", "cleanup.")
-"""Settings of brokers and topics whose names begin so let Kafka delete records in order."""
+from verifiers.run_folder.retention import may_delete_records
 
 
 @rule("log-read-whole")
@@ -123,5 +121,4 @@ def _unaccounted(evidence: Evidence, fates: Mapping[str, int]) -> Iterator[str]:
 
 def _may_delete(evidence: Evidence) -> bool:
     # The script of a claim may call DeleteRecords; its own expectations say what must be left.
-    config = evidence.run.meta.get("cluster", {}).get("config", {})
-    return evidence.is_claim or any(str(name).startswith(_DELETES) for name in config)
+    return evidence.is_claim or may_delete_records(evidence.run)
