@@ -1,7 +1,7 @@
 """Chaos inside pytest: a cluster, faults as context managers, scenarios as tests.
 
 A test that asks for none of the fixtures here is left alone. Nothing else of kafka-chaos is
-imported before a test asks for one of them, so a project may have folders of the same names.
+imported before a test asks for one of them, so it runs even if its project has a `harness` package.
 """
 
 from __future__ import annotations
@@ -17,6 +17,11 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import pytest
+
+from kafka_chaos.deprecated_pytest import MARKERS as _DEPRECATED_MARKERS
+from kafka_chaos.deprecated_pytest import (
+    pytest_load_initial_conftests as pytest_load_initial_conftests,
+)
 
 if TYPE_CHECKING:
     from harness.campaigns.claim_result import ClaimResult
@@ -75,8 +80,9 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    """Register the marker and draw the seed of the session."""
-    config.addinivalue_line("markers", _MARKER)
+    """Register the markers and draw the seed of the session."""
+    for marker in (_MARKER, *_DEPRECATED_MARKERS):
+        config.addinivalue_line("markers", marker)
     drawn = getattr(config, "workerinput", {}).get("kafka_chaos_seed")
     if config.getoption("--chaos-seed") is None:
         config.option.chaos_seed = secrets.randbelow(1_000_000) if drawn is None else drawn

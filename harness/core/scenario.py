@@ -13,6 +13,7 @@ from harness.core.event import Event
 from harness.core.fault import Fault, Target, brief, describe, phrase
 from harness.core.registry import Registry
 from harness.core.workload import Grouped, Move, Workload
+from harness.deprecated.members import renamed_field
 
 LONGEST_WAIT_S = 30.0
 """For an event, unless a step says otherwise, seconds."""
@@ -83,6 +84,7 @@ class Schedule(Protocol):
         """Return the steps in the order of their times; the same for the same seed."""
 
 
+@renamed_field("settle_s", "full_isr_within_s")
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Scenario:
     """An experiment: cluster, contract, workload, and what is broken when.

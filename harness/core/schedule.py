@@ -10,6 +10,7 @@ from harness.core.errors import UsageError
 from harness.core.fault import Fault, Target, describe, phrase
 from harness.core.pattern import FAR_ENOUGH, Alone, Deck, Pattern, fitting, lot
 from harness.core.scenario import Step
+from harness.deprecated.members import renamed_field
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -42,6 +43,7 @@ class Script:
         return tuple(sorted(placed, key=lambda step: step.at_s))
 
 
+@renamed_field("quiet_s", "gap_s")
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Mix:
     """Faults in random order on random targets, alone or in patterns, with quiet gaps between them.

@@ -8,6 +8,7 @@ from harness.core.contract import Contract
 from harness.core.errors import UsageError
 from harness.core.registry import Registry
 from harness.core.version import Versions
+from harness.deprecated.members import renamed_field
 from harness.lab.finding import Test
 from harness.lab.lab import Lab
 from harness.lab.variation import Variation
@@ -40,6 +41,7 @@ class Expectation:
     test: Test
 
 
+@renamed_field("settle_s", "full_isr_within_s")
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Claim:
     """One sentence about Kafka, and the script that tests it.

@@ -193,10 +193,12 @@ class LabConsumer:
         """How many records its polls have returned, as of about a second ago."""
         return int(self._client.counts.get("polled", 0))
 
-    def await_polled(self, count: int) -> None:
+    def await_polled(self, count: int, *, timeout_s: float = WAIT_S) -> None:
         """Wait until its polls have returned `count` records.
 
         Raises:
             WaitTimeout: they have not.
         """
-        wait_until(lambda: self.polled >= count, timeout_s=WAIT_S, what=f"{count} records polled")
+        wait_until(
+            lambda: self.polled >= count, timeout_s=timeout_s, what=f"{count} records polled"
+        )

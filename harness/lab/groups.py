@@ -82,13 +82,13 @@ class GroupMember:
         """How often partitions came or went, as of a moment ago."""
         return int(self._client.counts.get("rebalances", 0))
 
-    def await_processed(self, count: int) -> None:
+    def await_processed(self, count: int, *, timeout_s: float = WAIT_S) -> None:
         """Wait until it has processed `count` records."""
-        self._await(lambda: self.processed >= count, f"{count} records processed")
+        self._await(lambda: self.processed >= count, f"{count} records processed", timeout_s)
 
-    def await_held(self) -> Held:
+    def await_held(self, *, timeout_s: float = WAIT_S) -> Held:
         """Wait until it has stopped where it was told to, and return its answer."""
-        answer = self._ask({"do": "held"})
+        answer = self._ask({"do": "held"}, timeout_s)
         return Held(
             processed=answer["processed"],
             unprocessed=_records(answer.get("unprocessed", [])),
@@ -103,44 +103,46 @@ class GroupMember:
         """Let it go on after a stop."""
         self._ask({"do": "go"})
 
-    def await_told(self) -> None:
+    def await_told(self, *, timeout_s: float = WAIT_S) -> None:
         """Wait until the coordinator has told it the committed offsets of its group."""
-        self._await(lambda: self._client.counts.get("fetched", 0) > 0, "an offset fetched")
+        self._await(
+            lambda: self._client.counts.get("fetched", 0) > 0, "an offset fetched", timeout_s
+        )
 
-    def await_assigned(self) -> None:
+    def await_assigned(self, *, timeout_s: float = WAIT_S) -> None:
         """Wait until it has been assigned partitions."""
-        self._await(lambda: self.rebalances > 0, "partitions assigned")
+        self._await(lambda: self.rebalances > 0, "partitions assigned", timeout_s)
 
     def kill(self) -> None:
         """SIGKILL it: it does not commit and does not leave, and its session must expire."""
         self._noted("killed")
         self._client.kill()
 
-    def stop(self) -> None:
+    def stop(self, *, timeout_s: float = _STOP_S) -> None:
         """Let it finish its current poll, commit, and leave the group."""
         self._noted("stopped")
         self._client.ask_to_stop()
-        if not self._client.await_end(timeout_s=_STOP_S):
-            raise PreconditionUnmet(f"a member of {self._group} did not end within {_STOP_S:g} s")
+        if not self._client.await_end(timeout_s=timeout_s):
+            raise PreconditionUnmet(f"a member of {self._group} did not end within {timeout_s:g} s")
 
     def _noted(self, what: str) -> None:
         process = self._client.spec.process
         self._note({"event": what, "group": self._group, "process": process})
 
-    def _ask(self, what: Mapping[str, Any]) -> dict[str, Any]:
+    def _ask(self, what: Mapping[str, Any], timeout_s: float = WAIT_S) -> dict[str, Any]:
         order = self._client.order(what)
         awaited = f"the answer to {what['do']!r}"
-        self._await(lambda: self._client.reply(order) is not None, awaited)
+        self._await(lambda: self._client.reply(order) is not None, awaited, timeout_s)
         return self._client.reply(order) or {}
 
-    def _await(self, condition: Callable[[], object], what: str) -> None:
+    def _await(self, condition: Callable[[], object], what: str, timeout_s: float = WAIT_S) -> None:
         def ready() -> object:
             if failure := self._client.failure():
                 raise ClusterBroken(failure)
             return condition()
 
         what = f"{what}, by a member of {self._group}"
-        await_precondition(ready, what=what)
+        await_precondition(ready, what=what, timeout_s=timeout_s)
 
 
 class JavaMember(GroupMember):
@@ -274,7 +276,9 @@ class LabGroup:
             partition
         )
 
-    def await_committed(self, offset: int, *, partition: int = 0) -> None:
+    def await_committed(
+        self, offset: int, *, partition: int = 0, timeout_s: float = WAIT_S
+    ) -> None:
         """Wait until the group has committed `offset` or more.
 
         Raises:
@@ -283,7 +287,7 @@ class LabGroup:
         await_precondition(
             lambda: (self.committed(partition) or 0) >= offset,
             what=f"group {self.name} to commit {offset} of partition {partition}",
-            timeout_s=WAIT_S,
+            timeout_s=timeout_s,
             interval_s=_ASK_S,
         )
 

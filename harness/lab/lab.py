@@ -26,6 +26,7 @@ from harness.core.run_dir import Journal
 from harness.core.schedule import Mix
 from harness.core.version import Versions
 from harness.core.wait import pause
+from harness.deprecated.members import lab_aliases
 from harness.lab.clients import (
     POLL_S,
     WAIT_S,
@@ -53,6 +54,7 @@ _ASK_ONE_BROKER_S = 0.5
 """Each question to one broker alone needs a connection of its own."""
 
 
+@lab_aliases
 class Lab:
     """A cluster with one topic, called after its claim, as a script works on it.
 

@@ -3,9 +3,12 @@
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
+from harness.deprecated.modules import aliases
 from verifiers.checking.details import columns
 from verifiers.scanning.block_digests import BLOCK_BITS
 from verifiers.spark.columns import BOOL, INT, LONG, TEXT, struct
+
+__getattr__ = aliases(__name__)
 
 TURNS_SCHEMA = struct(
     process=INT, topic=TEXT, partition=INT, op=LONG, offset=LONG, value=LONG, time_ns=LONG,

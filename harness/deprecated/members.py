@@ -1,0 +1,98 @@
+"""Methods and parameters that were renamed or removed."""
+
+import copy
+import functools
+import importlib
+from collections.abc import Callable
+from typing import Any, TypeVar
+
+from harness.deprecated import warn
+
+T = TypeVar("T", bound=type)
+
+_LAB_WAITS = (
+    "await_end_of_lead", "await_failover", "await_follower", "await_high_watermark",
+    "await_isr_at_leader", "await_leader", "await_unregistered",
+)  # fmt: skip
+
+
+def renamed_field(old: str, new: str) -> Callable[[T], T]:
+    """Return a decorator that lets a dataclass accept and expose a field under its old name."""
+
+    def decorate(cls: Any) -> Any:  # noqa: ANN401
+        initialize = cls.__init__
+
+        @functools.wraps(initialize)
+        def accept_old_name(self: object, **fields: object) -> None:
+            if old in fields:
+                warn(f"{cls.__name__}({old}=)", f"{new}=")
+                # dataclasses.replace passes the current value under the new name as well.
+                fields[new] = fields.pop(old)
+            initialize(self, **fields)
+
+        def read(self: object) -> object:
+            warn(f"{cls.__name__}.{old}", new)
+            return getattr(self, new)
+
+        cls.__init__ = accept_old_name
+        setattr(cls, old, property(read))
+        return cls
+
+    return decorate
+
+
+class ClusterAliases:
+    """Deprecated methods of a running cluster."""
+
+    def await_serving(self, broker: object, *, timeout_s: float) -> None:
+        warn("Cluster.await_serving", "kafka_chaos.await_answers")
+        importlib.import_module("faults.witness").await_answers(self, [broker], timeout_s=timeout_s)
+
+
+def lab_aliases(cls: T) -> T:
+    """Add the deprecated methods and `timeout_s` parameters to `Lab`."""
+    members = {name: _with_timeout(getattr(cls, name)) for name in _LAB_WAITS} | {
+        "await_whole": _await_whole,
+        "collect_garbage": _collect_garbage,
+        "produce": _produce_with_timeout(vars(cls)["produce"]),
+    }
+    for name, member in members.items():
+        setattr(cls, name, member)
+    return cls
+
+
+def _await_whole(lab: Any, **timeout: float) -> object:  # noqa: ANN401
+    warn("Lab.await_whole", "Lab.await_full_isr")
+    return lab.await_full_isr(**timeout)
+
+
+def _collect_garbage(lab: Any, broker: object, *, for_s: float) -> object:  # noqa: ANN401
+    warn("Lab.collect_garbage", "Lab.inject(GcPause(), broker, hold_s=…)")
+    return lab.inject(importlib.import_module("faults.gc_pause").GcPause(), broker, hold_s=for_s)
+
+
+def _with_timeout(wait: Callable[..., object]) -> Callable[..., object]:
+    @functools.wraps(wait)
+    def accept_timeout(lab: Any, *args: object, **keywords: object) -> object:  # noqa: ANN401
+        if "timeout_s" not in keywords:
+            return wait(lab, *args, **keywords)
+        warn(f"Lab.{wait.__name__}(timeout_s=)", "Lab.wait_until(…, timeout_s=)")
+        timeout = {"timeout_s": keywords.pop("timeout_s")}
+        # A copy, so that the timeout does not apply to waits in other threads.
+        limited = copy.copy(lab)
+        limited.wait_until = lambda *args, **given: lab.wait_until(*args, **(given | timeout))
+        return wait(limited, *args, **keywords)
+
+    return accept_timeout
+
+
+def _produce_with_timeout(produce: Callable[..., object]) -> Callable[..., object]:
+    @functools.wraps(produce)
+    def accept_timeout(lab: Any, name: str, count: int, **how: object) -> object:  # noqa: ANN401
+        if "timeout_s" not in how:
+            return produce(lab, name, count, **how)
+        warn("Lab.produce(timeout_s=)", "Lab.producer().send(name, count, timeout_s=)")
+        timeout_s = how.pop("timeout_s")
+        return lab.producer(**how).send(name, count, timeout_s=timeout_s)
+
+    return accept_timeout

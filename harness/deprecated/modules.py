@@ -1,0 +1,103 @@
+"""Modules and module attributes that have moved."""
+
+import importlib
+import sys
+from collections.abc import Callable, Mapping, Sequence
+from importlib.machinery import ModuleSpec
+from types import ModuleType
+
+from harness.deprecated import warn
+
+
+def _moved(module: str, names: str = "", **renamed: str) -> dict[str, str]:
+    targets = {name: name for name in names.split()} | renamed
+    return {old: f"{module}.{new}" for old, new in targets.items()}
+
+
+REMOVED_MODULES: Mapping[str, Mapping[str, str]] = {
+    "harness.claim": _moved("harness.lab.claim", "Claim Expectation claim CLAIMS find_claim")
+    | _moved("harness.lab.finding", "Finding Outcome Test")
+    | _moved("harness.deprecated.functions", "session_timeout"),
+    "harness.expectations": _moved(
+        "harness.lab.expectations",
+        "all_of appends_in_doubt finds finds_no follows keeps_all keeps_order loses loses_some "
+        "refuses reorders repeats repeats_only sees",
+    ),
+    "harness.group_expectations": _moved(
+        "harness.lab.expectations",
+        "note_hand repeats_at_most_hand repeats_hand repeats_nothing_committed skips_hand",
+    ),
+    "harness.heartbeat": _moved("harness.lab.lateness", Heartbeat="measured_lateness"),
+    "harness.injector": _moved("harness.run.injector", "Active"),
+    "harness.lab_clients": _moved(
+        "harness.lab.clients", "Batch LabConsumer LabProducer", Pending="PendingBatch"
+    ),
+    "harness.lab_groups": _moved(
+        "harness.lab.groups", "GroupMember Held Hold JavaMember LabGroup LONG_SESSION_MS"
+    ),
+    "harness.seen": _moved("harness.lab.recorded", Seen="RecordedRun", SeenBatch="RecordedBatch"),
+    "harness.sight": _moved("harness.lab.clients", "await_precondition POLL_S WAIT_S")
+    | _moved("harness.lab.lab", "letter"),
+    "harness.docker_cluster": _moved("harness.cluster.docker_cluster", "DockerCluster"),
+    "verifiers.checking.story": _moved(
+        "verifiers.checking.details",
+        send_story="send_details",
+        read_story="read_details",
+        difference_story="difference_details",
+    ),
+    "verifiers.frames.lost": _moved("verifiers.frames.records", "lost"),
+}
+"""The current location of each name of a module that no longer exists."""
+
+REMOVED_NAMES: Mapping[str, Mapping[str, str]] = {
+    "harness.lab": _moved("harness.lab.lab", "Lab"),
+    "verifiers.checking.polling": _moved("verifiers.checking.polling", poll_story="poll_details")
+    | _moved(
+        "harness.deprecated.functions", "passed_over", unprepared="unexcused", untouched="unexcused"
+    ),
+}
+"""The same for modules that still exist; each sets `__getattr__` to `aliases(__name__)`."""
+
+
+def aliases(module: str) -> Callable[[str], object]:
+    """Return the `__getattr__` that resolves the deprecated names of a module."""
+    targets = {**REMOVED_MODULES, **REMOVED_NAMES}[module]
+
+    def resolve(name: str) -> object:
+        if name not in targets:
+            raise AttributeError(f"module {module!r} has no attribute {name!r}")
+        source, _, attribute = targets[name].rpartition(".")
+        has_no_successor = source.startswith("harness.deprecated")
+        warn(
+            f"{module}.{name}",
+            "the replacement that CHANGELOG.md names" if has_no_successor else targets[name],
+        )
+        return getattr(importlib.import_module(source), attribute)
+
+    return resolve
+
+
+class _RemovedModules:
+    """The import finder and loader of `REMOVED_MODULES`."""
+
+    def find_spec(
+        self, name: str, _path: Sequence[str] | None, _target: ModuleType | None = None, /
+    ) -> ModuleSpec | None:
+        return ModuleSpec(name, self) if name in REMOVED_MODULES else None  # type: ignore[arg-type]  # importlib.abc is slow to import
+
+    def create_module(self, _spec: ModuleSpec) -> None:
+        return None
+
+    def exec_module(self, module: ModuleType) -> None:
+        vars(module).update(
+            __getattr__=aliases(module.__name__), __all__=list(REMOVED_MODULES[module.__name__])
+        )
+
+
+_FINDER = _RemovedModules()
+
+
+def install() -> None:
+    """Make the removed modules importable. A real module of the same name takes precedence."""
+    if _FINDER not in sys.meta_path:
+        sys.meta_path.append(_FINDER)
