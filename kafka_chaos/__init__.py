@@ -170,6 +170,7 @@ def _import_name(name: str) -> object:
 if not TYPE_CHECKING:
     # A type checker that saw it would take every name for a public one.
     __getattr__ = _import_name
+    __all__ = sorted(_modules())
 
 
 def __dir__() -> list[str]:

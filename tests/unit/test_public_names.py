@@ -40,7 +40,7 @@ def _loaded_by(statement: str) -> set[str]:
 
 
 def test_the_public_names_are_these() -> None:
-    assert dir(kafka_chaos) == NAMES.split()
+    assert dir(kafka_chaos) == kafka_chaos.__all__ == NAMES.split()
 
 
 @pytest.mark.parametrize("name", NAMES.split())
