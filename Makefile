@@ -147,7 +147,7 @@ $(BIN)/python:
 	  if [ "$$(id -u)" = 0 ] && command -v apt-get >/dev/null; then \
 	    echo "== installing python3-venv"; \
 	    $(LIMIT) apt-get update -q && DEBIAN_FRONTEND=noninteractive \
-	      $(LIMIT) apt-get install -y -q --no-install-recommends python3-venv; \
+	      $(LIMIT) apt-get install -y -q --no-remove --no-install-recommends python3-venv; \
 	  else \
 	    echo "Python cannot make environments: apt-get install python3-venv" >&2; exit 1; \
 	  fi; \

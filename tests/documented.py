@@ -30,7 +30,6 @@ NOT_RUN: Mapping[str, str] = {
     r"kafka-chaos claims run kip101-hw-truncation-loss --kafka .*": ELSEWHERE,
     r"kafka-chaos run --compose examples/compose.yaml --duration 48s .*": ELSEWHERE,
     r"kafka-chaos run --rate 0 --record-size 1000 .*": FINDING,
-    r"kafka-chaos run --seed 940199": FINDING,
     r"kafka-chaos run --workload transactional .*--duration [34]0s.*": FINDING,
     r"kafka-chaos run search --delivery-timeout .*": FINDING,
     r"kafka-chaos search .* --seed .*": FINDING,
