@@ -7,11 +7,12 @@ from contextlib import contextmanager
 
 from rich.console import Console
 from rich.live import Live
-from rich.markup import escape
 from rich.spinner import Spinner
 from rich.table import Table
+from rich.text import Text
 
 from harness.core.progress import Progress
+from harness.core.text import LONGEST_TEXT, visible, visible_lines
 
 _MEANING = {
     "start": "getting the cluster ready",
@@ -34,7 +35,7 @@ err = Console(stderr=True, highlight=False, soft_wrap=True)
 
 def say(sentence: str) -> None:
     """Print one sentence."""
-    err.print(escape(sentence))
+    err.print(_literal(sentence))
 
 
 @contextmanager
@@ -72,7 +73,8 @@ class _Shown:
             self._live.update(Spinner("dots", text=self._phase + self._counted))
 
     def _say(self, sentence: str) -> None:
-        err.print(f"[dim]{time.monotonic() - self._begin:7.1f} s[/]  {escape(sentence)}")
+        elapsed = f"{time.monotonic() - self._begin:7.1f} s"
+        err.print(Text.assemble((elapsed, "dim"), "  ", _literal(sentence)))
 
     def _count(self, counts: dict[str, int]) -> None:
         now_s = time.monotonic() - self._begin
@@ -96,7 +98,7 @@ def _counts(counts: dict[str, int]) -> str:
 def print_lines(lines: Sequence[str]) -> None:
     """Print the lines of a summary."""
     for line in lines:
-        err.print(escape(line))
+        err.print(Text(visible(line, LONGEST_TEXT)))
 
 
 def print_table(
@@ -111,7 +113,7 @@ def print_table(
     """
     table = Table(box=None, pad_edge=False, header_style="bold")
     for head in heads:
-        table.add_column(head, no_wrap=not err.is_terminal)
+        table.add_column(_literal(head), no_wrap=not err.is_terminal)
     for row in rows:
         table.add_row(*map(_coloured, row))
     if err.is_terminal and not to_stdout:
@@ -120,8 +122,10 @@ def print_table(
         Console(stderr=not to_stdout, highlight=False, width=_WIDE).print(table)
 
 
-def _coloured(text: str) -> str:
-    for word, style in _STYLES.items():
-        if word in text:
-            return f"[{style}]{escape(text)}[/]"
-    return escape(text)
+def _coloured(text: str) -> Text:
+    return _literal(text, next((style for word, style in _STYLES.items() if word in text), ""))
+
+
+def _literal(text: str, style: str = "") -> Text:
+    """Return text in which Rich reads no markup or emoji codes, without control characters."""
+    return Text(visible_lines(text), style=style)

@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 
 from harness.core.grouping import by_key
+from harness.core.markdown import code, escape
 from harness.core.verdict import Verdict
 from verifiers.report import sentences, units
 from verifiers.report.model import FaultRecord, RunRecord
@@ -11,6 +12,7 @@ from verifiers.run_folder.result import AnomalyFinding
 from verifiers.spark import storage
 
 _WORTH_A_WORD_S = 1.0
+_LONGEST_LINE = 400
 
 
 def console_lines(record: RunRecord) -> list[str]:
@@ -47,25 +49,25 @@ def _limit(line: str, *, first: bool) -> int:
 def markdown(record: RunRecord) -> str:
     """Return the summary of a run as Markdown of at most 15 lines."""
     report = record.report
-    sign = sentences.SIGNS[report.verdict]
-    head = f"### {sign} {report.verdict.name}: {_safe(_first_line(record))}"
-    what, *about = map(_safe, _about(record))
-    lines = [head, "", what, "", *(f"- {line}" for line in about)]
+    head = f"{sentences.SIGNS[report.verdict]} {report.verdict.name}"
+    what, *items = _about(record)
     if report.verdict is not Verdict.VALID:
-        lines += _few([f"- {_safe(r)}" for r in sentences.reasons(record)], 3, "reasons", "- ")
-    found = [
-        _safe(f"{name} ×{units.count(a.count)} {a.ruling}") for name, a in report.anomalies.items()
+        items += _few(list(sentences.reasons(record)), 3, "reasons", "")
+    found = [f"{name} ×{units.count(a.count)} {a.ruling}" for name, a in report.anomalies.items()]
+    items.append(f"anomalies: {', '.join(found[:8])}" if found else _nothing_found(record))
+    if unproven := [fault.title for fault in record.faults if not fault.judged.proven]:
+        items.append(f"without proof: {', '.join(unproven[:8])}")
+    if unavailable := _unavailable(record):
+        items.append(unavailable)
+    lines = [
+        f"### {head}: {escape(_first_line(record), _LONGEST_LINE)}",
+        "",
+        escape(what, _LONGEST_LINE),
+        "",
+        *(f"- {escape(item, _LONGEST_LINE)}" for item in items),
     ]
-    lines.append(
-        f"- anomalies: {', '.join(found[:8])}" if found else f"- {_nothing_found(record).strip()}"
-    )
-    unproven = [_safe(fault.title) for fault in record.faults if not fault.judged.proven]
-    if unproven:
-        lines.append(f"- without proof: {', '.join(unproven[:8])}")
-    unavailable = _unavailable(record)
-    lines += [f"- {_safe(unavailable)}"] if unavailable else []
     if record.command:
-        lines.append(f"- again: `{units.visible(record.command, 2000).replace('`', chr(39))}`")
+        lines.append(f"- again: {code(record.command, 2000)}")
     return "\n".join(lines) + "\n"
 
 
@@ -142,11 +144,3 @@ def _few(lines: list[str], most: int, noun: str, indent: str = "  ") -> list[str
         return lines
     rest = len(lines) - most + 1
     return [*lines[: most - 1], f"{indent}… and {rest} more {noun}; the report has them all"]
-
-
-def _safe(text: str) -> str:
-    """Return text with all characters escaped that mean something in Markdown or HTML."""
-    clean = units.visible(text, 400).replace("&", "&amp;").replace("<", "&lt;")
-    for sign in "\\`*_[]|":
-        clean = clean.replace(sign, f"\\{sign}")
-    return clean

@@ -1,13 +1,12 @@
 """Numbers with their units, and text from outside, as people read them."""
 
 import math
-import unicodedata
 from collections.abc import Sequence
+
+from harness.core.text import visible as visible
 
 THIN = "\u202f"
 """Narrow no-break space: between thousands, and between a number and its unit."""
-
-_LONGEST = 600
 
 
 def count(number: float) -> str:
@@ -53,24 +52,6 @@ def nice_ceiling(number: float, steps: Sequence[float] = (1, 2, 5, 10)) -> float
         return 1.0
     scale = 10.0 ** math.floor(math.log10(number))
     return next(step * scale for step in steps if step * scale >= number * (1 - 1e-9))
-
-
-def visible(text: str, longest: int = _LONGEST) -> str:
-    """Return text from outside as one line of printable characters.
-
-    A broker's log line or a topic's name must not move the cursor of a terminal, end a table row
-    or make an XML file unreadable: control signs and lone surrogates become U+FFFD.
-    """
-    signs = [
-        " " if sign in "\n\r\t" else "\ufffd" if unicodedata.category(sign) in _UNSEEN else sign
-        for sign in text[: longest + 1]
-    ]
-    clean = "".join(signs)
-    return clean if len(clean) <= longest else clean[: longest - 1] + "…"
-
-
-# Cf holds the signs that turn the direction of writing: they can make a text read as another.
-_UNSEEN = frozenset({"Cc", "Cf", "Cs", "Cn"})
 
 
 def shortened(text: str, longest: int) -> str:
