@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Any
 
 from harness.campaigns.campaign import Campaign, Cell, Session, open_folder, run_campaign
+from harness.campaigns.campaign_state import CampaignState
 from harness.campaigns.configure import with_topic
 from harness.campaigns.scenario_result import ScenarioResult, scenario_cell
 from harness.campaigns.trials import Finding, Tally, Trials, still_missed, write_summary
@@ -235,12 +236,14 @@ class BisectSummary:
         bisect: what is known.
         runs: how many there were.
         elapsed_s: since it began, or went on, seconds.
+        state: whether it reached its end.
     """
 
     run: str
     bisect: Bisect
     runs: int
     elapsed_s: float
+    state: CampaignState = CampaignState.ENDED
 
     @property
     def doubt(self) -> float:
@@ -262,7 +265,7 @@ class BisectSummary:
                 f"missed it with a probability of {self.doubt:.2g}."
             )
         lines.append(f"  {self.runs} runs, {self.elapsed_s / 60:.0f} min")
-        return lines
+        return [*lines, *self.state.notes]
 
     def document(self) -> dict[str, Any]:
         """Return the summary as one JSON object."""
@@ -270,6 +273,7 @@ class BisectSummary:
         bad, good = bisect.bounds
         return {
             "schema": SCHEMA,
+            "state": self.state.value,
             "run": self.run,
             "anomaly": bisect.finding.anomaly,
             "kinds": sorted(bisect.finding.kinds),
@@ -311,10 +315,14 @@ def run_bisect(bisect: Bisect, run: str, session: Session) -> BisectSummary:
     folder = open_folder(session, f"*-bisect-{run}", asked)
     begin = time.monotonic()
 
-    def summarize(results: Sequence[ScenarioResult]) -> BisectSummary:
+    def summarize(results: Sequence[ScenarioResult], state: CampaignState) -> BisectSummary:
         bisect.trials.results = results
         return BisectSummary(
-            run=run, bisect=bisect, runs=len(results), elapsed_s=time.monotonic() - begin
+            run=run,
+            bisect=bisect,
+            runs=len(results),
+            elapsed_s=time.monotonic() - begin,
+            state=state,
         )
 
     campaign = Campaign(

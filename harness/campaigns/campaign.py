@@ -15,6 +15,7 @@ from pathlib import Path
 from statistics import median
 from typing import Any, Generic, Protocol, TypeVar
 
+from harness.campaigns.campaign_state import CampaignState
 from harness.campaigns.judging_queue import Interpret, JudgingQueue
 from harness.cluster import cleanup
 from harness.cluster.pool import ClusterPool
@@ -65,6 +66,10 @@ class Result(Protocol):
     def seconds(self) -> float:
         """How long it took, verification included."""
 
+    @property
+    def stopped(self) -> bool:
+        """Whether the run was cut short; a resumed campaign runs its cell again."""
+
     def document(self) -> dict[str, Any]:
         """Return it as a JSON object."""
 
@@ -88,11 +93,13 @@ class Unmade:
         reason: in a sentence.
         seconds: how long it was tried.
         by_machine: whether the run could not even be made for want of something on this machine.
+        stopped: whether the campaign was stopped before the run had a verdict.
     """
 
     reason: str
     seconds: float
     by_machine: bool = False
+    stopped: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -142,7 +149,7 @@ class Campaign(Generic[R, S]):
 
     cells: Iterable[Cell[R]]
     read: Callable[[Mapping[str, Any]], R]
-    summarize: Callable[[Sequence[R]], S]
+    summarize: Callable[[Sequence[R], CampaignState], S]
     results_file: str = RESULTS
     is_over: Callable[[], bool] = lambda: False
     is_last: Callable[[R], bool] = lambda _: False
@@ -159,7 +166,7 @@ class Session:
         master: the Spark master; None is this machine.
         keep_cluster: whether the containers stay.
         progress: who is told.
-        stop: set from outside to end early; a run that this cuts short does not count.
+        stop: set from outside to end early; a run that this cuts short is still verified.
         budget_s: the first run is begun in any case, each other one only if it will be judged
             within so many seconds, should it take as long as the median one; None: all are.
     """
@@ -262,10 +269,13 @@ def run_campaign(campaign: Campaign[R, S], folder: Path, session: Session) -> S:
         runs.make()
         runs.pool.close(say=session.progress.say)
         runs.take_results(leave=0)
+    except BaseException:
+        runs.abandon()
+        raise
     finally:
         runs.close()
         owner_file.unlink()
-    return runs.write_summary()
+    return runs.write_summary(CampaignState.ENDED)
 
 
 class _Runs(Generic[R, S]):
@@ -280,26 +290,31 @@ class _Runs(Generic[R, S]):
         self._made = {key_of(line["settings"]): line for line in made}
         results, self._journal = _reopen(folder / campaign.results_file)
         # What could not be run is tried again.
-        self._results = {key_of(r.settings): r for r in map(campaign.read, results) if r.run}
+        verified = [result for result in map(campaign.read, results) if result.run]
+        self._results = {key_of(r.settings): r for r in verified if not r.stopped}
+        self._stopped = [result for result in verified if result.stopped]
+        self._unverified: dict[str, Cell[R]] = {}
         self._order: dict[str, int] = {}
         self._runs_s: list[float] = []
         self._judgings_s: list[float] = []
 
-    def write_summary(self) -> S:
+    def write_summary(self, state: CampaignState = CampaignState.RUNNING) -> S:
         """Write the summary of all results so far, and return it."""
+        if self._session.stop.is_set():
+            state = CampaignState.STOPPED
         last = len(self._order) + 1
         results = sorted(
-            self._results.values(),
+            [*self._stopped, *self._results.values()],
             key=lambda result: self._order.get(key_of(result.settings), last),
         )
-        summary = self._campaign.summarize(results)
+        summary = self._campaign.summarize(results, state)
         summary.write(self._folder)
         return summary
 
     def make(self) -> None:
         """Make the runs that are missing, as long as there is time."""
         begin = time.monotonic()
-        if self._results:
+        if self._results or self._stopped:
             # What comes next may depend on what was found before.
             self.write_summary()
         cells = self._campaign.cells
@@ -315,8 +330,7 @@ class _Runs(Generic[R, S]):
                 return
             self._session.progress.say(f"run {number}{total}: {cell.title}")
             try:
-                if not self._make(cell):
-                    return
+                self._make(cell)
             except (HealFailed, UsageError):
                 raise
             except KafkaChaosError as error:
@@ -337,26 +351,32 @@ class _Runs(Generic[R, S]):
         needed_s = time_needed_s(self._runs_s, self._judgings_s, waiting=len(self._queue))
         return spent_s + needed_s <= budget_s
 
-    def _make(self, cell: Cell[R]) -> bool:
-        """Make the run of a cell and have it judged; return False if it was interrupted.
-
-        A run that ended early by itself, as when a client dies, is judged like any other.
-        """
+    def _make(self, cell: Cell[R]) -> None:
+        """Run a cell and queue the run for verification, also if it was cut short."""
+        self._unverified[cell.key] = cell
         made = self._made.get(cell.key)
-        if made is None or not (self._session.store / made["run"] / "run.json").is_file():
-            begin = time.monotonic()
-            run_dir = self._runner(cell).execute()
-            if self._stop.is_set() and run_dir.meta()["state"] != "complete":
-                return False
-            seconds = round(time.monotonic() - begin, 1)
-            made = {"settings": cell.settings, "run": run_dir.name, "seconds": seconds}
-            self._made_journal.append(made, sync=True)
+        if made is not None and (self._session.store / made["run"] / "run.json").is_file():
+            if all(result.run != made["run"] for result in self._stopped):
+                self._verify(cell, made)
+            if not made.get("stopped"):
+                return
+        begin = time.monotonic()
+        run_dir = self._runner(cell).execute()
+        made = {
+            "settings": cell.settings,
+            "run": run_dir.name,
+            "seconds": round(time.monotonic() - begin, 1),
+            "stopped": run_dir.meta().get("stopped", False),
+        }
+        self._made_journal.append(made, sync=True)
+        self._verify(cell, made)
+
+    def _verify(self, cell: Cell[R], made: Mapping[str, Any]) -> None:
         run_dir = RunDir.open(self._session.store / made["run"])
         seconds = made.get("seconds", 0.0)
         self._queue.add(
             (cell, seconds), run_dir, cell.interpret, seconds=seconds, told=self._look_at
         )
-        return True
 
     def _look_at(self, result: R) -> None:
         if self._campaign.is_last(result):
@@ -391,14 +411,30 @@ class _Runs(Generic[R, S]):
             and isinstance(error, EnvironmentBroken)
             and not isinstance(error, ClusterBroken)
         )
-        unmade = Unmade(reason=reason, seconds=round(seconds, 1), by_machine=by_machine)
+        unmade = Unmade(
+            reason=reason, seconds=round(seconds, 1), by_machine=by_machine,
+            stopped=self._stop.is_set(),
+        )  # fmt: skip
         self._keep(cell, cell.without_run(unmade))
 
     def _keep(self, cell: Cell[R], result: R) -> None:
-        self._results[cell.key] = result
+        self._unverified.pop(cell.key, None)
+        if result.stopped:
+            self._stopped.append(result)
+        else:
+            self._results[cell.key] = result
         self._journal.append(result.document(), sync=True)
         self._session.progress.say(f"{cell.title}: {result}")
         self.write_summary()
+
+    def abandon(self) -> None:
+        """After an error or a second signal, list the runs without a verdict; wait for none."""
+        reason = "The campaign ended before this run was verified."
+        for cell in self._unverified.values():
+            result = cell.without_run(Unmade(reason=reason, seconds=0.0, stopped=True))
+            self._stopped.append(result)
+            self._journal.append(result.document(), sync=True)
+        self.write_summary(CampaignState.STOPPED)
 
     def close(self) -> None:
         """Remove the cluster that is kept, and end the process that judges."""

@@ -43,6 +43,7 @@ class ClaimResult:
         facts: what the script noted, by name.
         varied: in what the experiment differed from the claim's, by setting; empty if in nothing.
             What was claimed is not put to the test by such a run.
+        stopped: whether the run was cut short by a signal.
     """
 
     claim: str
@@ -61,6 +62,7 @@ class ClaimResult:
     located: Any = None
     facts: Mapping[str, list[Any]] = field(default_factory=dict)
     varied: Mapping[str, str] = field(default_factory=dict)
+    stopped: bool = False
 
     def __str__(self) -> str:
         return f"{self.outcome}: {self.words}"
@@ -113,6 +115,7 @@ def claim_result(
         anomalies={kind: found["count"] for kind, found in run.verdict["anomalies"].items()},
         located=run.verdict["replicas"].get("located"),
         facts=run.all_facts,
+        stopped=bool(run.meta.get("stopped")),
     )
     write_atomically(run_dir.path / CLAIM_FILE, canonical_json(concluded.document()))
     write_report(run_dir.path, report=result.report)  # once more: it begins with the claim
@@ -121,7 +124,7 @@ def claim_result(
 
 def without_run(run: ClaimRun, unmade: Unmade) -> ClaimResult:
     """Return the result of a run that could not be made, or not be judged, and why."""
-    return _result(run, unknown(unmade.reason), unmade.seconds)
+    return replace(_result(run, unknown(unmade.reason), unmade.seconds), stopped=unmade.stopped)
 
 
 def _result(run: ClaimRun, finding: Finding, seconds: float) -> ClaimResult:
@@ -164,12 +167,12 @@ def results_in(store: Path) -> Iterator[ClaimResult]:
 def merge_results(store: Path, measured: Path | None) -> list[ClaimResult]:
     """Return the results of a store and of a file of JSON lines, each run once, by time.
 
-    Those of varied experiments are left out: they say nothing of what is claimed.
+    Those of varied experiments and stopped runs are left out: they say nothing of what is claimed.
 
     Raises:
         HistoryUnreadable: the file holds something else.
     """
     earlier = () if measured is None else map(ClaimResult.read, read_lines(measured))
     everything = (result for results in (earlier, results_in(store)) for result in results)
-    by_run = {result.run: result for result in everything if not result.varied}
+    by_run = {result.run: result for result in everything if not (result.varied or result.stopped)}
     return sorted(by_run.values(), key=lambda result: (result.started_utc, result.run))

@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any
 
 from harness.campaigns.campaign import Campaign, Cell, Session, open_folder, run_campaign
+from harness.campaigns.campaign_state import CampaignState
 from harness.campaigns.claim_result import ClaimResult, claim_result, without_run
 from harness.campaigns.pages import render, tally
 from harness.core.errors import UsageError
@@ -50,19 +51,23 @@ class ClaimMatrix:
         results: what came of the cells.
         wanted: how many cells there are to be.
         runs: the way from the page to the folders of the runs; empty: no links.
+        state: whether it reached its end.
     """
 
     results: Sequence[ClaimResult]
     wanted: int = 0
     runs: str = ""
+    state: CampaignState = CampaignState.ENDED
 
     @property
     def exit_code(self) -> int:
         """0: all as expected, or varied; 1: something was refuted; 3: something is not known."""
-        outcomes = {result.outcome for result in self.results}
+        outcomes = [result.outcome for result in self.results if not result.stopped]
         if any(r.outcome is Outcome.REFUTED and not r.varied for r in self.results):
             return 1
-        return 3 if Outcome.UNKNOWN in outcomes or len(self.results) < self.wanted else 0
+        if self.state is not CampaignState.ENDED:
+            return 3
+        return 3 if Outcome.UNKNOWN in outcomes or len(outcomes) < self.wanted else 0
 
     @property
     def versions(self) -> list[str]:
@@ -120,6 +125,7 @@ class ClaimMatrix:
         return {
             "schema": SCHEMA,
             "folder": folder.name,
+            "state": self.state.value,
             "wanted": self.wanted,
             "outcomes": {str(outcome): counts[outcome] for outcome in Outcome},
             "trials": [result.document() for result in self.results],
@@ -185,7 +191,9 @@ def run_claims(
     campaign = Campaign(
         cells=cells,
         read=ClaimResult.read,
-        summarize=lambda results: ClaimMatrix(results, wanted=len(cells), runs="../"),
+        summarize=lambda results, state: ClaimMatrix(
+            results, wanted=len(cells), runs="../", state=state
+        ),
         results_file="trials.jsonl",
     )
     return folder, run_campaign(campaign, folder, session)

@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from harness.campaigns.campaign import Campaign, Session, open_folder, run_campaign
+from harness.campaigns.campaign_state import CampaignState
 from harness.campaigns.pages import MARKS, render, tally
 from harness.campaigns.scenario_result import HEADLINES, ScenarioResult, scenario_cell
 from harness.core.contract import Contract
@@ -104,6 +105,7 @@ class ContractMatrix:
         damage: what was done in every run: the object of plan.json.
         left_out: why combinations of settings were not run, by the combination.
         runs: the way from the page to the folders of the runs; empty: no links.
+        state: whether it reached its end.
     """
 
     results: Sequence[ScenarioResult]
@@ -111,12 +113,15 @@ class ContractMatrix:
     damage: Mapping[str, Any]
     left_out: Mapping[str, str] = field(default_factory=dict)
     runs: str = ""
+    state: CampaignState = CampaignState.ENDED
 
     @property
     def verdict(self) -> Verdict:
-        """The worst verdict; UNKNOWN as well where a contract has none yet."""
-        missing = [Verdict.UNKNOWN] * (len(self.results) < self.wanted)
-        return Verdict.merge([*(result.verdict for result in self.results), *missing])
+        """The worst verdict; UNKNOWN as well if a contract has none, or the matrix did not end."""
+        verdicts = [result.verdict for result in self.results if not result.is_inconclusive_stop]
+        if len(verdicts) < self.wanted or self.state is not CampaignState.ENDED:
+            verdicts.append(Verdict.UNKNOWN)
+        return Verdict.merge(verdicts)
 
     @property
     def steps(self) -> list[str]:
@@ -166,7 +171,7 @@ class ContractMatrix:
             "never any" if result.unavailable_s is None else f"{result.unavailable_s:.1f} s",
             f"{result.felt} of {result.faults}",
             str(sum(bool(count) for count in result.situations.values())),
-            f"{MARKS[result.verdict.name]} {result.verdict.name}",
+            f"{MARKS[result.verdict.name]} {result.verdict.name}{' (stopped)' * result.stopped}",
         ]
 
     def reasons(self) -> list[str]:
@@ -184,6 +189,7 @@ class ContractMatrix:
             "schema": SCHEMA,
             "folder": folder.name,
             "verdict": self.verdict.name,
+            "state": self.state.value,
             "wanted": self.wanted,
             "damage": self.damage,
             "left_out": [{"choice": name, "why": why} for name, why in self.left_out.items()],
@@ -257,8 +263,13 @@ def run_contracts(
     campaign = Campaign(
         cells=cells,
         read=ScenarioResult.read,
-        summarize=lambda results: ContractMatrix(
-            results=results, wanted=len(cells), damage=damage, left_out=left_out, runs="../"
+        summarize=lambda results, state: ContractMatrix(
+            results=results,
+            wanted=len(cells),
+            damage=damage,
+            left_out=left_out,
+            runs="../",
+            state=state,
         ),
     )
     return folder, run_campaign(campaign, folder, session)

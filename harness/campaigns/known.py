@@ -6,8 +6,9 @@ from dataclasses import asdict, dataclass, field
 from datetime import date
 from typing import Any
 
+from harness.campaigns.campaign_state import CampaignState
 from harness.campaigns.fingerprint import Fingerprint
-from harness.campaigns.night_log import CONTROL, NightRun, nights_of
+from harness.campaigns.night_log import CONTROL, NightRun, conclusive_nights, verifies_a_combination
 from harness.campaigns.scenario_result import ScenarioResult
 from harness.core.errors import UsageError
 from harness.core.verdict import Verdict
@@ -105,28 +106,23 @@ class KnownFindings:
     def verdict(self, result: ScenarioResult) -> Verdict:
         """Return what a run contributes to the verdict of its night; none at all is VALID.
 
-        A run that this machine could not make says nothing.
+        A run that this machine could not make says nothing. Neither does a stopped run without a
+        new finding: the state of the night accounts for it.
         An INVALID run whose findings are all known contributes what is left without them.
         """
-        if result.by_machine:
+        if (
+            result.by_machine
+            or result.is_inconclusive_stop
+            or (result.stopped and self.covers(result))
+        ):
             return Verdict.VALID
         if result.verdict is not Verdict.INVALID or not self.covers(result):
             return result.verdict
         return Verdict.UNKNOWN if result.doubts else Verdict.VALID
 
-    def verdict_of_night(self, results: Sequence[ScenarioResult]) -> Verdict:
-        """Return the worst of what runs contribute.
-
-        UNKNOWN as well if a version lacks a control that is VALID: what must be lost there was not
-        found.
-        """
-        controls = (
-            r
-            for r in results
-            if r.settings.get("scenario") == CONTROL and r.verdict is Verdict.VALID
-        )
-        without = {r.kafka for r in results} - {r.kafka for r in controls}
-        missing = [Verdict.UNKNOWN] if without or not results else []
+    def verdict_of_night(self, results: Sequence[ScenarioResult], state: CampaignState) -> Verdict:
+        """Return the worst of what runs contribute; at least UNKNOWN if the night has gaps."""
+        missing = [Verdict.UNKNOWN] if gaps_of_night(results, state) else []
         return Verdict.merge([*map(self.verdict, results), *missing])
 
     def covers(self, result: ScenarioResult) -> bool:
@@ -161,13 +157,28 @@ class KnownFindings:
             count = sum(entry.covers(run.result.kafka) for run in tonight)
             yield f"it was found in {count} run{'s' * (count != 1)}. {entry.why}"
         able = [run for run in runs if run.result.run and entry.covers(run.result.kafka)]
-        last = nights_of(able)[-ABSENT_NIGHTS:]
         seen = {run.night for run in _showing(entry, able)}
+        last = sorted(conclusive_nights(able) | seen)[-ABSENT_NIGHTS:]
         if len(last) == ABSENT_NIGHTS and not seen.intersection(last):
             yield (
                 f"it was not seen in the last {ABSENT_NIGHTS} nights. If it is mended, take the "
                 "entry away."
             )
+
+
+def gaps_of_night(results: Sequence[ScenarioResult], state: CampaignState) -> list[str]:
+    """Return why a night cannot be VALID even if no run found anything, a sentence each."""
+    gaps = state.notes
+    if not any(map(verifies_a_combination, results)):
+        gaps.append("None of the requested combinations was run to its end and verified.")
+    controlled = {
+        result.kafka
+        for result in results
+        if result.settings.get("scenario") == CONTROL and result.verdict is Verdict.VALID
+    }
+    if without := sorted({result.kafka for result in results} - controlled):
+        gaps.append(f"Kafka {', '.join(without)} has no VALID control.")
+    return gaps
 
 
 def _showing(entry: Known, runs: Iterable[NightRun]) -> list[NightRun]:

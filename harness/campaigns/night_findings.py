@@ -7,7 +7,7 @@ from typing import Any, Literal
 
 from harness.campaigns.fingerprint import Fingerprint
 from harness.campaigns.known import Known, KnownFindings
-from harness.campaigns.night_log import NightRun, nights_of
+from harness.campaigns.night_log import NightRun, conclusive_nights
 from harness.core.version import numbers
 
 State = Literal["new", "ongoing", "rare", "resolved"]
@@ -28,7 +28,8 @@ class NightFinding:
             `ongoing`: at least a quarter showed it; `rare`: fewer did; `resolved`: none did.
         runs: all runs that showed it, the newest first.
         tonight: how many of them were of the last night.
-        looked_at: how many nights there are to look at, ten at most.
+        looked_at: how many nights there are to look at, ten at most. A night that did not
+            end, or verified only controls, counts only if it showed the finding.
         seen_in: how many of these showed it.
         known: the entry that makes it a known one wherever it was found; None if none does.
     """
@@ -79,8 +80,7 @@ def findings_of(
         night: the name of the last one.
         known: the findings that are known.
     """
-    nights = nights_of(runs)
-    last = nights[-LOOKED_AT:]
+    conclusive = conclusive_nights(runs)
     shown: dict[Fingerprint, list[NightRun]] = defaultdict(list)
     for run in runs:
         for fingerprint in run.result.fingerprints:
@@ -89,6 +89,7 @@ def findings_of(
     for fingerprint, showing in shown.items():
         ordered = sorted(showing, key=lambda run: (run.night, run.result.run), reverse=True)
         seen = {run.night for run in showing}
+        last = sorted(conclusive | seen)[-LOOKED_AT:]
         finding = NightFinding(
             fingerprint=fingerprint,
             state=_state(seen, last, night),

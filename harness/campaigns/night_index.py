@@ -8,7 +8,7 @@ from statistics import median
 
 from markupsafe import Markup
 
-from harness.campaigns.known import KnownFindings
+from harness.campaigns.known import KnownFindings, gaps_of_night
 from harness.campaigns.night_findings import NightFinding, State, findings_of
 from harness.campaigns.night_log import NIGHTS, NightRun, nights_of
 from harness.campaigns.pages import render
@@ -47,6 +47,7 @@ class NightRow:
         under_fault: for how much of the runs' time some proven fault was in force; None if unknown.
         acked_per_s: sends acknowledged a second, of the time under load; None if unknown.
         findings: how many different findings it made.
+        gaps: why it cannot be VALID even if no run found anything, such as that it was stopped.
     """
 
     name: str
@@ -55,6 +56,7 @@ class NightRow:
     under_fault: float | None
     acked_per_s: float | None
     findings: int
+    gaps: Sequence[str]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -121,13 +123,15 @@ class Index:
 
     def _row(self, night: str, findings: int) -> NightRow:
         runs = self._of(night)
+        results, state = [run.result for run in runs], runs[-1].night_state
         return NightRow(
             name=night,
-            verdict=self.known.verdict_of_night([run.result for run in runs]),
-            runs=tally_of([run.result for run in runs]),
+            verdict=self.known.verdict_of_night(results, state),
+            runs=tally_of(results),
             under_fault=_under_fault(runs),
             acked_per_s=_acked_per_s(runs),
             findings=findings,
+            gaps=gaps_of_night(results, state),
         )
 
     def _of(self, night: str) -> list[NightRun]:
@@ -214,7 +218,7 @@ class Index:
 
     def faults(self) -> list[FaultRow]:
         """Return each kind of fault, those after which most runs ended UNKNOWN first."""
-        recent = [run for run in self._recent() if run.result.run]
+        recent = [run for run in self._recent() if run.result.run and not run.result.stopped]
         names = {name for run in recent for name in run.result.measured.faults}
         rows = [self._fault_row(name, recent) for name in names]
         return sorted(rows, key=lambda row: (-row.unknown_share, row.name))

@@ -14,7 +14,9 @@ from verifiers.report import units
 _LONGEST = 4000
 
 
-def write_junit(runs: Sequence[NightRun], known: KnownFindings, path: Path) -> None:
+def write_junit(
+    runs: Sequence[NightRun], known: KnownFindings, path: Path, *, gaps: Sequence[str] = ()
+) -> None:
     """Write a test case for each scenario, workload, contract and version of a night.
 
     How often a night has run one depends on its budget, so all its runs are one case, as good as
@@ -25,6 +27,7 @@ def write_junit(runs: Sequence[NightRun], known: KnownFindings, path: Path) -> N
         runs: of the night.
         known: the findings that are known: a case with no others is skipped.
         path: of the file.
+        gaps: why the night as a whole cannot be VALID; they are the error of the case `campaign`.
     """
     cases: dict[str, list[NightRun]] = {}
     for run in runs:
@@ -32,6 +35,10 @@ def write_junit(runs: Sequence[NightRun], known: KnownFindings, path: Path) -> N
     suite = TestSuite("kafka-chaos nightly")
     for name, of_case in cases.items():
         suite.add_testcase(_case(name, of_case, known))
+    if gaps:
+        campaign = TestCase("campaign", classname="kafka_chaos.nightly")
+        campaign.result = [Error(units.visible(" ".join(gaps), _LONGEST), Verdict.UNKNOWN.name)]
+        suite.add_testcase(campaign)
     document = JUnitXml()
     document.add_testsuite(suite)
     document.write(str(path), pretty=True)
@@ -55,6 +62,8 @@ def _case(name: str, runs: Sequence[NightRun], known: KnownFindings) -> TestCase
     telling = [run for run in runs if known.verdict(run.result) is worst]
     if all(run.result.by_machine for run in runs):
         case.result = [Skipped(_words(runs, "not run"))]
+    elif worst is Verdict.VALID and all(run.result.stopped for run in runs):
+        case.result = [Error(_words(runs, "stopped"), Verdict.UNKNOWN.name)]
     elif worst is Verdict.VALID:
         told = [run for run in runs if run.result.verdict is Verdict.INVALID]
         case.result = [Skipped(_words(told, "known"))] if told else []
@@ -81,6 +90,7 @@ def _properties(runs: Sequence[NightRun]) -> Properties:
             ("seed", run.result.settings.get("seed")),
             ("run", run.result.run),
             ("report", run.report),
+            ("stopped", "true" if run.result.stopped else None),
             *(("fingerprint", each.id) for each in run.result.fingerprints),
         ]
         for name, value in facts:

@@ -2,11 +2,13 @@
 
 import json
 import os
+import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from harness.campaigns.campaign_state import CampaignState
 from harness.campaigns.scenario_result import ScenarioResult
 from harness.core.run_dir import SCHEMA, Journal, read_lines
 
@@ -18,6 +20,11 @@ REPORT = "report.html"
 CONTROL = "leader_cut_and_kill"
 """The scenario of the run that begins a night, and must lose."""
 
+FROM_MATRIX = "from_matrix"
+"""Setting that marks a run of the control's scenario as one of the user's combinations."""
+
+_STATE = re.compile(rb'"night_state": "\w+" *')
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class NightRun:
@@ -26,10 +33,12 @@ class NightRun:
     Attributes:
         night: name of the night's folder, which begins with the time at which the night began.
         result: what came of the run.
+        night_state: whether its night reached its end; ENDED for lines of older releases.
     """
 
     night: str
     result: ScenarioResult
+    night_state: CampaignState = CampaignState.ENDED
 
     @property
     def key(self) -> tuple[str, str, str]:
@@ -51,6 +60,7 @@ class NightRun:
             **result.document(),
             "schema": SCHEMA,
             "night": self.night,
+            "night_state": self.night_state.value,
             "scenario": result.settings.get("scenario"),
             "seed": result.settings.get("seed"),
             "situations": reached,
@@ -65,7 +75,10 @@ class NightRun:
         Raises:
             HistoryUnreadable: it tells of none.
         """
-        return cls(night=str(document.get("night", "")), result=ScenarioResult.read(document))
+        night, result = str(document.get("night", "")), ScenarioResult.read(document)
+        state = str(document.get("night_state", CampaignState.ENDED)).upper()
+        night_state = CampaignState.__members__.get(state, CampaignState.STOPPED)
+        return cls(night=night, result=result, night_state=night_state)
 
 
 def read_nights(store: Path) -> Iterator[NightRun]:
@@ -84,17 +97,34 @@ class NightLog:
     def __init__(self, store: Path, night: str) -> None:
         path = store / NIGHTS
         _drop_half_line(path)
-        self._night = night
+        self._path, self._night = path, night
         self._written = {run.key for run in read_nights(store) if run.night == night}
         self._journal = Journal(path)
 
-    def add(self, results: Iterable[ScenarioResult]) -> None:
-        """Write those results that have no line yet, down to the disk."""
+    def add(
+        self, results: Iterable[ScenarioResult], state: CampaignState = CampaignState.ENDED
+    ) -> None:
+        """Append the results that have no line yet, and set the state in all the night's lines."""
         for result in results:
-            run = NightRun(night=self._night, result=result)
+            run = NightRun(night=self._night, result=result, night_state=CampaignState.RUNNING)
             if run.key not in self._written:
                 self._journal.append(run.document(), sync=True)
                 self._written.add(run.key)
+        self._set_state(state)
+
+    def _set_state(self, state: CampaignState) -> None:
+        # In place, because another night may be appending to the file. No state is longer than
+        # RUNNING, which every line is first written with, and JSON allows the padding.
+        night = f'"night": {json.dumps(self._night, ensure_ascii=False)}'.encode()
+        wanted = f'"night_state": "{state}"'.encode()
+        with self._path.open("rb+") as file:
+            offset = 0
+            for line in file:
+                match = _STATE.search(line) if night in line else None
+                if match and len(wanted) <= len(match[0]) and match[0].rstrip() != wanted:
+                    os.pwrite(file.fileno(), wanted.ljust(len(match[0])), offset + match.start())
+                offset += len(line)
+            os.fsync(file.fileno())
 
     def close(self) -> None:
         """Close the file."""
@@ -116,6 +146,25 @@ def _drop_half_line(path: Path) -> None:
                 return
             end = begin
         file.truncate(0)
+
+
+def is_builtin_control(result: ScenarioResult) -> bool:
+    """Return whether a run is a control that the night added to the user's combinations."""
+    return result.settings.get("scenario") == CONTROL and FROM_MATRIX not in result.settings
+
+
+def verifies_a_combination(result: ScenarioResult) -> bool:
+    """Return whether a run is one of the user's combinations, completed and verified."""
+    return bool(result.run) and not result.stopped and not is_builtin_control(result)
+
+
+def conclusive_nights(runs: Sequence[NightRun]) -> set[str]:
+    """Return the nights in which the absence of a finding means something."""
+    return {
+        run.night
+        for run in runs
+        if run.night_state is CampaignState.ENDED and verifies_a_combination(run.result)
+    }
 
 
 def nights_of(runs: Sequence[NightRun]) -> list[str]:

@@ -21,10 +21,11 @@ from harness.campaigns.campaign import (
     run_campaign,
     runs_in,
 )
+from harness.campaigns.campaign_state import CampaignState
 from harness.campaigns.configure import DEFAULT_SCENARIO, Overrides, configure
 from harness.campaigns.contracts import combine
 from harness.campaigns.fingerprint import Fingerprint
-from harness.campaigns.known import KnownFindings
+from harness.campaigns.known import KnownFindings, gaps_of_night
 from harness.campaigns.night_findings import NightFinding, findings_of
 from harness.campaigns.night_index import write_index
 from harness.campaigns.night_junit import write_junit
@@ -182,6 +183,7 @@ class NightSummary:
         name: of its folder.
         before: the runs of earlier nights of the store.
         known: the findings that are known.
+        state: whether it reached its end.
     """
 
     seed: int
@@ -192,19 +194,28 @@ class NightSummary:
     name: str = ""
     before: Sequence[NightRun] = ()
     known: KnownFindings = field(default_factory=KnownFindings)
+    state: CampaignState = CampaignState.ENDED
 
     @property
     def verdict(self) -> Verdict:
-        """The worst verdict; UNKNOWN as well if the control did not lose what it must.
+        """The worst verdict; UNKNOWN as well if the night has `gaps`.
 
         Findings that are known do not count.
         """
-        return self.known.verdict_of_night(self.results)
+        return self.known.verdict_of_night(self.results, self.state)
+
+    @property
+    def gaps(self) -> list[str]:
+        """Why the night cannot be VALID even if no run found anything."""
+        return gaps_of_night(self.results, self.state)
 
     @property
     def runs(self) -> list[NightRun]:
         """The runs of this night and of all before it."""
-        tonight = [NightRun(night=self.name, result=result) for result in self.results]
+        tonight = [
+            NightRun(night=self.name, result=result, night_state=self.state)
+            for result in self.results
+        ]
         return [*self.before, *tonight]
 
     @property
@@ -253,7 +264,7 @@ class NightSummary:
             f"{result.ended:<8} {words:<{width}} {result.seconds:5.0f} s  {result.found}"
             for words, result in zip(titles, self.results, strict=True)
         ]
-        return [f"{self.verdict.name}  {self.tally}", *rows, *self.told()]
+        return [f"{self.verdict.name}  {self.tally}", *rows, *self.gaps, *self.told()]
 
     def told(self) -> list[str]:
         """Return what is to be said of findings, a line each."""
@@ -290,6 +301,8 @@ class NightSummary:
             "schema": SCHEMA,
             "night": self.name,
             "verdict": self.verdict.name,
+            "state": self.state.value,
+            "gaps": self.gaps,
             "findings": [each.document(night=self.name) for each in self.findings if each.tonight],
             "told": self.told(),
             "seed": self.seed,
@@ -305,7 +318,7 @@ class NightSummary:
         write_atomically(folder / "summary.json", canonical_json(self.document()))
         write_atomically(folder / "summary.md", render("night.md.j2", summary=self, title=title))
         tonight = [run for run in self.runs if run.night == self.name]
-        write_junit(tonight, self.known, folder / "junit.xml")
+        write_junit(tonight, self.known, folder / "junit.xml", gaps=self.gaps)
 
 
 def last_asked(store: Path) -> dict[str, Any] | None:
@@ -347,9 +360,9 @@ def spend_night(
     reduced = set[str]()
     judged: list[ScenarioResult] = []
 
-    def summarize(results: Sequence[ScenarioResult]) -> NightSummary:
+    def summarize(results: Sequence[ScenarioResult], state: CampaignState) -> NightSummary:
         # A process that was killed between the two files has a result without its line.
-        log.add(results)
+        log.add(results, state)
         judged[:] = results
         if not keeps_all:
             fresh = [result for result in results if result.run not in reduced]
@@ -358,7 +371,7 @@ def spend_night(
         return NightSummary(
             seed=seed, budget_s=session.budget_s, results=results,
             elapsed_s=time.monotonic() - begin, earlier=earlier, name=folder.name,
-            before=before, known=known,
+            before=before, known=known, state=state,
         )  # fmt: skip
 
     campaign = Campaign(

@@ -28,7 +28,7 @@ def with_repetitions(
     for cell in cells:
         yield cell
         waiting.append(cell)
-        judged = {key_of(result.settings): result for result in results()}
+        judged = {key_of(result.settings): result for result in results() if not result.stopped}
         for made in tuple(waiting):
             result = judged.get(made.key)
             if result is None:
@@ -60,5 +60,6 @@ def repetitions(run: ScenarioResult, results: Sequence[ScenarioResult]) -> list[
         result
         for result in results
         if AGAIN in result.settings
+        and not result.is_inconclusive_stop
         and key_of({k: v for k, v in result.settings.items() if k != AGAIN}) == own
     ]

@@ -76,6 +76,7 @@ class ScenarioResult:
         by_machine: whether there was none because this machine lacks something: an engine, an
             image, room on a disk. That says nothing about Kafka.
         seconds: how long it took, verification included.
+        stopped: whether the run was cut short because its campaign ended.
     """
 
     settings: Mapping[str, Any]
@@ -100,6 +101,7 @@ class ScenarioResult:
     run: str = ""
     by_machine: bool = False
     seconds: float = 0.0
+    stopped: bool = False
 
     def __str__(self) -> str:
         return f"{self.ended}: {self.found}"
@@ -107,7 +109,14 @@ class ScenarioResult:
     @property
     def ended(self) -> str:
         """The verdict, or that there was nothing to judge."""
-        return "NOT RUN" if self.by_machine else self.verdict.name
+        if self.by_machine:
+            return "NOT RUN"
+        return f"{self.verdict.name} (stopped)" if self.stopped else self.verdict.name
+
+    @property
+    def is_inconclusive_stop(self) -> bool:
+        """Whether it was stopped before it found anything forbidden."""
+        return self.stopped and self.verdict is not Verdict.INVALID
 
     @property
     def doubts(self) -> tuple[str, ...]:
@@ -146,6 +155,7 @@ class ScenarioResult:
             "run": self.run or None,
             "by_machine": self.by_machine,
             "seconds": self.seconds,
+            "stopped": self.stopped,
         }
 
     @classmethod
@@ -286,6 +296,7 @@ def _of_run(
         measured=measure(result),
         run=result.run_dir.name,
         seconds=round(seconds, 1),
+        stopped=result.run_dir.meta().get("stopped", False),
     )
 
 
@@ -333,6 +344,7 @@ def _without_run(
         control=bool(scenario.provokes(contract)),
         by_machine=unmade.by_machine,
         seconds=unmade.seconds,
+        stopped=unmade.stopped,
     )
 
 

@@ -21,6 +21,7 @@ from harness.campaigns.campaign import (
     run_campaign,
     runs_in,
 )
+from harness.campaigns.campaign_state import CampaignState
 from harness.campaigns.draws import Flags, drawn, pairs_of
 from harness.campaigns.pages import render
 from harness.campaigns.rarity import promises
@@ -136,7 +137,7 @@ class Search:
         reached = {
             int(result.settings["number"]): {s for s, times in result.situations.items() if times}
             for result in firsts(self.results)
-            if int(result.settings["number"]) < number - 1
+            if int(result.settings["number"]) < number - 1 and not result.stopped
         }
         dealt = Counter(kind for each in self._dealt_to.values() for kind in each.kinds)
         promise = promises({n: self._dealt_to[n].kinds for n in reached}, reached)
@@ -230,6 +231,7 @@ class SearchSummary:
         elapsed_s: since it began, or went on, seconds.
         results: in the order of the runs.
         earlier: names of the runs that were made before it went on.
+        state: whether it reached its end.
     """
 
     seed: int
@@ -237,6 +239,7 @@ class SearchSummary:
     elapsed_s: float
     results: Sequence[ScenarioResult]
     earlier: frozenset[str] = frozenset()
+    state: CampaignState = CampaignState.ENDED
 
     @property
     def firsts(self) -> list[ScenarioResult]:
@@ -245,11 +248,12 @@ class SearchSummary:
 
     @property
     def verdict(self) -> Verdict:
-        """INVALID if something forbidden was found; VALID if some run is and none is INVALID."""
+        """INVALID if something forbidden was found; else VALID if it ended with a VALID run."""
         verdicts = {result.verdict for result in self.results}
         if Verdict.INVALID in verdicts:
             return Verdict.INVALID
-        return Verdict.VALID if Verdict.VALID in verdicts else Verdict.UNKNOWN
+        has_ended = self.state is CampaignState.ENDED
+        return Verdict.VALID if has_ended and Verdict.VALID in verdicts else Verdict.UNKNOWN
 
     @property
     def situations(self) -> dict[str, int]:
@@ -310,7 +314,7 @@ class SearchSummary:
             str(self.time_spent),
             f"{reached} of {len(self.situations)} situations",
         )
-        lines = [" · ".join(filter(None, told))]
+        lines = [" · ".join(filter(None, told)), *self.state.notes]
         for entry in self.found:
             forbidden = ", ".join(f"{name} ×{n:,}" for name, n in entry["forbidden"].items())
             lines.append(
@@ -333,6 +337,7 @@ class SearchSummary:
         return {
             "schema": SCHEMA,
             "verdict": self.verdict.name,
+            "state": self.state.value,
             "kafka": self.kafka,
             "seed": self.seed,
             "elapsed_s": round(self.elapsed_s, 1),
@@ -369,11 +374,11 @@ def run_search(search: Search, session: Session) -> SearchSummary:
     earlier = runs_in(folder)
     begin = time.monotonic()
 
-    def summarize(results: Sequence[ScenarioResult]) -> SearchSummary:
+    def summarize(results: Sequence[ScenarioResult], state: CampaignState) -> SearchSummary:
         search.results = results
         return SearchSummary(
             seed=search.seed, kafka=search.kafka, elapsed_s=time.monotonic() - begin,
-            results=results, earlier=earlier,
+            results=results, earlier=earlier, state=state,
         )  # fmt: skip
 
     campaign = Campaign(

@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any
 
 from harness.campaigns.campaign import Campaign, Cell, Session, open_folder, run_campaign
+from harness.campaigns.campaign_state import CampaignState
 from harness.campaigns.configure import with_topic
 from harness.campaigns.fingerprint import covers
 from harness.campaigns.scenario_result import ScenarioResult, scenario_cell
@@ -338,6 +339,7 @@ class ShrinkSummary:
         smallest: the smallest candidate that shows it; None if the run itself did not again.
         shown: how often that one shows it, the run that made it the smallest left out.
         elapsed_s: since the shrinking began, or went on, seconds.
+        state: whether it reached its end.
     """
 
     run: str
@@ -351,6 +353,7 @@ class ShrinkSummary:
     smallest: Candidate | None
     shown: Tally
     elapsed_s: float
+    state: CampaignState = CampaignState.ENDED
 
     @property
     def is_reproduced(self) -> bool:
@@ -360,7 +363,8 @@ class ShrinkSummary:
     def lines(self) -> list[str]:
         """Return the summary for a console."""
         if self.smallest is None or self.before is None:
-            return [f"{self.finding} of {self.run} was not shown again in {self.runs} runs."]
+            headline = f"{self.finding} of {self.run} was not shown again in {self.runs} runs."
+            return [headline, *self.state.notes]
         first = f"shown by {self.first} runs as it was; " if self.first.made else ""
         lines = [
             f"{self.finding} of {self.run}, Kafka {self.kafka}: {first}{self.tried} candidates, "
@@ -375,12 +379,13 @@ class ShrinkSummary:
         for number, step in enumerate(steps_of(self.smallest.scenario), start=1):
             when, fault, target, hold = step.words()
             lines.append(f"  {number}  {when}  {fault}  {target}  for {hold}")
-        return lines
+        return [*lines, *self.state.notes]
 
     def document(self) -> dict[str, Any]:
         """Return the summary as one JSON object."""
         return {
             "schema": SCHEMA,
+            "state": self.state.value,
             "run": self.run,
             "kafka": self.kafka,
             "anomaly": self.finding.anomaly,
@@ -437,7 +442,7 @@ def run_shrink(shrink: Shrink, run: str, session: Session) -> tuple[ShrinkSummar
         last_s = begin + (1 - _LAST_PART) * session.budget_s
         shrink.is_late = lambda: time.monotonic() > last_s
 
-    def summarize(results: Sequence[ScenarioResult]) -> ShrinkSummary:
+    def summarize(results: Sequence[ScenarioResult], state: CampaignState) -> ShrinkSummary:
         shrink.trials.results = results
         smallest = shrink.smallest
         shown = Tally() if smallest is None else shrink.trials.after_first(smallest.number)
@@ -445,7 +450,7 @@ def run_shrink(shrink: Shrink, run: str, session: Session) -> tuple[ShrinkSummar
             run=run, kafka=shrink.scenario.cluster.kafka, finding=shrink.finding, seed=shrink.seed,
             first=shrink.trials.of(0), tried=len(shrink.tried), runs=len(results),
             before=shrink.tried[0].scenario if shrink.tried else None, smallest=smallest,
-            shown=shown, elapsed_s=time.monotonic() - begin,
+            shown=shown, elapsed_s=time.monotonic() - begin, state=state,
         )  # fmt: skip
 
     campaign = Campaign(

@@ -171,7 +171,11 @@ def _of_version(name: str, store: Path) -> Side:
 
 def _last(lines: Iterable[tuple[str, ScenarioResult]]) -> tuple[ScenarioResult, ...]:
     """Return the results: what was made after all counts, and not that it once could not be."""
-    latest = {(night, run.kafka, key_of(run.settings)): run for night, run in lines}
+    # A stopped run that found something forbidden is kept beside the run that replaced it.
+    latest = {
+        (night, run.kafka, key_of(run.settings), run.stopped and bool(run.fingerprints)): run
+        for night, run in lines
+    }
     return tuple(latest.values())
 
 

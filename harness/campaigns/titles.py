@@ -3,9 +3,10 @@
 from collections.abc import Mapping
 from typing import Any
 
+from harness.campaigns.night_log import FROM_MATRIX
 from harness.campaigns.repetitions import AGAIN, REPEATS
 
-_TOLD_APART = ("number", "scenario", "workload", "acks", "min_isr", "seed", AGAIN)
+_TOLD_APART = ("number", "scenario", "workload", "acks", "min_isr", "seed", AGAIN, FROM_MATRIX)
 
 
 def title(settings: Mapping[str, Any]) -> str:

@@ -10,6 +10,7 @@ from harness.campaigns.campaign import Cell
 from harness.campaigns.fingerprint import forbidden_kinds
 from harness.campaigns.scenario_result import ScenarioResult
 from harness.core.errors import UsageError
+from harness.core.markdown import escape
 from harness.core.run_dir import RunDir, canonical_json, write_atomically
 from harness.core.verdict import Verdict
 from verifiers.run_folder.result import Report
@@ -163,7 +164,11 @@ class Trials(Generic[C]):
         return self._tally(runs[first + 1 :])
 
     def _runs_of(self, number: int) -> list[ScenarioResult]:
-        runs = [result for result in self.results if result.settings["candidate"] == number]
+        runs = [
+            result
+            for result in self.results
+            if result.settings["candidate"] == number and not result.stopped
+        ]
         return sorted(runs, key=lambda run: int(run.settings["trial"]))
 
     def _tally(self, runs: Sequence[ScenarioResult]) -> Tally:
@@ -224,4 +229,6 @@ class Trials(Generic[C]):
 def write_summary(folder: Path, document: Mapping[str, Any], lines: Sequence[str]) -> None:
     """Write what came of trials into their folder, as JSON and for people."""
     write_atomically(folder / "summary.json", canonical_json(document))
-    write_atomically(folder / "summary.md", "".join(f"{line}\n" for line in lines))
+    headline, *details = map(escape, lines)
+    page = [headline, "", *(f"- {line}" for line in details)]
+    write_atomically(folder / "summary.md", "\n".join(page).rstrip() + "\n")

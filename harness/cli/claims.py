@@ -118,7 +118,7 @@ def _last(store: Path) -> dict[str, dict[str, str]]:
 
     last: dict[str, dict[str, str]] = {}
     for result in results_in(store):
-        if result.varied:
+        if result.varied or result.stopped:
             continue
         last.setdefault(result.claim, {})[result.kafka] = str(result.outcome)
     return last
@@ -198,6 +198,7 @@ def run(
         which = f"{result.number:>3} {result.claim} · Kafka {result.kafka}{varied}"
         console.say(f"{result.outcome:<9} {which}")
         console.say(f"              expected: {result.expected}. {result.words}")
+    console.print_lines(matrix.state.notes)
     console.say(f"the matrix: {folder / 'matrix.html'}")
     end(session, matrix.document(folder), matrix.exit_code, as_json=as_json)
 

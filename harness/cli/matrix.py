@@ -49,5 +49,6 @@ def matrix(
     console.say(f"{run.verdict.name}  {run.tally}, of {run.wanted} contracts")
     for reason in run.reasons():
         console.say(f"  {reason}")
+    console.print_lines(run.state.notes)
     console.say(f"  table: {folder / 'matrix.html'}")
     end(session, run.document(folder), run.verdict.exit_code, as_json=as_json)

@@ -46,10 +46,14 @@ class Machine:
         self.during(runner)
         run_dir = RunDir.create(runner.store, scenario=runner.run.name, seed=runner.seed)
         cut_short = runner.stop.is_set() and not was_stopped
-        run_dir.update(state="aborted" if cut_short else "complete")
+        run_dir.update(state="aborted" if cut_short else "complete", stopped=cut_short)
         if not cut_short:
             self.events.append(f"made {run_dir.name}")
-        self.reports[run_dir.name] = self.report(runner)
+        self.reports[run_dir.name] = (
+            report(runner, Verdict.UNKNOWN, reasons=("The run was interrupted.",))
+            if cut_short
+            else self.report(runner)
+        )
         return run_dir
 
 

@@ -55,10 +55,11 @@ class Numbers:
     """The numbers of the results, as a summary."""
 
     results: Sequence[ScenarioResult]
+    state: str
 
     @property
     def numbers(self) -> list[int]:
-        return [result.settings["number"] for result in self.results]
+        return [result.settings["number"] for result in self.results if not result.stopped]
 
     def write(self, folder: Path) -> None:
         (folder / "page").write_text(json.dumps(self.numbers))

@@ -212,7 +212,9 @@ def test_a_matrix_that_is_not_done_is_not_known(
 
     _, matrix = run_claims({"simple": simple()}, ["4.3.1"], session)
 
-    assert (len(matrix.results), matrix.exit_code) == (0, 3)
+    assert (len(matrix.results), matrix.exit_code) == (1, 3)
+    assert matrix.document(tmp_path)["state"] == "stopped"
+    assert "The campaign was stopped" in matrix.markdown()
 
 
 def test_a_claim_whose_cluster_does_not_start_is_unknown_with_the_reason(

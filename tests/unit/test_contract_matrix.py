@@ -169,8 +169,9 @@ def test_the_verdict_is_the_worst_and_unknown_while_a_contract_has_none(
     session = Session(store=tmp_path, resume=True)
     matrix = run_matrix(session, acks=["0", "1"])
     assert matrix.verdict is Verdict.INVALID
-    assert [result.settings["acks"] for result in matrix.results] == ["0", "1"]
-    assert str(matrix.results[1].headlines["duplicated"]) == "2 FORBIDDEN"
+    assert [result.settings["acks"] for result in matrix.results] == ["0", "1", "1"]
+    assert [result.stopped for result in matrix.results] == [False, True, False]
+    assert str(matrix.results[2].headlines["duplicated"]) == "2 FORBIDDEN"
 
 
 @pytest.mark.parametrize(
@@ -246,7 +247,7 @@ def test_the_pages_show_the_damage_the_reasons_and_what_was_left_out(tmp_path: P
         assert "../a-run/report.html" in page
     assert "phantom ×1 FORBIDDEN" in html
     assert "It &lt;cannot&gt; be." in html
-    assert "It <cannot> be." in markdown
+    assert "It &lt;cannot> be." in markdown
 
 
 def test_a_result_is_what_the_report_says(machine: Machine, tmp_path: Path) -> None:

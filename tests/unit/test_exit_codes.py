@@ -193,6 +193,8 @@ def test_a_campaign_ends_as_its_worst_run(
 
     ended, out, err = invoke(*CAMPAIGNS[command], "--json")
 
+    if command == "nightly" and verdict is Verdict.VALID:
+        verdict, code = Verdict.UNKNOWN, 3  # only the control was run
     assert ended == code, err
     assert len(machine.made) == 1
     assert json.loads(out)["verdict"] == verdict.name
@@ -255,11 +257,19 @@ def test_what_ends_a_campaign_is_its_exit_code(
 @pytest.mark.usefixtures("any_version")
 @pytest.mark.parametrize("words", [*CAMPAIGNS.values(), CLAIM], ids=lambda words: words[0])
 def test_a_campaign_that_is_interrupted_ends_with_130(
-    invoke: Callable[..., Ended], machine: Machine, words: tuple[str, ...]
+    invoke: Callable[..., Ended], machine: Machine, monkeypatch, words: tuple[str, ...]
 ) -> None:
+    def claim_result(result, seconds, *, name, variation):
+        run = ClaimRun(name=name, claim=find_claim(name)[1], kafka=result.report.kafka)
+        return without_run(run, Unmade(reason="Interrupted.", seconds=seconds, stopped=True))
+
+    monkeypatch.setattr("harness.campaigns.claims.claim_result", claim_result)
     machine.during = lambda _: os.kill(os.getpid(), signal.SIGINT)
 
-    assert invoke(*words)[0] == 130
+    ended, _, err = invoke(*words)
+
+    assert ended == 130, err
+    assert "The campaign was stopped" in err
     assert machine.made == []
 
 

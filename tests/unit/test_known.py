@@ -103,7 +103,7 @@ def test_a_finding_of_a_control_decides_whatever_is_known(machine: Machine, tmp_
 
     machine.during = ends
     machine.report = lambda runner: report(runner, Verdict.INVALID, duplicate=(1, False))
-    (first,) = spend_night(Night(seed=7), Session(store=tmp_path)).results
+    first, _stopped = spend_night(Night(seed=7), Session(store=tmp_path)).results
     (found,) = first.fingerprints
     plain = replace(found, control="")
     findings = KnownFindings(entries=(Known(fingerprint=plain.id, why="seen"),), today=TODAY)

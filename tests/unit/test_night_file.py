@@ -329,8 +329,7 @@ def test_a_night_of_a_file_goes_on_with_its_seeds_and_no_other_does(
 
     summary = spend_night(read(seed=None), Session(store=tmp_path, resume=True))
 
-    assert [r.settings for r in summary.results] == drawn(read(), len(summary.results))
-    assert len(summary.results) == 4
+    assert [r.settings for r in summary.results if not r.stopped] == drawn(read(), 4)
     with pytest.raises(UsageError, match="leave out --resume"):
         spend_night(read("acks: all", seed=None), Session(store=tmp_path, resume=True))
     (folder,) = tmp_path.glob("*-nightly-7")
@@ -432,7 +431,7 @@ def test_resume_alone_goes_on_with_the_last_night_whatever_it_was(
     *_, cut, again, fourth, _ = (runner.seed for runner in machine.runners)
     assert cut == again != fourth
     (folder,) = Path("runs").glob("*-nightly-7")
-    assert len((folder / "runs.jsonl").read_text().splitlines()) == 4
+    assert len((folder / "runs.jsonl").read_text().splitlines()) == 6  # two were stopped
 
 
 @pytest.mark.parametrize(

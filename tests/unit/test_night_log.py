@@ -45,7 +45,7 @@ def test_each_run_of_a_night_has_a_line_that_tells_all_that_tools_need(
 
     spend(machine, tmp_path, 2)
 
-    control, second = lines(tmp_path)
+    control, second, _stopped = lines(tmp_path)
     (night,) = tmp_path.glob("*-nightly-7")
     assert (control["scenario"], control["control"]) == (CONTROL, True)
     assert (second["scenario"], second["control"]) == ("mixed", False)
@@ -72,13 +72,13 @@ def test_a_night_that_goes_on_writes_no_line_twice_and_none_too_few(
     machine: Machine, tmp_path: Path
 ) -> None:
     spend(machine, tmp_path, 2)
-    first, second = (tmp_path / NIGHTS).read_text().splitlines(keepends=True)
+    first, second, _stopped = (tmp_path / NIGHTS).read_text().splitlines(keepends=True)
     # Killed between the result and its line, and in the middle of that.
     (tmp_path / NIGHTS).write_text(first + second[:40])
 
     spend(machine, tmp_path, 2, resume=True)
 
-    assert [line["run"] for line in lines(tmp_path)] == machine.made
+    assert [line["run"] for line in lines(tmp_path) if not line["stopped"]] == machine.made
     assert len(machine.made) == 4
 
 
@@ -100,13 +100,13 @@ def test_a_run_that_could_not_be_made_has_a_line_without_a_folder(
 
 
 def test_lines_of_several_nights_lie_in_one_file(machine: Machine, tmp_path: Path) -> None:
-    (result,) = spend(machine, tmp_path, 1).results
+    result, _stopped = spend(machine, tmp_path, 1).results
     for night in ("20260101T000000-nightly-1", "20260102T000000-nightly-1"):
         log = NightLog(tmp_path, night)
         log.add([result, result])
         log.close()
 
-    assert [run.night[:8] for run in read_nights(tmp_path)][1:] == ["20260101", "20260102"]
+    assert [run.night[:8] for run in read_nights(tmp_path)][2:] == ["20260101", "20260102"]
 
 
 def test_a_half_line_longer_than_what_is_read_at_once_is_taken_away(tmp_path: Path) -> None:
@@ -155,7 +155,7 @@ def test_time_under_two_faults_counts_once_and_an_unproven_fault_not_at_all(
 ) -> None:
     machine.report = _measured
 
-    (result,) = spend(machine, tmp_path, 1).results
+    result, _stopped = spend(machine, tmp_path, 1).results
 
     measured = result.measured
     assert measured.under_fault_s == 9 + 5
@@ -170,7 +170,7 @@ def test_the_share_of_a_run_is_of_the_time_that_it_took_without_its_verification
     machine: Machine, tmp_path: Path
 ) -> None:
     machine.report = _measured
-    (result,) = spend(machine, tmp_path, 1).results
+    result, _stopped = spend(machine, tmp_path, 1).results
     run = NightRun(night="n", result=replace(result, measured=replace(result.measured, made_s=56)))
 
     assert run.document()["under_fault_share"] == 0.25
@@ -180,7 +180,7 @@ def test_a_night_says_for_how_much_of_its_time_faults_were_in_force(
     machine: Machine, tmp_path: Path
 ) -> None:
     machine.report = _measured
-    (result,) = spend(machine, tmp_path, 1).results
+    result, _stopped = spend(machine, tmp_path, 1).results
     earlier = replace(result, run="before")
 
     night = NightSummary(
@@ -197,7 +197,7 @@ def test_a_night_says_for_how_much_of_its_time_faults_were_in_force(
 def test_a_run_json_without_a_part_is_measured_all_the_same(
     machine: Machine, tmp_path: Path, key: str
 ) -> None:
-    (result,) = spend(machine, tmp_path, 1).results
+    result, _stopped = spend(machine, tmp_path, 1).results
 
     assert key not in RunDir.open(tmp_path / result.run).meta()
     assert (result.measured.versions, result.measured.made_s) == ({}, 0.0)

@@ -27,7 +27,7 @@ EXAMPLE = Path(__file__).parents[2] / "examples" / "github_issue.py"
 def junit_of(summary: NightSummary, folder: Path) -> list[Any]:
     summary.write(folder)
     (suite,) = JUnitXml.fromfile(str(folder / "junit.xml"))
-    return list(suite)
+    return [case for case in suite if case.name != "campaign"]
 
 
 def properties_of(case: Any) -> list[tuple[str, str]]:

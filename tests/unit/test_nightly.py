@@ -135,7 +135,8 @@ def test_a_killed_night_goes_on_in_its_folder_with_its_seeds(
     first, second, third, fourth = (cell["seed"] for cell in drawn(Night(seed=7), 4))
     # The third was cut short, so it is run again; the fourth is cut short this time.
     assert [r.seed for r in machine.runners] == [first, second, third, third, fourth]
-    assert [r.settings["seed"] for r in summary.results] == [first, second, third]
+    assert [r.settings["seed"] for r in summary.results] == [first, second, third, third, fourth]
+    assert [r.stopped for r in summary.results] == [False, False, True, False, True]
     assert cleaned == ["999999999@1"]
     assert json.loads((folder / "summary.json").read_text())["seed"] == 7
 
@@ -228,9 +229,9 @@ def test_what_is_found_in_a_run_stands_in_the_summary(machine: Machine, tmp_path
 
     summary = spend_night(Night(seed=7), ends_after(1, machine, Session(store=tmp_path)))
 
-    (entry,) = summary.document()["runs"]
+    entry, _stopped = summary.document()["runs"]
     assert (entry["scenario"], entry["anomalies"]) == (CONTROL, {"lost-write": 12})
-    assert summary.verdict is Verdict.VALID
+    assert entry["verdict"] == "VALID"
 
 
 # -- what was found is run again -------------------------------------------------------------------
@@ -311,13 +312,13 @@ def test_a_control_is_not_run_again_for_what_it_must_lose(machine: Machine, tmp_
     ids=["for want of room on the disk", "a cluster that does not start"],
 )
 def test_what_the_machine_could_not_run_is_no_doubt_about_kafka(
-    machine: Machine, tmp_path: Path, error: KafkaChaosError, verdict: Verdict
+    machine: Machine, tmp_path: Path, monkeypatch, error: KafkaChaosError, verdict: Verdict
 ) -> None:
-    session = ends_after(3, machine, Session(store=tmp_path))
-    stops = machine.during
+    session = Session(store=tmp_path)
+    cells = list(islice(Night(seed=7).cells(), 3))
+    monkeypatch.setattr(Night, "cells", lambda *_: iter(cells))
 
-    def during(runner: Runner) -> None:
-        stops(runner)
+    def during(_: Runner) -> None:
         if len(machine.runners) == 2:
             raise error
 

@@ -7,29 +7,35 @@ from pathlib import Path
 import jinja2
 from markupsafe import Markup
 
+from harness.core import markdown
+from harness.core.text import LONGEST_TEXT as LONGEST_TEXT
+from harness.core.text import visible_lines
 from verifiers.report import units
-
-LONGEST_TEXT = 20_000
-"""A longer text is cut before it is given to a template."""
 
 
 @cache
 def page_template(path: Path, **filters: Callable[..., object]) -> jinja2.Template:
-    """Return a template; one of HTML (`.html.j2`) escapes what is put into it.
+    """Return a template; `.html.j2` and `.md.j2` templates escape every value.
+
+    A Markdown template also has the filters `code` and `link`. Its macros return plain text, which
+    is escaped again, so write Markdown syntax outside macros and expressions.
 
     Args:
         path: of the file; it may include others of its folder.
         filters: further filters, by name, besides `count`.
     """
+    is_markdown = path.name.endswith(".md.j2")
     environment = jinja2.Environment(
         loader=jinja2.FileSystemLoader(path.parent),
         autoescape=jinja2.select_autoescape(["html.j2"]),
         trim_blocks=True,
         lstrip_blocks=True,
         undefined=jinja2.StrictUndefined,
-        finalize=_printable,
+        finalize=markdown.escape if is_markdown else _printable,
     )
     environment.filters.update(count=units.count, **filters)
+    if is_markdown:
+        environment.filters.update(code=markdown.code, link=markdown.link)
     return environment.get_template(path.name)
 
 
@@ -37,4 +43,4 @@ def _printable(value: object) -> object:
     """Keep control characters out of the page; text of several lines keeps its lines."""
     if isinstance(value, Markup) or not isinstance(value, str):
         return value
-    return "\n".join(units.visible(line, LONGEST_TEXT + 20) for line in value.split("\n"))
+    return visible_lines(value, LONGEST_TEXT + 20)
