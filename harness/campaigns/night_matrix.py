@@ -19,6 +19,7 @@ from harness.campaigns.scenario_result import ScenarioResult, scenario_cell
 from harness.campaigns.titles import in_words, title, words_of
 from harness.campaigns.turns import Turns
 from harness.core.errors import UsageError
+from harness.core.input_limits import check_combinations
 from harness.core.scenario import Scenario
 from harness.run.nemesis import plan
 
@@ -91,6 +92,9 @@ class NightMatrix:
     choices: Mapping[str, tuple[Choice, ...]] = field(default_factory=dict)
     exclude: tuple[Flags, ...] = ()
     seed: int | None = None
+
+    def __post_init__(self) -> None:
+        check_combinations(prod(map(len, self.choices.values())), what="The night file")
 
     def asked(self) -> dict[str, Any]:
         """Return what is asked for as plain JSON."""
