@@ -12,7 +12,7 @@ from typing import Any
 
 from harness.campaigns.campaign import RUNS_A_CLUSTER, SEED_RANGE, Cell, key_of
 from harness.campaigns.configure import DEALS
-from harness.campaigns.night_log import CONTROL, NightRun, nights_of
+from harness.campaigns.night_log import CONTROL, FROM_MATRIX, NightRun, nights_of
 from harness.campaigns.rarity import promises
 from harness.campaigns.repetitions import numbered, topic_of
 from harness.campaigns.scenario_result import ScenarioResult, scenario_cell
@@ -232,6 +232,8 @@ class NightMatrix:
                 turns.take(number)
                 told = dict(combinations[number][0])
                 scenario = told.pop("scenario", self.common.get("scenario"))
+                if scenario == CONTROL:
+                    told[FROM_MATRIX] = True
                 seed = random.randrange(SEED_RANGE)
                 yield self._cell(next(numbers), wholes[number], scenario, told, seed)
 
@@ -272,7 +274,7 @@ def _seen(
     reached: dict[int, set[str]] = {}
     last = set(nights_of(before)[-_LOOK_BACK:])
     for index, each in enumerate(before):
-        if each.night not in last or not each.result.run:
+        if each.night not in last or not each.result.run or each.result.stopped:
             continue
         settings = each.result.settings
         for number, (flags, _) in enumerate(combinations):
