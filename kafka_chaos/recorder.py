@@ -11,10 +11,12 @@ from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, Topi
 
 from harness.core.contract import Contract
 from harness.core.errors import UsageError
+from harness.core.producer_settings import weakest
 from harness.core.progress import Say
 from harness.core.wait import wait_until
-from harness.history.op_history import OpHistoryFile, names_in
+from harness.history.op_history import OpHistoryFile, names_in, producers_in
 from harness.history.op_history import merge as merge
+from workloads.librdkafka import settings_of
 from workloads.recorded_clients import (
     Delivery,
     Identify,
@@ -100,6 +102,10 @@ class Recorder:
                 it does: a producer does not tell. With `delivery.report.only.error` no record is
                 ever known to be acknowledged.
         """
+        settings = settings_of(producer)
+        if settings is None:
+            _LOG.warning("cannot read the producer's settings: the contract is not checked")
+        self._history.note_producer(settings)
         recorded = RecordedProducer(producer, self._history, self._identities, on_delivery)
         self._producers.append(recorded)
         return cast("P", recorded)
@@ -181,14 +187,20 @@ class Recorder:
     ) -> "HistoryVerdict":
         """Close the recording and return the verdict on it; arguments as of `kafka_chaos.verify`.
 
-        With `identify`, an example has as `record` the text that it returned.
+        The contract takes the settings of the recorded producers (docs/python.md). Without
+        `contract`, the topic is assumed to have the defaults of `Contract`. With `identify`, an
+        example has as `record` the text that it returned.
 
         Raises:
+            UsageError: the contract contradicts the settings of a recorded producer.
             EnvironmentBroken: there is no Java, or Spark did not start.
         """
         from kafka_chaos.runs import verify
 
         self.close()
+        if contract is None:
+            known = [settings for settings in producers_in(self.path) if settings is not None]
+            contract = Contract(acks=weakest(known).acks) if known else Contract()
         verdict = cast(
             "HistoryVerdict",
             verify(self.path, contract=contract, master=master, exact=exact, say=say),

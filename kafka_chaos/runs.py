@@ -14,8 +14,10 @@ from harness.core.contract import Contract
 from harness.core.errors import UsageError
 from harness.core.progress import Progress, Say
 from harness.core.scenario import Scenario
+from harness.history.op_history import producers_in
 from harness.run.runner import KeepCluster, Runner
 from harness.run.scenario_run import ScenarioRun
+from kafka_chaos.recorded_contract import effective_contract, without_unearned_valid
 from kafka_chaos.records import Read, RecordHistory, Sent
 
 if TYPE_CHECKING:
@@ -101,6 +103,7 @@ def verify(  # noqa: PLR0913 (what may be verified, and how)
         contract: of an op history or records: what producers were promised. Anomalies that it
             permits leave the verdict VALID; None permits none. A loss that it permits by damage is
             permitted whether or not there was any. A run folder has a contract of its own.
+            For a recorder's file, it is completed by and checked against the producers' settings.
         master: a Spark master; None is this machine.
         exact: look at every record, however long the history is.
         subscribe: of an op history or records: a rebalance may have moved consumers.
@@ -122,11 +125,14 @@ def verify(  # noqa: PLR0913 (what may be verified, and how)
         from verifiers.ops.job import verify_histories
         from verifiers.ops.judgement import OpOptions
 
-        options = OpOptions(subscribe=subscribe, ww_deps=ww_deps, contract=contract)
+        is_local = isinstance(history, Path) and history.is_file()
+        producers = producers_in(Path(history)) if contract is not None and is_local else set()
+        effective = None if contract is None else effective_contract(contract, producers)
+        options = OpOptions(subscribe=subscribe, ww_deps=ww_deps, contract=effective)
         (verdict,) = verify_histories(
             [history], options=options, master=master, exact=exact, say=say
         )
-        return verdict
+        return verdict if contract is None else without_unearned_valid(verdict, contract, producers)
 
     if path is None:
         if sent is None or read is None:

@@ -58,7 +58,7 @@ def test_what_was_accepted_is_there_when_the_leader_dies_cut_off(kafka_cluster, 
             shop.order(f"order {number}")
         assert shop.wait(60) == 0
         seen.read_all({"bootstrap.servers": kafka_cluster.bootstrap}, TOPIC)
-        verdict = seen.verify(contract=Contract(acks="all", min_isr=2))
+        verdict = seen.verify(contract=Contract(acks=config["acks"], min_isr=2))
 
     lost = verdict.anomalies.get("lost-write")
     gone = [example.detail["record"] for example in lost.examples] if lost else []

@@ -5,7 +5,7 @@ import threading
 import time
 from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import asdict, dataclass
 from operator import itemgetter
 from pathlib import Path
 from typing import Any
@@ -14,6 +14,7 @@ import orjson
 
 from harness.core.clock import clock_name
 from harness.core.errors import UsageError
+from harness.core.producer_settings import ProducerSettings
 
 Event = dict[str, Any]
 """One line of an op history."""
@@ -25,6 +26,8 @@ UNKNOWN_PARTITION = "?"
 NAMES = "names"
 """The field of an invocation that says, by value in decimal digits, how a user knows the record."""
 _MARK = "recorder"
+_MARK_BYTES = 4096
+_PRODUCER_SETTINGS = "producer-settings"
 
 
 def key_of(topic: str, partition: int | None) -> str:
@@ -75,6 +78,10 @@ class OpHistoryFile:
         with self.lock:
             self._processes += 1
             return self.recording << PROCESS_BITS | (self._processes - 1)
+
+    def note_producer(self, settings: ProducerSettings | None) -> None:
+        """Record the settings of a producer; None if they could not be read."""
+        self._mark(**{_PRODUCER_SETTINGS: None if settings is None else asdict(settings)})
 
     def write(self, *events: Event) -> None:
         """Append events, in this order and with no other between; now is the time of those without.
@@ -166,6 +173,30 @@ def names_in(path: Path, values: Collection[int]) -> dict[int, str]:
                 names = orjson.loads(line).get(NAMES, {})
                 found |= {int(value): names[value] for value in wanted & names.keys()}
     return found
+
+
+def producers_in(path: Path) -> set[ProducerSettings | None]:
+    """Return the distinct settings of the producers that recorders noted in a history.
+
+    None stands for settings that are not known, as in the file of a release that noted none. The
+    set is empty if no recorder wrote the history.
+
+    Raises:
+        UsageError: a line with settings is damaged.
+    """
+    producers: set[ProducerSettings | None] = set()
+    with path.open("rb") as file:
+        # A recorder's history begins with its mark, so no other file is read further.
+        if f'"f":"{_MARK}"'.encode() not in file.readline(_MARK_BYTES):
+            return producers
+        for line in iter(lambda: file.readline(_MARK_BYTES), b""):
+            if f'"f":"{_MARK}","value":{{"{_PRODUCER_SETTINGS}":'.encode() in line:
+                try:
+                    fields = orjson.loads(line)["value"][_PRODUCER_SETTINGS]
+                    producers.add(None if fields is None else ProducerSettings(**fields))
+                except (ValueError, TypeError) as error:
+                    raise UsageError(f"The producer settings in {path} are damaged.") from error
+    return producers or {None}
 
 
 def write_history(events: Iterable[Event], path: Path) -> Path:

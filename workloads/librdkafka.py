@@ -1,0 +1,66 @@
+"""Read the effective configuration of a confluent-kafka producer from librdkafka.
+
+confluent-kafka has no call for this. librdkafka has one, `rd_kafka_conf`, and it returns the values
+in use: aliases are resolved, defaults are filled in, and `transactional.id` enables idempotence.
+"""
+
+import ctypes
+from functools import cache
+
+from confluent_kafka import Producer, cimpl, version
+
+from harness.core.contract import Acks
+from harness.core.producer_settings import ProducerSettings
+
+_KNOWN_MAJOR_VERSION = "2"
+"""In these releases a client's `rd_kafka_t *` directly follows its Python object header."""
+_ACKS: dict[str, Acks] = {"0": "0", "1": "1", "-1": "all"}
+_VALUE_BYTES = 64
+
+
+@cache
+def library() -> ctypes.CDLL:
+    """Return the librdkafka that confluent-kafka has loaded.
+
+    Raises:
+        OSError: it cannot be opened.
+    """
+    return ctypes.CDLL(cimpl.__file__)
+
+
+def handle_of(producer: object) -> ctypes.c_void_p | None:
+    """Return the producer's `rd_kafka_t *`, or None if it is closed or no real `Producer`."""
+    # Not isinstance: a proxy or a mock can claim any __class__.
+    if not issubclass(type(producer), Producer) or version().split(".")[0] != _KNOWN_MAJOR_VERSION:
+        return None
+    address = ctypes.c_void_p.from_address(id(producer) + object.__basicsize__).value
+    return ctypes.c_void_p(address) if address else None
+
+
+def settings_of(producer: object) -> ProducerSettings | None:
+    """Return the settings that the producer really uses, or None if they cannot be read."""
+    handle = handle_of(producer)
+    if handle is None:
+        return None
+    try:
+        conf_of, conf_get = library().rd_kafka_conf, library().rd_kafka_conf_get
+    except (OSError, AttributeError):
+        return None
+    conf_of.restype = ctypes.c_void_p
+    conf = ctypes.c_void_p(conf_of(handle))
+
+    def setting(name: str) -> str:
+        value, size = ctypes.create_string_buffer(_VALUE_BYTES), ctypes.c_size_t(_VALUE_BYTES)
+        conf_get(conf, name.encode(), value, ctypes.byref(size))
+        return value.value.decode()
+
+    # A topic property has no value until the application sets one of them.
+    acks = _ACKS.get(setting("acks") or "-1")
+    if acks is None:
+        return None
+    return ProducerSettings(
+        acks=acks,
+        idempotence=setting("enable.idempotence") == "true",
+        retries=int(setting("retries")),
+        max_in_flight=int(setting("max.in.flight.requests.per.connection")),
+    )
