@@ -43,6 +43,7 @@ class Producer:
         self._under_way: dict[int, tuple[Message, Any]] = {}
         self._bytes = 0
         self._has_died = False
+        self._has_fatal_error = False
 
     def __len__(self) -> int:
         return len(self._under_way)
@@ -111,6 +112,10 @@ class Producer:
         )  # fmt: skip
         if on_delivery is not None:
             on_delivery(error, message)
+        if error is not None and error.fatal() and not self._has_fatal_error:
+            # As in librdkafka, a fatal error is also reported once for the client as a whole.
+            self._has_fatal_error = True
+            self._on_error(error)
         return 1
 
     def flush(self, timeout: float = _FOR_EVER_S) -> int:
@@ -127,7 +132,7 @@ class Producer:
         for message, on_delivery in given_up.values():
             if on_delivery is not None:
                 on_delivery(error, message)
-        if self._pipe.dead is None and given_up:
+        if self._pipe.dead is None and (given_up or self._has_fatal_error):
             self._pipe.kill()
 
     def init_transactions(self, timeout: float = _FOR_EVER_S) -> None:
@@ -237,7 +242,7 @@ class Consumer:
             error = error_of(problem)
             places = problem.get("partitions") or ()
             messages += [Message(t, p, error=error) for t, p in places]
-            if not places:
+            if not places or error.fatal():
                 self._on_error(error)
         while not self._pipe.completed.empty():
             self._completed(self._pipe.completed.get())

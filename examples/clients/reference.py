@@ -13,6 +13,7 @@ import threading
 import confluent_kafka as kafka
 
 TAKEN = ("acks", "bootstrap.servers", "delivery.timeout.ms", "enable.idempotence", "group.id")
+TAKEN += ("retries", "max.in.flight.requests.per.connection", "check.crcs")
 asked, client = queue.Queue(), None
 
 
@@ -26,11 +27,14 @@ def listen():
     os._exit(0)  # killed: not a word to the cluster
 
 
+def problem(error):
+    return {"code": error.code(), "name": error.name(), "message": error.str()}
+
+
 def produce(number, request):
     def told(error, message):
         if error:
-            problem = {"name": error.name(), "code": error.code(), "message": error.str()}
-            return say(number, error=problem)
+            return say(number, error=problem(error))
         return say(number, partition=message.partition(), offset=message.offset())
 
     value = base64.b64decode(request["value"])
@@ -49,13 +53,13 @@ def moved(event):
 
 
 def poll(request):
-    read = [
-        m for m in client.consume(request["max"], request["timeout_ms"] / 1000) if not m.error()
-    ]
-    return [
+    read = client.consume(request["max"], request["timeout_ms"] / 1000)
+    records = [
         [m.topic(), m.partition(), m.offset(), None, base64.b64encode(m.value()).decode()]
         for m in read
+        if not m.error()
     ]
+    return {"records": records, "errors": [problem(m.error()) for m in read if m.error()]}
 
 
 threading.Thread(target=listen, daemon=True).start()
@@ -86,7 +90,7 @@ while True:
         say(number)
     elif op == "poll":
         polled = number
-        say(number, records=poll(request))
+        say(number, **poll(request))
     elif op == "close":
         client.close() if isinstance(client, kafka.Consumer) else client.flush(10)
         say(number)

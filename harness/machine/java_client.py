@@ -13,7 +13,6 @@ from harness.machine.build_lock import build_lock
 from harness.machine.images import compose_folder, ensure_agent_image, ensure_broker_image
 from harness.machine.programs import run_checked, run_logged
 
-_SOURCE = "KafkaChaosClient.java"
 _LIMIT_S = 600.0
 _CLASS = "KafkaChaosClient"
 _FLAGS = (
@@ -39,24 +38,26 @@ def java_command(version: str, *, say: Say) -> tuple[str, ...]:
         UsageError: there is no such version.
         EnvironmentBroken: it could not be made; the message names the log.
     """
-    source = compose_folder() / "clients" / "java" / _SOURCE
+    sources = sorted((compose_folder() / "clients" / "java").glob("*.java"))
     folder = cache_folder() / "clients" / f"java-{version}"
-    if not _is_made(folder, source):
+    if not _is_made(folder, sources):
         image = ensure_broker_image(version, say=say)
         agent = ensure_agent_image(say=say)
         with build_lock(folder.name, what=f"the client java:{version}", limit_s=2 * _LIMIT_S):
-            if not _is_made(folder, source):
-                _make(folder, source, image=image, compiler=agent, say=say)
+            if not _is_made(folder, sources):
+                _make(folder, sources, image=image, compiler=agent, say=say)
     classpath = f"{folder / 'classes'}:{folder / 'libs'}/*"
     return ("java", *_FLAGS, "-cp", classpath, _CLASS)
 
 
-def _is_made(folder: Path, source: Path) -> bool:
-    made = folder / _SOURCE
-    return made.is_file() and made.read_bytes() == source.read_bytes()
+def _is_made(folder: Path, sources: list[Path]) -> bool:
+    copies = ((folder / source.name, source) for source in sources)
+    return all(
+        copy.is_file() and copy.read_bytes() == source.read_bytes() for copy, source in copies
+    )
 
 
-def _make(folder: Path, source: Path, *, image: str, compiler: str, say: Say) -> None:
+def _make(folder: Path, sources: list[Path], *, image: str, compiler: str, say: Say) -> None:
     shutil.rmtree(folder, ignore_errors=True)
     (folder / "classes").mkdir(parents=True)
     container = run_checked(["docker", "create", image], timeout_s=60, purpose="open the image")
@@ -68,12 +69,14 @@ def _make(folder: Path, source: Path, *, image: str, compiler: str, say: Say) ->
         )
     finally:
         run_checked(["docker", "rm", container], timeout_s=60, purpose="remove the container")
-    shutil.copy(source, folder / "classes" / _SOURCE)
+    for source in sources:
+        shutil.copy(source, folder / "classes")
     run_logged(
         [
             *("docker", "run", "--rm", "--volume", f"{folder}:/made", "--entrypoint", "javac"),
             *(compiler, "--release", "8", "-Xlint:none", "-cp", "/made/libs/*"),
-            *("-d", "/made/classes", f"/made/classes/{_SOURCE}"),
+            *("-d", "/made/classes"),
+            *(f"/made/classes/{source.name}" for source in sources),
         ],
         log=cache_folder() / f"build-{folder.name}.log",
         timeout_s=_LIMIT_S,
@@ -81,4 +84,5 @@ def _make(folder: Path, source: Path, *, image: str, compiler: str, say: Say) ->
         say=say,
     )
     # The mark of a whole folder.
-    shutil.copy(source, folder / _SOURCE)
+    for source in sources:
+        shutil.copy(source, folder)

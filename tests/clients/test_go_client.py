@@ -15,6 +15,7 @@ from confluent_kafka import KafkaError, KafkaException, TopicPartition
 
 from harness.core.client_library import CLIENT_COMMAND
 from tests.clients.mock_kafka import PARTITIONS, TOPIC, MockKafka
+from tests.clients.mock_proxy import CORRUPTED_PAYLOAD, proxy
 from workloads.foreign_client import Consumer, Producer
 from workloads.foreign_pipe import Message, Pipe
 
@@ -319,6 +320,19 @@ def test_errors_of_brokers_carry_kafkas_number(made: Made) -> None:
 
     error = failed.value.args[0]
     assert (error.code(), error.retriable(), error.fatal()) == (3, True, False)
+
+
+def test_a_checksum_failure_is_a_bad_message(made: Made) -> None:
+    kafka = MockKafka(brokers=1)
+    kafka.append(CORRUPTED_PAYLOAD, 0)
+    with proxy(kafka):
+        consumer = made(Consumer, bootstrap_servers=kafka.bootstrap)
+        consumer.assign([TopicPartition(TOPIC, 0, 0)])
+
+        error = read(consumer, 1)[0].error()
+
+    assert error is not None
+    assert error.name() == "_BAD_MSG"
 
 
 def test_it_ends_at_once_when_its_input_ends(kafka: MockKafka, program: Path) -> None:

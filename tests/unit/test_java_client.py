@@ -21,10 +21,11 @@ def made(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> list[str]:
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "xdg"))
     images: list[str] = []
 
-    def make(folder: Path, source: Path, *, image: str, **_: object) -> None:
+    def make(folder: Path, sources: list[Path], *, image: str, **_: object) -> None:
         images.append(image)
         folder.mkdir(parents=True, exist_ok=True)
-        (folder / source.name).write_bytes(source.read_bytes())
+        for source in sources:
+            (folder / source.name).write_bytes(source.read_bytes())
 
     monkeypatch.setattr(java_client, "_make", make)
     return images

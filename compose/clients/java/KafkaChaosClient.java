@@ -33,14 +33,7 @@ import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.common.KafkaException;
 import org.apache.kafka.common.PartitionInfo;
 import org.apache.kafka.common.TopicPartition;
-import org.apache.kafka.common.errors.AuthorizationException;
-import org.apache.kafka.common.errors.OutOfOrderSequenceException;
-import org.apache.kafka.common.errors.ProducerFencedException;
-import org.apache.kafka.common.errors.RetriableException;
-import org.apache.kafka.common.errors.TimeoutException;
-import org.apache.kafka.common.errors.UnsupportedVersionException;
 import org.apache.kafka.common.header.Header;
-import org.apache.kafka.common.protocol.Errors;
 import org.apache.kafka.common.serialization.ByteArrayDeserializer;
 import org.apache.kafka.common.serialization.ByteArraySerializer;
 import org.apache.kafka.common.utils.AppInfoParser;
@@ -382,23 +375,7 @@ public final class KafkaChaosClient {
     }
 
     private static ObjectNode error(Exception error) {
-        Errors known = Errors.forException(error);
-        ObjectNode told = JSON.createObjectNode().put("message", String.valueOf(error.getMessage()));
-        boolean isFatal =
-                error instanceof ProducerFencedException
-                        || error instanceof OutOfOrderSequenceException
-                        || error instanceof AuthorizationException
-                        || error instanceof UnsupportedVersionException
-                        || error instanceof IllegalStateException;
-        boolean isRetriable = error instanceof RetriableException;
-        told.put("fatal", isFatal).put("retriable", isRetriable);
-        told.put("abortable", !isFatal && !isRetriable && error instanceof KafkaException);
-        if (error instanceof TimeoutException) {
-            // The client's own patience has ended, or a broker's: nobody knows what was done.
-            return told.put("name", "_TIMED_OUT");
-        }
-        told.put("name", known == Errors.UNKNOWN_SERVER_ERROR ? error.getClass().getSimpleName() : known.name());
-        return known == Errors.UNKNOWN_SERVER_ERROR ? told : told.put("code", known.code());
+        return ClientErrors.describe(error, producer);
     }
 
     private static List<String> texts(JsonNode list) {

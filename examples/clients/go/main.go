@@ -11,6 +11,7 @@ import (
 	"errors"
 	"net"
 	"os"
+	"regexp"
 	"runtime/debug"
 	"slices"
 	"strconv"
@@ -746,6 +747,9 @@ var fatal = []*kerr.Error{
 	kerr.ClusterAuthorizationFailed, kerr.GroupAuthorizationFailed, kerr.UnsupportedVersion,
 }
 
+// franz-go has no error type for a batch that fails its checksum or cannot be parsed.
+var unreadableBatch = regexp.MustCompile(`encoded (crc|length) \S+ does not match|unknown magic`)
+
 // What happens in the client has librdkafka's names: Kafka has none for it.
 func problemOf(err error) problem {
 	if told, isTold := errors.AsType[problem](err); isTold {
@@ -762,6 +766,10 @@ func problemOf(err error) problem {
 		told.Name, told.Retriable = "_TIMED_OUT", true
 	} else if isNetwork || kgo.IsRetryableBrokerErr(err) {
 		told.Name, told.Retriable = "_TRANSPORT", true
+	} else if unreadableBatch.MatchString(told.Message) {
+		told.Name = "_BAD_MSG"
+	} else if strings.Contains(told.Message, "unable to decompress batch") {
+		told.Name = "_BAD_COMPRESSION"
 	}
 	return told
 }
