@@ -61,7 +61,12 @@ def limits_s(clients: Iterable[ClientSpec]) -> tuple[float, ...]:
 
 
 def producer_config(contract: Contract, *, compression: Compression = "none") -> Config:
-    """Return the producer's settings, all but `bootstrap.servers` and `client.id`."""
+    """Return the producer's settings, all but `bootstrap.servers` and `client.id`.
+
+    Raises:
+        UsageError: no producer can be created with the contract's settings.
+    """
+    contract.check_producer()
     config: Config = _COMMON | {
         "acks": contract.acks,
         "enable.idempotence": contract.idempotent,

@@ -73,6 +73,11 @@ def kafka_config(config: Mapping[str, Any]) -> dict[str, str]:
         if named is not None:
             found[named] = _written(value)
     found |= _stores(config)
+    if {"delivery.timeout.ms", "request.timeout.ms", "linger.ms"} <= found.keys():
+        # Java, unlike librdkafka, refuses a request timeout that outlasts the delivery timeout. A
+        # short transaction timeout shortens the latter.
+        left_ms = int(found["delivery.timeout.ms"]) - int(found["linger.ms"])
+        found["request.timeout.ms"] = str(min(int(found["request.timeout.ms"]), left_ms))
     if user := config.get("sasl.username"):
         mechanism = str(config.get("sasl.mechanism", "PLAIN"))
         module = "plain.Plain" if mechanism == "PLAIN" else "scram.Scram"

@@ -102,9 +102,14 @@ class Transactional(Load):
             )
         if not contract.idempotent:
             raise UsageError(
-                f"Transactions need an idempotent producer, and with acks={contract.acks} "
-                "there is none here: set --acks all and leave --idempotence out, or choose "
-                "another --workload."
+                "Transactions need an idempotent producer: set --acks all, at least 1 for "
+                "--retries and at most 5 for --max-in-flight, and leave --idempotence out, or "
+                "choose another --workload."
+            )
+        if contract.linger_ms + 1 > int(self.timeout_s * 1000):
+            raise UsageError(
+                f"linger.ms={contract.linger_ms:g} leaves no time in a transaction of "
+                f"{self.timeout_s:g} s: lower --linger-ms or raise --transaction-timeout."
             )
 
     @property
@@ -159,10 +164,12 @@ class Transactional(Load):
         return sorted(watchers, key=lambda client: client.process)
 
     def _producing(self, contract: Contract) -> Config:
-        # librdkafka refuses to hold a record for longer than its transaction may last.
-        timeout_ms = min(contract.delivery_timeout_ms, int(self.timeout_s * 1000))
+        # librdkafka refuses to wait for a record or a response longer than a transaction may last.
         config = producer_config(contract, compression=self.compression)
-        return {**config, "delivery.timeout.ms": timeout_ms}
+        limits = ("delivery.timeout.ms", "socket.timeout.ms")
+        return config | {
+            name: min(int(config[name]), int(self.timeout_s * 1000)) for name in limits
+        }
 
     def _plain(self) -> SendPoll:
         """Return the workload without transactions whose topic and final read are the same."""

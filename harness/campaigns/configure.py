@@ -110,6 +110,7 @@ def configure(name: str, overrides: Overrides) -> Scenario:
     if cluster.bootstrap is not None:
         _reject_out_of_reach(schedule, is_asked=overrides.targets is not None)
     contract = contract.kept_by(cluster.kafka)
+    contract.check_producer()
     if isinstance(workload, Demanding):
         workload.refuse(contract, kafka=cluster.kafka)
     if isinstance(schedule, Mix):

@@ -262,7 +262,10 @@ SETTINGS: tuple[Setting, ...] = (
         replication_factor="Replicas of each partition.",
         acks="What producers wait for: nothing, the leader, or the whole ISR.",
         min_isr="min.insync.replicas of the topic.",
-        idempotence="Of producers; default: on with acks=all, else off.",
+        idempotence=(
+            "Of producers; default: on, unless acks is not all, retries is 0 or more than 5 "
+            "requests are in flight."
+        ),
         unclean_election="Whether a replica outside the ISR may lead; default: off.",
         retries="Retries of a producer; default: without end.",
         max_in_flight="Requests of a producer in flight, per connection.",

@@ -8,6 +8,10 @@ from harness.core.version import FIRST_IDEMPOTENCE, numbers
 
 Acks = Literal["0", "1", "all"]
 
+_MAX_IDEMPOTENT_IN_FLIGHT = 5
+_INT32_MAX = 2**31 - 1
+_MAX_WAIT_MS = 900_000
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Contract:
@@ -17,8 +21,10 @@ class Contract:
         acks: what a producer waits for: nothing, the leader, or the whole ISR.
         min_isr: `min.insync.replicas` of the topic.
         replication_factor: replicas of each partition.
-        idempotence: `enable.idempotence`; None means on exactly if acks is all, as in Kafka.
+        idempotence: `enable.idempotence`; None means on unless another setting rules it out: acks
+            other than all, retries=0, or more than 5 requests in flight.
         retries: `retries` of the producer; None means the client's default (practically endless).
+            librdkafka retries after NOT_LEADER_OR_FOLLOWER even with 0.
         max_in_flight: `max.in.flight.requests.per.connection`.
         linger_ms: `linger.ms`, milliseconds.
         batch_size_bytes: `batch.size`, bytes.
@@ -63,7 +69,7 @@ class Contract:
                 f"Idempotence needs acks=all, not acks={self.acks}: "
                 "leave --idempotence out or set --acks all."
             )
-        if self.idempotence and self.max_in_flight > 5:
+        if self.idempotence and self.max_in_flight > _MAX_IDEMPOTENT_IN_FLIGHT:
             raise UsageError("Idempotence allows at most 5 requests in flight.")
         if (self.retries or 0) < 0 or self.linger_ms < 0:
             raise UsageError("Retries and linger.ms of a producer cannot be below 0.")
@@ -82,10 +88,44 @@ class Contract:
                 "together, which Kafka's producer refuses: choose a longer --delivery-timeout."
             )
 
+    def check_producer(self) -> None:
+        """Reject settings with which librdkafka or the Java client cannot create a producer.
+
+        The constructor does not check this, because stored runs with such settings must still open.
+
+        Raises:
+            UsageError: naming the setting, its value and the values that are allowed.
+        """
+        if self.idempotence and self.retries == 0:
+            raise UsageError(
+                "Idempotence needs at least 1 retry: leave --idempotence out or raise --retries."
+            )
+        if not self.linger_ms <= _MAX_WAIT_MS:
+            raise UsageError(f"linger.ms={self.linger_ms:g} is not from 0 to {_MAX_WAIT_MS:,}.")
+        # The ranges of librdkafka's CONFIGURATION.md; those of the Java client are no narrower.
+        for name, value, maximum in (
+            ("retries", self.retries or 0, _INT32_MAX),
+            ("max.in.flight.requests.per.connection", self.max_in_flight, 1_000_000),
+            ("batch.size", self.batch_size_bytes, _INT32_MAX),
+            ("delivery.timeout.ms", self.delivery_timeout_ms, _INT32_MAX),
+            ("request.timeout.ms", self.effective_request_timeout_ms, _MAX_WAIT_MS),
+        ):
+            if isinstance(value, bool) or value > maximum or value != value // 1:
+                raise UsageError(
+                    f"{name}={value} is not valid: a producer takes a whole number up to "
+                    f"{maximum:,}."
+                )
+
     @property
     def idempotent(self) -> bool:
         """Whether the producer is idempotent, the default resolved."""
-        return self.acks == "all" if self.idempotence is None else self.idempotence
+        if self.idempotence is not None:
+            return self.idempotence
+        return (
+            self.acks == "all"
+            and self.retries != 0
+            and self.max_in_flight <= _MAX_IDEMPOTENT_IN_FLIGHT
+        )
 
     @property
     def effective_request_timeout_ms(self) -> int:

@@ -18,7 +18,7 @@ from harness.core.fault import describe
 from harness.core.scenario import Scenario, Step
 from harness.core.schedule import Mix, Script
 from harness.core.wait import wait_until
-from harness.core.workload import WORKLOADS, ClientSpec, Grouped
+from harness.core.workload import WORKLOADS, ClientSpec, Demanding, Grouped
 from harness.run.churn import Churn
 from harness.run.client_process import ClientProcess
 from harness.run.cluster_watch import ClusterWatch
@@ -100,6 +100,12 @@ class ScenarioRun:
     """Runs the clients of a scenario's workload while its schedule breaks the cluster."""
 
     scenario: Scenario
+
+    def __post_init__(self) -> None:
+        # A scenario built in Python has not passed through `configure`.
+        self.contract.check_producer()
+        if isinstance(self.scenario.workload, Demanding):
+            self.scenario.workload.refuse(self.contract, kafka=self.cluster.kafka)
 
     @property
     def name(self) -> str:

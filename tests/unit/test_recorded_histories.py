@@ -193,7 +193,7 @@ def test_what_verify_is_asked_for_must_go_together(tmp_path: Path) -> None:
 
 
 def test_a_contract_permits_in_an_op_history_what_it_permits_in_a_run() -> None:
-    leader = OpOptions(contract=Contract(acks="1", retries=0))
+    leader = OpOptions(contract=Contract(acks="1", retries=0, max_in_flight=1))
     unclean = OpOptions(contract=Contract(unclean_election=True))
     whole = OpOptions(contract=Contract())
 

@@ -74,6 +74,8 @@ def _kind() -> Column:
         .when(~error.isin(*FENCED), "fatal")
         .when(F.coalesce(is_late, F.lit(False)), "timed-out")
         .when(F.col("is_doubtful"), "own")
+        # A short transaction timeout also shortens socket.timeout.ms, which triggers a retry.
+        .when(F.col("longest_init_s") > F.col("txn_timeout_s"), "own")
         .when(F.col("time_ns") >= F.col("all_taken_ns"), "destroyed")
         .when(F.col("time_ns") >= F.col("copy_taken_ns"), "partly-destroyed")
         .otherwise("fenced")

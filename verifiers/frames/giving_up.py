@@ -28,6 +28,7 @@ def fatals(events: DataFrame, txns: DataFrame) -> DataFrame:
         committing: whether its commit had been tried; null if in none.
         is_doubtful: whether this process had asked for its transactional id before, and it is not
             known when the coordinator did what it was asked.
+        longest_init_s: the longest that such a request of this process had taken; null if none.
     """
     told = events.where(F.col("f").isin("fatal", "init"))
     unsure = F.coalesce(F.col("detail").try_cast("double") > REPEATED_AFTER_S, F.lit(True))
@@ -37,6 +38,8 @@ def fatals(events: DataFrame, txns: DataFrame) -> DataFrame:
         .rowsBetween(Window.unboundedPreceding, Window.currentRow)
     )
     known = told.withColumn("is_doubtful", F.max((F.col("f") == "init") & unsure).over(before))
+    init_s = F.when(F.col("f") == "init", F.col("detail").try_cast("double"))
+    known = known.withColumn("longest_init_s", F.max(init_s).over(before))
     begun = txns.select(
         "process", F.col("txn").alias("op"), F.col("invoke_ns").alias("begun_ns"), "committing"
     )
@@ -44,7 +47,7 @@ def fatals(events: DataFrame, txns: DataFrame) -> DataFrame:
         known.where(F.col("f") == "fatal")
         .join(begun, ["process", "op"], "left")
         .select(
-            *("process", "time_ns", "committing", "is_doubtful"),
+            *("process", "time_ns", "committing", "is_doubtful", "longest_init_s"),
             error_in(F.col("detail")).alias("error"),
             F.col("detail").alias("words"),
             (F.col("time_ns") - F.col("begun_ns")).alias("open_ns"),

@@ -196,9 +196,12 @@ STORIES = (
             fatal(4, "_FENCED: Local: fenced"),
             txn("info", 3, 7),
             fatal(3, "PRODUCER_FENCED: Broker: fenced", op=7, time_ns=60 * S),
+            event(5, "init", detail="4.0", time_ns=61 * S),
+            fatal(5, "_FENCED: Local: fenced", time_ns=62 * S),
         ],
         timeline={"clients": [
-            ended(process, 0, timeout_s=20.0) for process in (1, 2, 3, 4)
+            *(ended(process, 0, timeout_s=20.0) for process in (1, 2, 3, 4)),
+            ended(5, 0, timeout_s=3.0),
         ]},
         finds=[
             row("client-gave-up", "fenced", topic=None, partition=None, process=1, at_s=2,
@@ -209,6 +212,8 @@ STORIES = (
                 error="_FENCED", words="_FENCED: Local: fenced"),
             row("client-gave-up", "timed-out", topic=None, partition=None, process=3, at_s=60,
                 error="PRODUCER_FENCED", words="PRODUCER_FENCED: Broker: fenced", open_s="52.0"),
+            row("client-gave-up", "own", topic=None, partition=None, process=5, at_s=62,
+                error="_FENCED", words="_FENCED: Local: fenced"),
         ],
     ),
     *(
