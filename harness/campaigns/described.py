@@ -11,8 +11,17 @@ from harness.campaigns.field_values import field_values
 from harness.core.errors import UsageError
 from harness.core.event import EVENTS, Event
 from harness.core.fault import FAULTS, TARGETS, Fault, Target
+from harness.core.input_limits import (
+    MAX_DURATION_S,
+    MAX_NESTING,
+    MAX_PLAN_BYTES,
+    MAX_STEPS,
+    MAX_VALUE_CHARS,
+    read_limited,
+)
 from harness.core.pattern import PATTERNS, Pattern
 from harness.core.registry import Registry
+from harness.core.run_dir import SCHEMA
 from harness.core.scenario import After, Step
 
 _Entry = TypeVar("_Entry")
@@ -20,6 +29,10 @@ _Entry = TypeVar("_Entry")
 
 def split_calls(text: str) -> tuple[str, ...]:
     """Return the faults or targets in a list; a comma in brackets belongs to its entry."""
+    if len(text) > MAX_VALUE_CHARS:
+        raise UsageError(
+            f"The list {text[:20]!r}… is longer than the limit of {MAX_VALUE_CHARS:,} characters."
+        )
     parts = re.split(r",(?![^()]*\))", text)
     return tuple(part.strip() for part in parts if part.strip())
 
@@ -89,7 +102,9 @@ def _read(
         topic: what an entry gets whose text names no topic, if it has one.
     """
     if not isinstance(given, str):
-        return _made(registry, **given)
+        if not _is_description(given):
+            raise UsageError(f"{given!r} is no {registry.kind}: it needs a name and parameters.")
+        return _made(registry, given["name"], given["parameters"])
     match = re.fullmatch(r"\s*([\w-]+)\s*(?:\((.*)\))?\s*", given)
     if match is None:
         raise UsageError(
@@ -112,6 +127,19 @@ def _read(
     if topic is not None and "topic" in known:
         parameters.setdefault("topic", topic)
     return _made(registry, match[1], parameters)
+
+
+def _is_description(given: object) -> bool:
+    return (
+        isinstance(given, Mapping)
+        and isinstance(given.get("name"), str)
+        and isinstance(given.get("parameters"), Mapping)
+    )
+
+
+def _is_seconds(value: object) -> bool:
+    is_number = not isinstance(value, bool)
+    return is_number and isinstance(value, (int, float)) and 0 <= value <= MAX_DURATION_S
 
 
 def _made(
@@ -185,7 +213,7 @@ def _seconds(
         value = given.get(name, default_s)
         if value is None:
             continue
-        if isinstance(value, bool) or not isinstance(value, (int, float)) or value < 0:
+        if not _is_seconds(value):
             raise UsageError(f"The {name} of a step is a number of seconds, not {value!r}.")
         found[name] = float(value)
     return found
@@ -195,15 +223,26 @@ def read_plan(path: Path) -> dict[str, Any]:
     """Return what a plan.json holds: schema, scenario, seed, duration_s, max_at_once and steps.
 
     Raises:
-        UsageError: the file cannot be read, or is no plan.
+        UsageError: the file cannot be read, is no plan, has an unknown schema, or exceeds a limit.
     """
+    too_deep = f"The plan {path} is nested deeper than the limit of {MAX_NESTING} levels."
     try:
-        document = json.loads(path.read_text(encoding="utf-8"))
+        document = json.loads(read_limited(path, what="plan", max_bytes=MAX_PLAN_BYTES))
+    except RecursionError:
+        raise UsageError(too_deep) from None
     except (OSError, ValueError) as error:
         raise UsageError(
             f"{path} is no plan that can be read ({error}): write one with `kafka-chaos plan "
             "--seed 7 --json`."
         ) from error
+    if _nesting(document) > MAX_NESTING:
+        raise UsageError(too_deep)
+    schema = document.get("schema", 1) if isinstance(document, dict) else 1
+    if schema not in range(1, SCHEMA + 1):
+        raise UsageError(
+            f"The plan {path} has schema {schema!r}, which this version of kafka-chaos does not "
+            "know: use the version that wrote it."
+        )
     wanted = {"scenario": str, "seed": int, "duration_s": (int, float), "max_at_once": int,
               "steps": list}  # fmt: skip
     for name, kind in wanted.items():
@@ -211,5 +250,22 @@ def read_plan(path: Path) -> dict[str, Any]:
             raise UsageError(f"{path} is no plan: it has no {name} as `kafka-chaos plan` writes.")
     if not all(isinstance(step, dict) for step in document["steps"]):
         raise UsageError(f"{path} is no plan: one of its steps is no object.")
+    if not _is_seconds(document["duration_s"]):
+        raise UsageError(f"The duration_s of {path} is not between 0 and {MAX_DURATION_S:,}.")
+    if len(document["steps"]) > MAX_STEPS:
+        raise UsageError(f"The plan {path} has more than the limit of {MAX_STEPS:,} steps.")
     plan: dict[str, Any] = document
     return plan
+
+
+def _nesting(document: object) -> int:
+    """Return the levels of lists and objects in a JSON document."""
+    levels, values = 0, [document]
+    while containers := [each for each in values if isinstance(each, (list, dict))]:
+        levels += 1
+        values = [
+            value
+            for each in containers
+            for value in (each.values() if isinstance(each, dict) else each)
+        ]
+    return levels

@@ -1,11 +1,13 @@
 """Values of a dataclass's fields that come from outside: from flags, files and run.json."""
 
+import math
 from collections.abc import Mapping
 from dataclasses import fields
 from functools import cache
 from typing import Any, TypeVar, get_type_hints
 
 from harness.core.errors import HistoryUnreadable, UsageError
+from harness.core.input_limits import MAX_BY_FIELD, MAX_DURATION_S, MAX_INTEGER
 
 T = TypeVar("T")
 
@@ -43,7 +45,16 @@ def field_values(kind: type, values: Mapping[str, Any], *, owner: str) -> dict[s
                 entry["msg"].replace("Input should", "it should") for entry in error.errors()
             )
             raise UsageError(f"{owner}: {name}={value!r}: {'; '.join(reasons)}.") from error
+        _check_limit(name, typed[name], owner=owner)
     return typed
+
+
+def _check_limit(name: str, value: object, *, owner: str) -> None:
+    if isinstance(value, float) and not math.isfinite(value):
+        raise UsageError(f"{owner}: {name}={value!r}: it should be a finite number.")
+    limit = MAX_BY_FIELD.get(name, MAX_DURATION_S if name.endswith("_s") else MAX_INTEGER)
+    if isinstance(value, (int, float)) and value > limit:
+        raise UsageError(f"{owner}: {name}={value!r}: the limit is {limit:,}.")
 
 
 def read_dataclass(kind: type[T], document: Mapping[str, Any]) -> T:

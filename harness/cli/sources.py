@@ -18,6 +18,7 @@ from harness.cli.scenario_file import is_scenario_file, read_scenario_file
 from harness.cli.settings import BY_NAME, as_given
 from harness.cli.yaml_file import nearest
 from harness.core.errors import UsageError
+from harness.core.input_limits import read_limited
 
 _PREFIX = "KAFKA_CHAOS_"
 STEPS = "kafka-chaos.steps"
@@ -186,8 +187,10 @@ def project_settings(folder: Path) -> dict[str, Any]:
     if not path.is_file():
         return {}
     try:
-        document = tomllib.loads(path.read_text(encoding="utf-8"))
-    except (tomllib.TOMLDecodeError, UnicodeDecodeError) as error:
+        document = tomllib.loads(read_limited(path, what="project file").decode("utf-8-sig"))
+    except RecursionError:
+        raise UsageError(f"{path} is nested too deeply to be read.") from None
+    except ValueError as error:
         raise UsageError(f"{path} is not TOML ({error}): mend it, or run elsewhere.") from error
     return _flat(document.get("tool", {}).get("kafka-chaos", {}), str(path))
 

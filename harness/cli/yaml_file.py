@@ -55,18 +55,19 @@ def read_yaml(path: Path, *, what: str) -> YamlFile:
         what: what it is, for errors: "scenario file".
 
     Raises:
-        UsageError: it cannot be read, or is not YAML.
+        UsageError: it cannot be read, is not YAML, or exceeds an input limit.
     """
     import yaml
 
-    try:
-        text = path.read_text(encoding="utf-8")
-    except (OSError, UnicodeDecodeError) as error:
-        raise UsageError(f"The {what} {path} cannot be read ({error}).") from error
+    from harness.machine.user_yaml import read_yaml_text
+
+    text = read_yaml_text(path, what=what)
     try:
         document = yaml.safe_load(text)
+        repr(document)  # fails for an integer that is too long to be printed
         marks = dict(_marks(yaml.compose(text, Loader=yaml.SafeLoader), ()))
-    except (yaml.YAMLError, ValueError) as error:
+    # PyYAML raises the built-in errors for a value that does not fit its tag (`!!bool maybe`).
+    except (yaml.YAMLError, ValueError, LookupError, AttributeError, OverflowError) as error:
         raise UsageError(f"The {what} {path} is not YAML: {error}") from error
     return YamlFile(path=path, document=document, marks=marks)
 

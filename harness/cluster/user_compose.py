@@ -9,7 +9,9 @@ from typing import Any
 
 from harness.core.cluster import FIRST_ZOOKEEPER, MAX_BROKERS, ZOOKEEPER_PORT, NodeKind
 from harness.core.errors import EnvironmentBroken, UsageError
+from harness.core.input_limits import MAX_SETTINGS_FILE_BYTES
 from harness.machine.programs import last_words, run
+from harness.machine.user_yaml import read_yaml_text
 
 BROKER_LABEL = "kafka-chaos.broker"
 CONTROLLER_LABEL = "kafka-chaos.controller"
@@ -94,6 +96,8 @@ def read_compose_file(path: Path) -> ComposeFile:
     """
     if not path.is_file():
         raise UsageError(f"There is no Compose file {path}: give --compose the path of one.")
+    # Only checks the limits. One value may be long: an inline script or certificate chain.
+    read_yaml_text(path, what="Compose file", max_value_chars=MAX_SETTINGS_FILE_BYTES)
     done = run(
         ["docker", "compose", "-f", str(path), "config", "--format", "json"], timeout_s=_CONFIG_S
     )

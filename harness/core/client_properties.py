@@ -8,6 +8,7 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 
 from harness.core.errors import UsageError
+from harness.core.input_limits import read_limited
 
 Config = dict[str, str]
 
@@ -49,7 +50,8 @@ def read_client_properties(path: Path) -> Config:
             named, and its value is not.
     """
     try:
-        text = path.read_text(encoding="utf-8")
+        content = read_limited(path, what="client properties file")
+        text = content.decode("utf-8-sig").replace("\r\n", "\n").replace("\r", "\n")
     except (OSError, UnicodeDecodeError) as error:
         reason = getattr(error, "strerror", None) or "it is no text in UTF-8"
         raise UsageError(f"The client properties {path} cannot be read: {reason}.") from error

@@ -3,6 +3,7 @@
 import re
 
 from harness.core.errors import UsageError
+from harness.core.input_limits import DAY_S, MAX_DURATION_S
 
 _UNIT_S = {"ms": 0.001, "s": 1.0, "m": 60.0, "h": 3600.0, "d": 86_400.0}
 _FORM = re.compile(r"(\d+(?:\.\d+)?)(ms|s|m|h|d)")
@@ -12,7 +13,8 @@ def parse_duration_s(text: str) -> float:
     """Return the seconds that `text` means.
 
     Raises:
-        UsageError: it is not a number with one of the units ms, s, m, h, d, or it is zero.
+        UsageError: it is not a number with one of the units ms, s, m, h, d, it is zero, or it
+            is over the limit.
     """
     match = _FORM.fullmatch(text.strip())
     seconds = float(match[1]) * _UNIT_S[match[2]] if match else 0.0
@@ -21,6 +23,8 @@ def parse_duration_s(text: str) -> float:
             f"{text!r} is not a duration: write a positive number and a unit, "
             "such as 500ms, 30s, 5m, 8h or 30d."
         )
+    if seconds > MAX_DURATION_S:
+        raise UsageError(f"{text!r} is longer than the limit of {MAX_DURATION_S // DAY_S}d.")
     return seconds
 
 

@@ -11,6 +11,7 @@ from harness.core.contract import Contract
 from harness.core.errors import UsageError
 from harness.core.event import Event
 from harness.core.fault import Fault, Target, brief, describe, phrase
+from harness.core.input_limits import DAY_S, MAX_RUN_S
 from harness.core.registry import Registry
 from harness.core.workload import Grouped, Move, Workload
 from harness.deprecated.members import renamed_field
@@ -140,6 +141,11 @@ class Scenario:
             )
         if self.duration_s <= 0:
             raise UsageError(f"A run of {self.duration_s:g} s shows nothing: choose more than 0.")
+        if not self.duration_s <= MAX_RUN_S:
+            raise UsageError(
+                f"A run of {self.duration_s / DAY_S:g}d is longer than the limit of "
+                f"{MAX_RUN_S // DAY_S}d: use `nightly --budget` for a longer test."
+            )
         if self.available_within_s is not None and self.available_within_s <= 0:
             raise UsageError(
                 f"Partitions cannot be available within {self.available_within_s:g} s: choose "

@@ -8,6 +8,7 @@ from random import Random
 
 from harness.core.errors import UsageError
 from harness.core.fault import Fault, Target, describe, phrase
+from harness.core.input_limits import MAX_STEPS
 from harness.core.pattern import FAR_ENOUGH, Alone, Deck, Pattern, fitting, lot
 from harness.core.scenario import Step
 from harness.deprecated.members import renamed_field
@@ -116,12 +117,14 @@ class Mix:
             UsageError: the run is too short for a single pattern.
         """
         drawn: list[tuple[Step, ...]] = []
-        used_s, shortest_s = 0.0, math.inf
+        used_s, shortest_s, step_count = 0.0, math.inf, 0
         for number, steps in enumerate(self._drawn(seed, duration_s)):
             needed_s = self.gap_s + _length_s(steps)
             if used_s + needed_s <= duration_s:
                 used_s += needed_s
                 drawn.append(steps)
+                step_count += len(steps)
+                _check_step_count(step_count, used_s=used_s, duration_s=duration_s)
             elif drawn or number == _MOST_PASSED_OVER:
                 break
             else:
@@ -201,6 +204,15 @@ _FEWEST_FAULTS = 6
 _PLAIN_HOLD_S = (4.0, 8.0)
 _MOST_PASSED_OVER = 100
 """A run for which so many draws in turn are too long is too short."""
+
+
+def _check_step_count(step_count: int, *, used_s: float, duration_s: float) -> None:
+    """Reject a schedule as soon as its first steps show that it will exceed the limit."""
+    if step_count >= MAX_STEPS // 20 and step_count * duration_s > MAX_STEPS * used_s:
+        raise UsageError(
+            f"This run would have more than the limit of {MAX_STEPS:,} steps: choose a shorter "
+            "--duration, or a longer --hold or --gap."
+        )
 
 
 def _length_s(steps: Sequence[Step]) -> float:

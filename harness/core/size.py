@@ -3,6 +3,7 @@
 import re
 
 from harness.core.errors import UsageError
+from harness.core.input_limits import MAX_SIZE_BYTES
 
 _UNIT_BYTES: dict[str, int] = {
     "B": 1,
@@ -22,7 +23,11 @@ def parse_size_bytes(text: str) -> int:
     unit = match[2].replace("KB", "kB") if match else ""
     if match is None or unit not in _UNIT_BYTES:
         raise UsageError(f"{text!r} is not a size: write a number and a unit, as in 500MB or 20GB.")
-    return round(float(match[1]) * _UNIT_BYTES[unit])
+    size_bytes = float(match[1]) * _UNIT_BYTES[unit]
+    if size_bytes > MAX_SIZE_BYTES:
+        largest_tb = MAX_SIZE_BYTES // _UNIT_BYTES["TB"]
+        raise UsageError(f"{text!r} is larger than the limit of {largest_tb}TB.")
+    return round(size_bytes)
 
 
 def size_text(size_bytes: int) -> str:
