@@ -233,7 +233,8 @@ def _markers(content: Bytes, places: list[int], is_control: Any) -> pa.Array:  #
 
 
 def _array(values: Any, mask: Any, kind: pa.DataType, count: int) -> pa.Array:  # noqa: ANN401
-    native = values[:count].astype(kind.to_pandas_dtype())
+    # Not `to_pandas_dtype`, which imports pandas before pyarrow 26.
+    native = values[:count].astype(str(kind))
     return pa.array(native, kind, mask=None if mask is None else mask[:count])
 
 
