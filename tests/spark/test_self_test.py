@@ -1,7 +1,6 @@
 """Every kind of anomaly, planted into copies of one run, is found, and nothing else is."""
 
 from collections.abc import Iterator
-from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -124,7 +123,15 @@ def test_a_plant_says_what_it_lacks_in_a_run_that_ended_before_anything_was_read
 ) -> None:
     path = Folder([ok(1, n, n) for n in range(5)]).write(tmp_path / "run")
 
+    messages = {}
     for number, plant in enumerate(PLANTS.values()):
         copy_run(path.resolve(), tmp_path / str(number), raw=False)
-        with suppress(NothingToPlant):
+        try:
             plant.apply(RunCopy(tmp_path / str(number), RunContents(path)))
+        except NothingToPlant as error:
+            messages[plant.name] = str(error)
+
+    assert [name for name, message in messages.items() if not message] == []
+    assert "no transactions" in messages["torn-transaction"]
+    assert "no consumers" in messages["readers-read (no polls)"]
+    assert "finally read" in messages["lost-write"]
