@@ -39,6 +39,7 @@ from verifiers.scanning.causes import METRIC, Unknown, causes, unknown_txns
 from verifiers.scanning.sends import Sends
 from verifiers.scanning.throughput import Throughput, throughputs
 from verifiers.situations.effects import Latency, effects
+from verifiers.situations.internal_topics import internal_topics
 from verifiers.situations.loss_causes import copies_destroyed
 from verifiers.situations.situation import reached
 from verifiers.spark import storage
@@ -262,6 +263,7 @@ class Verification:
             located.get("causes", {}),
             copies_destroyed=copies_destroyed(loaded.events),
             last_known_led=bool(loaded.events.last_known_leaders),
+            internal_topics=internal_topics(loaded.events),
         )
         events = loaded.events
         events.sends = sends
