@@ -4,6 +4,7 @@ import json
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import asdict, dataclass, field, fields
 from itertools import product
+from math import prod
 from pathlib import Path
 from typing import Any
 
@@ -13,6 +14,7 @@ from harness.campaigns.pages import MARKS, render, tally
 from harness.campaigns.scenario_result import HEADLINES, ScenarioResult, scenario_cell
 from harness.core.contract import Contract
 from harness.core.errors import UsageError
+from harness.core.input_limits import check_combinations
 from harness.core.run_dir import SCHEMA, write_atomically
 from harness.core.scenario import Scenario
 from harness.core.verdict import Verdict
@@ -61,6 +63,7 @@ def combine(
     scenarios: list[Scenario] = []
     left_out: dict[str, str] = {}
     damage, known = "", list[dict[str, Any]]()
+    check_combinations(prod(map(len, dimensions.values())), what="The matrix")
     for values in product(*dimensions.values()):
         choice = dict(zip(dimensions, values, strict=True))
         try:
