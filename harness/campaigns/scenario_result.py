@@ -187,7 +187,8 @@ def stored_result(run_dir: RunDir) -> ScenarioResult:
     report = read_verdict(run_dir)
     try:
         subject = _Subject(
-            contract=read_dataclass(Contract, run["settings"]["contract"]),
+            # The first release did not record `settings`, only the contract in effect.
+            contract=read_dataclass(Contract, run.get("settings", run)["contract"]),
             workload=run["workload"],
             control=run["scenario"] if run["provokes"] else "",
         )

@@ -9,6 +9,7 @@ from dataclasses import dataclass
 
 from harness.core.version import numbers
 from verifiers.adequacy.evidence import Evidence
+from verifiers.run_folder.first_layout import NEVER_RECORDED, NOT_CHECKED, is_first_layout
 from verifiers.situations.events import RunEvents
 from verifiers.timeline.frames import MONOTONE_SINCE, asking_all, unbound
 
@@ -36,7 +37,11 @@ def absences(evidence: Evidence) -> dict[str, Absence]:
     for name, why in _WHY_NO_ROWS.items():
         if not evidence.timeline.rows[name]:
             found[name] = why if isinstance(why, Absence) else why(evidence)
-    return {name: absence for name, absence in found.items() if absence is not None}
+    absent = {name: absence for name, absence in found.items() if absence is not None}
+    if is_first_layout(evidence.run.meta):
+        missing = [name for name in NEVER_RECORDED & absent.keys() if absent[name].is_missing]
+        absent |= dict.fromkeys(missing, Absence(NOT_CHECKED))
+    return absent
 
 
 def _processing(evidence: Evidence) -> Absence | None:

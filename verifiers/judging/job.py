@@ -91,6 +91,10 @@ def verify_all(
             raise
         except KafkaChaosError as error:
             found[number] = error
+        except (AttributeError, LookupError, OSError, TypeError, ValueError) as error:
+            found[number] = HistoryUnreadable(
+                f"{run_dir} cannot be read as a run ({error!r}): restore it, or run again."
+            )
     if ready:
         stopwatch = Stopwatch()
         with stopwatch("verify: start Spark"):

@@ -1,0 +1,47 @@
+"""Run folders of every release open with their verdicts unchanged."""
+
+import json
+
+import pytest
+from typer.testing import CliRunner
+
+from harness.cli.main import app
+from harness.cli.verify import judge_paths
+from tests.stored_runs import NAMES, unpack
+
+pytestmark = [pytest.mark.spark, pytest.mark.usefixtures("spark")]
+
+
+def _outcome(verdict):
+    counts = {name: finding["count"] for name, finding in verdict["anomalies"].items()}
+    return verdict["verdict"], counts
+
+
+def test_stored_runs_keep_their_verdicts_next_to_an_unreadable_one(tmp_path):
+    folders = [unpack(name, tmp_path / "runs") for name in NAMES]
+    stored = [json.loads((folder / "verdict.json").read_text()) for folder in folders]
+    broken = unpack(NAMES[1], tmp_path / "broken")
+    (broken / "run.json").write_text('{"contract": {}, "origin_ns": 0, "topics": 5}')
+
+    *results, unreadable = judge_paths(
+        [*folders, broken], subscribe=False, ww_deps=False, master=None
+    )
+
+    assert [verdict["verdict"] for verdict in stored] == ["VALID", "VALID", "INVALID"]
+    assert [_outcome(result.document) for result in results] == [*map(_outcome, stored)]
+    skipped = results[0].document["adequacy"]["checkers-ran"]["figures"]["skipped"]
+    assert skipped["broker-ended"].startswith("not checked")
+    assert unreadable.document["verdict"] == "UNKNOWN"
+    assert str(broken) in unreadable.document["reasons"][0]
+
+
+def test_report_and_compare_open_the_stored_runs(tmp_path):
+    folders = [str(unpack(name, tmp_path)) for name in NAMES]
+
+    reports = [CliRunner().invoke(app, ["report", folder]) for folder in folders]
+    comparisons = [CliRunner().invoke(app, ["compare", folders[0], new]) for new in folders[1:]]
+
+    for report, verdict in zip(reports, ["✓ VALID", "✓ VALID", "INVALID"], strict=True):
+        assert verdict in report.output
+    for comparison in comparisons:
+        assert "1 VALID" in comparison.output

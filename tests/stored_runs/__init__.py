@@ -1,0 +1,18 @@
+"""Real run folders, as released versions wrote them. Every later version must open them.
+
+Each archive is named after the commit that made the run and the verdict that it gave.
+"""
+
+import tarfile
+from pathlib import Path
+
+NAMES = ("e9631b5-valid", "85ad0a0-valid", "85ad0a0-invalid")
+
+
+def unpack(name: str, into: Path) -> Path:
+    """Extract a stored run into the store `into`, and return its run folder."""
+    with tarfile.open(Path(__file__).with_name(f"{name}.tar.xz")) as archive:
+        # Python before 3.11.4 has no extraction filters, and 3.12 warns if none is chosen.
+        archive.extraction_filter = getattr(tarfile, "data_filter", None)
+        archive.extractall(into)  # noqa: S202 (the archive is part of the repository)
+        return into / archive.getnames()[0].partition("/")[0]
