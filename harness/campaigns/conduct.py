@@ -9,9 +9,12 @@ from harness.core.errors import HistoryUnreadable, KafkaChaosError
 from harness.core.progress import Progress
 from harness.core.run_dir import RunDir
 from harness.core.verdict import Verdict
+from harness.history.manifest import MANIFEST, check_manifest
 from harness.run.runner import Runner
 from verifiers.judging.job import Report, verify_all, write_verdict
 from verifiers.report import write_report
+from verifiers.run_folder.journal import damage_named
+from verifiers.run_folder.large_files import LargeFiles
 from verifiers.run_folder.remote import publish
 
 log = logging.getLogger(__name__)
@@ -83,14 +86,14 @@ def judge_all(
     progress = progress or Progress()
     progress.phase("verify")
     begin_ns = time.monotonic_ns()
-    # Verified without its history, a pruned run would lose the verdict that it has.
-    pruned = {run_dir: error for run_dir in run_dirs if (error := _why_pruned(run_dir))}
-    paths = [run_dir.path for run_dir in run_dirs if run_dir not in pruned]
+    # A run with missing evidence is not verified, so that it keeps the verdict that it has.
+    refused = {run_dir: error for run_dir in run_dirs if (error := _why_unverifiable(run_dir))}
+    paths = [run_dir.path for run_dir in run_dirs if run_dir not in refused]
     reports = iter(verify_all(paths, master=master, say=progress.say, exact=exact) if paths else ())
     log.info("verified in %.1f s", (time.monotonic_ns() - begin_ns) / 1e9)
     results: list[RunResult | KafkaChaosError] = []
     for run_dir in run_dirs:
-        report = pruned[run_dir] if run_dir in pruned else next(reports)
+        report = refused[run_dir] if run_dir in refused else next(reports)
         if isinstance(report, KafkaChaosError):
             results.append(report)
             continue
@@ -101,10 +104,12 @@ def judge_all(
     return tuple(results)
 
 
-def _why_pruned(run_dir: RunDir) -> HistoryUnreadable | None:
-    """Return why a run has no history any more; None if it was not pruned, or nobody can say."""
+def _why_unverifiable(run_dir: RunDir) -> HistoryUnreadable | None:
+    """Return why the evidence of a run cannot be used; None if it is complete."""
     try:
-        reason = run_dir.why_pruned()
-    except HistoryUnreadable:
-        return None
-    return HistoryUnreadable(reason) if reason else None
+        run_dir.reject_pruned()
+        with damage_named(f"{run_dir.path / MANIFEST} cannot be checked"):
+            check_manifest(run_dir, LargeFiles.of(run_dir.path).sizes_bytes)
+    except HistoryUnreadable as error:
+        return error
+    return None

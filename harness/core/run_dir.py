@@ -12,6 +12,10 @@ from typing import Any
 from harness.core.errors import HistoryUnreadable, UsageError
 
 SCHEMA = 1
+"""The format of verdicts, plans and the results of campaigns."""
+
+FOLDER_SCHEMA = 2
+"""The format of a run folder, as `schema` in run.json. Every earlier format is still read."""
 
 REPLICAS_MANIFEST = "replicas.json"
 """Below `cluster/`: what was copied from whom, and why anything was not."""
@@ -71,7 +75,7 @@ class RunDir:
         """Return the folder at `path`.
 
         Raises:
-            UsageError: there is no run in it.
+            UsageError: there is no run in it, or its format is unknown.
         """
         if not path.exists():
             raise UsageError(f"There is no run folder {path}: `ls runs/` shows those there are.")
@@ -80,7 +84,20 @@ class RunDir:
                 f"{path} is not a run folder: it has no run.json. Give the folder that "
                 "`kafka-chaos run` named, or runs/latest."
             )
-        return cls(path.resolve())
+        run_dir = cls(path.resolve())
+        run_dir._reject_unknown_schema()
+        return run_dir
+
+    def _reject_unknown_schema(self) -> None:
+        try:
+            schema = self.meta().get("schema", 1)
+        except HistoryUnreadable:
+            return  # The caller reports a damaged run.json when it reads it.
+        if schema not in range(1, FOLDER_SCHEMA + 1):
+            raise UsageError(
+                f"{self.path} has schema {schema!r}, and this version of kafka-chaos reads run "
+                f"folders of schema 1 to {FOLDER_SCHEMA}: upgrade kafka-chaos."
+            )
 
     @property
     def name(self) -> str:
@@ -150,7 +167,7 @@ def read_object(path: Path) -> dict[str, Any]:
     """
     try:
         document = json.loads(path.read_text(encoding="utf-8"))
-    except (OSError, UnicodeDecodeError, json.JSONDecodeError) as error:
+    except (OSError, ValueError, RecursionError) as error:
         raise HistoryUnreadable(
             f"{path} cannot be read as JSON ({error}): restore it, or run again."
         ) from error

@@ -58,8 +58,9 @@ def seal(run_dir: Path) -> None:
         run_dir: the folder of the run.
 
     Raises:
-        HistoryUnreadable: a raw file is damaged elsewhere than at its torn end, or says what
-            cannot be (a completion twice, or of what was never reserved).
+        HistoryUnreadable: a raw file has shrunk since it was sealed; nothing is written then.
+            Or it is damaged elsewhere than at its torn end, or is inconsistent (a send completed
+            twice, or never reserved).
     """
     history = run_dir / "history"
     raw = history / "raw"
@@ -71,6 +72,7 @@ def seal(run_dir: Path) -> None:
         (history / dataset).mkdir(exist_ok=True)
     inventory = history / INVENTORY
     sealed: dict[str, Any] = _read_json(inventory) if inventory.exists() else {}
+    _reject_truncated(raw, sealed)
     open_files = [
         path
         for path in _raw_files(raw)
@@ -87,7 +89,22 @@ def seal(run_dir: Path) -> None:
             raise
     ends = [end for path in sorted(raw.glob("*.ends.json")) for end in _read_json(path)]
     ends.sort(key=lambda end: (end["topic"], end["partition"]))
-    write_atomically(history / "ends.json", canonical_json(ends))
+    sealed_ends = history / "ends.json"
+    if not sealed_ends.exists() or len(ends) >= len(_read_json(sealed_ends)):
+        write_atomically(sealed_ends, canonical_json(ends))
+
+
+def _reject_truncated(raw: Path, sealed: dict[str, Any]) -> None:
+    """Refuse to rewrite a sealed history from less data than it was sealed from."""
+    for name, entry in sealed.items():
+        path = raw / name
+        # The first release recorded only the size.
+        sealed_bytes = entry["bytes"] if isinstance(entry, dict) else entry
+        if path.is_file() and (size := path.stat().st_size) < sealed_bytes:
+            raise HistoryUnreadable(
+                f"{path} has {size:,} bytes and had {sealed_bytes:,} when it was sealed: restore "
+                "it, or remove history/raw to verify the sealed history alone."
+            )
 
 
 def _is_sealed(entry: object, size: int, history: Path) -> bool:

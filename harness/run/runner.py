@@ -21,9 +21,16 @@ from harness.core.cluster import ClusterSpec, TopicSpec
 from harness.core.errors import KafkaChaosError, WaitTimeout
 from harness.core.internal_topics import INTERNAL_TIMELINE
 from harness.core.progress import Progress
-from harness.core.run_dir import REPLICA_LIMIT_BYTES, SCHEMA, Journal, RunDir, write_atomically
+from harness.core.run_dir import (
+    FOLDER_SCHEMA,
+    REPLICA_LIMIT_BYTES,
+    Journal,
+    RunDir,
+    write_atomically,
+)
 from harness.core.wait import pause, wait_until
 from harness.core.workload import ClientSpec
+from harness.history.manifest import write_manifest
 from harness.history.seal import seal
 from harness.machine.client_packages import ensure_client
 from harness.machine.versions import reject_unknown_versions
@@ -100,7 +107,7 @@ class Runner:
                 reasons=self._reasons,
                 ended_ns=time.monotonic_ns(),
             )
-            seal(run_dir.path)
+            _seal(run_dir)
             raise
         stopped = self.stop.is_set()
         if stopped:
@@ -113,7 +120,7 @@ class Runner:
             reasons=self._reasons,
             ended_ns=time.monotonic_ns(),
         )
-        seal(run_dir.path)
+        _seal(run_dir)
         return run_dir
 
     def _execute(self, run_dir: RunDir, stack: ExitStack) -> None:
@@ -260,7 +267,7 @@ class Runner:
     def _describe(self, run_dir: RunDir) -> None:
         contract = self.run.contract
         run_dir.update(
-            schema=SCHEMA,
+            schema=FOLDER_SCHEMA,
             run=run_dir.name,
             run_id=self._run_id,
             seed=self.seed,
@@ -313,6 +320,11 @@ class Runner:
         is_sound = not failed and not self._left_down
         topics = [topic.name for topic in self.run.topics()]
         self.pool.release(cluster, topics, is_sound=is_sound, say=self.progress.say)
+
+
+def _seal(run_dir: RunDir) -> None:
+    seal(run_dir.path)
+    write_manifest(run_dir)
 
 
 def _await_first_look(
