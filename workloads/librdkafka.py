@@ -7,7 +7,7 @@ in use: aliases are resolved, defaults are filled in, and `transactional.id` ena
 import ctypes
 from functools import cache
 
-from confluent_kafka import Producer, cimpl, version
+from confluent_kafka import Producer, __version__, cimpl
 
 from harness.core.contract import Acks
 from harness.core.producer_settings import ProducerSettings
@@ -31,7 +31,10 @@ def library() -> ctypes.CDLL:
 def handle_of(producer: object) -> ctypes.c_void_p | None:
     """Return the producer's `rd_kafka_t *`, or None if it is closed or no real `Producer`."""
     # Not isinstance: a proxy or a mock can claim any __class__.
-    if not issubclass(type(producer), Producer) or version().split(".")[0] != _KNOWN_MAJOR_VERSION:
+    if (
+        not issubclass(type(producer), Producer)
+        or __version__.split(".")[0] != _KNOWN_MAJOR_VERSION
+    ):
         return None
     address = ctypes.c_void_p.from_address(id(producer) + object.__basicsize__).value
     return ctypes.c_void_p(address) if address else None

@@ -102,9 +102,9 @@ class Transactional(Load):
             )
         if not contract.idempotent:
             raise UsageError(
-                "Transactions need an idempotent producer: set --acks all, at least 1 for "
-                "--retries and at most 5 for --max-in-flight, and leave --idempotence out, or "
-                "choose another --workload."
+                f"Transactions need an idempotent producer, and this one (acks={contract.acks}) is "
+                "not: use --acks all, --retries of at least 1 and --max-in-flight of at most 5 "
+                "without --idempotence off, or choose another --workload."
             )
         if contract.linger_ms + 1 > int(self.timeout_s * 1000):
             raise UsageError(

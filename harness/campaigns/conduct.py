@@ -5,7 +5,7 @@ import time
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from harness.core.errors import HistoryUnreadable, KafkaChaosError
+from harness.core.errors import KafkaChaosError
 from harness.core.progress import Progress
 from harness.core.run_dir import RunDir
 from harness.core.verdict import Verdict
@@ -104,12 +104,12 @@ def judge_all(
     return tuple(results)
 
 
-def _why_unverifiable(run_dir: RunDir) -> HistoryUnreadable | None:
+def _why_unverifiable(run_dir: RunDir) -> KafkaChaosError | None:
     """Return why the evidence of a run cannot be used; None if it is complete."""
     try:
-        run_dir.reject_pruned()
+        RunDir.open(run_dir.path).reject_pruned()
         with damage_named(f"{run_dir.path / MANIFEST} cannot be checked"):
             check_manifest(run_dir, LargeFiles.of(run_dir.path).sizes_bytes)
-    except HistoryUnreadable as error:
+    except KafkaChaosError as error:
         return error
     return None
