@@ -17,6 +17,16 @@ def _outcome(verdict):
     return verdict["verdict"], counts
 
 
+def _keys(document, prefix=""):
+    """Return the paths of all keys; the elements of a list share one path."""
+    if isinstance(document, list):
+        return {key for element in document for key in _keys(element, f"{prefix}[]")}
+    if not isinstance(document, dict):
+        return set()
+    paths = {f"{prefix}.{key}": value for key, value in document.items()}
+    return set(paths).union(*(_keys(value, path) for path, value in paths.items()))
+
+
 def test_stored_runs_keep_their_verdicts_next_to_an_unreadable_one(tmp_path):
     folders = [unpack(name, tmp_path / "runs") for name in NAMES]
     stored = [json.loads((folder / "verdict.json").read_text()) for folder in folders]
@@ -29,6 +39,8 @@ def test_stored_runs_keep_their_verdicts_next_to_an_unreadable_one(tmp_path):
 
     assert [verdict["verdict"] for verdict in stored] == ["VALID", "VALID", "INVALID"]
     assert [_outcome(result.document) for result in results] == [*map(_outcome, stored)]
+    for verdict, result in zip(stored[:2], results, strict=False):
+        assert _keys(verdict) <= _keys(json.loads(json.dumps(result.document)))
     skipped = results[0].document["adequacy"]["checkers-ran"]["figures"]["skipped"]
     assert skipped["broker-ended"].startswith("not checked")
     assert unreadable.document["verdict"] == "UNKNOWN"
