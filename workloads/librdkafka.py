@@ -33,7 +33,7 @@ def handle_of(producer: object) -> ctypes.c_void_p | None:
     # Not isinstance: a proxy or a mock can claim any __class__.
     if (
         not issubclass(type(producer), Producer)
-        or __version__.split(".")[0] != _KNOWN_MAJOR_VERSION
+        or str(__version__).split(".")[0] != _KNOWN_MAJOR_VERSION
     ):
         return None
     address = ctypes.c_void_p.from_address(id(producer) + object.__basicsize__).value

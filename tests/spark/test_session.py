@@ -61,7 +61,7 @@ def test_what_the_jvm_threw_is_told_and_not_that_it_threw(tmp_path: Path) -> Non
     )
 
     with path.open("rb") as log:
-        assert session._last_words(log) == (
+        assert session._startup_error(log) == (
             "org.apache.spark.SparkException: Application application_1_0001 failed 2 times"
         )
 
