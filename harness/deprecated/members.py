@@ -19,7 +19,7 @@ _LAB_WAITS = (
 def renamed_field(old: str, new: str) -> Callable[[T], T]:
     """Return a decorator that lets a dataclass accept and expose a field under its old name."""
 
-    def decorate(cls: Any) -> Any:  # noqa: ANN401
+    def decorate(cls: Any) -> Any:  # noqa: ANN401 (a class of a higher layer)
         initialize = cls.__init__
 
         @functools.wraps(initialize)
@@ -61,19 +61,19 @@ def lab_aliases(cls: T) -> T:
     return cls
 
 
-def _await_whole(lab: Any, **timeout: float) -> object:  # noqa: ANN401
+def _await_whole(lab: Any, **timeout: float) -> object:  # noqa: ANN401 (a class of a higher layer)
     warn("Lab.await_whole", "Lab.await_full_isr")
     return lab.await_full_isr(**timeout)
 
 
-def _collect_garbage(lab: Any, broker: object, *, for_s: float) -> object:  # noqa: ANN401
+def _collect_garbage(lab: Any, broker: object, *, for_s: float) -> object:  # noqa: ANN401 (a class of a higher layer)
     warn("Lab.collect_garbage", "Lab.inject(GcPause(), broker, hold_s=…)")
     return lab.inject(importlib.import_module("faults.gc_pause").GcPause(), broker, hold_s=for_s)
 
 
 def _with_timeout(wait: Callable[..., object]) -> Callable[..., object]:
     @functools.wraps(wait)
-    def accept_timeout(lab: Any, *args: object, **keywords: object) -> object:  # noqa: ANN401
+    def accept_timeout(lab: Any, *args: object, **keywords: object) -> object:  # noqa: ANN401 (a class of a higher layer)
         if "timeout_s" not in keywords:
             return wait(lab, *args, **keywords)
         warn(f"Lab.{wait.__name__}(timeout_s=)", "Lab.wait_until(…, timeout_s=)")
@@ -88,7 +88,7 @@ def _with_timeout(wait: Callable[..., object]) -> Callable[..., object]:
 
 def _produce_with_timeout(produce: Callable[..., object]) -> Callable[..., object]:
     @functools.wraps(produce)
-    def accept_timeout(lab: Any, name: str, count: int, **how: object) -> object:  # noqa: ANN401
+    def accept_timeout(lab: Any, name: str, count: int, **how: object) -> object:  # noqa: ANN401 (a class of a higher layer)
         if "timeout_s" not in how:
             return produce(lab, name, count, **how)
         warn("Lab.produce(timeout_s=)", "Lab.producer().send(name, count, timeout_s=)")
