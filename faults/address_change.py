@@ -1,10 +1,10 @@
 """Restart a broker under the same name at a new IP address."""
 
 from collections.abc import Sequence
-from dataclasses import asdict, dataclass
+from dataclasses import dataclass
 from typing import Any, ClassVar
 
-from faults.checks import PROBE_S, killed, restarted
+from faults.checks import PROBE_S, kill_details, killed, restarted
 from harness.core.cluster import Answer, Broker, Cluster, ClusterSpec
 from harness.core.evidence import EvidenceLabel, EvidenceLabels, per_broker
 from harness.core.fault import Evidence, FaultTraits, fault
@@ -70,11 +70,10 @@ class AddressChange:
             details["address_before"][victim.node_id] = old
             details["resolves_to"][victim.node_id] = sorted(resolved, key=str)
             details["old_address"][victim.node_id] = answer
-        details["process_before"] = {node: p and asdict(p) for node, p in before.items()}
         return Evidence(
             "inject",
             observed=all(before.values()) and is_moved,
-            details=details | {"process_after": None},
+            details=details | kill_details(before),
         )
 
     def heal(self, cluster: Cluster, victims: Sequence[Broker]) -> Evidence:

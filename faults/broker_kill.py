@@ -1,10 +1,10 @@
 """Crash a broker process."""
 
 from collections.abc import Sequence
-from dataclasses import asdict, dataclass
+from dataclasses import dataclass
 from typing import ClassVar
 
-from faults.checks import answers, killed, restarted, why_unseen
+from faults.checks import answers, kill_details, killed, restarted, why_unseen
 from harness.core.cluster import Answer, Broker, Processes
 from harness.core.fault import Evidence, FaultTraits, fault
 
@@ -35,11 +35,7 @@ class BrokerKill:
         return Evidence(
             "inject",
             observed=all(before.values()) and set(listeners.values()) == {Answer.REFUSED},
-            details={
-                "process_before": {node: p and asdict(p) for node, p in before.items()},
-                "process_after": None,
-                "listener": listeners,
-            },
+            details={**kill_details(before), "listener": listeners},
             question=why_unseen(listeners, answered="did something else restart the broker?"),
         )
 

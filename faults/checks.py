@@ -86,6 +86,12 @@ def killed(cluster: Processes, victims: Sequence[Broker]) -> dict[int, ProcessSt
     return before
 
 
+def kill_details(before: Mapping[int, ProcessState | None]) -> dict[str, object]:
+    """Return the evidence for the result of `killed`."""
+    processes = {node: process and asdict(process) for node, process in before.items()}
+    return {"process_before": processes, "process_after": None}
+
+
 def restarted(
     cluster: Processes, victims: Sequence[Broker], *, hung: Sequence[Broker] = ()
 ) -> Evidence:

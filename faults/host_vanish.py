@@ -1,11 +1,10 @@
 """Make a host silent towards everyone."""
 
 from collections.abc import Sequence
-from dataclasses import asdict, dataclass
+from dataclasses import dataclass
 from itertools import product
-from typing import Any
 
-from faults.checks import PROBE_S, by_link, killed, mended, restarted, swallowed
+from faults.checks import PROBE_S, by_link, kill_details, killed, mended, restarted, swallowed
 from harness.core.cluster import Answer, Broker, Cluster
 from harness.core.fault import Evidence, FaultTraits, fault
 
@@ -44,11 +43,8 @@ class HostVanish:
         pids = [cluster.layout_of(victim).container_pid for victim in victims]
         rules = [{"container_pid": pid, "everything": True} for pid in pids]
         cluster.ask_agent(victims[0], "cut", rules=rules)
-        details: dict[str, Any] = {}
         before = killed(cluster, victims) if self.crash else {}
-        if before:
-            details["process_before"] = {node: p and asdict(p) for node, p in before.items()}
-            details["process_after"] = None
+        details = kill_details(before) if before else {}
         dropped = swallowed(cluster)
         pairs = _links(cluster, victims)
         probes = cluster.probe([*pairs, *(pair[::-1] for pair in pairs)], timeout_s=_LINK_PROBE_S)

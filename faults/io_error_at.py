@@ -14,11 +14,9 @@ from harness.core.cluster import Broker, Cluster, ClusterSpec
 from harness.core.errors import ClusterBroken, WaitTimeout
 from harness.core.evidence import EvidenceLabel, EvidenceLabels, per_broker
 from harness.core.fault import Evidence, FaultTraits, fault
-from harness.core.version import numbers
+from harness.core.version import FIRST_OFFLINE_LOG_DIRS, numbers
 from harness.core.wait import wait_until
 
-_FIRST_OFFLINE_DIRS = (1, 0)
-"""KIP-112 defines how a broker handles an I/O error."""
 _OFFLINE_DIRS = "kafka.log:type=LogManager,name=OfflineLogDirectoryCount"
 
 
@@ -71,7 +69,7 @@ class IoErrorAt(FailpointFault):
         )
 
     def unmet_requirement(self, cluster: ClusterSpec) -> str | None:
-        if () < numbers(cluster.kafka) < _FIRST_OFFLINE_DIRS:
+        if () < numbers(cluster.kafka) < FIRST_OFFLINE_LOG_DIRS:
             return (
                 f"Kafka {cluster.kafka} does not define how it handles I/O errors: io_error_at "
                 "needs 1.0 or later."

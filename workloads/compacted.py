@@ -4,6 +4,7 @@ from dataclasses import asdict, dataclass, replace
 from typing import Any, ClassVar
 
 from harness.core.cluster import ClusterSpec, TopicSpec
+from harness.core.cluster_needs import with_broker_defaults
 from harness.core.contract import Contract
 from harness.core.errors import UsageError
 from harness.core.keys import KeySpace
@@ -12,7 +13,7 @@ from harness.core.workload import ClientSpec, workload
 from harness.core.workload_settings import Flag, Sample
 from workloads.client_config import limits_s
 from workloads.load import Load
-from workloads.mixed_producers import MixedProducers, with_broker_defaults, with_limit
+from workloads.mixed_producers import MixedProducers, with_limit
 
 _MAX_HOT_KEYS = 100_000
 _STRIDE_PER_PARTITION = 5

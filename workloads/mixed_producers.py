@@ -3,7 +3,6 @@
 from dataclasses import dataclass, replace
 from typing import ClassVar
 
-from harness.core.cluster import ClusterSpec
 from harness.core.contract import Contract
 from harness.core.errors import UsageError
 from harness.core.version import FIRST_IDEMPOTENCE, numbers
@@ -95,11 +94,6 @@ class MixedProducers(Load):
                 for client in transactional.clients(contract)
             ]
         return [client for client in clients if client.role == "producer"]
-
-
-def with_broker_defaults(cluster: ClusterSpec, defaults: dict[str, str]) -> ClusterSpec:
-    """Return the cluster with more broker properties. The user's properties win."""
-    return replace(cluster, config=tuple(sorted({**defaults, **dict(cluster.config)}.items())))
 
 
 def with_limit(limits_s: tuple[float, ...], limit_s: float) -> tuple[float, ...]:

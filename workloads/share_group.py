@@ -1,18 +1,19 @@
 """The share_group workload: members of a share group (KIP-932) accept, release and reject."""
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from random import Random
 from typing import Any, ClassVar
 
 from harness.core.client_library import ClientLibrary
 from harness.core.client_overrides import parse_overrides
 from harness.core.cluster import ClusterSpec
+from harness.core.cluster_needs import with_broker_defaults
 from harness.core.contract import Contract
 from harness.core.errors import UsageError
 from harness.core.share import ShareLimits
 from harness.core.version import numbers
-from harness.core.workload import ClientSpec, Move, workload
+from harness.core.workload import ClientSpec, Move, transactional_ids_of, workload
 from harness.core.workload_settings import Flag, Sample
 from workloads.client_config import Config, limits_s, overridden, share_consumer_config
 from workloads.group_config import SESSION_MS
@@ -148,8 +149,7 @@ class ShareGroup(Load):
     @property
     def transactional_ids(self) -> tuple[str, ...]:
         """The producers' transactional ids; empty without `transactions`."""
-        sending = self._without_group()
-        return sending.transactional_ids if isinstance(sending, Transactional) else ()
+        return transactional_ids_of(self._without_group())
 
     def described(self) -> Mapping[str, Any]:
         """Return the group's entry in run.json."""
@@ -180,16 +180,16 @@ class ShareGroup(Load):
 
     def adapt_cluster(self, cluster: ClusterSpec) -> ClusterSpec:
         """Return the cluster with the group's limits, and a state topic that fits its size."""
-        config = dict(cluster.config)
-        replicas = "share.coordinator.state.topic.replication.factor"
-        config.setdefault(replicas, str(min(3, cluster.brokers)))
+        replication = "share.coordinator.state.topic.replication.factor"
+        replicas = dict(cluster.config).get(replication, str(min(3, cluster.brokers)))
         defaults = {
             **self.cluster_config(cluster.kafka),
-            "share.coordinator.state.topic.min.isr": str(max(1, int(config[replicas]) - 1)),
+            replication: replicas,
+            "share.coordinator.state.topic.min.isr": str(max(1, int(replicas) - 1)),
             "group.share.record.lock.duration.ms": str(round(self.lock_s * 1000)),
             "group.share.delivery.count.limit": str(self.delivery_limit),
         }
-        return replace(cluster, config=tuple(sorted((defaults | config).items())))
+        return with_broker_defaults(cluster, defaults)
 
     def clients(self, contract: Contract) -> tuple[ClientSpec, ...]:
         """Return producers, consumers and the initial members."""

@@ -18,7 +18,7 @@ from harness.core.access import has_client_tls
 from harness.core.client_library import ClientLibrary
 from harness.core.client_properties import read_client_properties
 from harness.core.cluster import ClusterSpec
-from harness.core.cluster_needs import cluster_to_start
+from harness.core.cluster_needs import cluster_to_start, with_broker_defaults
 from harness.core.contract import Contract
 from harness.core.distribution import read_distribution
 from harness.core.errors import UsageError
@@ -119,9 +119,7 @@ def configure(name: str, overrides: Overrides) -> Scenario:
         defaults = dict(scenario.broker_config(cluster))
         if isinstance(workload, Grouped):
             defaults |= workload.cluster_config(cluster.kafka)
-        cluster = replace(
-            cluster, config=tuple(sorted({**defaults, **dict(cluster.config)}.items()))
-        )
+        cluster = with_broker_defaults(cluster, defaults)
     if cluster.bootstrap is not None:
         _reject_container_only(schedule, has_user_targets=overrides.targets is not None)
     schedule = with_supported_faults(schedule, cluster, is_requested=overrides.faults is not None)

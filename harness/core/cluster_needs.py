@@ -1,5 +1,8 @@
 """What the faults and the workload of a scenario need from the cluster and the machine."""
 
+from collections.abc import Mapping
+from dataclasses import replace
+
 from harness.core.cluster import ClusterSpec
 from harness.core.fault import fault_traits
 from harness.core.scenario import Scenario
@@ -16,6 +19,11 @@ def cluster_to_start(scenario: Scenario) -> ClusterSpec:
         if adapt is not None:
             cluster = adapt(cluster)
     return cluster
+
+
+def with_broker_defaults(cluster: ClusterSpec, defaults: Mapping[str, str]) -> ClusterSpec:
+    """Return the cluster with more broker properties. The user's properties win."""
+    return replace(cluster, config=tuple(sorted({**defaults, **dict(cluster.config)}.items())))
 
 
 def doctor_checks(scenario: Scenario) -> set[str]:

@@ -129,10 +129,10 @@ class OperationRun:
             is_healed = fault.heal(self.cluster, victims).observed
         return is_observed and is_healed
 
-    def request(self, changes: Sequence[Change], send: Callable[[], object] | None = None) -> bool:
+    def request(self, changes: Sequence[Change]) -> bool:
         """Journal and request changes; return whether Kafka acknowledged them.
 
-        The request is retried until it is answered. `send` replaces the admin client's `apply`.
+        The request is retried until it is answered.
         Earlier results for the same subjects are read back first, since they are about to change.
         """
         subjects = {change.subject for change in changes}
@@ -145,7 +145,7 @@ class OperationRun:
                 and earlier.completed_ns is not None
             ]
         )
-        error = self._send(changes, send, timeout_s=_REQUEST_S, stop=self.host.stop)
+        error = self._send(changes, timeout_s=_REQUEST_S, stop=self.host.stop)
         self._raise_if_stopped()
         if error:
             self.report(error)
@@ -263,18 +263,13 @@ class OperationRun:
             return
         # A broker that has joined stays in a run that continues, where faults may have chosen it.
         changes = [change for change in self._undo if change.kind != "broker"]
-        if changes and self._send(changes, None, timeout_s=_UNDO_S, stop=None):
+        if changes and self._send(changes, timeout_s=_UNDO_S, stop=None):
             self._guard.trigger()
         else:
             self._guard.dismiss()
 
     def _send(
-        self,
-        changes: Sequence[Change],
-        send: Callable[[], object] | None,
-        *,
-        timeout_s: float,
-        stop: threading.Event | None,
+        self, changes: Sequence[Change], *, timeout_s: float, stop: threading.Event | None
     ) -> str:
         """Return the last error, or an empty string if the request was acknowledged."""
         client = self.cluster.operations
@@ -285,7 +280,7 @@ class OperationRun:
         while response == "unanswered":
             attempts, error = attempts + 1, ""
             try:
-                send() if send else client.apply(changes)
+                client.apply(changes)
                 response = "acknowledged"
             except UsageError as rejection:
                 response, error = "rejected", str(rejection)

@@ -74,6 +74,19 @@ class Batch:
     end_offset: int | None = None
 
 
+def await_reply(
+    client: ClientProcess, order: int, *, timeout_s: float, what: str
+) -> dict[str, Any]:
+    """Wait for the reply to a command; raises ClusterBroken if the client fails first."""
+
+    def poll_reply() -> dict[str, Any] | None:
+        if failure := client.failure():
+            raise ClusterBroken(failure)
+        return client.reply(order)
+
+    return wait_until(poll_reply, timeout_s=timeout_s, interval_s=POLL_S, what=what)
+
+
 class PendingBatch:
     """A batch whose records do not all have an outcome yet."""
 
@@ -99,15 +112,8 @@ class PendingBatch:
 
     def settle(self, *, timeout_s: float = WAIT_S) -> Batch:
         """Wait until every record has an outcome."""
-
-        def poll_reply() -> dict[str, Any] | None:
-            if failure := self._client.failure():
-                raise ClusterBroken(failure)
-            return self._client.reply(self._order)
-
-        reply = wait_until(
-            poll_reply, timeout_s=timeout_s, interval_s=POLL_S, what=f"the batch {self.name!r}"
-        )
+        what = f"the batch {self.name!r}"
+        reply = await_reply(self._client, self._order, timeout_s=timeout_s, what=what)
         begun = {"begun_ns": self._begun_ns}
         self._note({"event": "batch", "name": self.name, **begun, **reply})
         acked = [(first, count) for _, first, count in reply["ok"] if first is not None]

@@ -11,9 +11,9 @@ from confluent_kafka import Consumer, KafkaException, TopicPartition
 from faults.targets import TransactionCoordinatorOf
 from harness.cluster.admin import CLIENT_CONFIG
 from harness.core.cluster import Broker
-from harness.core.errors import ClusterBroken, PreconditionUnmet
+from harness.core.errors import PreconditionUnmet
 from harness.core.wait import wait_until
-from harness.lab.clients import POLL_S, WAIT_S, Batch, PendingBatch
+from harness.lab.clients import WAIT_S, Batch, PendingBatch, await_reply
 from harness.lab.finding import Finding, confirmed, expectation, refuted, unknown
 from harness.lab.recorded import RecordedRun
 from harness.run.client_process import ClientProcess
@@ -41,14 +41,8 @@ class LabTransactor:
         """Send records to the partitions in turn, beginning a transaction if none is open."""
         self.before(f"send {count} records in a transaction")
         order = self.client.order({"do": "send", "count": count})
-
-        def poll_reply() -> dict[str, Any] | None:
-            if failure := self.client.failure():
-                raise ClusterBroken(failure)
-            return self.client.reply(order)
-
         what = f"{count} records of a transaction to be acknowledged"
-        reply = wait_until(poll_reply, timeout_s=2 * WAIT_S, interval_s=POLL_S, what=what)
+        reply = await_reply(self.client, order, timeout_s=2 * WAIT_S, what=what)
         if reply["acked"] != count:
             raise PreconditionUnmet(f"{reply['acked']} of {count} records were acknowledged")
         return self

@@ -8,7 +8,7 @@ import threading
 import time
 from collections.abc import Callable, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from operator import attrgetter
 from random import Random
 from typing import Any
@@ -282,7 +282,7 @@ class Churn:
         spec = self._workload.member(len(self._members))
         config = old.spec.settings["config"]
         hold = {"before": "subscribe", "count": 1}
-        spec = replace(spec, settings={**spec.settings, "config": config, "hold": hold})
+        spec = spec.with_settings(config=config, hold=hold)
         process = old.spec.process
         self._note(
             "decided", id=number, move="restart", process=process, successor=spec.process, at_s=at_s

@@ -7,7 +7,7 @@ import threading
 import time
 from collections.abc import Mapping, Sequence
 from contextlib import ExitStack, closing
-from dataclasses import asdict, dataclass, field, replace
+from dataclasses import asdict, dataclass, field
 from datetime import UTC, datetime
 from importlib import metadata
 from pathlib import Path
@@ -269,7 +269,7 @@ class Runner:
             self.run.readers(), self._partition_counts(context.cluster)
         ):
             known = ends.get(str(spec.settings.get("topic")), {})
-            specs.append(replace(spec, settings={**spec.settings, "log_ends": known}))
+            specs.append(spec.with_settings(log_ends=known))
         return specs
 
     def _partition_counts(self, cluster: RunCluster) -> dict[str, int]:
@@ -355,7 +355,7 @@ def with_added_partitions(
         if read and (added := range(max(read) + 1, count)):
             last = specs[places[-1]]
             partitions = [*last.settings["partitions"], *added]
-            specs[places[-1]] = replace(last, settings={**last.settings, "partitions": partitions})
+            specs[places[-1]] = last.with_settings(partitions=partitions)
     return specs
 
 
