@@ -23,6 +23,7 @@ from harness.cluster.operation_undo import BrokerProcess
 from harness.cluster.processes import PROCESSES, processes
 from harness.cluster.rejected_batches import REFUSALS, refusals
 from harness.cluster.security import Security
+from harness.cluster.start_priority import StartPriority
 from harness.cluster.topology import Node, Topology
 from harness.cluster.zookeeper import ZooKeeper
 from harness.core.cluster import (
@@ -86,6 +87,7 @@ class DockerCluster(KafkaCluster):
         self._containers = {
             node.node_id: NodeContainer.of(project.find(node.container)) for node in topology.nodes
         }
+        self._start_priority = StartPriority()
         self.agent = Agent(project.find(topology.agent))
         self.logs = ClusterLogs(self.agent, {n: c.pid for n, c in self._containers.items()})
 
@@ -334,6 +336,8 @@ class DockerCluster(KafkaCluster):
         self.ask_agent(broker, "signal", signal=signal)
 
     def start(self, broker: Broker) -> None:
+        if self.spec.is_ours:
+            self._start_priority.raise_for_start(self._containers[broker.node_id].container)
         self.agent.ask("wish", lease=self._lease, container_pid=self.pid(broker), wish="up")
 
     def hold_down(self, broker: Broker) -> None:
@@ -454,6 +458,7 @@ class DockerCluster(KafkaCluster):
     def shut_down(self) -> None:
         """Remove containers, network and volumes. `kafka-chaos clean` finds any leftovers."""
         begin = time.monotonic()
+        self._start_priority.close()
         if self.zookeeper:
             self.zookeeper.close()
         self.agent.close()
