@@ -34,6 +34,7 @@ POLL_RECORDS = 500
 POLL_S = 0.2
 CLOSE_S = 5.0
 
+_REPLACE_S = 1.0
 _QUERY_S = 1.0
 _BETWEEN_PAUSES_S = 3.0
 _REREAD_GROWTH = 0.3
@@ -81,7 +82,7 @@ class RecordingConsumer:
         self.recorder = recorder
         self._topic = topic
         self._lost: set[int] = set()
-        self._is_dead = False
+        self.is_dead = False
         self.op = 0
         self.resets_to_end = False
         if "client.rack" in config:
@@ -90,7 +91,15 @@ class RecordingConsumer:
                 lambda partition, source: self._event("fetch-source", partition, detail=source),
             )
             config = {**config, **sources.config()}
-        self._consumer = Consumer({**config, "error_cb": self._on_error, **callbacks})
+        self._client_config = {**config, "error_cb": self._on_error, **callbacks}
+        self._consumer = Consumer(self._client_config)
+
+    def replace_client(self, stop: threading.Event) -> None:
+        """Close the consumer, and after a second create one that has not subscribed yet."""
+        self.close()
+        stop.wait(_REPLACE_S)
+        self._consumer = Consumer(self._client_config)
+        self.is_dead = False
 
     def assign(
         self,
@@ -220,9 +229,9 @@ class RecordingConsumer:
 
     def _on_error(self, error: KafkaError) -> None:
         self.recorder.event("error", op=self.op, detail=error_text(error))
-        if error.fatal() and not self._is_dead:
+        if error.fatal() and not self.is_dead:
             # Every later poll repeats the error.
-            self._is_dead = True
+            self.is_dead = True
             self.recorder.event("fatal", op=self.op, detail=error_text(error))
 
 
@@ -239,6 +248,10 @@ def run(settings: ConsumerSettings, control: Control) -> None:
     new_partitions = NewPartitions(control, settings.topic)
     started = reread = time.monotonic()
     while not control.stop.is_set():
+        # Only the group protocol has errors that are fatal for a consumer.
+        if consumer.is_dead and settings.mode == "subscribe":
+            consumer.replace_client(control.stop)
+            consumer.subscribe()
         consumer.follow(new_partitions)
         now = time.monotonic()
         if (now - started) % (_BETWEEN_PAUSES_S + settings.pause_s) > _BETWEEN_PAUSES_S:

@@ -30,6 +30,8 @@ from workloads.load import Load
 from workloads.send_poll import FIRST_READER, SendPoll
 
 _MAX_RECORDS = 10_000
+_COMMIT_S = 5.0
+"""The default of offsets.commit.timeout.ms."""
 _FIRST_STATIC_MEMBERS = (2, 4)
 """KIP-345 is complete from this version."""
 _AUDITOR = FIRST_READER + 50
@@ -268,12 +270,12 @@ class ConsumerGroup(Load):
         return (*self._as_send_poll().clients(contract), *members)
 
     def limits_s(self, contract: Contract) -> tuple[float, ...]:
-        """Return the timeouts of producers and members.
+        """Return the timeouts of producers and members, and the coordinator's for a commit.
 
         Under KIP-848 the broker sets the session timeout. This assumes the value from
         `cluster_config`, although a user's broker property overrides it.
         """
-        return tuple(sorted({*limits_s(self.clients(contract)), SESSION_MS / 1000}))
+        return tuple(sorted({*limits_s(self.clients(contract)), SESSION_MS / 1000, _COMMIT_S}))
 
     def readers(self, contract: Contract) -> tuple[ClientSpec, ...]:
         """Return the topic's readers, and one that fetches the group's final offsets."""

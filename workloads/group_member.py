@@ -7,7 +7,8 @@ before processing seeks back if the commit is not acknowledged, which keeps it a
 A commit is recorded as `committed` once it is acknowledged, with a time before it was requested.
 Before it subscribes, a member fetches the group's offsets (`offset-fetch`). It records `leave`
 before it leaves the group. A static member whose instance id is refused records `instance-fenced`,
-and joins again with a new consumer. It obeys the commands of `workloads.member_orders`.
+and joins again with a new consumer, as any member does after a fatal error. It obeys
+the commands of `workloads.member_orders`.
 
 The reply to `held` lists the records that were polled but not processed, and those that were
 processed but not covered by one of this member's acknowledged commits:
@@ -21,7 +22,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from confluent_kafka import Consumer, KafkaError, KafkaException, Message, TopicPartition
+from confluent_kafka import KafkaError, KafkaException, Message, TopicPartition
 
 from harness.core.wait import pause
 from workloads.consumer import RecordingConsumer
@@ -32,7 +33,6 @@ from workloads.member_orders import MemberOrders
 from workloads.settings import ClientSettings
 
 _FETCH_S, _REQUEST_S, _RETRY_S = 60.0, 10.0, 0.1
-_REJOIN_S = 1.0
 _INSTANCE_ERRORS = (KafkaError.FENCED_INSTANCE_ID, KafkaError.UNRELEASED_INSTANCE_ID)
 
 
@@ -82,7 +82,7 @@ class ProcessingMember(RecordingConsumer):
         self._uncommitted: list[tuple[int, int]] = []
         self._is_fenced = False
         self._requested_ns: dict[tuple[int, int], int] = {}
-        self._config = config = settings.kafka_config("member") | {
+        config = settings.kafka_config("member") | {
             "enable.auto.commit": settings.commits.startswith("auto-"),
             "enable.auto.offset.store": settings.commits == "auto-delivered",
         }
@@ -125,10 +125,7 @@ class ProcessingMember(RecordingConsumer):
             self.recorder.flush()
 
     def _join_with_new_consumer(self) -> None:
-        self.close()
-        pause(_REJOIN_S, self._control.stop)
-        callbacks = {"error_cb": self._on_error, "on_commit": self._on_commit}
-        self._consumer = Consumer({**self._config, **callbacks})
+        self.replace_client(self._control.stop)
         self._is_fenced = False
         self._pending_offsets.clear()
         self.join()
@@ -143,7 +140,7 @@ class ProcessingMember(RecordingConsumer):
     def turn(self) -> None:
         """Poll once, then process and commit the records."""
         self._orders.take()
-        if self._is_fenced:
+        if self._is_fenced or self.is_dead:
             self._join_with_new_consumer()
         polled_ns = time.monotonic_ns()
         records = self.poll(self._settings.poll_records, self._settings.poll_s)

@@ -1,5 +1,8 @@
 """Lets a client use the partitions that an operation adds to its topic."""
 
+from collections.abc import Callable, Mapping
+from typing import Any
+
 from confluent_kafka import Consumer, KafkaException, Producer
 
 from workloads.control import Control
@@ -8,9 +11,15 @@ _METADATA_S = 0.5
 
 
 class NewPartitions:
-    """Receives the harness's `use_partitions` commands."""
+    """Receives the harness's `use_partitions` commands, and passes any other to `on_other`."""
 
-    def __init__(self, control: Control, topic: str) -> None:
+    def __init__(
+        self,
+        control: Control,
+        topic: str,
+        on_other: Callable[[Mapping[str, Any]], None] = lambda _: None,
+    ) -> None:
+        self._on_other = on_other
         self._control = control
         self._topic = topic
         self._announced: list[range] = []
@@ -20,11 +29,11 @@ class NewPartitions:
 
         librdkafka fails a send or a fetch for a partition that it does not know yet.
         """
-        self._announced += [
-            range(order["before"], order["after"])
-            for order in self._control.taken_orders()
-            if order["do"] == "use_partitions"
-        ]
+        for order in self._control.taken_orders():
+            if order["do"] == "use_partitions":
+                self._announced.append(range(order["before"], order["after"]))
+            else:
+                self._on_other(order)
         if not self._announced:
             return range(0)
         try:

@@ -2,9 +2,10 @@
 
 import logging
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from functools import partial
+from typing import Any
 
 from confluent_kafka import KafkaError, KafkaException, Message, Producer
 
@@ -35,6 +36,8 @@ _RECORDS_PER_TIMESTAMP = 32
 _RENEW_DRAIN_S = 2.0
 """Maximum pause in sending while an expired producer drains."""
 _HEADER = b"kafka-chaos"
+_SLOW_RATE_PER_S = 2.0
+"""While a group catches up. The run still needs acknowledgements to see that the cluster works."""
 _CATCH_UP_S = 1.0
 """After a longer stall, pacing restarts instead of sending the whole backlog."""
 
@@ -315,7 +318,13 @@ def run(settings: ProducerProcessSettings, control: Control) -> None:
     """Send until stopped, then drain and close the history."""
     producer = SendingProducer(settings)
     pace = Pace(settings.rate_per_s)
-    new_partitions = NewPartitions(control, settings.topic)
+
+    def obey(order: Mapping[str, Any]) -> None:
+        nonlocal pace
+        if order["do"] == "slow":
+            pace = Pace(_SLOW_RATE_PER_S if order["is_slow"] else settings.rate_per_s)
+
+    new_partitions = NewPartitions(control, settings.topic, obey)
     while not control.stop.is_set():
         producer.follow(new_partitions)
         due, wait_s = pace.due()

@@ -52,18 +52,25 @@ class ShareMember:
         self._counts = Counter(processed=0, commits=0)
         self._op = 0
         self._in_hand: list[Message] = []
+        self._stall_at_s = self._next_stall_s()
+        self._join()
+
+    def _join(self) -> None:
         self._requested_ns: int | None = None
         self._is_dead = False
-        self._stall_at_s = self._next_stall_s()
         self._consumer = ShareConsumer(
-            {**settings.kafka_config("member"), "error_cb": self._on_error}
+            {**self._settings.kafka_config("member"), "error_cb": self._on_error}
         )
         self._event("subscribe")
-        self._consumer.subscribe([settings.topic])
+        self._consumer.subscribe([self._settings.topic])
 
     def turn(self) -> None:
         """Poll once and acknowledge the records."""
         self._orders.take()
+        if self._is_dead:
+            self.close()
+            pause(POLL_S, self._control.stop)
+            self._join()
         self._in_hand = self._poll()
         if self._in_hand and self._orders.step("commit"):
             self._acknowledge(self._in_hand, has_stalled=self._stall_if_due())

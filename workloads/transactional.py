@@ -63,7 +63,7 @@ class Transactional(Load):
         RATES,
         Sample(
             "transaction_timeout",
-            ("60s", "60s", "10s"),
+            ("60s", "10s", "5s"),
             why="coordinators abort transactions that a fault or the application delays",
         ),
         Sample(
