@@ -5,7 +5,10 @@ Most windows for data loss last under a second, so independent random faults rar
 
 from dataclasses import dataclass, replace
 
+from faults.crash_at import CrashAt
 from faults.events import BrokerAnswers, Healed, IsrGrew, IsrShrank
+from faults.failpoints.catalog import built_in_failpoint
+from faults.pause_at import PauseAt
 from faults.targets import (
     AllBrokers,
     CoordinatorOf,
@@ -28,6 +31,8 @@ _OVERLAP_S = 1.0
 """Time for a fault to take effect before the previous one is healed."""
 _WRITES_S = 4.0
 """Time for producers to find a new leader and write to it."""
+_ARM_S, _REJOIN_S = 1.0, 10.0
+"""Time to arm a failpoint, and for a restarted follower to rejoin the ISR."""
 _LATE_S = 5.0
 """How long after a fault's hold to keep waiting for the event that it should cause."""
 
@@ -38,7 +43,7 @@ class Successor:
     """Hit a leader, controller or coordinator, then its successor 0 to 2 s after the election."""
 
     def fits(self, fault: Fault, deck: Deck) -> bool:
-        return fault_traits(fault).takes_roles and any(map(is_elected, deck.targets))
+        return fault_traits(fault).causes_elections and any(map(is_elected, deck.targets))
 
     def steps(self, fault: Fault, deck: Deck) -> tuple[Step, ...]:
         target, election = deck.elected("target")
@@ -255,6 +260,48 @@ class Late:
         return (Step(at_s=0, fault=fault, target=target, hold_s=deck.outlasting_s("hold")),)
 
 
+@pattern("tripwire")
+@dataclass(frozen=True, slots=True)
+class Tripwire:
+    """Arm a failpoint that needs another fault, then hit another replica to reach it.
+
+    A point of the leader is reached when a follower leaves or rejoins the ISR, and any other point
+    when the leader changes.
+    """
+
+    point: str = "isr_change_sent"
+
+    def __post_init__(self) -> None:
+        built_in_failpoint(self.point)  # An unknown name is rejected.
+
+    def fits(self, fault: Fault, deck: Deck) -> bool:
+        can_arm = isinstance(fault, CrashAt | PauseAt) and fault.point is None
+        has_partition = any(isinstance(target, LeaderOf) for target in deck.targets)
+        return can_arm and has_partition and any(map(_triggers, map(fault_traits, deck.faults)))
+
+    def steps(self, fault: Fault, deck: Deck) -> tuple[Step, ...]:
+        assert isinstance(fault, CrashAt | PauseAt)  # noqa: S101 (see fits)
+        leader = _partition(deck)
+        follower = FollowerOf(leader.topic, leader.partition)
+        is_leader = built_in_failpoint(self.point).role == "leader"
+        armed, other = (leader, follower) if is_leader else (follower, leader)
+        hold_s = round(_long_hold_s(deck, "hold") + _WRITES_S, 1)
+        trigger = deck.only(_triggers).fault("next fault")
+        return (
+            Step(
+                at_s=0,
+                fault=replace(fault, point=self.point),
+                target=armed,
+                hold_s=_ARM_S + hold_s + _REJOIN_S,
+            ),
+            Step(at_s=_ARM_S, fault=trigger, target=other, hold_s=hold_s),
+        )
+
+
+def _triggers(traits: FaultTraits) -> bool:
+    return traits.causes_elections and not (traits.hits_code or traits.destroys_data)
+
+
 def _coordinators(deck: Deck) -> list[Target]:
     kinds = CoordinatorOf, TransactionCoordinatorOf
     return [target for target in deck.targets if isinstance(target, kinds)]
@@ -302,7 +349,7 @@ def _recovery_events(fault: Fault) -> tuple[Event, ...]:
 
 def _has_partition(fault: Fault, deck: Deck) -> bool:
     has_partition = any(isinstance(target, LeaderOf) for target in deck.targets)
-    return has_partition and fault_traits(fault).takes_roles
+    return has_partition and fault_traits(fault).causes_elections
 
 
 def _partition(deck: Deck) -> LeaderOf:

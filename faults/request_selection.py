@@ -73,7 +73,7 @@ class RequestFault(ProxyFault):
         """Return the fault with an API that the workload uses, and a seed for `share`."""
         api, seed = self.api, self.seed
         if api is None:
-            apis = _INTERNAL_APIS.get(self.listener or "client") or _client_apis(scenario)
+            apis = _INTERNAL_APIS.get(self.listener or "client") or busy_apis(scenario)
             api = random.choice(apis) if apis else None
         if seed is None and self.share is not None:
             seed = random.randrange(2**31)
@@ -95,7 +95,7 @@ def check_ms(name: str, milliseconds: int | None) -> None:
         raise UsageError(f"{name} must be from 1 to {MAX_MS:,}, not {milliseconds}.")
 
 
-def _client_apis(scenario: Scenario) -> tuple[str, ...]:
+def busy_apis(scenario: Scenario) -> tuple[str, ...]:
     """Return the APIs that the workload sends often enough to be hit within a few seconds."""
     workload = scenario.workload
     roles = {client.role for client in workload.clients(scenario.contract)}

@@ -85,6 +85,7 @@ if TYPE_CHECKING:
     from faults.patterns import Returned as Returned
     from faults.patterns import StaleLeader as StaleLeader
     from faults.patterns import Successor as Successor
+    from faults.patterns import Tripwire as Tripwire
     from faults.pause_at import PauseAt as PauseAt
     from faults.power_loss import PowerLoss as PowerLoss
     from faults.racks import Rack as Rack

@@ -9,6 +9,7 @@ from typing import Any
 
 from harness.cli.settings import BY_NAME, flags_of
 from harness.configuration.descriptions import call, parse_event, parse_fault, parse_target
+from harness.configuration.field_values import field_values
 from harness.configuration.yaml_file import Mistake, Place, as_pairs, nearest, read_yaml, reject
 from harness.core.duration import parse_duration_s
 from harness.core.errors import UsageError
@@ -24,6 +25,7 @@ _PARTS: Mapping[str, Callable[[Any], object]] = {
     "fault": parse_fault,
     "target": lambda text: parse_target(text, topic=""),
     "hold": parse_duration_s,
+    "dense": lambda text: field_values(Step, {"dense": text.lower()}, owner="A step")["dense"],
 }
 """The parser for each key of a step. An omitted topic means the run's topic."""
 _REQUIRED = ("fault", "target", "hold")
@@ -55,6 +57,7 @@ def _step_document(step: Step) -> dict[str, Any]:
         "fault": _fault_document(step.fault),
         "target": call(describe(step.target)),
         "hold": f"{step.hold_s:g}s",
+        **({"dense": True} if step.dense else {}),
     }
 
 
@@ -167,7 +170,7 @@ def _step(given: Any, place: Place, note: Callable[[Place, str], None]) -> Mappi
         except UsageError as error:
             note((*place, name), str(error))
         else:
-            read[name] = parsed if isinstance(parsed, float) else written
+            read[name] = parsed if isinstance(parsed, float | bool) else written
     if missing := [name for name in _REQUIRED if name not in given]:
         note(place, f"A step needs its {' and its '.join(missing)}.")
     if surplus := [name for name in ("delay", "within") if name in given and "after" not in given]:
@@ -183,4 +186,5 @@ def _step(given: Any, place: Place, note: Callable[[Place, str], None]) -> Mappi
         "fault": read.get("fault"),
         "target": read.get("target"),
         **({"after": after} if "after" in read else {}),
+        **({"dense": True} if read.get("dense") else {}),
     }

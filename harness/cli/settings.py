@@ -30,6 +30,7 @@ _hints = cache(get_type_hints)
 _Syntax = Literal["text", "duration", "durations", "pairs", "calls", "files", "names"]
 _CALL_PARSERS: Mapping[str, Callable[[str], object]] = {
     "faults": parse_fault,
+    "dense_faults": parse_fault,
     "targets": lambda text: parse_target(text, topic=""),
     "patterns": parse_pattern,
 }
@@ -106,7 +107,8 @@ class Setting:
         # Without a metavar, the help shows the type or its choices.
         metavar = {
             "duration": "DURATION", "durations": "DURATION-DURATION", "pairs": "KEY=VALUE",
-            "calls": f"{self.name.removesuffix('s').upper()},…", "files": "FILE", "names": "NAME",
+            "calls": f"{self.name.removeprefix('dense_').removesuffix('s').upper()},…",
+            "files": "FILE", "names": "NAME",
         }.get(self.syntax, "PATH" if self.name == "kafka_dist" else None)  # fmt: skip
         # A path type splits an environment variable like PATH, instead of at spaces.
         more = {"click_type": TyperPath(readable=False)} if self.syntax == "files" else {}
@@ -286,6 +288,10 @@ _GENERAL_SETTINGS: tuple[Setting, ...] = (
         faults=(
             "Faults to choose from, with optional parameters: "
             "broker_kill,partition(listener=replication). See `list faults`."
+        ),
+        dense_faults=(
+            "Request faults to inject every 3 s, beside the other faults: "
+            "response_drop(api=Produce),connection_reset."
         ),
         targets=(
             "Brokers that faults may hit: leader_of,isr_down_to(1),id(3). Targets use the run's "

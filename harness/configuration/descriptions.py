@@ -167,18 +167,21 @@ def call(described: Mapping[str, Any]) -> str:
 
 def parse_step(given: Mapping[str, Any], *, topic: str | None = None) -> Step:
     """Parse a step of plan.json. Its fault, target and event may be in either form."""
-    known = {"at_s", "hold_s", "fault", "target", "after", "id", "pattern"}
+    known = {"at_s", "hold_s", "fault", "target", "after", "id", "pattern", "dense"}
     if unknown := sorted(set(given) - known):
         raise UsageError(f"A step has no {', '.join(unknown)}: it has {', '.join(sorted(known))}.")
     if missing := [name for name in ("fault", "target", "hold_s") if name not in given]:
         raise UsageError(f"A step lacks its {', '.join(missing)}: {dict(given)}.")
     after = given.get("after")
+    seconds = _seconds(given, ("at_s", "hold_s"), default_s=0.0)
     return Step(
+        at_s=seconds["at_s"],
+        hold_s=seconds["hold_s"],
         fault=parse_fault(given["fault"]),
         target=parse_target(given["target"], topic=topic),
         after=None if after is None else _after(after, topic),
         pattern=str(given.get("pattern", "")),
-        **_seconds(given, ("at_s", "hold_s"), default_s=0.0),
+        **field_values(Step, {"dense": given.get("dense")}, owner="A step"),
     )
 
 

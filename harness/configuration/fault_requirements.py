@@ -34,7 +34,10 @@ def with_supported_faults(
     for target in targets:
         if reason := unmet_requirement(target, cluster):
             raise UsageError(reason)
-    faults = scheduled_faults(schedule)
+    for fault in schedule.dense_faults if isinstance(schedule, Mix) else ():
+        if reason := unmet_requirement(fault, cluster):
+            raise UsageError(reason)
+    faults = schedule.faults if isinstance(schedule, Mix) else scheduled_faults(schedule)
     reasons = [unmet_requirement(fault, cluster) for fault in faults]
     if not any(reasons):
         return schedule
@@ -77,6 +80,7 @@ def with_request_target(mix: Mix) -> Mix:
 
     A leader or a random broker may receive no request of the fault's API at all.
     """
-    if Receivers() in mix.targets or not any(fault_traits(f).hits_requests for f in mix.faults):
+    hits_requests = any(fault_traits(fault).hits_requests for fault in scheduled_faults(mix))
+    if Receivers() in mix.targets or not hits_requests:
         return mix
     return replace(mix, targets=(*mix.targets, Receivers()))

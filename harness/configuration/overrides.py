@@ -25,7 +25,7 @@ from harness.core.errors import UsageError
 from harness.core.fault import Fault, Target, describe, fault_traits, target_traits
 from harness.core.run_dir import RunDir
 from harness.core.scenario import SCENARIOS, Scenario, Schedule
-from harness.core.schedule import Mix, Script
+from harness.core.schedule import Mix, Script, scheduled_faults
 from harness.core.time_limits import detection_timeouts_s
 from harness.core.workload import (
     WORKLOADS,
@@ -39,7 +39,7 @@ from harness.core.workload import (
 
 DEFAULT_SCENARIO = "mixed"
 _SHARED_CLUSTER_TOPIC = "kafka-chaos-orders"
-SCHEDULE_FLAGS = ("faults", "targets", "patterns", "hold", "gap")
+SCHEDULE_FLAGS = ("faults", "dense_faults", "targets", "patterns", "hold", "gap")
 """The flags that configure a generated schedule. Explicit steps replace them."""
 
 
@@ -47,8 +47,8 @@ SCHEDULE_FLAGS = ("faults", "targets", "patterns", "hold", "gap")
 class Overrides:
     """Changes to a scenario. None keeps the scenario's value.
 
-    `faults`, `targets`, `patterns`, `hold_s` and `gap_s` apply only to a `Mix` schedule. Faults,
-    targets, patterns and steps are parsed by `harness.configuration.descriptions`.
+    `faults`, `dense_faults`, `targets`, `patterns`, `hold_s` and `gap_s` apply only to a `Mix`.
+    Faults, targets, patterns and steps are parsed by `harness.configuration.descriptions`.
 
     Attributes:
         cluster: fields of `ClusterSpec`.
@@ -84,6 +84,7 @@ class Overrides:
     producer_config: Mapping[str, Any] | None = None
     consumer_config: Mapping[str, Any] | None = None
     topic_config: Mapping[str, Any] | None = None
+    dense_faults: tuple[str | Mapping[str, Any], ...] | None = None
 
 
 def configure(name: str, overrides: Overrides) -> Scenario:
@@ -170,6 +171,8 @@ def _with_mix_overrides(
         requested["targets"] = tuple(
             parse_target(target, topic=topic) for target in overrides.targets
         )
+    if overrides.dense_faults is not None:
+        requested["dense_faults"] = tuple(map(parse_fault, overrides.dense_faults))
     if overrides.patterns is not None:
         requested["patterns"] = tuple(parse_pattern(pattern) for pattern in overrides.patterns)
     if overrides.hold_s is not None:
@@ -179,7 +182,7 @@ def _with_mix_overrides(
     if not requested:
         return schedule
     if not isinstance(schedule, Mix):
-        flags = " and ".join(f"--{name.removesuffix('_s')}" for name in requested)
+        flags = " and ".join(f"--{name.removesuffix('_s').replace('_', '-')}" for name in requested)
         raise UsageError(
             f"The {'plan' if overrides.steps else f'scenario {scenario!r}'} has fixed steps, "
             f"which {flags} cannot change: leave out {flags}, or choose another."
@@ -192,7 +195,7 @@ def _reject_container_only(schedule: Schedule, *, has_user_targets: bool) -> Non
     faults: list[Fault] = []
     targets: list[Target] = []
     if isinstance(schedule, Mix):
-        faults += schedule.faults
+        faults += scheduled_faults(schedule)
         targets += schedule.targets if has_user_targets else ()
     elif isinstance(schedule, Script):
         faults += [step.fault for step in schedule.script]

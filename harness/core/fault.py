@@ -103,6 +103,13 @@ class FaultTraits:
         """Whether a victim can lose leadership, a coordinator role or its place in the ISR."""
         return not (self.hits_pairs or self.cuts_clients)
 
+    @property
+    def causes_elections(self) -> bool:
+        """Whether a victim is sure to lose its roles if the fault lasts long enough."""
+        is_slow = self.slows_links or self.slows_cpu or self.slows_disk
+        is_partial = self.hits_requests or (self.hits_code and not self.stops_process)
+        return self.takes_roles and not (is_slow or is_partial or self.clock_shift_s)
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class TargetTraits:
@@ -184,7 +191,7 @@ def fault_traits(fault: Fault) -> FaultTraits:
     return traits
 
 
-Lane = Literal["faults", "operations", "once"]
+Lane = Literal["faults", "dense", "operations", "once"]
 """The steps of one lane follow each other. Those of different lanes overlap."""
 
 

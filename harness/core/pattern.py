@@ -55,8 +55,8 @@ class Deck:
     unclean_election: bool = True
 
     def fault(self, draw: str) -> Fault:
-        """Return a fault, preferring those that can take a role from their victim."""
-        others = [fault for fault in self.faults if fault_traits(fault).takes_roles]
+        """Return a fault, preferring those that take the roles from their victim."""
+        others = [fault for fault in self.faults if fault_traits(fault).causes_elections]
         return self.one_of(draw, others or self.faults)
 
     def destroying(self, draw: str) -> Fault:

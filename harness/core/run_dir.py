@@ -202,7 +202,7 @@ def _make_unique(path: Path) -> Path:
 
 
 def _point_latest(link: Path, name: str) -> None:
-    draft = link.with_name(f".latest-{os.getpid()}")
+    draft = link.with_name(f".latest-{os.getpid()}-{threading.get_ident()}")
     draft.unlink(missing_ok=True)
     draft.symlink_to(name)
     draft.replace(link)

@@ -10,7 +10,7 @@ from harness.core.cluster import LEASE_MARGIN_S, ClusterSpec
 from harness.core.contract import Contract
 from harness.core.errors import UsageError
 from harness.core.event import Event
-from harness.core.fault import Fault, Target, brief, describe, phrase
+from harness.core.fault import Fault, Lane, Target, brief, describe, fault_traits, lane_of, phrase
 from harness.core.input_limits import DAY_S, MAX_RUN_S
 from harness.core.registry import Registry
 from harness.core.workload import Grouped, Move, Workload
@@ -53,6 +53,8 @@ class Step:
         hold_s: the duration, counted from when the fault is confirmed to be active.
         after: an event to wait for.
         pattern: the name of the pattern that generated the step, if any. Ignored by `==`.
+        dense: it is a request fault that runs beside the other steps. It neither waits for them nor
+            counts towards `max_at_once`.
     """
 
     at_s: float
@@ -61,6 +63,15 @@ class Step:
     hold_s: float
     after: After | None = None
     pattern: str = field(default="", compare=False)
+    dense: bool = False
+
+    def __post_init__(self) -> None:
+        if self.dense:
+            check_dense(self.fault)
+
+    @property
+    def lane(self) -> Lane:
+        return "dense" if self.dense else lane_of(self.fault)
 
     def words(self) -> tuple[str, str, str, str]:
         """Return the time, fault, target and duration for display."""
@@ -69,6 +80,15 @@ class Step:
             when = f"{self.after.delay_s:g} s after {phrase(describe(self.after.event))}"
         fault, target = brief(self.fault), phrase(describe(self.target))
         return when, fault, target, f"{self.hold_s:g} s"
+
+
+def check_dense(fault: Fault) -> None:
+    """Raise UsageError unless a fault can be active together with any other."""
+    if not fault_traits(fault).hits_requests:
+        raise UsageError(
+            f"{describe(fault)['name']} cannot be a dense fault: choose one that hits single "
+            "requests or connections, such as response_drop."
+        )
 
 
 class Schedule(Protocol):
@@ -93,6 +113,8 @@ class Scenario:
         lease_margin_s: how long after a fault's planned end the agent heals it on its own.
         keeps_within_contract: make faults that destroy data spare as many replicas as the contract
             needs, so that any loss is Kafka's.
+        keeps_going: restart a broker that exits unexpectedly, skip a step that has no eligible
+            target, and slow the producers while a consumer group is far behind.
         broker_config: broker properties for a managed cluster. `cluster.config` overrides them.
         client: the library of the client processes; None for the harness's own.
     """
@@ -111,6 +133,7 @@ class Scenario:
     keeps_within_contract: bool = False
     broker_config: Callable[[ClusterSpec], Mapping[str, str]] = field(default=lambda _: {})
     client: ClientLibrary | None = None
+    keeps_going: bool = False
 
     def __post_init__(self) -> None:
         if self.contract.replication_factor > self.cluster.brokers:

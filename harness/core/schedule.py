@@ -10,7 +10,7 @@ from harness.core.errors import UsageError
 from harness.core.fault import Fault, Target, describe, lane_of, phrase
 from harness.core.input_limits import MAX_STEPS
 from harness.core.pattern import FAR_ENOUGH, Alone, Deck, Pattern, fitting, lot
-from harness.core.scenario import Schedule, Step
+from harness.core.scenario import Schedule, Step, check_dense
 from harness.deprecated.members import renamed_field
 
 
@@ -59,6 +59,8 @@ class Mix:
         hold_s: a (minimum, maximum) hold time that replaces sampling around timeouts.
         gap_s: the minimum quiet time before each pattern.
         unclean_election: whether unclean elections are allowed; a run sets it from its contract.
+        dense_faults: request faults that follow each other every 3 s throughout the run, beside
+            the other faults.
     """
 
     faults: tuple[Fault, ...]
@@ -70,11 +72,14 @@ class Mix:
     hold_s: tuple[float, float] | None = None
     gap_s: float = 3.0
     unclean_election: bool = True
+    dense_faults: tuple[Fault, ...] = ()
 
     def __post_init__(self) -> None:
         if not self.faults or not self.targets:
             raise UsageError("A mix needs at least one fault and one target.")
-        for fault in self.faults:
+        for fault in self.dense_faults:
+            check_dense(fault)
+        for fault in (*self.faults, *self.dense_faults):
             if not fitting(fault, self.targets):
                 name = type(fault).__name__
                 raise UsageError(f"No target of this mix fits {name}.")
@@ -104,9 +109,22 @@ class Mix:
         if operations := self._lane("operations"):
             alone: list[tuple[Pattern, Fault]] = [(Alone(), each) for each in operations]
             steps += self._spread(f"{seed}/operations", alone, duration_s)
-        if self._lane("faults") == self.faults:
+        if self._lane("faults") == self.faults and not self.dense_faults:
             return tuple(steps)
+        steps += self._dense_steps(seed, duration_s)
         return tuple(sorted(steps, key=lambda step: step.at_s))
+
+    def _dense_steps(self, seed: int, duration_s: float) -> Iterator[Step]:
+        """Yield a step for every period, using each fault once before any repeats."""
+        periods = int(duration_s // _DENSE_PERIOD_S) if self.dense_faults else 0
+        _check_step_count(periods, used_s=duration_s, duration_s=duration_s)
+        deck = Deck(stream="", faults=(), targets=self.targets, hold_s=_DENSE_HOLD_S)
+        for number in range(periods):
+            turn, place = divmod(number, len(self.dense_faults))
+            order = list(self.dense_faults)
+            Random(f"{seed}/dense/{turn}").shuffle(order)  # noqa: S311 (seeded, not a secret)
+            (step,) = Alone().steps(order[place], replace(deck, stream=f"{seed}/dense/{number}"))
+            yield replace(step, at_s=number * _DENSE_PERIOD_S, dense=True)
 
     def _lane(self, lane: str) -> tuple[Fault, ...]:
         return tuple(fault for fault in self.faults if lane_of(fault) == lane)
@@ -192,10 +210,8 @@ class Mix:
 
     def _deck(self, duration_s: float = math.inf) -> Deck:
         longest_s = duration_s / _MIN_FAULTS / FAR_ENOUGH
-        cluster, clients = (
-            tuple(limit_s for limit_s in limits_s if limit_s <= longest_s)
-            for limits_s in (self.limits_s, self.client_limits_s)
-        )
+        cluster = tuple(limit_s for limit_s in self.limits_s if limit_s <= longest_s)
+        clients = tuple(s for s in self.client_limits_s if s <= duration_s / _MIN_FAULTS)
         # Repeat the entries, so that cluster and client timeouts are sampled equally often.
         usable_limits_s = cluster * max(1, len(clients)) + clients * max(1, len(cluster))
         return Deck(
@@ -203,7 +219,7 @@ class Mix:
             faults=self._lane("faults"),
             targets=self.targets,
             limits_s=usable_limits_s,
-            waits_s=tuple(s for s in self.client_limits_s if s <= duration_s / _MIN_FAULTS),
+            waits_s=clients,
             hold_s=self.hold_s or (None if usable_limits_s else _DEFAULT_HOLD_S),
             unclean_election=self.unclean_election,
         )
@@ -221,6 +237,8 @@ class Mix:
 _MIN_FAULTS = 6
 """A timeout is ignored if this many holds just above it do not fit in the run."""
 _DEFAULT_HOLD_S = (4.0, 8.0)
+_DENSE_PERIOD_S = 3.0
+_DENSE_HOLD_S = (1.0, 2.0)
 _MAX_SKIPPED = 100
 """A run is too short if this many consecutive patterns do not fit in it."""
 
@@ -265,4 +283,4 @@ def scheduled_faults(schedule: Schedule) -> tuple[Fault, ...]:
     """Return the faults that a script or a mix may inject; none for a custom schedule."""
     if isinstance(schedule, Script):
         return tuple(step.fault for step in schedule.script)
-    return schedule.faults if isinstance(schedule, Mix) else ()
+    return (*schedule.faults, *schedule.dense_faults) if isinstance(schedule, Mix) else ()

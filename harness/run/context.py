@@ -1,5 +1,6 @@
 """The state shared by the parts of a run: cluster, clients, phases and run folder."""
 
+import math
 import threading
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -64,6 +65,9 @@ class RunContext:
         ended_early: whether an error ended the run before its plan was complete.
         reasons: why the run cannot be VALID.
         left_down: node ids of brokers that are deliberately not restored or waited for.
+        deadline_s: when the run must have ended, on the monotonic clock.
+        restart_broker: called with the id of a broker that exited unexpectedly; returns whether
+            it was restarted.
         await_working: called after recovery, before producers are stopped; returns whether the
             cluster serves them.
         catch_up: called after producers have stopped, before consumers are stopped.
@@ -85,6 +89,8 @@ class RunContext:
     reasons: list[str] = field(default_factory=list)
     clients: list[ClientProcess] = field(default_factory=list)
     left_down: set[int] = field(default_factory=set)
+    deadline_s: float = math.inf
+    restart_broker: Callable[[int], bool] = lambda _: False
     await_working: Callable[[], bool] = lambda: True
     catch_up: Callable[[], None] = lambda: None
     after_load: list[Callable[[], None]] = field(default_factory=list)

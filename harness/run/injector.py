@@ -30,6 +30,7 @@ from harness.core.fault import (
 from harness.core.hit import has_missed, recorded_hits
 from harness.core.operation import HOST, RUN, OperationHost
 from harness.core.run_dir import Journal
+from harness.core.wait import wait_until
 
 log = logging.getLogger(__name__)
 
@@ -37,6 +38,9 @@ _NOT_YET_NS = sys.maxsize
 """The due time of a fault that is still being injected."""
 _MAX_THREADS = 64
 """Heals wait for each other, so none may wait for a thread."""
+_DENSE_WAIT_S = 90.0
+"""How long a dense fault waits for a hit. Another fault may stop all requests for most of that."""
+_HIT_POLL_S = 0.25
 
 
 @dataclass(slots=True, kw_only=True)
@@ -56,7 +60,9 @@ class Active:
     @property
     def lane(self) -> Lane | None:
         """The lane that heals it; None for a fault of an operation, which heals it itself."""
-        return None if self.header.parent else lane_of(self.header.fault)
+        if self.header.parent:
+            return None
+        return "dense" if self.header.dense else lane_of(self.header.fault)
 
     @property
     def has_ended(self) -> bool:
@@ -90,8 +96,12 @@ class Injector:
 
     @property
     def faults(self) -> tuple[Active, ...]:
-        """The active faults without the operations."""
-        return tuple(entry for entry in tuple(self.active) if not entry.traits.is_operation)
+        """The active faults without the operations and the dense faults."""
+        return tuple(
+            entry
+            for entry in tuple(self.active)
+            if not (entry.traits.is_operation or entry.header.dense)
+        )
 
     def refuse(self, header: "Header", error: Exception) -> None:
         """Journal a fault that cannot be injected."""
@@ -111,7 +121,7 @@ class Injector:
         lease = Lease(
             fault_id=header.fault_id,
             hold_s=header.hold_s,
-            limit_s=header.hold_s + self.lease_margin_s,
+            limit_s=header.hold_s + self.lease_margin_s + (_DENSE_WAIT_S if header.dense else 0),
         )
         cluster = self.cluster.leased(lease)
         ids = [broker.node_id for broker in victims]
@@ -170,8 +180,27 @@ class Injector:
         done = "completed" if entry.traits.is_operation else "healed"
         problem = "hit nothing" if has_missed(evidence.details) else f"not confirmed as {done}"
         unconfirmed = f"{problem}: {_summary(fault, evidence)}"
-        self.report(f"fault {fault_id}: {what} {done if evidence.observed else unconfirmed}")
+        if not (entry.header.dense and evidence.observed):
+            self.report(f"fault {fault_id}: {what} {done if evidence.observed else unconfirmed}")
         return evidence
+
+    def heal_after_hit(self, entry: Active) -> Evidence:
+        """Heal a fault whose hold is over. A request fault without a hit first waits for one.
+
+        Clients pause while they reconnect or restart. The wait ends well within the lease.
+        """
+        hits = getattr(entry.header.fault, "hits", None)
+        if hits and entry.traits.hits_requests and entry.evidence.observed:
+            # The heal reports a missing hit, and an agent that does not respond.
+            with suppress(KafkaChaosError):
+                wait_until(
+                    lambda: hits(entry.cluster, entry.victims),
+                    timeout_s=_DENSE_WAIT_S if entry.header.dense else self.lease_margin_s / 2,
+                    interval_s=_HIT_POLL_S,
+                    stop=self.stop,
+                    what=f"a request for fault {entry.header.fault_id} to hit",
+                )
+        return self.heal(entry)
 
     def heal_all(self, lane: Lane | None = None) -> None:
         """Heal all faults, or one lane's, in parallel; raises HealFailed after trying every one.
@@ -217,6 +246,7 @@ class Header:
         at_s: the planned time, after the workload became steady.
         after: the event that it waited for, the delay, and when the event occurred.
         parent: the id of the operation that injects it, if any.
+        dense: see `Step`.
     """
 
     fault_id: str
@@ -226,6 +256,7 @@ class Header:
     hold_s: float
     after: Mapping[str, Any] | None = None
     parent: str | None = None
+    dense: bool = False
 
     @property
     def name(self) -> str:

@@ -12,13 +12,14 @@ from typing import Any
 from harness.core.cluster import Broker
 from harness.core.errors import HealFailed, KafkaChaosError, WaitTimeout
 from harness.core.event import Awaited, Event
-from harness.core.fault import Evidence, Fault, Lane, describe, fault_traits, lane_of, phrase
+from harness.core.fault import Evidence, Fault, Lane, describe, fault_traits, phrase
 from harness.core.hit import HIT_COUNT
 from harness.core.run_dir import SCHEMA, canonical_json
 from harness.core.scenario import Scenario, Step
 from harness.core.wait import pause, wait_until
 from harness.run.injector import Active, Header, Injector
-from harness.run.overlaps import can_overlap
+from harness.run.overlaps import can_overlap, keeps_quorum
+from harness.run.step_limits import AFTER_SKIPPED, NO_TARGET, StepLimits
 
 _VICTIM_S = 40.0
 """Timeout for finding an eligible victim, counted from when the active faults are due to heal."""
@@ -28,6 +29,8 @@ _OPERATION_POLL_NS = 200_000_000
 _FULL_ISR_S = 90.0
 _FULL_ISR_RETRY_S = 5.0
 """The shorter timeout that applies once a wait for full ISRs has failed."""
+_SKIPPING_FULL_ISR_S, _SKIPPING_VICTIM_S = 45.0, 5.0
+"""The shorter timeouts of a run that skips the step instead of failing."""
 _BROKER_EXITED = "a broker exited unexpectedly."
 ALONE = "alone"
 """The single-fault pattern. Several of these can be active at once."""
@@ -89,6 +92,7 @@ def step_json(step: Step) -> dict[str, Any]:
         "target": describe(step.target),
         **(waits or {}),
         **({"pattern": step.pattern} if step.pattern else {}),
+        **({"dense": True} if step.dense else {}),
     }
 
 
@@ -108,6 +112,11 @@ class _PendingStep:
     opens: bool = False
     listening_ns: int = 0
     awaited: Awaited | None = None
+
+    @property
+    def begins_pattern(self) -> bool:
+        """Whether it is the first or only step of its pattern."""
+        return self.opens or (self.step.after is None and self.step.pattern in ("", ALONE))
 
     def begins_ns(self, now_ns: int) -> int:
         """Return its start time or, while its event has not occurred, when to check again."""
@@ -165,7 +174,8 @@ class Nemesis:
             again; None for no limit.
         is_vain: returns True if, with no fault active, the ISRs can never be full again. The
             nemesis then sets `has_given_up` and starts no more steps.
-        lane: operations have their own nemeses, which wait neither for ISRs nor for other faults.
+        lane: operations and dense faults have their own nemeses, which wait neither for ISRs nor
+            for other faults.
         turns: the ids of the faults that wait to start, shared with the operations' own faults.
         begun: the ids of the steps whose victims have been chosen, shared by all lanes.
     """
@@ -180,11 +190,22 @@ class Nemesis:
     lane: Lane = "faults"
     turns: deque[str] = field(default_factory=deque)
     begun: set[str] = field(default_factory=set)
+    limits: StepLimits = field(default_factory=StepLimits)
     has_given_up: bool = field(default=False, init=False)
+    _has_skipped_last: bool = False
     _healing: dict[str, Future[Evidence]] = field(default_factory=dict)
     _injecting: list[Future[Active | None]] = field(default_factory=list)
     _destroyed: set[Broker] = field(default_factory=set)
     _isr_timeout_s: float = _FULL_ISR_S
+
+    def for_lane(self, lane: Lane) -> "Nemesis":
+        """Return the nemesis of another lane of the same plan."""
+        if lane == self.lane:
+            return self
+        return Nemesis(
+            injector=self.injector, seed=self.seed, max_at_once=1, lane=lane, limits=self.limits,
+            has_full_isr=self.has_full_isr, listen=self.listen, begun=self.begun,
+        )  # fmt: skip
 
     def run(self, steps: Sequence[Step], stop: threading.Event) -> None:
         """Execute the steps. When `stop` is set, heal all faults and return.
@@ -192,7 +213,7 @@ class Nemesis:
         Raises HealFailed, and starts no more steps, if a fault cannot be healed.
         """
         begin_ns = time.monotonic_ns()
-        own = [(n, step) for n, step in enumerate(steps, 1) if lane_of(step.fault) == self.lane]
+        own = [(n, step) for n, step in enumerate(steps, 1) if step.lane == self.lane]
         waiting = [
             _PendingStep(
                 str(number), step, due_ns=begin_ns + int(step.at_s * 1e9),
@@ -202,6 +223,7 @@ class Nemesis:
         ]  # fmt: skip
         try:
             while (waiting or self._own()) and not stop.is_set():
+                self._skip_late_steps(waiting)
                 self._listen_for_next(waiting)
                 self._heal_due()
                 now_ns = time.monotonic_ns()
@@ -243,6 +265,24 @@ class Nemesis:
         if self.is_vain():
             raise WaitTimeout(f"The in-sync replicas were not full: {_BROKER_EXITED}")
         return False
+
+    def _skip_late_steps(self, waiting: list[_PendingStep]) -> None:
+        """Remove the next steps while they no longer fit, or follow a skipped one."""
+        while waiting:
+            entry = waiting[0]
+            reason = self.limits.why_too_late(entry.step, begins_pattern=entry.begins_pattern)
+            if self._has_skipped_last and not entry.begins_pattern:
+                reason = reason or AFTER_SKIPPED
+            if reason is None:
+                return
+            self._skip(waiting.pop(0), reason)
+
+    def _skip(self, entry: _PendingStep, reason: str) -> None:
+        self._has_skipped_last = True
+        self.begun.add(entry.fault_id)
+        if entry.fault_id in self.turns:
+            self.turns.remove(entry.fault_id)
+        self.limits.skip(entry.fault_id, entry.step, reason)
 
     def _own(self) -> list[Active]:
         return [entry for entry in tuple(self.injector.active) if entry.lane == self.lane]
@@ -287,7 +327,9 @@ class Nemesis:
         for entry in sorted(self._own(), key=lambda entry: entry.due_ns):
             fault_id = entry.header.fault_id
             if fault_id not in self._healing and self._due_ns(entry, now_ns) <= now_ns:
-                self._healing[fault_id] = self.injector.executor.submit(self.injector.heal, entry)
+                self._healing[fault_id] = self.injector.executor.submit(
+                    self.injector.heal_after_hit, entry
+                )
 
     def _raise_failures(self) -> None:
         for fault_id in [fault_id for fault_id, heal in self._healing.items() if heal.done()]:
@@ -318,7 +360,13 @@ class Nemesis:
     def _is_free(self, fault: Fault, victims: Sequence[Broker]) -> bool:
         """Return whether the fault can be confirmed on these brokers alongside the active ones."""
         new = fault_traits(fault)
-        return new.is_operation or all(
+        if new.is_operation or self.lane == "dense":
+            return True
+        if self.limits.skips_impossible and new.ends_lead_by == "shutdown":
+            impaired = [e.victims for e in self.injector.faults if e.traits.takes_roles]
+            if not keeps_quorum(self.injector.cluster, victims, *impaired):
+                return False
+        return all(
             can_overlap(entry.traits, new, shares_victim=not set(entry.victims).isdisjoint(victims))
             for entry in self.injector.faults
             # A failpoint without a hit may be waiting for this very fault.
@@ -348,20 +396,28 @@ class Nemesis:
         step = waiting.step
         header = Header(
             fault_id=waiting.fault_id, fault=step.fault, target=phrase(describe(step.target)),
-            at_s=step.at_s, hold_s=step.hold_s, after=waiting.awaited_json(),
+            at_s=step.at_s, hold_s=step.hold_s, after=waiting.awaited_json(), dense=step.dense,
         )  # fmt: skip
         try:
             victims = self._choose(waiting, stop)
         except HealFailed:
             raise
         except KafkaChaosError as error:
-            self.injector.refuse(header, error)
+            late = self.limits.why_too_late(step, begins_pattern=waiting.begins_pattern)
+            if late or (self.limits.skips_impossible and isinstance(error, WaitTimeout)):
+                self._skip(waiting, late or NO_TARGET)
+            else:
+                self.injector.refuse(header, error)
             return
         finally:
             # The next step waits for an effect of this fault, so listening starts only now: events
             # during victim selection came from earlier faults.
             self.begun.add(waiting.fault_id)
             self._listen_for_next(later)
+        if late := self.limits.why_too_late(step, begins_pattern=waiting.begins_pattern):
+            self._skip(waiting, late)
+            return
+        self._has_skipped_last = False
         injecting = self.injector.executor.submit(self.injector.inject, header, victims)
         self._injecting = [injecting]
         while not injecting.done():
@@ -390,16 +446,23 @@ class Nemesis:
         fault_id, step = waiting.fault_id, waiting.step
         if self.has_given_up:
             raise KafkaChaosError(_BROKER_EXITED)
+        skips = self.limits.skips_impossible
+
+        def within(timeout_s: float) -> float:
+            left_s = self.limits.left_s(step, begins_pattern=waiting.begins_pattern)
+            return max(0.0, min(timeout_s, left_s))
+
         starts_alone = waiting.opens or (step.after is None and self._nothing_is_held())
         if starts_alone and self.lane == "faults":
             try:
+                timeout_s = min(self._isr_timeout_s, _SKIPPING_FULL_ISR_S if skips else _FULL_ISR_S)
                 wait_until(
-                    self._has_recovered, timeout_s=self._isr_timeout_s, interval_s=0.3, stop=stop,
+                    self._has_recovered, timeout_s=within(timeout_s), interval_s=0.3, stop=stop,
                     what="full in-sync replicas after the previous fault",
                 )  # fmt: skip
             except WaitTimeout as error:
                 self._isr_timeout_s = _FULL_ISR_RETRY_S
-                raise KafkaChaosError(f"The in-sync replicas were not full: {error}") from error
+                raise WaitTimeout(f"The in-sync replicas were not full: {error}") from error
         # A separate stream per fault, so that an extra draw does not affect other faults.
         random = Random(f"{self.seed}/{fault_id}/victims")  # noqa: S311 (a draw that its seed repeats, no secret)
         target = phrase(describe(step.target))
@@ -413,9 +476,10 @@ class Nemesis:
 
         now_ns = time.monotonic_ns()
         last_heal_ns = max((entry.due_ns for entry in self.injector.faults), default=now_ns)
+        healing_s = max(0, last_heal_ns - now_ns) / 1e9
         return wait_until(
             eligible_victims,
-            timeout_s=max(0, last_heal_ns - now_ns) / 1e9 + _VICTIM_S,
+            timeout_s=within(healing_s + (_SKIPPING_VICTIM_S if skips else _VICTIM_S)),
             interval_s=_CHOOSE_EVERY_S,
             stop=stop,
             what=f"an eligible target: {target}",

@@ -8,7 +8,7 @@ from random import Random
 
 from harness.core.cluster import Broker
 from harness.core.errors import WaitTimeout
-from harness.core.fault import Fault, lane_of
+from harness.core.fault import Fault, fault_traits
 from harness.core.operation import Interrupted, OperationHost
 from harness.core.scenario import Step
 from harness.core.wait import pause, wait_until
@@ -81,11 +81,10 @@ class OperationHosting:
         return self.injector.heal(entry).observed and entry.evidence.observed
 
 
-def with_operations(nemesis: Nemesis, steps: Sequence[Step], context: RunContext) -> list[Nemesis]:
-    """Return the nemesis of the faults, and one for each lane of operations in the plan."""
-    lanes = sorted({lane_of(step.fault) for step in steps} - {"faults"})
-    if not lanes:
-        return [nemesis]
+def host_operations(nemesis: Nemesis, steps: Sequence[Step], context: RunContext) -> None:
+    """Connect the operations of a plan, if it has any, to the nemesis of the faults."""
+    if not any(fault_traits(step.fault).is_operation for step in steps):
+        return
     # A full ISR would include the replicas that a reassignment adds, so no fault could overlap it.
     nemesis.has_full_isr = context.cluster.operations.is_replicated
     nemesis.injector.host_of = OperationHosting(
@@ -95,13 +94,3 @@ def with_operations(nemesis: Nemesis, steps: Sequence[Step], context: RunContext
         admits=nemesis.admits,
         turns=nemesis.turns,
     )
-    return [
-        nemesis,
-        *(
-            Nemesis(
-                injector=nemesis.injector, seed=nemesis.seed, max_at_once=1, lane=lane,
-                has_full_isr=nemesis.has_full_isr, listen=nemesis.listen, begun=nemesis.begun,
-            )
-            for lane in lanes
-        ),
-    ]  # fmt: skip

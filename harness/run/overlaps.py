@@ -1,5 +1,8 @@
 """Which faults can be active together and still be confirmed."""
 
+from collections.abc import Collection
+
+from harness.core.cluster import Broker, Cluster, voters
 from harness.core.fault import FaultTraits
 
 
@@ -22,3 +25,19 @@ def can_overlap(active: FaultTraits, new: FaultTraits, *, shares_victim: bool) -
         or (new.ends_lead_by == "shutdown" and (active.cuts_links or active.hits_code))
         or not set(active.exclusive).isdisjoint(new.exclusive)
     )
+
+
+def keeps_quorum(
+    cluster: Cluster, stopping: Collection[Broker], *others: Collection[Broker]
+) -> bool:
+    """Return whether a KRaft controller can be active throughout a controlled shutdown.
+
+    A broker waits for the controller to approve its shutdown. `others` are the victims of the
+    active faults. An isolated controller needs no approval.
+    """
+    spec = cluster.spec
+    if spec.mode != "kraft" or set(stopping).isdisjoint(cluster.brokers):
+        return True
+    quorum = set(voters(brokers=spec.brokers, controllers=spec.controllers))
+    impaired = {node.node_id for victims in (stopping, *others) for node in victims}
+    return 2 * len(quorum - impaired) > len(quorum)

@@ -1,6 +1,7 @@
 """Executes one run: start-up, load and faults, recovery, final read and sealing."""
 
 import logging
+import math
 import secrets
 import sys
 import threading
@@ -30,7 +31,7 @@ from harness.core.run_dir import (
     RunDir,
     write_atomically,
 )
-from harness.core.wait import pause, wait_until
+from harness.core.wait import StopOf, pause, wait_until
 from harness.core.workload import ClientSpec
 from harness.history.manifest import write_manifest
 from harness.history.seal import seal
@@ -52,6 +53,8 @@ _UNRESPONSIVE_GRACE_S = 10.0
 _CATCH_UP_S = 2.0
 _REFUSALS_EVERY_S = 10.0
 _READERS_S = 600.0
+_OVERTIME_S = 10.0
+"""A run is stopped this long after its deadline, and its final read then gets as long."""
 _READ_BACK_S = 1.5 * HEALTHY_BOUND_S
 
 
@@ -63,6 +66,8 @@ class Runner:
         store: the parent folder of the run folders.
         replica_limit_mib: the replica logs are not copied if their total size exceeds this.
         stop: set to end early: the load stops, faults are healed and the history is sealed.
+        deadline_s: when the run must have ended, on the monotonic clock. Steps that no longer fit
+            are skipped. If it is still not over soon afterwards, it is stopped.
     """
 
     run: Run
@@ -73,6 +78,8 @@ class Runner:
     progress: Progress = field(default_factory=Progress)
     stop: threading.Event = field(default_factory=threading.Event)
     pool: ClusterPool = field(default_factory=ClusterPool)
+    deadline_s: float = math.inf
+    _is_overdue: bool = False
     _left_down: bool = False
     _ended_early: bool = False
     _has_recovered: bool = True
@@ -96,6 +103,7 @@ class Runner:
         self._write_metadata(run_dir)
         try:
             with ExitStack() as stack:
+                self._stop_when_overdue(stack)
                 self._execute(run_dir, stack)
         except BaseException as error:
             if isinstance(error, KafkaChaosError):
@@ -109,7 +117,9 @@ class Runner:
             _seal(run_dir)
             raise
         stopped = self.stop.is_set()
-        if stopped:
+        if self._is_overdue:
+            self._reasons.append("The campaign's budget ended before the run did.")
+        elif stopped:
             self._reasons.append("The run was interrupted before its plan was carried out.")
         elif self._ended_early:
             self._reasons.append("The run was ended before its plan was carried out.")
@@ -121,6 +131,27 @@ class Runner:
         )
         _seal(run_dir)
         return run_dir
+
+    def _stop_when_overdue(self, stack: ExitStack) -> None:
+        if self.deadline_s == math.inf:
+            return
+        # The caller's event may also stop other runs.
+        self.stop = StopOf(self.stop)
+
+        def stop() -> None:
+            self.progress.say("The campaign's budget is spent, so the run is stopped.")
+            self._is_overdue = True
+            self.stop.set()
+
+        timer = threading.Timer(self.deadline_s + _OVERTIME_S - time.monotonic(), stop)
+        timer.daemon = True
+        timer.start()
+        stack.callback(timer.cancel)
+
+    def _time_left_s(self, limit_s: float) -> float:
+        """Shorten the timeout of a wait that a stop does not end."""
+        left_s = self.deadline_s + _OVERTIME_S - time.monotonic()
+        return min(limit_s, max(left_s, _OVERTIME_S))
 
     def _execute(self, run_dir: RunDir, stack: ExitStack) -> None:
         topics = self.run.topics()
@@ -155,7 +186,7 @@ class Runner:
         context = RunContext(
             cluster=cluster, run_dir=run_dir, run_id=self._run_id, seed=self.seed,
             topics=tuple(names), phase=phase, progress=self.progress, stop=self.stop,
-            reasons=self._reasons, client=client, runtime=runtime,
+            reasons=self._reasons, client=client, runtime=runtime, deadline_s=self.deadline_s,
         )  # fmt: skip
         # Clients are stopped before the cluster is released, even after an error.
         stack.callback(context.abandon_clients)
@@ -184,6 +215,8 @@ class Runner:
             limit_s = self.run.contract.delivery_timeout_ms / 1000 + 20
             # A cluster that has not recovered by now will not respond to in-flight requests.
             patience_s = None if serves else _UNRESPONSIVE_GRACE_S
+            if serves and self._time_left_s(limit_s) < limit_s:
+                patience_s = self._time_left_s(limit_s)
             context.stop_clients("producer", limit_s=limit_s, patience_s=patience_s)
             for step in context.after_load:
                 step()
@@ -201,13 +234,17 @@ class Runner:
         """
         begin_ns = time.monotonic_ns()
         missing: Shortfall | None = None
-        ended = BrokerExits(context.cluster, context.left_down)
+        ended = BrokerExits(context.cluster, context.left_down, restart=context.restart_broker)
         try:
             context.cluster.await_full_isr(
                 context.topics, timeout_s=self.run.full_isr_within_s, without=context.left_down,
-                is_vain=ended.is_permanent,
+                is_vain=lambda: self._is_overdue or ended.is_permanent(),
             )  # fmt: skip
         except WaitTimeout:
+            if self._is_overdue:
+                # The cluster has not had its time to recover, so there is no result to record.
+                self._has_recovered = False
+                return ()
             missing = context.cluster.shortfall(context.topics, without=context.left_down)
         # The cluster may have recovered since the last poll.
         self._has_recovered = missing is None or missing.is_whole
@@ -238,10 +275,11 @@ class Runner:
     def _final_reads(self, context: RunContext) -> None:
         with context.phase("final"):
             for reader in context.start_clients(self._readers(context)):
-                if not reader.await_end(timeout_s=_READERS_S):
+                limit_s = self._time_left_s(_READERS_S)
+                if not reader.await_end(timeout_s=limit_s):
                     reader.kill()
                     context.note(
-                        [f"Reader {reader.spec.process} did not end within {_READERS_S:g} s."]
+                        [f"Reader {reader.spec.process} did not end within {limit_s:.0f} s."]
                     )
             context.note_failures()
 

@@ -1,5 +1,6 @@
 """Runs a scenario: the nemesis injects faults while the workload's clients run."""
 
+import math
 import shlex
 import threading
 import time
@@ -27,7 +28,8 @@ from harness.core.workload import (
     Sharing,
     transactional_ids_of,
 )
-from harness.run.broker_exits import BrokerExits
+from harness.run.backlog import limit_backlog
+from harness.run.broker_exits import BrokerExits, Restarter
 from harness.run.churn import Churn
 from harness.run.cleanup_control import control_cleanup
 from harness.run.client_process import ClientProcess
@@ -37,9 +39,10 @@ from harness.run.fault_journal import FaultJournal
 from harness.run.group_watch import GroupWatch
 from harness.run.injector import Injector
 from harness.run.nemesis import Nemesis, never_heard, plan, plan_json, step_json
-from harness.run.operation_hosting import with_operations
+from harness.run.operation_hosting import host_operations
 from harness.run.preparation import prepare_faults
 from harness.run.share_progress import ShareProgress, configure_share_group
+from harness.run.step_limits import WIND_DOWN_S, StepLimits
 
 _STEADY_S = 180.0
 """Timeout for clients to start. Six Java clients can need 62 s on two busy cores."""
@@ -65,6 +68,8 @@ _CONFIRM_MOVES_S = 60.0
 """Timeout for confirming the last membership change of a consumer group."""
 _CATCH_UP_S = 300.0
 """Timeout for a consumer group to process the remaining records."""
+_OVERRUN = 1.1
+"""In a run with a deadline, no pattern begins after this multiple of its duration."""
 
 
 def settings_of(scenario: Scenario) -> dict[str, Any]:
@@ -77,6 +82,11 @@ def settings_of(scenario: Scenario) -> dict[str, Any]:
         "workload_name": WORKLOADS.name_of(scenario.workload),
         "workload": asdict(scenario.workload),  # type: ignore[call-overload]  # a dataclass
         "faults": mix and [describe(fault) for fault in mix.faults],
+        **(
+            {"dense_faults": [describe(fault) for fault in mix.dense_faults]}
+            if mix and mix.dense_faults
+            else {}
+        ),
         "targets": mix and [describe(target) for target in mix.targets],
         "patterns": mix and [describe(pattern) for pattern in mix.patterns],
         "hold_s": mix and mix.hold_s,
@@ -184,6 +194,8 @@ class ScenarioRun:
         context.await_working = partial(_await_working, context)
         context.catch_up = partial(_await_read, context)
         workload = self.scenario.workload
+        if self.scenario.keeps_going and context.cluster.spec.bootstrap is None:
+            context.restart_broker = Restarter(context.cluster, context.progress.say)
         limits = configure_share_group(workload, context) if isinstance(workload, Sharing) else None
         prepare_faults(self.scenario, context)
         control_cleanup(self.topics(), context)
@@ -204,6 +216,13 @@ class ScenarioRun:
             transactional = bool(transactional_ids_of(workload))
             progress = ShareProgress(context, watch, limits, transactional=transactional)
         context.catch_up = partial(churn.catch_up, limit_s=_CATCH_UP_S, progress=progress)
+        # A foreign client's producer takes no commands.
+        if self.scenario.keeps_going and limits is None and not context.runtime.command:
+            load_over = threading.Event()
+            context.at_end.append(load_over.set)
+            threading.Thread(
+                target=limit_backlog, args=(context, load_over), name="backlog", daemon=True
+            ).start()
         self._inject_faults(context, churn.run)
 
     def _inject_faults(
@@ -224,6 +243,7 @@ class ScenarioRun:
             stop=ending,
         )
         watch = self._watch(context, steps, injector)
+        limits = self._step_limits(context)
         nemesis = Nemesis(
             injector=injector,
             seed=context.seed,
@@ -231,31 +251,30 @@ class ScenarioRun:
             has_full_isr=lambda: context.cluster.has_full_isr(context.topics),
             listen=never_heard if watch is None else watch.listen,
             destroys_at_most=self.scenario.survivable_losses,
-            is_vain=BrokerExits(context.cluster).is_permanent,
+            is_vain=BrokerExits(context.cluster, restart=context.restart_broker).is_permanent,
+            limits=limits,
         )
-        nemeses = with_operations(nemesis, steps, context)
+        host_operations(nemesis, steps, context)
+        nemeses = map(nemesis.for_lane, sorted({nemesis.lane, *(step.lane for step in steps)}))
         failures: list[BaseException] = []
-
-        def guarded(task: Callable[[threading.Event], None]) -> None:
-            try:
-                task(ending)
-            except BaseException as error:  # noqa: BLE001 (raised again by the main thread)
-                failures.append(error)
-                ending.set()
-
         tasks = (*(partial(each.run, steps) for each in nemeses), *other_tasks)
         with context.phase("faults"):
-            end = time.monotonic() + self.scenario.duration_s
+            end = min(time.monotonic() + self.scenario.duration_s, limits.end_by_s)
             watch_scope = ExitStack()
             if watch is not None:
                 watch.start()
                 watch_scope.enter_context(context.cluster.watched(watch.partitions))
-            threads = [threading.Thread(target=guarded, args=(task,)) for task in tasks]
+            threads = [
+                threading.Thread(target=_guarded, args=(task, ending, failures)) for task in tasks
+            ]
+            nemesis_threads = threads[: len(threads) - len(other_tasks)]
             for thread in threads:
                 thread.start()
             try:
                 while not nemesis.has_given_up and (
-                    any(thread.is_alive() for thread in threads) or time.monotonic() < end
+                    time.monotonic() < end
+                    or any(thread.is_alive() for thread in nemesis_threads)
+                    or (time.monotonic() < limits.end_by_s and any(t.is_alive() for t in threads))
                 ):
                     context.report_counts()
                     context.ended_early = context.note_failures()
@@ -271,8 +290,21 @@ class ScenarioRun:
                         watch.stop()
                         context.note(watch.failures)
                     journal.close()
+                    if limits.skipped:
+                        context.run_dir.update(skipped_steps=limits.skipped)
         if failures:
             raise failures[0]
+
+    def _step_limits(self, context: RunContext) -> StepLimits:
+        """Return the limits for a plan that starts now."""
+        # A control must complete its script, or it cannot cause its anomaly.
+        has_deadline = context.deadline_s < math.inf and not self.scenario.provokes(self.contract)
+        limits = StepLimits(skips_impossible=self.scenario.keeps_going, say=context.progress.say)
+        if has_deadline:
+            limits.end_by_s = context.deadline_s - WIND_DOWN_S
+            if isinstance(self.scenario.schedule, Mix):
+                limits.begin_by_s = time.monotonic() + _OVERRUN * self.scenario.duration_s
+        return limits
 
     def _watch(
         self, context: RunContext, steps: Sequence[Step], injector: Injector
@@ -291,6 +323,16 @@ class ScenarioRun:
             healed=lambda: injector.healed,
             count_hits=injector.count_hits,
         )
+
+
+def _guarded(
+    task: Callable[[threading.Event], None], ending: threading.Event, failures: list[BaseException]
+) -> None:
+    try:
+        task(ending)
+    except BaseException as error:  # noqa: BLE001 (raised again by the main thread)
+        failures.append(error)
+        ending.set()
 
 
 def _library_name(client: ClientLibrary | None) -> str | None:

@@ -105,4 +105,5 @@ def search() -> Scenario:
         full_isr_within_s=60,
         max_at_once=3,
         keeps_within_contract=True,
+        keeps_going=True,
     )

@@ -81,7 +81,7 @@ class HealsSlowly(Inline):
     """Heals once it was asked often enough whether that is done."""
 
     def submit(self, task: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Future[Any]:
-        if task.__name__ != "heal":
+        if task.__name__ != "heal_after_hit":
             return super().submit(task, *args, **kwargs)
 
         class Late(Future[Any]):
@@ -103,7 +103,7 @@ class HealsBeside(Inline):
         self.threads = ThreadPoolExecutor()
 
     def submit(self, task: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Future[Any]:
-        if task.__name__ == "heal":
+        if task.__name__ == "heal_after_hit":
             return self.threads.submit(task, *args, **kwargs)
         return super().submit(task, *args, **kwargs)
 

@@ -32,7 +32,7 @@ from harness.core.schedule import Mix
 from harness.core.workload import ClientSpec
 from harness.run.injector import Injector
 from harness.run.nemesis import Nemesis, plan
-from harness.run.operation_hosting import with_operations
+from harness.run.operation_hosting import host_operations
 from harness.run.runner import with_added_partitions
 from tests.unit.fake_operations import operated
 
@@ -99,9 +99,10 @@ def test_the_faults_of_an_operation_take_turns_with_the_planned_ones(tmp_path):
     steps += [Step(at_s=0, fault=BrokerKill(), target=BrokerOfId(1), hold_s=0)] * 2
     context = SimpleNamespace(cluster=cluster, partitions_added=None)
 
+    host_operations(nemesis, steps, context)
     threads = [
-        threading.Thread(target=each.run, args=(steps, injector.stop))
-        for each in with_operations(nemesis, steps, context)
+        threading.Thread(target=nemesis.for_lane(lane).run, args=(steps, injector.stop))
+        for lane in {step.lane for step in steps}
     ]
     for thread in threads:
         thread.start()

@@ -28,7 +28,7 @@ NAMES = """
     RollingRestart RunResult Scenario Script SendPoll Sent Severity
     ShareCoordinatorElected ShareCoordinatorOf ShareGroup StaleLeader Step Successor
     Target TargetTraits TopicSpec TransactionCoordinatorElected TransactionCoordinatorOf
-    TransactionPrepared Transactional TwoFollowers Upgrade UsageError Verdict Versions View
+    TransactionPrepared Transactional Tripwire TwoFollowers Upgrade UsageError Verdict Versions View
     WaitTimeout Workload answers await_answers checker claim event fault hit_details launch offences
     pattern read_failpoints run scenario target verify wait_until workload
 """

@@ -122,6 +122,16 @@ class RecoveryInfo:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class SkippedStep:
+    """A planned step that was not started, and why."""
+
+    id: str
+    fault: str
+    at_s: float
+    reason: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class RunInfo:
     """The contents of run.json.
 
@@ -157,6 +167,7 @@ class RunInfo:
     group: GroupInfo | None = None
     phases: tuple[PhaseInfo, ...] = ()
     recovery: RecoveryInfo | None = None
+    skipped_steps: tuple[SkippedStep, ...] = ()
     versions: Mapping[str, str | None] = field(default_factory=dict)
     client_versions: Mapping[str, str | None] = field(default_factory=dict)
 
