@@ -31,7 +31,6 @@ from harness.cli.options import (
     Master,
     Plots,
     ReplicaLimit,
-    RunFolder,
     SelfTest,
     Store,
     Subscribe,
@@ -41,6 +40,7 @@ from harness.cli.options import (
 )
 from harness.cli.process import INTERRUPTED, is_wrong_usage, stoppable
 from harness.cli.prune import prune
+from harness.cli.report import report
 from harness.cli.search import search
 from harness.cli.shrink import shrink
 from harness.cli.sources import ConfiguredCommand, RunningCommand
@@ -200,17 +200,6 @@ def archive(paths: Archived, as_json: Json = False) -> None:
         typer.echo(canonical_json(copies), nl=False)
 
 
-def report(path: RunFolder) -> None:
-    """Regenerate report.html, junit.xml and summary.md for a verified run."""
-    from verifiers.report import write_report
-
-    run_dir = RunDir.open(path)
-    if not (run_dir.path / "verdict.json").is_file():
-        raise UsageError(f"{path} has no verdict yet: run `kafka-chaos verify {path}` first.")
-    run_dir.reject_pruned()
-    console.print_lines(write_report(run_dir.path))
-
-
 Kind = Literal[
     "faults",
     "failpoints",
@@ -224,6 +213,7 @@ Kind = Literal[
     "contracts",
     "rules",
     "situations",
+    "defects",
 ]
 
 _REGISTRIES: dict[Kind, tuple[str, str]] = {
@@ -261,6 +251,10 @@ def _meanings(kind: Kind) -> dict[str, str]:
         from faults.failpoints.catalog import built_in_failpoints
 
         return {name: point.summary for name, point in built_in_failpoints().items()}
+    if kind == "defects":
+        from verifiers.catalogue.matching import DEFECTS
+
+        return {name: f"{defect.title}." for name, defect in DEFECTS.items()}
     module, name = _REGISTRIES[kind]
     registry: Registry[Any] = getattr(import_module(module), name)
     return {name: first_sentence(entry) for name, entry in registry.items()}

@@ -240,8 +240,10 @@ def _card(record: RunRecord, name: str, anomaly: AnomalyFinding) -> dict[str, An
     # A permitted anomaly is no violation, and searching the history takes time.
     is_traced = anomaly.examples and not anomaly.permitted
     history = record_history(record, anomaly.examples[0]) if is_traced else []
+    defects = {each.id: each for each in record.report.known_defects if each.anomaly == name}
     return {
         "name": name, "anomaly": anomaly, "summary": summary, "first": first, "rest": rest,
+        "defects": list(defects.values()),
         "history": history[:MAX_ROWS], "omitted": len(history[MAX_ROWS:]),
     }  # fmt: skip
 

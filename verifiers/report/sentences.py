@@ -5,6 +5,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from harness.core.evidence import format_details, format_value
+from harness.core.grouping import by_key
 from harness.core.hit import has_missed
 from harness.core.verdict import Verdict
 from verifiers.facts.situations.situation import situations_summary
@@ -126,6 +127,7 @@ def contract(record: RunRecord) -> str:
 def counts(record: RunRecord) -> tuple[str, ...]:
     """Return the counts that support the verdict, each with its noun."""
     known, situations = record.report.counts, record.report.situations
+    skipped = record.report.skipped_steps
     operations = [
         f"{units.count(known.acked)} acknowledged",
         f"{units.count(known.indeterminate)} unknown",
@@ -136,9 +138,20 @@ def counts(record: RunRecord) -> tuple[str, ...]:
     return (
         *(operations if record.verified else ()),
         _fault_counts(record),
+        *([f"{units.counted(len(skipped), 'step')} skipped"] if skipped else ()),
         *([situations_summary(situations)] if situations else ()),
         *_members(record),
     )
+
+
+def known_defects(record: RunRecord) -> list[str]:
+    """Return a line such as "matches KAFKA-17754 (G1a): …" for each defect of the catalogue."""
+    lines = []
+    for matches in by_key(record.report.known_defects, lambda match: match.id).values():
+        anomalies = ", ".join(dict.fromkeys(match.anomaly for match in matches))
+        defect = matches[0]
+        lines.append(f"matches {defect.id} ({anomalies}): {defect.title}. {defect.link}".rstrip())
+    return lines
 
 
 def loss_causes(record: RunRecord) -> tuple[str, ...]:

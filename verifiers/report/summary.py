@@ -26,13 +26,16 @@ def console_lines(record: RunRecord) -> list[str]:
     # For UNKNOWN, the reasons cover nearly the same as `missing_evidence`, which is omitted.
     if report.verdict is not Verdict.VALID:
         lines += _truncated([f"  - {reason}" for reason in sentences.reasons(record)], 5, "reasons")
-    lines += _truncated([f"  {line}" for line in _fault_lines(record)], 6, "faults")
+    lines += _truncated(
+        [f"  {line}" for line in _fault_lines(record)], 4 if report.known_defects else 6, "faults"
+    )
     anomalies = [
         f"  {name} ×{units.count(a.count)}  {a.ruling if a.permitted else a.ruling.upper()}: "
         f"{sentences.finding(name, a)}{_first_place(a)}{_first_hit(record, a)}"
         for name, a in report.anomalies.items()
     ]
     lines += _truncated(anomalies or [_nothing_found(record)], 4, "anomalies")
+    lines += _truncated([f"  {line}" for line in sentences.known_defects(record)], 2, "defects")
     lines += _truncated([f"    {cause}" for cause in sentences.loss_causes(record)], 2, "causes")
     lines += [f"  {line}" for line in (_unavailable(record), _timing(record)) if line]
     home = LargeFiles.of(record.folder).home
@@ -56,6 +59,8 @@ def markdown(record: RunRecord) -> str:
         items += _truncated(list(sentences.reasons(record)), 3, "reasons", "")
     anomalies = sentences.anomaly_list(list(report.anomalies.items()), limit=8)
     items.append(f"anomalies: {anomalies}" if anomalies else _nothing_found(record).strip())
+    if defects := sentences.known_defects(record):
+        items.append("; ".join(defects))
     items += _truncated(list(sentences.loss_causes(record)), 2, "causes", "")
     if unconfirmed := [fault.title for fault in record.faults if not fault.result.proven]:
         items.append(f"faults not confirmed: {', '.join(unconfirmed[:8])}")
@@ -116,7 +121,7 @@ def _effect(faults: list[FaultRecord]) -> str:
 
 def _first_example(anomaly: AnomalyFinding) -> ViolationExample | None:
     """Return the first example of a forbidden kind, or else of any kind."""
-    forbidden = [e for e in anomaly.examples if (e.kind or "") in (anomaly.forbidden_kinds or ())]
+    forbidden = [e for e in anomaly.examples if (e.kind or "") in anomaly.forbidden_kinds]
     return next(iter(forbidden or anomaly.examples), None)
 
 

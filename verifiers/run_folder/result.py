@@ -11,6 +11,7 @@ from harness.core.run_dir import SCHEMA, RunDir, canonical_json, write_atomicall
 from harness.core.verdict import Verdict
 from verifiers.run_folder.causes import LossCause, VerdictReason
 from verifiers.run_folder.old_sentences import old_loss_causes, old_reasons
+from verifiers.run_folder.run_info import SkippedStep
 
 VERDICT = "verdict.json"
 
@@ -76,6 +77,26 @@ class AnomalyFinding:
         """Whether the contract forbids at least one violation."""
         return self.ruling == "forbidden"
 
+    @property
+    def kinds_forbidden(self) -> tuple[str, ...]:
+        """The kinds that the contract forbids, also in old verdicts; "" means no kind."""
+        return (self.forbidden_kinds or tuple(self.kinds) or ("",)) if self.forbidden else ()
+
+    def examples_of(self, kind: str) -> list[ViolationExample]:
+        return [example for example in self.examples if (example.kind or "") == kind]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class DefectMatch:
+    """A known upstream defect that explains one forbidden kind of an anomaly."""
+
+    id: str
+    title: str
+    link: str
+    advice: str
+    anomaly: str
+    kind: str
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Counts:
@@ -138,6 +159,8 @@ class Report:
         loss_causes: the events that lost acknowledged records, the largest count first.
         fingerprints: ids of the forbidden findings, as `known.yaml` lists them. Empty in verdicts
             of releases that did not store them.
+        known_defects: the entries of the built-in catalogue that the violations match.
+        skipped_steps: the planned steps that were not started.
         anomalies: only those that were found, by name.
         situations: by name, how often each occurred, during which faults, and when first.
         checkers: "ran", "skipped", "could not run" or "crashed", by name.
@@ -171,6 +194,8 @@ class Report:
     reason_details: tuple[VerdictReason, ...] = ()
     loss_causes: tuple[LossCause, ...] = ()
     fingerprints: tuple[str, ...] = ()
+    known_defects: tuple[DefectMatch, ...] = ()
+    skipped_steps: tuple[SkippedStep, ...] = ()
 
     def loss_cause_of(self, example: ViolationExample) -> LossCause | None:
         """Return the cause that a lost record is attributed to, if any."""

@@ -7,7 +7,7 @@ look like English because released versions displayed them. Reword the labels, n
 import hashlib
 import re
 from collections import Counter
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, field
 from typing import Any
 
 from harness.core.contract import Contract
@@ -56,6 +56,7 @@ class Fingerprint:
         contract: the frozen key of the contract's class.
         explained_by: the frozen key of the cause.
         control: the scenario's name in a control run, else empty.
+        defects: the ids of the known defects that explain it in this run. It is not hashed.
     """
 
     anomaly: str
@@ -64,10 +65,11 @@ class Fingerprint:
     contract: str = ""
     explained_by: str = ""
     control: str = ""
+    defects: tuple[str, ...] = field(default=(), compare=False)
 
     @property
     def id(self) -> str:
-        """The anomaly's name and eight hexadecimal digits of a hash of all fields."""
+        """The anomaly's name and eight hexadecimal digits of a hash of the other fields."""
         key = " · ".join(
             part
             for part in (
@@ -89,6 +91,11 @@ class Fingerprint:
         control = f"control {self.control}" if self.control else ""
         labels = (_contract_label(self.contract), _label(self.explained_by))
         return " · ".join(filter(None, (anomaly, control, self.workload, *labels)))
+
+    @property
+    def matches(self) -> str:
+        """What to append to `text` if the catalogue explains the finding."""
+        return f" · matches {', '.join(self.defects)}" if self.defects else ""
 
     def document(self) -> dict[str, Any]:
         """Return the fingerprint as a JSON object."""
@@ -116,10 +123,12 @@ def fingerprints(
             contract=_contract_key(contract),
             explained_by=cause,
             control=control,
+            defects=tuple(
+                m.id for m in report.known_defects if (m.anomaly, m.kind) == (name, kind)
+            ),
         )
         for name, finding in report.anomalies.items()
-        if finding.forbidden
-        for kind in forbidden_kinds(finding)
+        for kind in finding.kinds_forbidden
         for cause in _cause_keys(report, finding, kind, origin_ns)
     ]
     return tuple(dict.fromkeys(with_repeats))
@@ -138,11 +147,6 @@ def fingerprint_ids(report: Report, run: RunInput) -> tuple[str, ...]:
         origin_ns=run.origin_ns,
     )
     return tuple(fingerprint.id for fingerprint in found)
-
-
-def forbidden_kinds(finding: AnomalyFinding) -> tuple[str, ...]:
-    """Return the kinds of a forbidden anomaly that the contract forbids; "" means no kind."""
-    return finding.forbidden_kinds or tuple(finding.kinds) or ("",)
 
 
 def contract_class(contract: Contract) -> str:
@@ -205,7 +209,7 @@ def _cause_keys(
 ) -> list[str]:
     if kind == "unexplained":
         return [_UNEXPLAINED]
-    examples = [example for example in finding.examples if (example.kind or "") == kind]
+    examples = finding.examples_of(kind)
     if keys := {_loss_key(cause) for cause in map(report.loss_cause_of, examples) if cause}:
         return sorted(keys)
     # A violation can coincide with a fault by chance, so use the fault that most of them met.

@@ -10,6 +10,7 @@ from typing import Any
 from pyspark.sql import DataFrame, SparkSession
 
 from harness.core.errors import HistoryUnreadable
+from verifiers.catalogue.matching import match_defects
 from verifiers.checks.execution import (
     FOUND,
     FOUND_SCHEMA,
@@ -348,6 +349,7 @@ class Verification:
                 replace(fault, felt=felt[fault.id].felt, signs=felt[fault.id].signs)
                 for fault in run.faults
             ),
+            skipped_steps=run.info.skipped_steps,
             situations=reached(events),
             adequacy={name: result.to_json() for name, result in rule_results.items()},
             checkers=checker_states(evidence)[0],
@@ -363,7 +365,11 @@ class Verification:
                 lanes.widest_gap,
             ),
         )
-        return replace(report, fingerprints=fingerprint_ids(report, run))
+        return replace(
+            report,
+            fingerprints=fingerprint_ids(report, run),
+            known_defects=match_defects(report, run),
+        )
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -13,7 +13,6 @@ from harness.core.markdown import escape
 from harness.core.run_dir import RunDir, canonical_json, write_atomically
 from harness.core.verdict import Verdict
 from verifiers.run_folder.result import Report
-from verifiers.verdict.fingerprint import forbidden_kinds
 
 MISSED = 0.1
 """The accepted probability of rejecting a candidate that reproduces as often as the base."""
@@ -58,7 +57,7 @@ class TargetFinding:
             raise UsageError(
                 f"{run_dir.path} has no forbidden {anomaly}; it has {', '.join(sorted(forbidden))}."
             )
-        return cls(anomaly=anomaly, kinds=frozenset(forbidden_kinds(forbidden[anomaly])))
+        return cls(anomaly=anomaly, kinds=frozenset(forbidden[anomaly].kinds_forbidden))
 
     def is_in(self, result: ScenarioResult) -> bool:
         """Return whether a run reproduced the finding."""
