@@ -12,7 +12,7 @@ on:
         description: "Version of Apache Kafka; empty: the default"
         default: ""
       seed:
-        description: "Draws the seeds of the runs; empty: a new one"
+        description: "Draws the seeds of the runs; empty: the number of this workflow run"
         default: ""
 
 permissions:
@@ -21,6 +21,10 @@ permissions:
 
 jobs:
   nightly:
+    strategy:
+      fail-fast: false
+      matrix:
+        shard: [1, 2]
     runs-on: ubuntu-latest
     timeout-minutes: 350
     steps:
@@ -41,29 +45,24 @@ jobs:
           path: runs/nights.jsonl
           key: nights-${{ github.run_id }}
           restore-keys: nights-
-      # The exit code is 0 only if every run is VALID, including the control.
+      # The exit code is 0 only if the control is VALID, and every other run is VALID or known.
       - name: kafka-chaos nightly
         env:
           BUDGET: ${{ inputs.budget || '60m' }}
           VERSION: ${{ inputs.kafka }}
-          SEED: ${{ inputs.seed }}
-          GH_TOKEN: ${{ github.token }}
+          # All shards of a night need the same seed.
+          SEED: ${{ inputs.seed || github.run_number }}
         run: |
-          .venv/bin/kafka-chaos nightly --budget "$BUDGET" --json \
-            --on-finish examples/github_issue.py \
-            ${VERSION:+--kafka "$VERSION"} ${SEED:+--seed "$SEED"} > nightly.json
-      - uses: actions/cache/save@v4
-        if: ${{ !cancelled() && hashFiles('runs/nights.jsonl') != '' }}
-        with:
-          path: runs/nights.jsonl
-          key: nights-${{ github.run_id }}-${{ github.run_attempt }}
+          .venv/bin/kafka-chaos nightly --budget "$BUDGET" --known builtin --json \
+            --seed "$SEED" --shard ${{ matrix.shard }}/${{ strategy.job-total }} \
+            ${VERSION:+--kafka "$VERSION"} > nightly.json
       - name: summary
         if: ${{ !cancelled() }}
         run: cat runs/*-nightly-*/summary.md >> "$GITHUB_STEP_SUMMARY"
       - uses: actions/upload-artifact@v4
         if: ${{ !cancelled() }}
         with:
-          name: night
+          name: shard-${{ matrix.shard }}
           # Following the link would upload the newest run twice.
           path: |
             nightly.json
@@ -71,7 +70,38 @@ jobs:
             !runs/latest
             !runs/latest/**
           if-no-files-found: warn
+          retention-days: 1
+
+  merge:
+    needs: nightly
+    if: ${{ !cancelled() }}
+    runs-on: ubuntu-latest
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-python@v5
+        with:
+          python-version: "3.11"
+          cache: pip
+          cache-dependency-path: pyproject.toml
+      - run: pip install .
+      - uses: actions/download-artifact@v4
+        with:
+          pattern: shard-*
+      - run: kafka-chaos index --known builtin shard-*/runs
+      - uses: actions/cache/save@v4
+        with:
+          path: runs/nights.jsonl
+          key: nights-${{ github.run_id }}-${{ github.run_attempt }}
+      - uses: actions/upload-artifact@v4
+        with:
+          name: night
+          path: runs/
           retention-days: 30
+      # One shard after another, so that a finding of several shards gets one issue.
+      - name: issues
+        env:
+          GH_TOKEN: ${{ github.token }}
+        run: for result in shard-*/nightly.json; do examples/github_issue.py < "$result"; done
 
   # Slow tests, random histories, mutants and benchmarks.
   tests:

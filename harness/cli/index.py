@@ -1,14 +1,33 @@
 """The `index` command."""
 
+from pathlib import Path
+from typing import Annotated
+
+import typer
+
 from harness.cli import console
 from harness.cli.options import DEFAULT_STORE, KnownFile, Store
 
+Sources = Annotated[
+    list[Path] | None,
+    typer.Argument(
+        metavar="[STORE]…",
+        show_default=False,
+        help="Other stores, such as those of shards, whose campaigns are first copied to --store.",
+    ),
+]
 
-def index(store: Store = DEFAULT_STORE, known: KnownFile = None) -> None:
-    """Regenerate index.html, the overview of a store's nightly campaigns."""
+
+def index(store: Store = DEFAULT_STORE, known: KnownFile = None, sources: Sources = None) -> None:
+    """Regenerate index.html, the overview of a store's nightly campaigns and searches."""
     from harness.campaigns.nightly.index_page import write_index
+    from harness.campaigns.nightly.merge import merge_stores
     from harness.campaigns.nightly.run_log import read_nights
+    from harness.campaigns.nightly.shard_groups import join_shards
     from harness.cli.known_file import known_findings
 
     findings = known_findings(known)
-    console.say(f"page: {write_index(store, read_nights(store), known=findings)}")
+    if sources:
+        console.say(f"new folders copied to {store}: {merge_stores(sources, store):,}")
+    runs = join_shards(list(read_nights(store)))
+    console.say(f"page: {write_index(store, runs, known=findings)}")

@@ -6,7 +6,8 @@ from datetime import UTC, date, datetime
 from pathlib import Path
 from typing import Any
 
-from harness.campaigns.nightly.known_findings import Known, KnownFindings
+from harness.campaigns.nightly.known_findings import KnownFindings
+from harness.campaigns.shared.accepted_findings import Known
 from harness.configuration.yaml_file import Mistake, Place, YamlFile, nearest, read_yaml, reject
 from harness.core.errors import UsageError
 from harness.core.scenario import SCENARIOS
@@ -14,6 +15,8 @@ from verifiers.verdict.fingerprint import CONTROL_PREFIX
 
 DEFAULT = Path("known.yaml")
 """Used if it exists and no other file is named."""
+BUILTIN = "builtin"
+"""Stands for the catalogue of upstream defects, in `--known` and as an entry of the file."""
 
 _FIELDS = ("fingerprint", "why", "link", "versions", "until")
 _REQUIRED = ("fingerprint", "why")
@@ -21,18 +24,27 @@ _FINGERPRINT = re.compile(r"[\w-]+-[0-9a-f]{8}")
 
 
 def known_findings(path: Path | None) -> KnownFindings:
-    """Return today's known findings from `path`, or from ./known.yaml if `path` is None."""
+    """Return today's known findings from `path`; for None or `builtin`, from ./known.yaml."""
     today = datetime.now(UTC).date()
-    if path is None and not DEFAULT.is_file():
-        return KnownFindings(today=today)
-    return KnownFindings(entries=read_known(path or DEFAULT), today=today)
+    builtin = path == Path(BUILTIN)
+    if path is None or builtin:
+        if not DEFAULT.is_file():
+            return KnownFindings(today=today, builtin=builtin)
+        path = DEFAULT
+    entries, lists_builtin = _read(path)
+    return KnownFindings(entries=entries, today=today, builtin=builtin or lists_builtin)
 
 
 def read_known(path: Path) -> tuple[Known, ...]:
     """Return the entries of a file; raise UsageError with one line per mistake."""
+    return _read(path)[0]
+
+
+def _read(path: Path) -> tuple[tuple[Known, ...], bool]:
+    """Return the entries of a file, and whether it also lists `builtin`."""
     file = read_yaml(path, what="file of known findings")
     if file.document is None:
-        return ()
+        return (), False
     if not isinstance(file.document, list):
         reject(
             path, [file.mistake((), "The file must be a list of entries, each starting with -.")]
@@ -40,6 +52,8 @@ def read_known(path: Path) -> tuple[Known, ...]:
     entries: list[Known] = []
     mistakes: list[Mistake] = []
     for number, given in enumerate(file.document):
+        if given == BUILTIN:
+            continue
         errors = _entry_mistakes(file, given, number)
         if not errors:
             try:
@@ -47,14 +61,14 @@ def read_known(path: Path) -> tuple[Known, ...]:
             except UsageError as error:
                 errors = [file.mistake((number, "versions"), str(error))]
         mistakes += errors
-    seen = [str(each.get("fingerprint")) for each in file.document if isinstance(each, dict)]
+    seen = [str(e.get("fingerprint") if isinstance(e, dict) else e) for e in file.document]
     mistakes += [
         file.mistake((number, "fingerprint"), f"{name} is listed twice.")
         for number, name in enumerate(seen)
-        if name in seen[:number] and not mistakes
+        if name in seen[:number] and name != BUILTIN and not mistakes
     ]
     reject(path, mistakes)
-    return tuple(entries)
+    return tuple(entries), BUILTIN in file.document
 
 
 def _entry_mistakes(file: YamlFile, given: Any, number: int) -> list[Mistake]:  # noqa: ANN401 (what the file holds)

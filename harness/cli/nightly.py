@@ -12,6 +12,7 @@ from harness.cli.options import (
     DEFAULT_STORE,
     Client,
     Duration,
+    JobCount,
     Json,
     Kafka,
     KafkaDist,
@@ -19,6 +20,7 @@ from harness.cli.options import (
     Master,
     Resume,
     Seed,
+    ShardName,
     Store,
     WorkloadName,
     new_seed,
@@ -70,6 +72,8 @@ def nightly(
         ),
     ] = None,
     as_json: Json = False,
+    jobs: JobCount = None,
+    shard: ShardName = None,
 ) -> None:
     """Run a control, then a matrix of experiments until the time budget is spent."""
     from harness.campaigns.nightly.campaign import (
@@ -84,6 +88,11 @@ def nightly(
 
     findings = known_findings(known)
     command = parse_command(on_finish)
+    if shard is not None and seed is None and not resume:
+        raise UsageError(
+            "--shard needs --seed: give every shard of one night the same seed, by which `index` "
+            "recognises them."
+        )
     # Without a seed, --resume accepts a campaign with any seed.
     seed = new_seed() if seed is None and not resume else seed
     night: NightlySettings
@@ -109,7 +118,9 @@ def nightly(
             duration_s=duration_s,
             seed=seed,
         )
-    with campaign_session(store=store, resume=resume, master=master, budget=budget) as session:
+    with campaign_session(
+        store=store, resume=resume, master=master, budget=budget, jobs=jobs, shard=shard
+    ) as session:
         try:
             summary = with_own_default_kafka(
                 session, partial(run_nightly, night, known=findings, keeps_all=keep == "all")

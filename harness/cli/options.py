@@ -68,8 +68,26 @@ KnownFile = Annotated[
     Path | None,
     option(
         "--known",
-        metavar="FILE",
-        help="Known findings, which do not affect the result. Default: known.yaml, if it exists.",
+        metavar="FILE|builtin",
+        help="Known findings, which do not affect the result. Default: known.yaml, if it exists. "
+        "builtin adds the catalogue of upstream defects to that default; see `list defects`.",
+    ),
+]
+JobCount = Annotated[
+    int | None,
+    option(
+        "--jobs",
+        min=1,
+        max=64,
+        help="Clusters to run at once. Default: one for every 4 cores and 8 GiB of memory.",
+    ),
+]
+ShardName = Annotated[
+    str | None,
+    option(
+        "--shard",
+        metavar="I/N",
+        help="Run part I of a campaign that N machines share. `index` merges their stores.",
     ),
 ]
 Keep = Annotated[

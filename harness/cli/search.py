@@ -1,5 +1,7 @@
 """The `search` command."""
 
+from collections.abc import Callable
+from pathlib import Path
 from typing import Annotated, Any, Literal
 
 import typer
@@ -7,10 +9,12 @@ import typer
 from harness.cli import console
 from harness.cli.options import (
     DEFAULT_STORE,
+    JobCount,
     Json,
     Keep,
     Master,
     Resume,
+    ShardName,
     Store,
     experiments,
     new_seed,
@@ -18,8 +22,11 @@ from harness.cli.options import (
 from harness.cli.session import campaign_session, end
 from harness.cli.settings import Flags, option, scenario_of
 from harness.core.errors import UsageError
+from harness.core.progress import Say
+from harness.core.scenario import Scenario
+from harness.core.workload import WORKLOADS
 
-_SCENARIO = "search"
+_ALL = "all"
 
 
 @experiments
@@ -50,17 +57,35 @@ def search(
     store: Store = DEFAULT_STORE,
     master: Master = None,
     as_json: Json = False,
+    known: Annotated[
+        Path | None,
+        option(
+            "--known",
+            metavar="FILE|builtin",
+            help="Known findings, which are not repeated and do not affect the result. builtin is "
+            "the catalogue of upstream defects, plus known.yaml if it exists.",
+        ),
+    ] = None,
+    jobs: JobCount = None,
+    shard: ShardName = None,
 ) -> None:
-    """Search for failures with short runs that randomise settings, faults and load."""
-    from harness.campaigns.search.campaign import Search, SearchSummary, run_search
+    """Search for failures with short runs that randomise settings, faults and load.
+
+    --workload all rotates through the workloads that the Kafka version supports.
+    """
+    from harness.campaigns.search.campaign import SCENARIO, Search, run_search
+    from harness.campaigns.search.summary import SearchSummary
+    from harness.campaigns.shared.accepted_findings import AcceptedFindings
     from harness.campaigns.shared.campaign import Session, with_own_default_kafka
     from harness.campaigns.shared.resume import on_default_kafka
+    from harness.cli.known_file import known_findings
     from harness.machine.versions import reject_unknown_versions
     from verifiers.checks.checker import CHECKERS
     from verifiers.oracle.table import rules_for
 
-    flags: dict[str, Any] = {**given, "scenario": given["scenario"] or _SCENARIO}
+    flags: dict[str, Any] = {**given, "scenario": given["scenario"] or SCENARIO}
     seed = new_seed() if given["seed"] is None else given["seed"]
+    findings = AcceptedFindings() if known is None else known_findings(known)
     wanted = frozenset(word.strip() for word in (stop_at or "").split(",") if word.strip())
     for entry in wanted:
         anomaly, _, kind = entry.removesuffix(")").partition("(")
@@ -78,7 +103,8 @@ def search(
 
     def start(session: Session) -> SearchSummary:
         make = on_default_kafka(scenario_of, session.default_kafka)
-        first = make(flags, None)
+        workloads = _workloads(flags, make) if flags["workload"] == _ALL else []
+        first = make({**flags, "workload": workloads[0]} if workloads else flags, None)
         reject_unknown_versions(first.cluster, first.client, say=session.progress.say)
         campaign = Search(
             make=make,
@@ -88,12 +114,43 @@ def search(
             draws=settings == "drawn",
             stop_at_first=stop_at_first,
             stop_at=wanted,
+            known=findings,
+            workloads=workloads,
         )
+        if campaign.swarms:
+            campaign.failed_checks = _failed_checks(first, session.progress.say)
         return run_search(campaign, session)
 
     with campaign_session(
-        store=store, resume=resume, master=master, keep_cluster=keep_cluster, budget=budget
-    ) as session:
+        store=store, resume=resume, master=master, keep_cluster=keep_cluster, budget=budget,
+        jobs=jobs, shard=shard,
+    ) as session:  # fmt: skip
         summary = with_own_default_kafka(session, start)
     console.print_lines(summary.lines())
     end(session, summary.document(), summary.verdict.exit_code, as_json=as_json)
+
+
+def _workloads(flags: Flags, make: Callable[[Flags, None], Scenario]) -> list[str]:
+    """Return the workloads with clients that can run with these flags; raise UsageError if none."""
+    usable, errors = [], []
+    for name in WORKLOADS:
+        try:
+            scenario = make({**flags, "workload": name}, None)
+        except UsageError as error:
+            errors.append(error)
+        else:
+            usable += [name] if scenario.workload.clients(scenario.contract) else []
+    if not usable:
+        raise errors[-1]
+    return usable
+
+
+def _failed_checks(scenario: Scenario, say: Say) -> list[str]:
+    """Return the mechanisms of the swarm's faults that this machine lacks."""
+    from harness.campaigns.search.swarm import checks_of_swarm
+    from harness.machine.agent_check import failed_checks
+
+    failed = failed_checks(checks_of_swarm(scenario), say=say)
+    for name, error in failed.items():
+        say(f"The search leaves out the faults that need {name}: {error}")
+    return list(failed)

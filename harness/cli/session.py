@@ -24,18 +24,25 @@ def campaign_session(
     master: str | None,
     keep_cluster: Literal["never", "failed", "always"] = "never",
     budget: str | None = None,
+    jobs: int | None = 1,
+    shard: str | None = None,
 ) -> "Iterator[Session]":
     """Yield a session that prints its progress and stops on Ctrl-C or SIGTERM.
 
-    `budget` is a duration such as "20m"; None means no limit.
+    `budget` is a duration such as "20m"; None means no limit. With `jobs` None, the machine's
+    size decides.
     """
     from harness.campaigns.shared.campaign import Session
+    from harness.campaigns.shared.jobs import default_jobs
+    from harness.campaigns.shared.shard import Shard
 
+    part = Shard.parse(shard)
     budget_s = None if budget is None else parse_duration_s(budget)
     with stoppable() as stop, console.live_progress() as progress:
         yield Session(
             store=store, resume=resume, master=master, keep_cluster=keep_cluster,
-            progress=progress, stop=stop, budget_s=budget_s,
+            progress=progress, stop=stop, budget_s=budget_s, jobs=jobs or default_jobs(),
+            shard=part,
         )  # fmt: skip
 
 

@@ -26,14 +26,18 @@ def try_agent(agent_image: str, victim_image: str) -> str:
 
 def require_checks(names: Collection[str], *, say: Say) -> None:
     """Raise EnvironmentBroken unless these optional checks of the agent pass."""
-    if names:
-        output = _self_check(ensure_agent_image(say=say), base_image(), only=sorted(names))
-        for check in _checks_in(output):
-            if check["error"]:
-                raise EnvironmentBroken(
-                    f"This machine cannot inject the chosen faults, because it lacks "
-                    f"{check['name']}: {check['error']}"
-                )
+    for name, error in failed_checks(names, say=say).items():
+        raise EnvironmentBroken(
+            f"This machine cannot inject the chosen faults, because it lacks {name}: {error}"
+        )
+
+
+def failed_checks(names: Collection[str], *, say: Say) -> dict[str, str]:
+    """Return the error of each of these optional checks that fails. Other names are ignored."""
+    if not names:
+        return {}
+    output = _self_check(ensure_agent_image(say=say), base_image(), only=sorted(names))
+    return {check["name"]: check["error"] for check in _checks_in(output) if check["error"]}
 
 
 def _self_check(agent_image: str, victim_image: str, only: list[str] | None = None) -> bytes:

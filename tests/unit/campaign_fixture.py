@@ -32,6 +32,8 @@ class Machine:
         self.report: Callable[[Runner], Report | KafkaChaosError] = lambda runner: report(runner)
         self.reports: dict[str, Report | KafkaChaosError] = {}
         monkeypatch.setattr(Runner, "execute", lambda runner: self.record_run(runner))
+        monkeypatch.setattr("harness.machine.agent_check.failed_checks", lambda *_, **__: {})
+        monkeypatch.setattr("harness.campaigns.shared.jobs.default_jobs", lambda: 1)
         self.queue = Queue(self)
         monkeypatch.setattr(
             "harness.campaigns.shared.campaign.VerificationQueue", lambda _: self.queue

@@ -6,12 +6,13 @@ import sys
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
-from itertools import count, islice
+from itertools import islice
 from pathlib import Path
 from typing import Any
 
 import pytest
 
+from harness.campaigns.shared.budget import time_needed_s
 from harness.campaigns.shared.campaign import (
     Campaign,
     Cell,
@@ -19,7 +20,6 @@ from harness.campaigns.shared.campaign import (
     open_folder,
     run_campaign,
     runs_in,
-    time_needed_s,
 )
 from harness.campaigns.shared.scenario_result import ScenarioResult, scenario_cell
 from harness.campaigns.shared.verification_queue import VerificationQueue, _verify_in_worker
@@ -200,14 +200,16 @@ def test_what_could_not_be_healed_or_cannot_be_ends_everything(
 
 
 def test_no_run_is_begun_that_would_not_be_judged_within_the_budget(
-    machine: Machine, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    machine: Machine, tmp_path: Path, instant_time: list[float]
 ) -> None:
-    now = count(0, 10)  # seconds that pass between two looks at the clock
-    monkeypatch.setattr("harness.campaigns.shared.campaign.time.monotonic", lambda: next(now))
+    def take(_: object) -> None:
+        instant_time[0] += 40
+
+    machine.during = take
 
     spend(Session(store=tmp_path, budget_s=150), cells(50))
 
-    assert 1 < len(machine.runners) < 5
+    assert len(machine.runners) == 3
 
 
 def test_one_run_that_took_long_does_not_end_a_campaign_before_its_time(

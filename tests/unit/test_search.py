@@ -236,7 +236,9 @@ def test_a_search_without_a_find_shows_something_once_a_run_is_valid(
 
 
 def test_runs_share_a_cluster_and_have_settings_of_their_own() -> None:
-    cells = list(islice(search().cells(), 12))
+    looked = search()
+    looked.flags = {**looked.flags, "faults": "broker_kill"}
+    cells = list(islice(looked.cells(), 12))
 
     topics = {str(cell.run.topics()[0].name) for cell in cells}
     clusters = {cell.run.cluster for cell in cells}

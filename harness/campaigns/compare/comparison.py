@@ -383,7 +383,7 @@ def _findings(
         kinds = {group_of(run) for run in showing}
         share_a, share_b = _shares(a, b, group_of, showing, kinds & set(shared) or kinds)
         in_b = [run for run in b.conclusive if fingerprint in run.fingerprints]
-        is_known = bool(in_b) and all(known.of(fingerprint, kafka=run.kafka) for run in in_b)
+        is_known = bool(in_b) and all(known.in_run(fingerprint, run) for run in in_b)
         rows.append(
             AnomalyShares(
                 id=fingerprint.id,

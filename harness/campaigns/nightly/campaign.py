@@ -18,8 +18,8 @@ from harness.campaigns.nightly.known_findings import KnownFindings, gaps_of_nigh
 from harness.campaigns.nightly.prune import is_passing, prune_run
 from harness.campaigns.nightly.run_log import CONTROL, NightLog, NightRun, read_nights
 from harness.campaigns.nightly.run_titles import title
+from harness.campaigns.nightly.shard_groups import join_shards
 from harness.campaigns.shared.campaign import (
-    SEED_RANGE,
     Campaign,
     Cell,
     Session,
@@ -39,6 +39,7 @@ from harness.campaigns.shared.repetitions import (
     with_repetitions,
 )
 from harness.campaigns.shared.scenario_result import ScenarioResult, scenario_cell, tally_of
+from harness.campaigns.shared.shard import WHOLE, Shard
 from harness.campaigns.shared.time_spent import TimeSpent
 from harness.configuration.overrides import DEFAULT_SCENARIO, Overrides, configure
 from harness.core.distribution import read_distribution
@@ -71,7 +72,9 @@ class NightlySettings(Protocol):
     def with_default_kafka(self, version: str) -> "NightlySettings":
         """Return a copy whose runs use `version` unless they name one."""
 
-    def cells(self, before: Sequence[NightRun] = ()) -> Iterator[Cell[ScenarioResult]]:
+    def cells(
+        self, before: Sequence[NightRun] = (), shard: Shard = WHOLE
+    ) -> Iterator[Cell[ScenarioResult]]:
         """Yield runs endlessly, the control first. `before` are the runs of earlier campaigns."""
 
 
@@ -114,14 +117,16 @@ class Night:
     def with_default_kafka(self, version: str) -> "Night":
         return replace(self, kafka=self.kafka or version)
 
-    def cells(self, before: Sequence[NightRun] = ()) -> Iterator[Cell[ScenarioResult]]:
+    def cells(
+        self, before: Sequence[NightRun] = (), shard: Shard = WHOLE
+    ) -> Iterator[Cell[ScenarioResult]]:
         """Yield the control, then cycle through the contracts with new seeds."""
         del before  # Every campaign covers all six contracts.
         random = Random(self.seed)  # noqa: S311 (a schedule, not a secret)
-        contracts = cycle(self.contracts())
+        contracts = cycle(shard.part_of(self.contracts()))
         for number in count(1):
             contract = {"acks": "1", "min_isr": 2} if number == 1 else next(contracts)
-            yield self._cell(number, contract, random.randrange(SEED_RANGE))
+            yield self._cell(number, contract, shard.next_seed(random))
 
     def _cell(
         self, number: int, contract: Mapping[str, Any], seed: int, again: int | None = None
@@ -258,6 +263,7 @@ class NightSummary:
             f"{'known' if finding.known else finding.state} finding {finding.fingerprint.id} "
             f"(forbidden by the contract) in {finding.tonight:,} run{'s' * (finding.tonight != 1)}"
             f"{self._reproduced(finding.fingerprint)}: {finding.fingerprint.text}"
+            f"{finding.fingerprint.matches}"
             for finding in self.findings
             if finding.tonight
         ]
@@ -330,16 +336,20 @@ def run_nightly(
     settings: dict[str, Any] = {
         "schema": SCHEMA,
         "default_kafka": session.default_kafka,
+        "shard": session.shard.setting,
         **night.asked(),
     }
     if night.seed is None:
         del settings["seed"]
-    folder = open_folder(session, _FOLDER.format(seed=settings.get("seed", "*")), settings)
+    name = _FOLDER.format(seed=settings.get("seed", "*")) + session.shard.suffix
+    folder = open_folder(session, name, settings)
     seed = int(stored_settings(folder)["seed"])
     earlier = runs_in(folder)
     begin = time.monotonic()
     log = NightLog(folder.parent, folder.name)
-    before = [run for run in read_nights(folder.parent) if run.night < folder.name]
+    before = join_shards(
+        [run for run in read_nights(folder.parent) if run.night < folder.name], only_complete=True
+    )
     pruned = set[str]()
     verified: list[ScenarioResult] = []
 
@@ -357,14 +367,16 @@ def run_nightly(
             before=before, known=known, state=state,
         )  # fmt: skip
 
+    seeded = night.with_seed(seed).with_default_kafka(session.default_kafka)
     campaign = Campaign(
         cells=with_repetitions(
-            night.with_seed(seed).with_default_kafka(session.default_kafka).cells(before),
+            seeded.cells(before, session.shard),
             results=lambda: verified,
             is_wanted=lambda run: run.verdict is Verdict.INVALID and not known.covers(run),
         ),
         read=ScenarioResult.read,
         summarize=summarize,
+        shortens_runs=True,
     )
     try:
         summary = run_campaign(campaign, folder, session)

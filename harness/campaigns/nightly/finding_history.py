@@ -5,8 +5,9 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any, Literal
 
-from harness.campaigns.nightly.known_findings import Known, KnownFindings
+from harness.campaigns.nightly.known_findings import KnownFindings
 from harness.campaigns.nightly.run_log import NightRun, conclusive_nights
+from harness.campaigns.shared.accepted_findings import Known
 from harness.core.version import numbers
 from verifiers.verdict.fingerprint import Fingerprint
 
@@ -28,7 +29,7 @@ class NightFinding:
         runs: all runs that showed it, newest first; `tonight` counts those of the latest campaign.
         recent_nights: the number of recent campaigns; `seen_in` counts those that showed it. One
             that did not end, or verified only controls, counts only if it showed the finding.
-        known: the known.yaml entry that covers it, if any.
+        known: the entry of known.yaml or of the catalogue that covers it, if any.
     """
 
     fingerprint: Fingerprint
@@ -82,7 +83,7 @@ def findings_of(
         seen = {run.night for run in showing}
         recent = sorted(conclusive | seen)[-RECENT_NIGHTS:]
         finding = NightFinding(
-            fingerprint=fingerprint,
+            fingerprint=next(f for f in ordered[0].result.fingerprints if f == fingerprint),
             state=_state(seen, recent, night),
             runs=ordered,
             tonight=sum(run.night == night for run in showing),
@@ -107,7 +108,7 @@ def _state(seen: set[str], recent: Sequence[str], night: str) -> State:
 def _known(
     fingerprint: Fingerprint, ordered: Sequence[NightRun], known: KnownFindings, night: str
 ) -> Known | None:
-    """Return the finding's entry, or None if it does not cover every version seen tonight."""
+    """Return the finding's entry, or None unless every run with it tonight is covered."""
     tonight = [run for run in ordered if run.night == night] or ordered[:1]
-    entries = [known.of(fingerprint, kafka=run.result.kafka) for run in tonight]
+    entries = [known.in_run(fingerprint, run.result) for run in tonight]
     return entries[0] if all(entries) else None

@@ -11,6 +11,8 @@ from markupsafe import Markup
 from harness.campaigns.nightly.finding_history import NightFinding, State, findings_of
 from harness.campaigns.nightly.known_findings import KnownFindings, gaps_of_night
 from harness.campaigns.nightly.run_log import NIGHTS, NightRun, nights_of
+from harness.campaigns.nightly.search_rows import search_rows
+from harness.campaigns.nightly.shard_groups import missing_shard_notes
 from harness.campaigns.nightly.sparklines import Point, sparkline
 from harness.campaigns.shared.pages import render
 from harness.campaigns.shared.scenario_result import tally_of
@@ -26,6 +28,7 @@ LOOKS_BACK = 30
 """The number of campaigns on the page, including the latest."""
 _MAX_CARDS = 60
 _MAX_RUN_LINKS = 5
+_MAX_SEARCH_FINDINGS = 10
 _MAX_TEXT_LENGTH = 400
 
 _MEANINGS: dict[State, str] = {
@@ -45,6 +48,7 @@ class NightRow:
     """
 
     name: str
+    folders: Sequence[str]
     verdict: Verdict
     runs: str
     under_fault: float | None
@@ -103,14 +107,17 @@ class Index:
     def _row(self, night: str, findings: int) -> NightRow:
         runs = self._runs_of(night)
         results, state = [run.result for run in runs], runs[-1].night_state
+        missing = missing_shard_notes(runs[-1].missing_shards)
+        verdict = self.known.verdict_of_night(results, state)
         return NightRow(
             name=night,
-            verdict=self.known.verdict_of_night(results, state),
+            folders=sorted({run.folder or night for run in runs}),
+            verdict=Verdict.merge([verdict, Verdict.UNKNOWN]) if missing else verdict,
             runs=tally_of(results),
             under_fault=_under_fault(runs),
             acked_per_s=_acked_per_s(runs),
             findings=findings,
-            gaps=gaps_of_night(results, state),
+            gaps=[*missing, *gaps_of_night(results, state)],
         )
 
     def _runs_of(self, night: str) -> list[NightRun]:
@@ -219,13 +226,16 @@ def write_index(store: Path, runs: Iterable[NightRun], *, known: KnownFindings) 
     The page is self-contained, and its size does not grow with the number of campaigns.
     """
     index = Index(runs=list(runs), known=known)
-    if not index.runs:
+    searches = search_rows(store, known, limit=LOOKS_BACK)
+    if not index.runs and not searches:
         raise UsageError(
             f"There are no nightly runs in {store / NIGHTS}. Run `kafka-chaos nightly` first."
         )
     page = render(
         "index.html.j2",
         index=index,
+        searches=searches,
+        most_findings=_MAX_SEARCH_FINDINGS,
         meanings=_MEANINGS,
         most_runs=_MAX_RUN_LINKS,
         looks_back=LOOKS_BACK,

@@ -30,12 +30,15 @@ class NightRun:
     """One run of a nightly campaign: one line of nights.jsonl.
 
     `night` is the name of the campaign's folder, which starts with its start time. Lines written by
-    older releases have no `night_state` and count as ENDED.
+    older releases have no `night_state` and count as ENDED. `folder` and `missing_shards` are
+    not stored: they are set when the shards of a campaign are joined under one name.
     """
 
     night: str
     result: ScenarioResult
     night_state: CampaignState = CampaignState.ENDED
+    folder: str = ""
+    missing_shards: tuple[int, ...] = ()
 
     @property
     def key(self) -> tuple[str, str, str]:
@@ -149,7 +152,9 @@ def conclusive_nights(runs: Sequence[NightRun]) -> set[str]:
     return {
         run.night
         for run in runs
-        if run.night_state is CampaignState.ENDED and verifies_a_combination(run.result)
+        if run.night_state is CampaignState.ENDED
+        and not run.missing_shards
+        and verifies_a_combination(run.result)
     }
 
 

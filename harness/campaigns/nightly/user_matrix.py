@@ -12,11 +12,12 @@ from typing import Any
 from harness.campaigns.nightly.run_log import CONTROL, FROM_MATRIX, NightRun, nights_of
 from harness.campaigns.nightly.run_titles import flag_text, format_settings, title
 from harness.campaigns.nightly.weighted_rotation import WeightedRotation
-from harness.campaigns.shared.campaign import RUNS_PER_CLUSTER, SEED_RANGE, Cell, key_of
+from harness.campaigns.shared.campaign import RUNS_PER_CLUSTER, Cell, key_of
 from harness.campaigns.shared.rarity import rarity_weights
 from harness.campaigns.shared.repetitions import numbered, topic_of
 from harness.campaigns.shared.resume import on_default_kafka, plain
 from harness.campaigns.shared.scenario_result import ScenarioResult, scenario_cell
+from harness.campaigns.shared.shard import WHOLE, Shard
 from harness.configuration.overrides import SCHEDULE_FLAGS
 from harness.core.errors import UsageError
 from harness.core.input_limits import check_combinations
@@ -188,25 +189,29 @@ class NightMatrix:
             lines.append(f"skipped {len(left_out):,} of {total:,} combinations{where}: {reason}")
         return lines
 
-    def cells(self, before: Sequence[NightRun] = ()) -> Iterator[Cell[ScenarioResult]]:
+    def cells(
+        self, before: Sequence[NightRun] = (), shard: Shard = WHOLE
+    ) -> Iterator[Cell[ScenarioResult]]:
         """Yield one control per cluster configuration, then combinations by weight, endlessly.
 
         Three consecutive runs share a cluster. Combinations that earlier campaigns (`before`) did
         not get to come first, and those whose runs reached rare situations weigh more.
         """
         combinations, _ = self.combinations()
+        if shard.count > 1:
+            # Each cluster configuration costs a shard one control, so it is not split up.
+            combinations.sort(key=lambda entry: _cluster_of(self._resolved(entry[0])))
+            combinations = list(shard.part_of(combinations))
         random = Random(self.seed)  # noqa: S311 (a schedule, not a secret)
         resolved = [self._resolved(flags) for flags, _ in combinations]
-        clusters = [
-            tuple(flag_text(whole.get(name)) for name in _CLUSTER_SETTINGS) for whole in resolved
-        ]
+        clusters = [_cluster_of(whole) for whole in resolved]
         numbers = count(1)
         for cluster in dict.fromkeys(clusters):
             first = clusters.index(cluster)
             common = {n: v for n, v in resolved[first].items() if n in _CONTROL_KEEPS}
             control = {**common, "scenario": CONTROL, "acks": "1", "min_isr": 2}
             recorded = {n: v for n, v in combinations[first][0].items() if n in _CLUSTER_SETTINGS}
-            seed = random.randrange(SEED_RANGE)
+            seed = shard.next_seed(random)
             # A control's anomaly is expected, so the run is never repeated.
             yield replace(self._cell(next(numbers), control, CONTROL, recorded, seed), again=None)
         earlier_runs, rarity = _history_weights(combinations, before)
@@ -225,7 +230,7 @@ class NightMatrix:
                 scenario = recorded.pop("scenario", self.common.get("scenario"))
                 if scenario == CONTROL:
                     recorded[FROM_MATRIX] = True
-                seed = random.randrange(SEED_RANGE)
+                seed = shard.next_seed(random)
                 yield self._cell(next(numbers), resolved[number], scenario, recorded, seed)
 
     def _cell(
@@ -251,6 +256,10 @@ class NightMatrix:
             shares_cluster=True,
             again=partial(self._cell, number, flags, name, recorded, seed),
         )
+
+
+def _cluster_of(flags: Flags) -> tuple[str, ...]:
+    return tuple(flag_text(flags.get(name)) for name in _CLUSTER_SETTINGS)
 
 
 def _history_weights(

@@ -129,7 +129,7 @@ def pair_probabilities(flags: Flags, user_flags: Flags, *, kafka: str) -> dict[s
     shares = {}
     for sample in _supported(run_samples(user_flags.get("workload")), _version(kafka)):
         if user_flags.get(sample.name) is None:
-            values, value = sample.values, flags[sample.name]
+            values, value = sample.values, flags.get(sample.name)
             shares[f"{sample.name}={value}"] = max(1, values.count(value)) / len(values)
     return {f"{a} and {b}": shares[a] * shares[b] for a, b in combinations(shares, 2)}
 

@@ -6,23 +6,25 @@ killed campaign can be resumed.
 
 import json
 import logging
+import math
 import threading
-import time
 from collections.abc import Callable, Iterable, Mapping, Sequence, Sized
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from pathlib import Path
-from statistics import median
 from typing import Any, Generic, Protocol, TypeVar
 
+from harness.campaigns.shared.budget import Budget
 from harness.campaigns.shared.campaign_state import CampaignState
+from harness.campaigns.shared.jobs import Jobs
 from harness.campaigns.shared.resume import (
     NothingToResume,
     Settings,
     default_kafka_of,
     has_settings,
 )
+from harness.campaigns.shared.shard import WHOLE, Shard
 from harness.campaigns.shared.verification_queue import Interpret, VerificationQueue
 from harness.cluster import cleanup
 from harness.cluster.pool import ClusterPool
@@ -52,8 +54,6 @@ log = logging.getLogger(__name__)
 _SETTINGS, _EXECUTED, _OWNER = "matrix.json", "made.jsonl", "owner"
 RESULTS = "runs.jsonl"
 _MAX_BACKOFF_S = 30.0
-SEED_RANGE = 1_000_000
-"""The upper bound for run seeds, which keeps them short enough to type."""
 RUNS_PER_CLUSTER = 3
 """The number of consecutive sampled runs that share a cluster."""
 
@@ -141,6 +141,8 @@ class Campaign(Generic[R, S]):
         is_over: checked after each result; True starts no further run.
         is_last: checked as soon as a result exists; True also stops the run in progress.
         waits: verify each run before choosing the next, which depends on the result.
+        shortens_runs: give each run a deadline, so that a slow one cannot exceed the budget.
+        shortest_run_s: see `Budget`.
     """
 
     cells: Iterable[Cell[R]]
@@ -150,6 +152,8 @@ class Campaign(Generic[R, S]):
     is_over: Callable[[], bool] = lambda: False
     is_last: Callable[[R], bool] = lambda _: False
     waits: bool = False
+    shortens_runs: bool = False
+    shortest_run_s: float = math.inf
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -163,6 +167,8 @@ class Session:
         budget_s: after the first run, start another only if a run of median duration would be
             verified within this time. None means no limit.
         default_kafka: the version for runs that name none.
+        jobs: the number of runs at a time.
+        shard: this machine's part of a search or a nightly campaign.
     """
 
     store: Path
@@ -173,6 +179,8 @@ class Session:
     stop: threading.Event = field(default_factory=threading.Event)
     budget_s: float | None = None
     default_kafka: str = DEFAULT_KAFKA
+    jobs: int = 1
+    shard: Shard = WHOLE
 
 
 def with_own_default_kafka(session: Session, start: Callable[[Session], T]) -> T:
@@ -242,6 +250,11 @@ def runs_in(folder: Path) -> frozenset[str]:
     return frozenset(str(line.get("run")) for line in read_lines(folder / _EXECUTED))
 
 
+def executed_in(folder: Path) -> list[dict[str, Any]]:
+    """Return the settings of the cells that a campaign has executed, including stopped ones."""
+    return [line["settings"] for line in read_lines(folder / _EXECUTED)]
+
+
 def _remove_leftovers(folder: Path, session: Session) -> None:
     owner_file = folder / _OWNER
     if not owner_file.is_file():
@@ -270,7 +283,7 @@ def run_campaign(campaign: Campaign[R, S], folder: Path, session: Session) -> S:
     runs = _Runs(campaign, folder, session)
     try:
         runs.execute_missing()
-        runs.pool.close(say=session.progress.say)
+        runs.jobs.close(say=session.progress.say)
         runs.take_results(leave=0)
     except BaseException:
         runs.abandon()
@@ -286,7 +299,7 @@ class _Runs(Generic[R, S]):
 
     def __init__(self, campaign: Campaign[R, S], folder: Path, session: Session) -> None:
         self._campaign, self._folder, self._session = campaign, folder, session
-        self.pool = ClusterPool(keeps=True)
+        self.jobs: Jobs[Cell[R]] = Jobs(session.jobs)
         self._stop = StopOf(session.stop)
         self._queue: VerificationQueue[tuple[Cell[R], float], R] = VerificationQueue(session.master)
         executed, self._executed_journal = _reopen(folder / _EXECUTED)
@@ -298,8 +311,7 @@ class _Runs(Generic[R, S]):
         self._stopped = [result for result in verified if result.stopped]
         self._unverified: dict[str, Cell[R]] = {}
         self._order: dict[str, int] = {}
-        self._runs_s: list[float] = []
-        self._verifications_s: list[float] = []
+        self._budget = Budget(total_s=session.budget_s, shortest_run_s=campaign.shortest_run_s)
 
     def write_summary(self, state: CampaignState = CampaignState.RUNNING) -> S:
         if self._session.stop.is_set():
@@ -315,7 +327,6 @@ class _Runs(Generic[R, S]):
 
     def execute_missing(self) -> None:
         """Execute the missing runs while the budget allows."""
-        begin = time.monotonic()
         if self._results or self._stopped:
             # The choice of the next cell may depend on earlier results.
             self.write_summary()
@@ -325,53 +336,56 @@ class _Runs(Generic[R, S]):
             self._order[cell.key] = number
             if cell.key in self._results:
                 continue
-            run_begin = time.monotonic()
+            # A user's Compose file or brokers may not be usable twice at once.
+            is_exclusive = self._campaign.waits or not cell.run.cluster.is_ours
+            self._take_runs(leave=0 if is_exclusive else self.jobs.count - 1)
             if self._stop.is_set() or self._campaign.is_over():
-                return
-            if not self._fits_budget(run_begin - begin):
-                return
+                break
+            if not self._budget.fits_another_run(waiting=len(self._queue)):
+                break
             self._session.progress.say(f"run {number}{total}: {cell.title}")
-            try:
-                self._execute(cell)
-            except (HealFailed, UsageError):
-                raise
-            except KafkaChaosError as error:
-                # One cluster that fails to start must not end the campaign.
-                self._fail(cell, "executed", error, seconds=time.monotonic() - run_begin)
-                if self._session.budget_s is not None:
-                    # Back off, so that immediate retries do not use up the budget.
-                    pause(min(_MAX_BACKOFF_S, self._session.budget_s / 20), self._session.stop)
-            self._runs_s.append(time.monotonic() - run_begin)
-            # Keep at most one verification pending, so that results do not lag behind.
-            self.take_results(leave=0 if self._campaign.waits else 1)
+            self._start(cell, number)
+            self._take_runs(leave=0 if is_exclusive else self.jobs.count - 1)
+            # Keep at most one verification pending per job, so that results do not lag behind.
+            self.take_results(leave=0 if self._campaign.waits else self.jobs.count)
+        self._take_runs(leave=0)
 
-    def _fits_budget(self, spent_s: float) -> bool:
-        """Return whether one more run and all pending verifications fit in the budget."""
-        budget_s = self._session.budget_s
-        if budget_s is None or not self._runs_s:
-            return True
-        needed_s = time_needed_s(self._runs_s, self._verifications_s, waiting=len(self._queue))
-        return spent_s + needed_s <= budget_s
-
-    def _execute(self, cell: Cell[R]) -> None:
-        """Run a cell and queue the run for verification, even if it was stopped early."""
+    def _start(self, cell: Cell[R], number: int) -> None:
+        """Start a cell's run, unless a complete one only has to be verified."""
         self._unverified[cell.key] = cell
         executed = self._executed.get(cell.key)
         if executed is not None and (self._session.store / executed["run"] / "run.json").is_file():
             if all(result.run != executed["run"] for result in self._stopped):
                 self._verify(cell, executed)
             if not executed.get("stopped"):
+                self._budget.runs_s.append(0.0)
                 return
-        begin = time.monotonic()
-        run_dir = self._runner(cell).execute()
-        executed = {
-            "settings": cell.settings,
-            "run": run_dir.name,
-            "seconds": round(time.monotonic() - begin, 1),
-            "stopped": run_dir.meta().get("stopped", False),
-        }
-        self._executed_journal.append(executed, sync=True)
-        self._verify(cell, executed)
+        self.jobs.start(cell, lambda pool: self._runner(cell, number, pool).execute())
+
+    def _take_runs(self, *, leave: int) -> None:
+        """Queue finished runs for verification, waiting until at most `leave` are in progress."""
+        for job in self.jobs.finished(leave=leave):
+            cell, outcome = job.item, job.outcome
+            if isinstance(outcome, HealFailed | UsageError):
+                raise outcome
+            self._budget.runs_s.append(job.seconds)
+            if isinstance(outcome, KafkaChaosError):
+                # One cluster that fails to start must not end the campaign.
+                self._fail(cell, "executed", outcome, seconds=job.seconds)
+                if self._session.budget_s is not None:
+                    # Back off, so that immediate retries do not use up the budget.
+                    backoff_s = min(_MAX_BACKOFF_S, self._session.budget_s / 20)
+                    pause(backoff_s, self._session.stop)
+                    self._budget.runs_s[-1] += backoff_s
+                continue
+            executed = {
+                "settings": cell.settings,
+                "run": outcome.name,
+                "seconds": round(job.seconds, 1),
+                "stopped": outcome.meta().get("stopped", False),
+            }
+            self._executed_journal.append(executed, sync=True)
+            self._verify(cell, executed)
 
     def _verify(self, cell: Cell[R], executed: Mapping[str, Any]) -> None:
         run_dir = RunDir.open(self._session.store / executed["run"])
@@ -384,15 +398,23 @@ class _Runs(Generic[R, S]):
         if self._campaign.is_last(result):
             self._stop.set()
 
-    def _runner(self, cell: Cell[R]) -> Runner:
+    def _runner(self, cell: Cell[R], number: int, pool: ClusterPool) -> Runner:
+        progress = self._session.progress
+        if self.jobs.count > 1:
+            # The clock and the counters on the console belong to a single run.
+            progress = Progress(
+                say=lambda text: self._session.progress.say(f"run {number}: {text}")
+            )
+        deadline_s = self._budget.deadline_s(jobs=self.jobs.count)
         return Runner(
             run=cell.run,
             seed=cell.seed,
             store=self._session.store,
             keep_cluster=self._session.keep_cluster,
-            progress=self._session.progress,
+            progress=progress,
             stop=self._stop,
-            pool=self.pool if cell.shares_cluster else ClusterPool(),
+            pool=pool if cell.shares_cluster else ClusterPool(),
+            deadline_s=deadline_s if self._campaign.shortens_runs else math.inf,
         )
 
     def take_results(self, *, leave: int) -> None:
@@ -401,7 +423,7 @@ class _Runs(Generic[R, S]):
             if isinstance(result, KafkaChaosError):
                 self._fail(cell, "verified", result, seconds=run_s)
             else:
-                self._verifications_s.append(result.seconds - run_s)
+                self._budget.verifications_s.append(result.seconds - run_s)
                 self._record(cell, result)
 
     def _fail(self, cell: Cell[R], verb: str, error: KafkaChaosError, *, seconds: float) -> None:
@@ -431,6 +453,7 @@ class _Runs(Generic[R, S]):
 
     def abandon(self) -> None:
         """After an error or a second signal, record the unverified runs without waiting."""
+        self._stop.set()
         reason = "The campaign ended before this run was verified."
         for cell in self._unverified.values():
             result = cell.without_run(RunFailure(reason=reason, seconds=0.0, stopped=True))
@@ -439,24 +462,11 @@ class _Runs(Generic[R, S]):
         self.write_summary(CampaignState.STOPPED)
 
     def close(self) -> None:
-        """Remove the shared cluster and stop the verifier process."""
-        self.pool.close(say=self._session.progress.say)
+        """Remove the clusters and stop the verifier process."""
+        self.jobs.close(say=self._session.progress.say)
         self._queue.close()
         self._journal.close()
         self._executed_journal.close()
-
-
-def time_needed_s(
-    runs_s: Sequence[float], verifications_s: Sequence[float], *, waiting: int
-) -> float:
-    """Estimate the time until one more run is verified, given `waiting` pending verifications.
-
-    Pending runs are verified during the new run, at the median speed. The new run is verified on an
-    idle machine, so at the best speed seen. The first verification is excluded from that, because
-    it starts Spark and can take ten times as long.
-    """
-    beside_s = waiting * median(verifications_s or [0.0])
-    return max(median(runs_s), beside_s) + min(verifications_s[1:], default=0.0)
 
 
 def key_of(settings: Mapping[str, Any]) -> str:

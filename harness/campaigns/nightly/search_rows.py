@@ -1,0 +1,58 @@
+"""The searches of a store, for the index page."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from pathlib import Path
+
+from harness.campaigns.nightly.merge import SEARCHES
+from harness.campaigns.nightly.shard_groups import ShardGroup, missing_shard_notes, shard_groups
+from harness.campaigns.shared.accepted_findings import AcceptedFindings
+from harness.campaigns.shared.campaign import RESULTS, campaigns_in
+from harness.campaigns.shared.campaign_state import CampaignState
+from harness.campaigns.shared.outcomes import Outcomes
+from harness.campaigns.shared.scenario_result import ScenarioResult
+from harness.core.run_dir import read_lines, read_object
+from harness.core.verdict import Verdict
+from verifiers.verdict.fingerprint import Fingerprint
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class SearchRow:
+    """One search with all its shards. `findings` has the first run of each, and if it is known."""
+
+    name: str
+    folders: Sequence[str]
+    verdict: Verdict
+    outcomes: Outcomes
+    findings: Sequence[tuple[Fingerprint, str, bool]]
+    gaps: Sequence[str]
+
+
+def search_rows(store: Path, known: AcceptedFindings, *, limit: int) -> list[SearchRow]:
+    """Return the latest searches that have results, latest first."""
+    folders = [each.name for each in campaigns_in(store, SEARCHES)]
+    groups = shard_groups(name for name in folders if (store / name / "summary.json").is_file())
+    return [_row(store, group, known) for group in reversed(groups[-limit:])]
+
+
+def _row(store: Path, group: ShardGroup, known: AcceptedFindings) -> SearchRow:
+    folders = [name for _, name in sorted(group.folders.items())]
+    results = [
+        ScenarioResult.read(line) for name in folders for line in read_lines(store / name / RESULTS)
+    ]
+    states = {read_object(store / name / "summary.json").get("state") for name in folders}
+    gaps = [note for state in CampaignState if state in states for note in state.notes]
+    gaps += missing_shard_notes(group.missing)
+    findings: dict[tuple[Fingerprint, bool], tuple[Fingerprint, str, bool]] = {}
+    for result in results:
+        for each in result.fingerprints:
+            is_known = known.of(each, kafka=result.kafka) is not None
+            findings.setdefault((each, is_known), (each, result.run, is_known))
+    return SearchRow(
+        name=group.name,
+        folders=folders,
+        verdict=known.verdict_of_search(results, is_complete=not gaps),
+        outcomes=Outcomes.of(results, known),
+        findings=sorted(findings.values(), key=lambda entry: entry[2]),
+        gaps=gaps,
+    )

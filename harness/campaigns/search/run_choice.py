@@ -1,0 +1,224 @@
+"""Choose the settings, faults and seed of a search's next run."""
+
+from collections import Counter
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from functools import cached_property
+from random import Random
+from typing import Any
+
+from harness.campaigns.search.sampled_settings import Flags, pair_probabilities, sample_flags
+from harness.campaigns.search.steering import FULL_SPEED, RECIPES, Recipe
+from harness.campaigns.search.swarm import Swarm
+from harness.campaigns.shared.campaign import RUNS_PER_CLUSTER
+from harness.campaigns.shared.rarity import rarity_weights
+from harness.campaigns.shared.repetitions import topic_of
+from harness.campaigns.shared.shard import Shard
+from harness.core.errors import UsageError
+from harness.core.fault import describe
+from harness.core.scenario import Scenario
+from harness.run.nemesis import plan
+
+_CANDIDATES = 12
+_FIRST_TO_VARY = 5
+_KNOWN_PENALTY = 3
+"""The choices of a run with only known findings count as used this many more times."""
+_FAULT_FLAGS = ("faults", "dense_faults", "patterns")
+_TURNS = 6
+_DESTRUCTIVE_TURNS, _STEERED_TURNS, _FULL_SPEED_TURN, _TURN_WITHOUT_DENSE = (0, 3), (0, 2, 4), 1, 3
+"""Runs take six turns in rotation, so that even a short search has each kind of run."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Choice:
+    """The flags and seed of one run, and keys for the choices that they make."""
+
+    flags: Flags
+    seed: int
+    kinds: frozenset[str]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class SearchSpace:
+    """What a search chooses from; see `Search`. `swarms` means that it also chooses the faults."""
+
+    make: Callable[[Flags, str], Scenario]
+    flags: Flags
+    kafka: str
+    seed: int
+    shard: Shard
+    draws: bool
+    swarms: bool
+    workloads: Sequence[str]
+    failed_checks: Collection[str]
+    jobs: int
+
+    def stored(self, settings: Mapping[str, Any]) -> Choice:
+        """Return the choice that a stored run was made with, possibly by an earlier release."""
+        flags, seed = settings["flags"], int(settings["seed"])
+        return Choice(flags=flags, seed=seed, kinds=frozenset(self.kinds(flags, seed, self.flags)))
+
+    def kinds(self, flags: Flags, seed: int, fixed: Flags) -> dict[str, float]:
+        """Return the probability of each choice by its key; raise UsageError for invalid flags."""
+        kinds = _plan_kinds(self.make(flags, topic_of(1, None)), seed)
+        if not self.draws:
+            return kinds
+        fixed = {**fixed, "workload": flags.get("workload")}
+        dense = dict.fromkeys(_dense_texts(flags) if self.swarms else (), 1.0)
+        return pair_probabilities(flags, fixed, kafka=self.kafka) | kinds | dense
+
+
+@dataclass(frozen=True, kw_only=True)
+class NextRun:
+    """Chooses run `number`.
+
+    Attributes:
+        chosen: the earlier runs by number.
+        reached: by run, its situations. Runs whose verification may be pending are left out, so
+            that the choice is deterministic.
+        with_known_findings: those of the same runs that found only what is known.
+    """
+
+    space: SearchSpace
+    number: int
+    chosen: Mapping[int, Choice]
+    reached: Mapping[int, Collection[str]]
+    with_known_findings: Collection[int] = field(default_factory=frozenset)
+
+    def most_novel(self) -> Choice:
+        """Sample several candidates, and return the one whose choices have been used least.
+
+        Choices that reached rare situations weigh more. Raises UsageError if none can be run.
+        """
+        rarity = rarity_weights({n: self.chosen[n].kinds for n in self.reached}, self.reached)
+        refused = UsageError("No valid settings could be sampled.")
+        for aim, recipe in self._recipes():
+            best, best_novelty = None, 0.0
+            for candidate in range(_CANDIDATES):
+                try:
+                    flags, seed, kinds = self._sample(f"{self._stream}/{candidate}", recipe)
+                except UsageError as error:
+                    # Sampled settings can conflict with each other or with the user's flags.
+                    refused = error
+                    continue
+                novelty = sum(
+                    rarity.get(kind, 1.0) / (1 + self._uses[kind] / share)
+                    for kind, share in kinds.items()
+                )
+                if best is None or novelty > best_novelty:
+                    keys = frozenset([*kinds, *filter(None, [aim])])
+                    best, best_novelty = Choice(flags=flags, seed=seed, kinds=keys), novelty
+            if best is not None:
+                return best
+        raise refused
+
+    @property
+    def _stream(self) -> str:
+        return f"{self.space.seed}{self.space.shard.suffix}/{self.number}"
+
+    @property
+    def _turn(self) -> int:
+        # Shift the turns after each round of workloads, so that every workload gets every turn.
+        rounds, place = divmod(self.number - 1, max(1, len(self.space.workloads)))
+        return (self.space.seed + self.space.shard.index + rounds + place) % _TURNS
+
+    @cached_property
+    def _uses(self) -> Counter[str]:
+        uses = Counter[str]()
+        for number, choice in self.chosen.items():
+            times = 1 + _KNOWN_PENALTY * (number in self.with_known_findings)
+            uses.update(dict.fromkeys(choice.kinds, times))
+        return uses
+
+    @cached_property
+    def _repeated(self) -> Choice | None:
+        """The run whose plan is tried with other settings, because it reached something new."""
+        number = self.number - 2 * self.space.jobs
+        if self.space.workloads or number in self.with_known_findings:
+            return None
+        before = {name for n, names in self.reached.items() if n < number for name in names}
+        # Early runs are always the first to reach something.
+        is_new = number > _FIRST_TO_VARY and not before.issuperset(self.reached.get(number, ()))
+        return self.chosen[number] if is_new else None
+
+    @cached_property
+    def _fixed(self) -> Flags:
+        """The flags that no candidate changes."""
+        space = self.space
+        flags = {name: value for name, value in space.flags.items() if value is not None}
+        if space.workloads:
+            place = (space.seed + space.shard.index + self.number) % len(space.workloads)
+            flags["workload"] = space.workloads[place]
+        return flags
+
+    def _recipes(self) -> Iterator[tuple[str, Recipe]]:
+        """Yield the recipes to try in order, with the situation of each; last, an empty one."""
+        if self.space.swarms and self._repeated is None:
+            if self._turn == _FULL_SPEED_TURN and FULL_SPEED.fits(self._fixed):
+                yield "", FULL_SPEED
+            if self._turn in _STEERED_TURNS:
+                reached = {name for names in self.reached.values() for name in names}
+                aims = [name for name in RECIPES if name not in reached]
+                Random(f"{self._stream}/aim").shuffle(aims)  # noqa: S311 (seeded, not a secret)
+                may_destroy = self._turn in _DESTRUCTIVE_TURNS
+                for aim in sorted(aims, key=lambda name: self._uses[name]):
+                    recipe = RECIPES[aim]
+                    if recipe.fits(self._fixed) and recipe.is_destructive == may_destroy:
+                        yield aim, recipe
+        yield "", Recipe()
+
+    def _sample(self, stream: str, recipe: Recipe) -> tuple[Flags, int, dict[str, float]]:
+        space, repeated = self.space, self._repeated
+        seed = space.shard.next_seed(Random(f"{stream}/seed"))  # noqa: S311 (seeded, not a secret)
+        flags = fixed = recipe.added_to(self._fixed)
+        if space.draws:
+            flags = sample_flags(
+                fixed, stream, clusters=f"{space.seed}{space.shard.suffix}", kafka=space.kafka,
+                cluster=(self.number - 1) // (RUNS_PER_CLUSTER * space.jobs),
+            )  # fmt: skip
+        if repeated is not None:
+            seed = repeated.seed
+            flags |= {name: value for name, value in repeated.flags.items() if name in _FAULT_FLAGS}
+        elif space.swarms:
+            flags = self._swarm_flags(flags, stream, recipe) | flags
+        return flags, seed, space.kinds(flags, seed, fixed)
+
+    def _swarm_flags(self, flags: Flags, stream: str, recipe: Recipe) -> dict[str, Any]:
+        swarm = Swarm(
+            # The scenario's own faults may not suit this cluster, and are replaced anyway.
+            scenario=self.space.make({**flags, "faults": "broker_kill"}, topic_of(1, None)),
+            random=Random(f"{stream}/swarm"),  # noqa: S311 (seeded, not a secret)
+            uses=self._uses,
+            failed_checks=self.space.failed_checks,
+        )
+        if not all(map(swarm.can_inject, (*recipe.faults, *recipe.dense_faults))):
+            raise UsageError("This cluster or machine lacks a fault that the situation needs.")
+        is_destructive = self._turn in _DESTRUCTIVE_TURNS
+        faults = swarm.faults(is_destructive=is_destructive, required=recipe.faults)
+        texts = {"faults": faults, "patterns": swarm.patterns(faults, required=recipe.patterns)}
+        if self._turn != _TURN_WITHOUT_DENSE:
+            texts["dense_faults"] = swarm.dense_faults(required=recipe.dense_faults)
+        return {name: ",".join(each) for name, each in texts.items() if each}
+
+
+def _dense_texts(flags: Flags) -> list[str]:
+    """Return the dense faults that the swarm chose, none of which contains a comma."""
+    return list(filter(None, str(flags.get("dense_faults", "")).split(",")))
+
+
+def _plan_kinds(scenario: Scenario, seed: int) -> dict[str, float]:
+    """Return a key for each combination of fault, target, trigger and failpoint, with weight 1."""
+    keys, previous = [], ""
+    for step in plan(scenario, seed):
+        if step.dense:
+            continue
+        fault, target = (describe(part)["name"] for part in (step.fault, step.target))
+        if place := getattr(step.fault, "point", None) or getattr(step.fault, "api", None):
+            keys.append(f"{fault} at {place}")
+        if step.after is None:
+            keys.append(f"{fault} on {target}")
+        else:
+            event = describe(step.after.event)["name"]
+            keys.append(f"{previous}, after {event} {fault} on {target}")
+        previous = f"{fault} on {target}"
+    return dict.fromkeys(keys, 1.0)

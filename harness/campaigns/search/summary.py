@@ -1,0 +1,182 @@
+"""The summary of a search: console lines, summary.json and summary.md."""
+
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from dataclasses import asdict, dataclass, field
+from pathlib import Path
+from typing import Any
+
+from harness.campaigns.shared.accepted_findings import AcceptedFindings
+from harness.campaigns.shared.campaign_state import CampaignState
+from harness.campaigns.shared.outcomes import Outcomes
+from harness.campaigns.shared.pages import render
+from harness.campaigns.shared.repetitions import firsts, repetitions
+from harness.campaigns.shared.scenario_result import ScenarioResult
+from harness.campaigns.shared.time_spent import TimeSpent
+from harness.core.run_dir import SCHEMA, canonical_json, write_atomically
+from harness.core.verdict import Verdict
+from verifiers.facts.situations.situation import SITUATIONS
+
+
+def invalid_runs(results: Sequence[ScenarioResult]) -> list[ScenarioResult]:
+    """Return the INVALID runs, excluding repetitions."""
+    return [result for result in firsts(results) if result.verdict is Verdict.INVALID]
+
+
+def _forbidden(result: ScenarioResult) -> dict[str, int]:
+    return {
+        name: each.count
+        for name, each in result.anomalies.items()
+        if each.count and not each.permitted and not each.undecided
+    }
+
+
+def shown_by(result: ScenarioResult) -> frozenset[str]:
+    """Return a run's forbidden anomalies, both as `lost-write` and as `lost-write(explained)`."""
+    kinds = {f"{each.anomaly}({each.kind})" for each in result.fingerprints if each.kind}
+    return frozenset(kinds.union(_forbidden(result)))
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class SearchSummary:
+    """The results of a search so far.
+
+    `elapsed_s` counts from its start or resume, and `earlier` names the runs before the resume.
+    """
+
+    seed: int
+    kafka: str
+    elapsed_s: float
+    results: Sequence[ScenarioResult]
+    earlier: frozenset[str] = frozenset()
+    state: CampaignState = CampaignState.ENDED
+    known: AcceptedFindings = field(default_factory=AcceptedFindings)
+
+    @property
+    def firsts(self) -> list[ScenarioResult]:
+        return firsts(self.results)
+
+    @property
+    def verdict(self) -> Verdict:
+        has_ended = self.state is CampaignState.ENDED
+        return self.known.verdict_of_search(self.results, is_complete=has_ended)
+
+    @property
+    def outcomes(self) -> Outcomes:
+        return Outcomes.of(self.results, self.known)
+
+    @property
+    def faults_an_hour(self) -> float:
+        """Confirmed faults per hour since the start or resume. Each activation counts once."""
+        confirmed = sum(each.proven for each in self.results if each.run not in self.earlier)
+        return 3600 * confirmed / self.elapsed_s if self.elapsed_s else 0.0
+
+    @property
+    def situations(self) -> dict[str, int]:
+        """The number of runs that reached each situation, rarest first."""
+        counts = {
+            name: sum(bool(result.situations.get(name)) for result in self.results)
+            for name in SITUATIONS
+        }
+        return dict(sorted(counts.items(), key=lambda item: (item[1], item[0])))
+
+    @property
+    def patterns(self) -> dict[str, dict[str, int]]:
+        """By situation, the number of runs in which each pattern led to it, highest first."""
+        counts = {
+            name: Counter(p for result in self.results for p in result.reached_by.get(name, ()))
+            for name in self.situations
+        }
+        return {name: dict(each.most_common()) for name, each in counts.items() if each}
+
+    @property
+    def found(self) -> list[dict[str, Any]]:
+        """The INVALID runs, and how many of their repetitions were INVALID too."""
+        entries = []
+        for result in invalid_runs(self.results):
+            again = repetitions(result, self.results)
+            entries.append(
+                {
+                    "run": result.run,
+                    "number": result.settings["number"],
+                    "seed": result.settings["seed"],
+                    "flags": result.settings["flags"],
+                    "forbidden": _forbidden(result),
+                    "shown": sorted(shown_by(result)),
+                    "fingerprints": [each.id for each in result.fingerprints],
+                    "matches": sorted({n for each in result.fingerprints for n in each.defects}),
+                    "known": self.known.covers(result),
+                    "repeated": len(again),
+                    "found_again": sum(r.verdict is Verdict.INVALID for r in again),
+                }
+            )
+        return entries
+
+    @property
+    def time_spent(self) -> TimeSpent:
+        return TimeSpent.of(self.results, self.elapsed_s, earlier=self.earlier)
+
+    @property
+    def runs_an_hour(self) -> float:
+        return self.time_spent.runs_an_hour
+
+    def lines(self) -> list[str]:
+        """Return the console output."""
+        reached = sum(map(bool, self.situations.values()))
+        verdicts = Counter(result.verdict.name for result in self.firsts)
+        tally = ", ".join(f"{verdicts[v.name]} {v.name}" for v in Verdict if verdicts[v.name])
+        headline = (
+            f"{self.verdict.name}  {len(self.firsts):,} runs ({tally}) on Kafka {self.kafka}",
+            f"{self.runs_an_hour:,.0f} runs per hour",
+            f"{self.faults_an_hour:,.0f} confirmed faults per hour",
+            str(self.time_spent),
+            f"{reached} of {len(self.situations)} situations reached",
+        )
+        lines = [" · ".join(filter(None, headline)), *self.state.notes]
+        if self.outcomes.known:
+            lines.append(f"  runs: {self.outcomes}")
+        for entry in self.found:
+            forbidden = ", ".join(
+                f"{name} ×{count:,} (forbidden)" for name, count in entry["forbidden"].items()
+            )
+            lines.append(
+                f"  {forbidden or 'forbidden anomaly'}: run {entry['number']}, "
+                f"seed {entry['seed']}, {self.again(entry)}: {entry['run']}"
+            )
+        missed = [name for name, runs in self.situations.items() if not runs]
+        lines.append(f"  situations never reached: {', '.join(missed) or 'none'}")
+        return lines
+
+    @staticmethod
+    def again(entry: Mapping[str, Any]) -> str:
+        """Describe how often an entry of `found` was reproduced, and what is known about it."""
+        reproduced = f"reproduced in {entry['found_again']} of {entry['repeated']} repetitions"
+        texts = (
+            entry["known"] and "known",
+            entry["matches"] and f"matches {' and '.join(entry['matches'])}",
+            reproduced if entry["repeated"] else "not repeated",
+        )
+        return ", ".join(filter(None, texts))
+
+    def document(self) -> dict[str, Any]:
+        return {
+            "schema": SCHEMA,
+            "verdict": self.verdict.name,
+            "state": self.state.value,
+            "kafka": self.kafka,
+            "seed": self.seed,
+            "elapsed_s": round(self.elapsed_s, 1),
+            "runs_an_hour": round(self.runs_an_hour, 1),
+            "faults_an_hour": round(self.faults_an_hour, 1),
+            "outcomes": asdict(self.outcomes),
+            **self.time_spent.document(),
+            "found": self.found,
+            "situations": self.situations,
+            "patterns": self.patterns,
+            "runs": [result.in_summary() for result in self.results],
+        }
+
+    def write(self, folder: Path) -> None:
+        """Write summary.json and summary.md."""
+        write_atomically(folder / "summary.json", canonical_json(self.document()))
+        write_atomically(folder / "summary.md", render("search.md.j2", summary=self))

@@ -1,0 +1,139 @@
+"""Choose a small subset of all faults for each run of a search.
+
+A fault that is in every run hides the bugs that need its absence: after a power loss, for example,
+most lost records are permitted.
+
+Source: A. Groce et al., Swarm Testing, ISSTA 2012.
+"""
+
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass
+from itertools import chain
+from random import Random
+
+from faults.failpoints.catalog import built_in_failpoints
+from faults.request_selection import busy_apis
+from harness.configuration.descriptions import call, parse_fault
+from harness.core.access import has_client_tls
+from harness.core.fault import Fault, describe, fault_traits, unmet_requirement
+from harness.core.scenario import Scenario
+from harness.core.schedule import Mix
+
+OUTAGES = (
+    *["broker_kill"] * 4, "broker_stop", "broker_pause", "gc_pause", "partition",
+    "partition(listener=replication)", "host_vanish", "address_change",
+)  # fmt: skip
+"""Every run has one of these, which make the cluster elect leaders. Repeats add weight."""
+
+FAMILIES = (
+    OUTAGES,
+    ("link", "fetch_stall", "client_link", "partition(shape=bridge)"),
+    ("crash_at", "crash_at", "pause_at"),
+    ("disk_stall", "disk_slow", "disk_full", "disk_error", "io_error_at"),
+    ("latency(jitter=50)", "packet_loss", "bandwidth", "cpu_limit", "clock_jump"),
+    (
+        "reassign", "reassign(how=cancel)", "reassign(how=add)", "leader_election",
+        "add_partitions", "config_change", "rolling_restart", "broker_replace",
+    ),
+)  # fmt: skip
+"""A run has one fault from each of one or two families."""
+
+DESTRUCTIVE = (
+    *["power_loss"] * 3, "power_loss(how=device)", "crash_at(power_loss=true)", "disk_wipe",
+    "corrupt_batch",
+)  # fmt: skip
+
+_EFFECTS = ("request_hold", "response_drop", "response_delay")
+_DENSE_PER_RUN = 3
+_REBALANCE_APIS = ("JoinGroup", "SyncGroup")
+_TRIPWIRES = ("isr_change_sent", "leader_epoch_checkpoint")
+"""The failpoints that need another fault, and that `tripwire` is sure to reach."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Swarm:
+    """Samples the fault flags of one run.
+
+    Attributes:
+        scenario: the run without them.
+        uses: by the text of a dense fault, the number of earlier runs that had it.
+        failed_checks: the `doctor` checks that this machine does not pass.
+    """
+
+    scenario: Scenario
+    random: Random
+    uses: Mapping[str, int]
+    failed_checks: Collection[str] = ()
+
+    def faults(self, *, is_destructive: bool, required: Sequence[str] = ()) -> list[str]:
+        """Return two to four faults, including the required ones."""
+        # Members send these only during a rebalance, which is too rare for a dense fault.
+        apis = _REBALANCE_APIS if "Heartbeat" in busy_apis(self.scenario) else ()
+        rebalances = [f"{effect}(api={api},every=2)" for effect in _EFFECTS for api in apis]
+        families = list(filter(None, map(self._possible, (*FAMILIES, rebalances))))
+        count = min(len(families), self.random.choice((1, 2)) - bool(required))
+        groups = [*self.random.sample(families, count)]
+        if not set(required) & set(OUTAGES):
+            groups.insert(0, self._possible(OUTAGES))
+        if is_destructive and not set(required) & set(DESTRUCTIVE):
+            groups.append(self._possible(DESTRUCTIVE))
+        return list(dict.fromkeys((*required, *(self.random.choice(g) for g in groups if g))))
+
+    def dense_faults(self, *, required: Sequence[str] = ()) -> list[str]:
+        """Return the required request faults, and those that earlier runs have used least."""
+        subjects = [f"api={api}" for api in busy_apis(self.scenario)]
+        subjects += ["listener=replication", "listener=controller"]
+        texts = [f"{effect}({subject})" for effect in _EFFECTS for subject in subjects]
+        texts += ["connection_reset", "connection_reset(listener=replication)"]
+        possible = self._possible(texts)
+        self.random.shuffle(possible)
+        possible.sort(key=lambda text: self.uses.get(text, 0))
+        return list(dict.fromkeys((*required, *possible)))[:_DENSE_PER_RUN]
+
+    def patterns(self, faults: Sequence[str], *, required: Sequence[str] = ()) -> list[str]:
+        """Return the required patterns or else the scenario's, adapted to the faults."""
+        schedule, cluster = self.scenario.schedule, self.scenario.cluster
+        own = schedule.patterns if isinstance(schedule, Mix) else ()
+        names = [*required, "recovering"] if required else [call(describe(each)) for each in own]
+        traits = [fault_traits(parse_fault(text)) for text in faults]
+        # Without a live controller no shutdown completes, and without a leader no point is reached.
+        if any(each.ends_lead_by == "shutdown" or each.hits_code for each in traits):
+            names = [name for name in names if name != "blackout"]
+        points = [
+            name
+            for name in _TRIPWIRES
+            if built_in_failpoints()[name].sites_in(cluster.kafka, cluster.mode)
+        ]
+        if points and any(each.hits_code for each in traits):
+            names.append(f"tripwire({self.random.choice(points)})")
+        return [*names, "alone"]
+
+    def can_inject(self, text: str) -> bool:
+        """Return whether the run's cluster and this machine support a fault."""
+        fault, cluster = parse_fault(text), self.scenario.cluster
+        if fault_traits(fault).reads_requests and has_client_tls(cluster):
+            return False
+        needs = _checks_for(fault, self.scenario)
+        return unmet_requirement(fault, cluster) is None and needs.isdisjoint(self.failed_checks)
+
+    def _possible(self, texts: Sequence[str]) -> list[str]:
+        return [text for text in texts if self.can_inject(text)]
+
+
+def checks_of_swarm(scenario: Scenario) -> set[str]:
+    """Return the `doctor` checks that decide which faults a search of this scenario can use."""
+    texts = (*chain(*FAMILIES), *DESTRUCTIVE, *_EFFECTS)
+    return {name for text in texts for name in _checks_for(parse_fault(text), scenario)}
+
+
+def _checks_for(fault: Fault, scenario: Scenario) -> set[str]:
+    """Return the names that a `doctor` check for one of a fault's mechanisms may have."""
+    traits = fault_traits(fault)
+    adapted = getattr(fault, "adapt_cluster", lambda cluster: cluster)(scenario.cluster)
+    mechanisms = {
+        "disk faults": adapted.disk_mib,
+        "request proxy": traits.hits_requests,
+        "failpoints": traits.hits_code,
+    }
+    used = {name for name, is_used in mechanisms.items() if is_used}
+    return {describe(fault)["name"], traits.doctor_check, *used} - {""}

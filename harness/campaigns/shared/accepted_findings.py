@@ -1,0 +1,130 @@
+"""Known findings: they are reported, but do not affect the verdict of a campaign."""
+
+import re
+from collections.abc import Sequence
+from dataclasses import asdict, dataclass, field
+from datetime import date
+from typing import Any
+
+from harness.campaigns.shared.scenario_result import ScenarioResult
+from harness.core.errors import UsageError
+from harness.core.verdict import Verdict
+from harness.core.version import numbers
+from verifiers.catalogue.matching import DEFECTS
+from verifiers.verdict.fingerprint import Fingerprint
+
+_BOUND = re.compile(r"(<|>=)?(\d+(?:\.\d+)*)")
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Known:
+    """One entry of known.yaml.
+
+    Attributes:
+        fingerprint: the finding's id.
+        versions: the affected Kafka versions, each a version, a prefix ("3.9") or bounds
+            (">=2.4 <4.1"). Empty means all.
+        until: the last day on which the entry applies. None means it never expires.
+    """
+
+    fingerprint: str
+    why: str
+    link: str = ""
+    versions: tuple[str, ...] = ()
+    until: date | None = None
+
+    def __post_init__(self) -> None:
+        for text in self.versions:
+            if not text.split() or not all(map(_BOUND.fullmatch, text.split())):
+                raise UsageError(
+                    f"{text!r} is not a version range. Use a version (3.9.1), a prefix (3.9) or "
+                    "bounds (<4.1, >=2.4 <4.1)."
+                )
+
+    def document(self) -> dict[str, Any]:
+        until = None if self.until is None else self.until.isoformat()
+        return {**asdict(self), "until": until}
+
+    def covers(self, kafka: str) -> bool:
+        """Return whether the entry applies to a Kafka version."""
+        return not self.versions or any(_covers(text, kafka) for text in self.versions)
+
+
+def _covers(text: str, kafka: str) -> bool:
+    version = numbers(kafka)
+    if not version:
+        return False
+    for match in map(_BOUND.fullmatch, text.split()):
+        sign, bound = (match[1], numbers(match[2])) if match else (None, ())
+        fits = {"<": version < bound, ">=": version >= bound, None: version[: len(bound)] == bound}
+        if not fits[sign]:
+            return False
+    return True
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class AcceptedFindings:
+    """The entries of known.yaml, and the date against which they expire.
+
+    With `builtin`, a finding that matches the catalogue of upstream defects is known too.
+    """
+
+    entries: tuple[Known, ...] = ()
+    today: date = field(default=date.min)
+    builtin: bool = False
+
+    def of(self, fingerprint: Fingerprint, *, kafka: str) -> Known | None:
+        """Return the unexpired entry that covers a finding on a Kafka version, if any."""
+        for entry in self.entries:
+            applies = entry.covers(kafka) and not self.is_expired(entry)
+            if entry.fingerprint == fingerprint.id and applies:
+                return entry
+        # A control must show its expected loss and nothing else.
+        return _from_catalogue(fingerprint) if self.builtin and not fingerprint.control else None
+
+    def in_run(self, fingerprint: Fingerprint, result: ScenarioResult) -> Known | None:
+        """Return the entry for a finding in one run. Only some runs may match the catalogue."""
+        own = next((each for each in result.fingerprints if each == fingerprint), fingerprint)
+        return self.of(own, kafka=result.kafka)
+
+    def is_expired(self, entry: Known) -> bool:
+        return entry.until is not None and entry.until < self.today
+
+    def verdict(self, result: ScenarioResult) -> Verdict:
+        """Return what a run contributes to the campaign's verdict; VALID is neutral.
+
+        A run that the environment prevented is neutral. So is a stopped run without a new finding,
+        because the campaign's state accounts for it. An INVALID run whose findings are all known
+        contributes the verdict that it would have without them.
+        """
+        if (
+            result.by_machine
+            or result.is_inconclusive_stop
+            or (result.stopped and self.covers(result))
+        ):
+            return Verdict.VALID
+        if result.verdict is not Verdict.INVALID or not self.covers(result):
+            return result.verdict
+        return Verdict.UNKNOWN if result.doubts else Verdict.VALID
+
+    def verdict_of_search(self, results: Sequence[ScenarioResult], *, is_complete: bool) -> Verdict:
+        """INVALID for a new finding; VALID if the search is complete and any run passed."""
+        verdicts = {self.verdict(each) for each in results if each.run and not each.stopped}
+        if any(r.verdict is Verdict.INVALID and not self.covers(r) for r in results):
+            return Verdict.INVALID
+        return Verdict.VALID if is_complete and Verdict.VALID in verdicts else Verdict.UNKNOWN
+
+    def covers(self, result: ScenarioResult) -> bool:
+        """Return whether a run has findings, and all of them are known."""
+        return bool(result.fingerprints) and all(
+            self.of(each, kafka=result.kafka) for each in result.fingerprints
+        )
+
+
+def _from_catalogue(fingerprint: Fingerprint) -> Known | None:
+    # A later release may have written the id.
+    defects = [DEFECTS[name] for name in fingerprint.defects if name in DEFECTS]
+    if not defects:
+        return None
+    why = " ".join(f"Matches {defect.id}: {defect.title}." for defect in defects)
+    return Known(fingerprint=fingerprint.id, why=why, link=defects[0].link)

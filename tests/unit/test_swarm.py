@@ -1,0 +1,183 @@
+"""Which faults, settings and workloads the runs of a search get."""
+
+import json
+from collections import Counter
+from dataclasses import replace
+from functools import cache
+from itertools import chain, islice
+
+import pytest
+
+from harness.campaigns.search.campaign import Search
+from harness.campaigns.search.steering import FULL_SPEED, RECIPES
+from harness.campaigns.search.swarm import DESTRUCTIVE, FAMILIES
+from harness.campaigns.shared.scenario_result import ScenarioResult
+from harness.cli.settings import scenario_of
+from harness.configuration.descriptions import parse_fault
+from harness.core.cluster_needs import cluster_to_start
+from harness.core.fault import FAULTS, describe, fault_traits
+from harness.core.schedule import scheduled_faults
+from harness.core.verdict import Verdict
+from harness.run.nemesis import plan
+from tests.unit.campaign_commands import run_until_interrupted
+from tests.unit.campaign_fixture import any_version, machine
+from verifiers.facts.situations.situation import SITUATIONS
+
+__all__ = ["any_version", "machine"]
+
+
+def search(kafka="4.4.0", failed_checks=(), **flags):
+    flags = {"scenario": "search", "kafka": kafka, **flags}
+    return Search(make=scenario_of, flags=flags, kafka=kafka, seed=7, failed_checks=failed_checks)
+
+
+def scenarios(campaign, count):
+    return [cell.run.scenario for cell in islice(campaign.cells(), count)]
+
+
+@cache
+def default_cells():
+    return list(islice(search().cells(), 18))
+
+
+def names(faults):
+    return {describe(fault)["name"] for fault in faults}
+
+
+def test_every_built_in_fault_can_be_chosen_except_two():
+    listed = names(map(parse_fault, (*chain(*FAMILIES), *DESTRUCTIVE)))
+    dense = names(f for cell in default_cells() for f in cell.run.scenario.schedule.dense_faults)
+    built_in = {name for name in FAULTS if FAULTS[name].__module__.startswith("faults.")}
+
+    assert built_in - listed - dense == {"upgrade", "own_command"}
+
+
+def test_only_the_destructive_list_destroys_data():
+    assert all(fault_traits(parse_fault(text)).destroys_data for text in DESTRUCTIVE)
+    assert not any(fault_traits(parse_fault(text)).destroys_data for text in chain(*FAMILIES))
+
+
+def test_a_run_has_few_faults_and_one_in_three_destroys_data():
+    subsets = [cell.run.scenario.schedule.faults for cell in default_cells()]
+
+    assert max(map(len, subsets)) <= 4
+    assert len(set(subsets)) > 15
+    assert sum(any(fault_traits(f).destroys_data for f in subset) for subset in subsets) == 6
+
+
+def test_dense_faults_cover_every_pair_before_one_is_used_a_third_time():
+    uses = Counter(
+        f for cell in default_cells()[:6] for f in cell.run.scenario.schedule.dense_faults
+    )
+    cell = next(cell for cell in default_cells() if cell.run.scenario.schedule.dense_faults)
+    steps = plan(cell.run.scenario, cell.seed)
+
+    assert len(uses) >= 13
+    assert max(uses.values()) <= 2
+    assert sum(step.dense for step in steps) == cell.run.scenario.duration_s // 3
+
+
+def test_one_run_in_six_sends_at_full_speed_unless_the_user_sets_the_rate():
+    fast = [c.run.scenario for c in default_cells() if c.run.scenario.workload.rate_per_s == 0]
+
+    assert [(each.workload.producers, each.duration_s) for each in fast] == [(6, 30)] * 3
+    assert {each.workload.rate_per_s for each in scenarios(search(rate="50"), 6)} == {50}
+
+
+def test_the_users_faults_are_kept_and_nothing_is_added():
+    for scenario in scenarios(search(faults="gc_pause"), 3):
+        assert names(scheduled_faults(scenario.schedule)) == {"gc_pause"}
+
+
+def test_faults_that_the_machine_or_the_cluster_lacks_are_left_out():
+    campaign = search(security="ssl", failed_checks=("disk faults", "failpoints", "clock shift"))
+
+    for scenario in scenarios(campaign, 12):
+        traits = [fault_traits(fault) for fault in scheduled_faults(scenario.schedule)]
+        assert not cluster_to_start(scenario).disk_mib
+        assert not any(t.hits_code or t.clock_shift_s or t.reads_requests for t in traits)
+
+
+def test_all_brokers_are_never_shut_down_at_once():
+    for cell in default_cells():
+        for step in plan(cell.run.scenario, cell.seed):
+            is_shutdown = fault_traits(step.fault).ends_lead_by == "shutdown"
+            assert not (is_shutdown and describe(step.target)["name"] == "all")
+
+
+@pytest.mark.parametrize("situation", [*RECIPES, "full speed"])
+def test_every_recipe_can_be_run(situation):
+    recipe = RECIPES.get(situation, FULL_SPEED)
+    assert situation in SITUATIONS or recipe is FULL_SPEED
+    texts = {
+        name: ",".join(getattr(recipe, name)) for name in ("faults", "dense_faults", "patterns")
+    }
+
+    texts["faults"] = ",".join((*recipe.faults, "gc_pause"))
+
+    for workload in recipe.workloads or ("send_poll",):
+        flags = recipe.added_to({"scenario": "search", "workload": workload})
+        scenario = scenario_of(flags | {name: text for name, text in texts.items() if text})
+        assert plan(scenario, 1)
+
+
+def test_a_recipe_keeps_the_users_broker_property():
+    flags = FULL_SPEED.added_to({"broker_config": ["log.segment.bytes=2000000", "a=b=c"]})
+
+    assert flags["broker_config"] == ["log.segment.bytes=2000000", "a=b=c"]
+
+
+def test_a_search_aims_at_the_situation_that_it_has_not_reached():
+    campaign = search(workload="transactional")
+    reached = dict.fromkeys(set(SITUATIONS) - {"transaction-timed-out"}, 1)
+    result = ScenarioResult(settings={}, verdict=Verdict.VALID, reasons=(), situations=reached)
+    results, aims = [], set()
+
+    for cell in islice(campaign.cells(), 8):
+        results.append(replace(result, settings=cell.settings))
+        campaign.results = list(results)
+        choice = campaign._chosen[len(results)]
+        if len(results) > 2 and (aim := choice.kinds & set(RECIPES)):
+            aims |= aim
+            assert cell.run.scenario.workload.timeout_s == 5
+
+    assert aims == {"transaction-timed-out"}
+
+
+@pytest.mark.usefixtures("any_version")
+@pytest.mark.parametrize(
+    ("kafka", "missing"), [("4.4.0", set()), ("0.10.2.2", {"transactional", "share_group"})]
+)
+def test_workload_all_rotates_through_those_of_the_version(invoke, machine, kafka, missing):
+    flags = ("--workload", "all", "--kafka", kafka, "--stop-at", "lost-write", "--json")
+
+    out, _ = run_until_interrupted(invoke, machine, "search", *flags, runs=6)
+
+    used = {run["flags"]["workload"] for run in json.loads(out)["runs"]}
+    assert {"send_poll", "consumer_group", "transactional", "share_group"} - used == missing
+    assert "none" not in used
+    assert missing or {"compacted", "retention"} <= used
+
+
+@pytest.mark.parametrize(
+    ("point", "armed", "hit"),
+    [
+        ("isr_change_sent", "leader_of", "follower_of"),
+        ("leader_epoch_checkpoint", "follower_of", "leader_of"),
+    ],
+)
+def test_a_tripwire_is_armed_until_after_the_fault_that_reaches_it(point, armed, hit):
+    flags = {"scenario": "search", "faults": "crash_at,partition", "patterns": f"tripwire({point})"}
+
+    first, second, *_ = plan(scenario_of(flags), 1)
+
+    assert (first.fault.point, describe(first.target)["name"]) == (point, armed)
+    assert (describe(second.fault)["name"], describe(second.target)["name"]) == ("partition", hit)
+    assert first.at_s < second.at_s
+    assert first.at_s + first.hold_s > second.at_s + second.hold_s
+
+
+def test_a_fault_that_causes_no_election_starts_no_pattern_that_waits_for_one():
+    flags = {"scenario": "search", "faults": "latency,broker_kill", "patterns": "successor"}
+
+    assert names(step.fault for step in plan(scenario_of(flags), 1)) == {"broker_kill"}
