@@ -4,10 +4,13 @@ Usage: `kafka-chaos bench verify-small [--records N,…] [--repeats N] [--run FO
 benchmark writes VALID runs of N records with three replicas; `--run` adds recorded runs. `cold_s`
 is the total time of `kafka-chaos verify`, including the report. `warm_s` is the median in a process
 that has already verified a run, and `warm_cpu_s` its CPU time, including the JVM and workers.
+`cold_ratio` is `cold_s` divided by `trivial_s`, the time of a PySpark program with default settings
+that counts ten rows, run just before.
 """
 
 import argparse
 import json
+import os
 import shutil
 import subprocess
 import sys
@@ -23,9 +26,14 @@ from tests.spark.ops import Folder, Rec, final, ok, poll
 COLD_S = {100_000: 10.0}
 WARM_S = {200: 2.5, 10_000: 2.5, 100_000: 4.0}
 """What is aimed at, by the number of records."""
+COLD_RATIO = {100_000: 1.3}
 _POLLED_AT_ONCE = 500
 _STEP_NS = 20_000_000
 
+TRIVIAL = """
+from pyspark.sql import SparkSession
+print(SparkSession.builder.master("local[*]").getOrCreate().range(10).count())
+"""
 WARM = """
 import json, os, statistics, sys, time
 from pathlib import Path
@@ -77,12 +85,21 @@ def measure(run: Path, scratch: Path, *, repeats: int) -> dict[str, Any]:
     ]
     command = [sys.executable, "-m", "kafka_chaos", "verify", str(copies[0]), "--json"]
     begin = time.monotonic()
+    loopback = {**os.environ, "SPARK_LOCAL_IP": "127.0.0.1"}
+    subprocess.run([sys.executable, "-c", TRIVIAL], capture_output=True, check=True, env=loopback)
+    trivial_s = time.monotonic() - begin
+    begin = time.monotonic()
     done = subprocess.run(command, capture_output=True, text=True, check=False)
     cold_s = time.monotonic() - begin
     warm = run_child(WARM, *map(str, copies[1:]))
     for copy in copies:
         shutil.rmtree(copy)
-    return {"cold_s": round(cold_s, 2), "exit": done.returncode, **warm}
+    cold = {"cold_s": cold_s, "trivial_s": trivial_s, "cold_ratio": cold_s / trivial_s}
+    return {
+        **{name: round(value, 2) for name, value in cold.items()},
+        "exit": done.returncode,
+        **warm,
+    }
 
 
 def main(arguments: list[str]) -> int:
@@ -103,7 +120,11 @@ def main(arguments: list[str]) -> int:
             run = write_run(scratch / f"records-{size}", records=size)
             figures = measure(run, scratch, repeats=given.repeats)
             made[str(size)] = figures
-            for name, bounds in (("cold_s", COLD_S), ("warm_s", WARM_S)):
+            for name, bounds in (
+                ("cold_s", COLD_S),
+                ("warm_s", WARM_S),
+                ("cold_ratio", COLD_RATIO),
+            ):
                 if size in bounds:
                     goals.append(
                         Goal(
