@@ -62,10 +62,11 @@ class RequestFault(ProxyFault):
         return "replication" if self.api in BETWEEN_BROKERS else "client"
 
     def unmet_requirement(self, cluster: ClusterSpec) -> str | None:
-        if self.listener_on(cluster) == "client" and has_client_tls(cluster):
+        listener = self.listener_on(cluster)
+        if listener in cluster.internal_tls or (listener == "client" and has_client_tls(cluster)):
             return (
-                f"{registered_name(self)} must read requests, which TLS encrypts: use a client "
-                "listener without TLS, another listener, or connection_reset."
+                f"{registered_name(self)} must read requests, which TLS encrypts: use a "
+                f"{listener} listener without TLS, another listener, or connection_reset."
             )
         return ProxyFault.unmet_requirement(self, cluster)
 

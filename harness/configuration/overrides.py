@@ -398,6 +398,7 @@ def _cluster(spec: ClusterSpec, changes: dict[str, Any]) -> ClusterSpec:
         custom,
         brokers=file.brokers,
         controllers=file.controllers,
+        internal_tls=file.internal_tls,
         metadata="zookeeper" if file.has_zookeeper else None,
     )
 

@@ -118,6 +118,7 @@ class ClusterSpec:
         spare_brokers: further brokers whose JVMs start only when they join, for `broker_replace`.
         fake_clock: preload libfaketime into the JVMs, as `clock_jump` needs.
         cgroup_access: let the fault agent mount the cgroups despite AppArmor, as `cpu_limit` needs.
+        internal_tls: which of `replication` and `controller` use TLS; read from a Compose file.
     """
 
     kafka: str = DEFAULT_KAFKA
@@ -146,6 +147,7 @@ class ClusterSpec:
     spare_brokers: int = 0
     fake_clock: bool = False
     cgroup_access: bool = False
+    internal_tls: tuple[str, ...] = ()
 
     def __post_init__(self) -> None:
         if isinstance(self.compose, list | tuple):

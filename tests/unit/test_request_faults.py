@@ -10,6 +10,8 @@ from faults.response_drop import ResponseDrop
 from faults.targets import Receivers
 from harness.campaigns.narrowing.shrink import _with_steps
 from harness.cli.scenario_file import read_scenario_file, scenario_text
+from harness.cluster.compose_files.nodes import ServiceNode
+from harness.cluster.compose_files.read import ComposeFile
 from harness.configuration.overrides import Overrides, configure, repeated
 from harness.core.cluster import ClusterSpec
 from harness.core.errors import UsageError
@@ -117,6 +119,25 @@ def test_a_custom_cluster_is_rejected_if_its_clients_use_tls(tmp_path, protocol,
     cluster = ClusterSpec(compose=("a.yaml",), client_config=str(tmp_path / "client.properties"))
 
     assert (ResponseDrop("Produce").unmet_requirement(cluster) is None) is is_accepted
+
+
+@pytest.mark.parametrize(
+    ("properties", "encrypted"),
+    [
+        ({}, set()),
+        ({"security.inter.broker.protocol": "SASL_SSL"}, {"replication"}),
+        ({"inter.broker.listener.name": "peers", "controller.listener.names": "QUORUM",
+          "listener.security.protocol.map": "PEERS:SASL_PLAINTEXT,QUORUM:SSL"}, {"controller"}),
+    ],
+)  # fmt: skip
+def test_a_compose_files_internal_tls_listener_is_rejected(properties, encrypted):
+    node = ServiceNode(node_id=1, service="a", kind="broker", port=1, properties=properties)
+    file = ComposeFile(paths=(), document={}, nodes=(node,))
+    cluster = ClusterSpec(compose=("a.yaml",), internal_tls=file.internal_tls)
+
+    for listener in ("client", "replication", "controller"):
+        reason = ResponseDrop(listener=listener).unmet_requirement(cluster)
+        assert (reason is not None) is (listener in encrypted)
 
 
 @pytest.mark.parametrize(

@@ -168,6 +168,20 @@ def _inter_broker_name(properties: Mapping[str, str]) -> str:
     return properties.get("inter.broker.listener.name", protocol).upper()
 
 
+def internal_tls(properties: Mapping[str, str]) -> set[str]:
+    """Return which of a broker's `replication` and `controller` listeners use TLS."""
+    protocols = _protocol_map(properties)
+    names = {
+        "replication": [_inter_broker_name(properties)],
+        "controller": _controller_names(properties)[:1],
+    }
+    return {
+        role
+        for role, listeners in names.items()
+        if any(protocols.get(name, name) in ("SSL", "SASL_SSL") for name in listeners)
+    }
+
+
 def _listeners(properties: Mapping[str, str], *, has_defaults: bool) -> list[_Listener]:
     """Return a broker's listeners; none if they are hidden in its image."""
     advertised = _addresses(properties.get("advertised.listeners", ""))

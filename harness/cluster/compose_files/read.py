@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from harness.cluster.compose_files.client_listener import ClientSecurity
+from harness.cluster.compose_files.client_listener import ClientSecurity, internal_tls
 from harness.cluster.compose_files.mounts import Document
 from harness.cluster.compose_files.nodes import ServiceNode, find_nodes
 from harness.cluster.compose_files.roles import kafka_services
@@ -50,6 +50,10 @@ class ComposeFile:
     @property
     def has_zookeeper(self) -> bool:
         return self._count("zookeeper") > 0
+
+    @property
+    def internal_tls(self) -> tuple[str, ...]:
+        return tuple(sorted({role for n in self.nodes for role in internal_tls(n.properties)}))
 
     def _count(self, kind: NodeKind) -> int:
         return sum(node.kind == kind for node in self.nodes)
