@@ -246,6 +246,26 @@ def test_the_watch_tries_again_what_could_not_be_healed(
     assert [json.loads(entry)["error"] for entry in entries] == ["no such wall", None]
 
 
+@pytest.mark.parametrize("limit_s", [1e-9, 600], ids=["expired", "at shutdown"])
+def test_an_undo_that_waits_for_another_lease_does_not_block_it(leases, monkeypatch, limit_s):
+    thawed, written = threading.Event(), []
+
+    def undo(action):
+        if action.resource == "thaw":
+            thawed.set()
+        else:
+            written.append(thawed.wait(10))
+
+    monkeypatch.setattr(watch, "undo", undo)
+    monkeypatch.setattr(watch, "_HEAD_START_S", 0.01)
+    for name, resource in (("1", "write"), ("2", "thaw")):
+        leases.add({"id": name, "limit_s": limit_s}, (_mend(resource),))
+
+    watch.watch(leases, _Leaving(lambda: limit_s == 600 or not leases.all()))
+
+    assert written == [True]
+
+
 def test_the_watch_takes_back_all_when_it_is_stopped_but_starts_no_jvm(leases: Leases) -> None:
     start = Action(kind="start", container_pid=10, container_ticks=100, pid=11, start_ticks=110)
     leases.add({"id": "1", "limit_s": 600}, (_mend("a"), start))

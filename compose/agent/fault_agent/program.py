@@ -41,7 +41,7 @@ def heal(lease: object = None) -> Response:
     """Heal one lease now, or all."""
     store = Leases()
     names = [lease_id(lease)] if lease is not None else [active.id for active in store.all()]
-    results = [result for name in names for result in watch.heal_lease(store, name)]
+    results = watch.heal_leases(store, names)
     failed = [asdict(result) for result in results if result.error]
     response: Response = {"healed": [asdict(r) for r in results if not r.error], "failed": failed}
     if failed:
