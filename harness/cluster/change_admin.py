@@ -82,6 +82,9 @@ class ChangeAdmin(Admin):
             "feature": lambda each: self.update_features({c.name: c.numbers[0] for c in each}),
             "broker": self._unregister,
         }
+        # The client never refreshes its metadata by itself. It would wait for ever for a broker
+        # that was down at the last refresh.
+        self.broker_ids()
         for kind, of_kind in by_key(changes, attrgetter("kind")).items():
             senders[kind](of_kind)
 

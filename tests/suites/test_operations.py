@@ -6,15 +6,17 @@ from itertools import count
 
 import pytest
 
+from faults.broker_stop import BrokerStop
 from faults.operations.add_partitions import AddPartitions
 from faults.operations.broker_replace import BrokerReplace
 from faults.operations.config_change import ConfigChange
 from faults.operations.leader_election import LeaderElection
 from faults.operations.reassign import Reassign
+from harness.cluster.change_admin import ChangeAdmin
 from harness.cluster.docker_cluster import DockerCluster
 from harness.cluster.outside_cluster import connect
 from harness.core.changes import Change
-from harness.core.cluster import Broker, ClusterSpec, TopicSpec
+from harness.core.cluster import Broker, ClusterSpec, Lease, TopicSpec
 from harness.core.errors import ClusterBroken, UsageError
 from harness.core.wait import wait_until
 from kafka_chaos import Chaos, launch
@@ -139,6 +141,20 @@ def test_a_killed_harness_leaves_no_throttle_and_no_reassignment(
     assert cluster.operations.reassigning() == set()
 
 
+def test_a_broker_that_was_down_at_the_last_refresh_can_be_configured(cluster):
+    admin, broker = ChangeAdmin(cluster.access), cluster.brokers[3]
+    leased = cluster.leased(Lease(fault_id="down", hold_s=0, limit_s=120))
+    change = Change(kind="broker_config", broker=broker.node_id, name="num.io.threads", value=None)
+    BrokerStop().inject(leased, [broker])
+    wait_until(lambda: admin.broker_ids() == {1, 2, 3}, timeout_s=60, what="broker 4 to leave")
+    BrokerStop().heal(leased, [broker])
+    wait_until(lambda: 4 in cluster.admin.broker_ids(), timeout_s=60, what="broker 4 to return")
+
+    admin.apply([change])
+
+    assert 4 in admin.broker_ids()
+
+
 def test_a_killed_harness_leaves_no_changed_setting(cluster, topic, leader, tmp_path):
     before = overrides(cluster, topic)
 
@@ -199,7 +215,7 @@ def test_a_new_broker_takes_over_every_replica_of_the_old_one(cluster, topic):
     cluster.await_full_isr([READY, topic], timeout_s=60)
     assert not any(4 in state.replicas for state in cluster.admin.partitions().values())
     # Kafka accepts a fenced broker as a replica, but not one that is unregistered.
-    with pytest.raises(ClusterBroken, match="InvalidReplicaAssignment"):
+    with pytest.raises(ClusterBroken, match="Error 39"):  # INVALID_REPLICA_ASSIGNMENT
         cluster.operations.apply([Change(kind="replicas", topic=topic, partition=0, value=(1, 4))])
 
 
