@@ -10,6 +10,7 @@ import os
 import select
 import subprocess
 import sys
+import threading
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 
@@ -45,6 +46,7 @@ class HealGuard:
         """Make the guard run its command now. Does not wait."""
         with suppress(BrokenPipeError):
             self._stdin.close()
+        threading.Thread(target=self._process.wait, name="guard", daemon=True).start()
 
 
 def main() -> None:

@@ -52,7 +52,7 @@ def perform(cluster, operation, target):
 
 def valid_run(store, *flags):
     done = subprocess.run(
-        [*RUN, "--store", str(store), "--json", *flags],
+        [*RUN, "--store", str(store), "--json", "--brokers", "3", *flags],
         capture_output=True, text=True, timeout=1200, check=False,
     )  # fmt: skip
     assert done.returncode == 0, done.stderr
