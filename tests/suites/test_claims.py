@@ -34,6 +34,7 @@ CONTROLS = {
     "retry-duplicates-no-idempotence": ("duplicate", 101),
 }
 """What each must be caught with, and how often at the least."""
+NIGHTLY_CONTROLS = ("acks0-loss", SHRINKS_TO_SELF)
 
 
 @dataclass(frozen=True, slots=True)
@@ -108,15 +109,8 @@ def test_a_stale_high_watermark_costs_the_batch_up_to_0_10_2(
         assert stretch["cut_at_utc"]
 
 
-# By day every run on the newest version compares its replicas.
-@pytest.mark.parametrize(
-    "kafka",
-    [
-        OLDEST,
-        pytest.param(FIRST_WITH_EPOCHS, marks=pytest.mark.nightly),
-        pytest.param(NEWEST, marks=pytest.mark.nightly),
-    ],
-)
+@pytest.mark.nightly
+@pytest.mark.parametrize("kafka", [OLDEST, FIRST_WITH_EPOCHS, NEWEST])
 @pytest.mark.parametrize("claim", [DIVERGENCE])
 def test_two_crashed_replicas_diverge_for_ever_up_to_0_10_2(
     tried_on: TriedOn, claim: str, kafka: str
@@ -135,12 +129,12 @@ def test_two_crashed_replicas_diverge_for_ever_up_to_0_10_2(
         assert "replica-divergence" not in found
 
 
-# A night in which these are not caught proves nothing; by day two others lose records.
+# The gate runs one control that loses records, and one that duplicates them.
 @pytest.mark.parametrize("kafka", [NEWEST])
 @pytest.mark.parametrize(
     "claim",
     [
-        pytest.param(claim, marks=pytest.mark.nightly if claim == SHRINKS_TO_SELF else ())
+        pytest.param(claim, marks=pytest.mark.nightly if claim in NIGHTLY_CONTROLS else ())
         for claim in CONTROLS
     ],
 )
