@@ -20,6 +20,7 @@ from harness.lab.clients import (
 )
 from harness.lab.fault_actions import FaultActions
 from harness.lab.groups import LabGroup
+from harness.lab.probes import Probe
 from harness.lab.script_context import letter
 from harness.lab.transactions import TIMEOUT_S, LabTransactor, last_stable_offsets
 from harness.machine.client_packages import ensure_client
@@ -54,6 +55,15 @@ class Lab(FaultActions):
         self._has_transactions = has_transactions
         self._always = dict(always or {})
         self._producers: dict[tuple[Contract, int, tuple[tuple[str, Any], ...]], LabProducer] = {}
+        self._probes: list[Probe] = []
+
+    def finish(self) -> None:
+        """Heal every active fault, and close the journals and the probes."""
+        try:
+            super().finish()
+        finally:
+            for probe in self._probes:
+                probe.close()
 
     def producer(
         self,
@@ -109,6 +119,12 @@ class Lab(FaultActions):
             run_dir = self._context.run_dir
             run_dir.update(clients=[*run_dir.meta()["clients"], {**entry, "mode": "assign"}])
         return LabConsumer(client)
+
+    def probe(self, group: str, config: Mapping[str, object] | None = None) -> Probe:
+        """Return a consumer in the group `<topic>-<group>` whose reads are not verified."""
+        probe = Probe(self.cluster.access, self.topic, f"{self.topic}-{group}", config or {})
+        self._probes.append(probe)
+        return probe
 
     def transactor(self, name: str, *, client: str | None = None) -> LabTransactor:
         """Start a transactional producer. `client` is a `--client` value, such as java:4.3.1."""

@@ -290,7 +290,7 @@ def test_the_page_goes_by_subject_and_leaves_no_claim_out() -> None:
     assert list(subjects)[-1] == "something else"
     (row,) = subjects.pop("something else")
     assert [cell[-1].claim for cell in row.values()] == ["a-claim-that-was-taken-out"]
-    assert len(subjects) == 8
+    assert len(subjects) == 9
     named = [next(iter(row.values()))[-1].claim for rows in subjects.values() for row in rows]
     assert sorted(named) == sorted(CLAIMS)
 
