@@ -352,3 +352,11 @@ def test_the_history_that_the_class_archive_is_made_from_can_be_verified(
 
     assert report.checkers
     assert "crashed" not in report.checkers.values()
+
+
+def test_acknowledgements_without_offsets_are_ordered_if_nothing_else_is_suspect(tmp_path):
+    ops = [*filler(120), ok(1, 0, None), ok(1, 1, None), final(Rec(1, 1, 0), Rec(1, 0, 1))]
+
+    report = verify(Folder(ops, whole=True).write(tmp_path / "run"))
+
+    assert {name: each.count for name, each in report.anomalies.items()} == {"nonmonotonic-send": 1}

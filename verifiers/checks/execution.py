@@ -121,10 +121,13 @@ def build(
             "txn_reads": txn_reads,
             "txn_cycles": backward_edges(txn_reads, history),
         }
+    # If no other value is suspect, most checkers need not even be planned.
+    odd_values = records.without_unplaced(values)
     counted = {
-        "values": values,
+        "any_values": values,
+        "values": odd_values,
         "turns": turns,
-        "slots": offsets.suspects(values, log),
+        "slots": offsets.suspects(odd_values, log),
         "processing": processing,
         "txns": history.txns,
         "aborted_reads": history.aborted_reads,
@@ -142,7 +145,7 @@ def build(
     suspects = {name: frame for name, frame in txn_frames.items() if name not in empty}
     if "txn_cycles" in suspects:
         suspects["txn_cycles"] = cycles(suspects["txn_reads"], history)
-    values = known("values", values)
+    all_values, values = known("any_values", values), known("values", values)
     if removals.topics:
         suspects |= _jumps_with_removals(history, turns, values, log, persist)
     elif "turns" not in empty:
@@ -157,7 +160,7 @@ def build(
         "log": log,
         "turns": frame_of(session, [], polling.TURNS_SCHEMA),
         "producing": persist(
-            removals.with_hidden_losses(order.producing(history, values, checked.sends))
+            removals.with_hidden_losses(order.producing(history, all_values, checked.sends))
         ),
         "slots": frame_of(session, [], offsets.SLOTS_SCHEMA)
         if "slots" in empty

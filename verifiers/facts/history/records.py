@@ -111,6 +111,23 @@ def _value_columns() -> list[Column]:
     ]
 
 
+def without_unplaced(values: DataFrame) -> DataFrame:
+    """Leave out the values whose only oddity is an acknowledgement without an offset.
+
+    Most runs have a few, from retries that a broker recognised as duplicates. Only the order of
+    sends needs them, to take their position from the final read.
+    """
+    is_unplaced = (
+        (values["type"] == "ok")
+        & values["offset"].isNull()
+        & (values["sends"] == 1)
+        & (values["finals"] == 1)
+        & (values["first"] == values["last"])
+        & (values["partitions"] == 1)
+    )
+    return values.where(~F.coalesce(is_unplaced, F.lit(False)))
+
+
 def _is_unsuspicious(known: DataFrame) -> Column:
     acknowledged = (
         (known["send"] == _OK)
