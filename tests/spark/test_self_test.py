@@ -54,6 +54,7 @@ def checkers() -> Iterator[dict[str, Any]]:
     CHECKERS._entries.update(known)
 
 
+@pytest.mark.nightly
 def test_whatever_is_planted_into_a_run_of_everything_is_found(tmp_path: Path) -> None:
     path = write_everything(tmp_path / "run")
     before = contents(path)

@@ -157,8 +157,9 @@ def test_together_they_come_to_what_each_comes_to_alone(tmp_path: Path) -> None:
     assert sorted(found ^ EVERYTHING) == []
 
 
+@pytest.mark.nightly
 @pytest.mark.usefixtures("spark")
-@pytest.mark.parametrize("name", [pytest.param("in order", marks=pytest.mark.nightly), "lost"])
+@pytest.mark.parametrize("name", ["in order", "lost"])
 def test_digests_of_several_runs_do_not_mix(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, name: str
 ) -> None:
