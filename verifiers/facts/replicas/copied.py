@@ -2,7 +2,7 @@
 
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from operator import attrgetter
 from pathlib import Path
 from typing import Any
@@ -133,6 +133,8 @@ def read_copied(run: RunInput) -> CopiedReplicas:
             elif broker["why"]:
                 reasons.append(f"The logs of broker {number} were not copied: {broker['why']}.")
         cuts = tuple(truncations_of(folder, run.journal))
+    lows = {(end.topic, end.partition): end.low for end in run.ends}
+    replicas = [with_current_start(each, lows.get(each.topic_partition, 0)) for each in replicas]
     if run.changes:
         # A broker deletes a replica some time after it was moved, and not at all once it has left.
         replicas = [replica for replica in replicas if _is_assigned(replica, last)]
@@ -177,6 +179,16 @@ def _replicas(
                 in_sync=None if state is None else broker in state["isr"],
                 leads=state is not None and state["leader"] == broker,
             )
+
+
+def with_current_start(replica: Replica, leader_start: int) -> Replica:
+    """Correct a log start offset that is stale, because it is checkpointed only once a minute.
+
+    When its log start advances, a replica at once moves its first leader epoch entry there. The
+    log start that the final read saw limits that, so a wrong entry is still found.
+    """
+    first_entry = replica.epochs[0][1] if replica.epochs else 0
+    return replace(replica, log_start=max(replica.log_start, min(first_entry, leader_start)))
 
 
 def _is_assigned(replica: Replica, last: Mapping[TopicPartition, Mapping[str, Any]]) -> bool:
