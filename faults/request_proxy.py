@@ -20,6 +20,7 @@ Journal = Mapping[str, Any]
 
 _REACTION_S = 10.0
 """How long a heal waits for late requests to be answered, and for a first reaction."""
+_FIRST_DELAY_S = 3.0
 _REACTIONS = {
     "reconnected_ns": "reconnected",
     "retried_ns": "retried",
@@ -102,12 +103,22 @@ class ProxyFault(ABC):
         return [self._hit(entry) for entry in journal["hits"]] if journal else []
 
     def heal(self, cluster: Nodes, victims: Sequence[Broker]) -> Evidence:
+        def has_reaction() -> bool:
+            journal = _journal(cluster, victims)
+            return not journal or not journal["hits"] or bool(self._reactions(journal))
+
         def is_settled() -> bool:
             journal = _journal(cluster, victims)
             if not journal or not journal["hits"]:
                 return True
             return not journal["unanswered"] and bool(self._reactions(journal))
 
+        settings = self.rule_settings()
+        if settings["effect"] == "delay":
+            # Disarming would cut the only delay short, before it can be observed.
+            with suppress(WaitTimeout):
+                limit_s = min(settings["ms"] / 1000, _FIRST_DELAY_S) + 0.2
+                wait_until(has_reaction, timeout_s=limit_s, what="the first delay to end")
         cluster.ask_agent(victims[0], "proxy_disarm")
         with suppress(WaitTimeout):
             wait_until(is_settled, timeout_s=_REACTION_S, what="a reaction to a request fault")

@@ -1,11 +1,13 @@
 """Parameters, planning and evidence of the request faults."""
 
 import json
+import time
 from types import SimpleNamespace
 
 import pytest
 
 from faults.kafka_apis import api_key
+from faults.response_delay import ResponseDelay
 from faults.response_drop import ResponseDrop
 from faults.targets import Receivers
 from harness.campaigns.narrowing.shrink import _with_steps
@@ -76,6 +78,23 @@ def test_a_heal_needs_a_hit_a_reaction_and_an_idle_proxy(
     )
 
     assert ResponseDrop("Produce").heal(cluster, ["victim"]).observed is is_confirmed
+
+
+@pytest.mark.usefixtures("instant_time")
+def test_a_heal_lets_the_only_delay_run_until_it_can_be_observed():
+    hit = {"node": 1, "client_id": "app", "api_key": 0, "hit_ns": 1}
+    journal = {"nodes": [], "matched": 1, "hit_count": 1, "pending": 0, "unanswered": 0}
+    begin_s = time.monotonic()
+
+    def ask_agent(_, command, **__):
+        elapsed_ms = 1000 * (time.monotonic() - begin_s)
+        if command == "proxy_disarm" or elapsed_ms >= 500:
+            hit.setdefault("silent_ms", elapsed_ms)
+        return {"journal": {**journal, "hits": [hit]}}
+
+    cluster = SimpleNamespace(fault_state={"rule": "r"}, ask_agent=ask_agent)
+
+    assert ResponseDelay("Produce").heal(cluster, ["victim"]).observed
 
 
 EVERY_FAULT = (
