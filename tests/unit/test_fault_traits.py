@@ -262,7 +262,10 @@ def test_evidence_raises_no_question_by_itself() -> None:
 # -- nobody outside asks for a class or a name -----------------------------------------------------
 
 PACKAGES = ("harness", "workloads", "verifiers")
-WORDS_OF_A_SCRIPT = ("harness/scenarios/", "harness/claims/")
+WORDS_OF_A_SCRIPT = (
+    "harness/scenarios/", "harness/claims/", "harness/campaigns/search/swarm.py",
+    "harness/campaigns/search/steering.py",
+)  # fmt: skip
 """Where faults are made, and so are spoken of by class."""
 # What is taken out are words of Kafka's: columns and fields are called after them.
 NAMES = {*FAULTS, *TARGETS} - {"partition", "controller", "all", "random", "link", "id"}

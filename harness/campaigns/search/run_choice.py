@@ -9,7 +9,7 @@ from typing import Any
 
 from harness.campaigns.search.sampled_settings import Flags, pair_probabilities, sample_flags
 from harness.campaigns.search.steering import FULL_SPEED, RECIPES, Recipe
-from harness.campaigns.search.swarm import Swarm
+from harness.campaigns.search.swarm import OUTAGES, Swarm
 from harness.campaigns.shared.campaign import RUNS_PER_CLUSTER
 from harness.campaigns.shared.rarity import rarity_weights
 from harness.campaigns.shared.repetitions import topic_of
@@ -186,7 +186,7 @@ class NextRun:
     def _swarm_flags(self, flags: Flags, stream: str, recipe: Recipe) -> dict[str, Any]:
         swarm = Swarm(
             # The scenario's own faults may not suit this cluster, and are replaced anyway.
-            scenario=self.space.make({**flags, "faults": "broker_kill"}, topic_of(1, None)),
+            scenario=self.space.make({**flags, "faults": OUTAGES[0]}, topic_of(1, None)),
             random=Random(f"{stream}/swarm"),  # noqa: S311 (seeded, not a secret)
             uses=self._uses,
             failed_checks=self.space.failed_checks,
