@@ -128,6 +128,8 @@ def matches(tmp_path, monkeypatch):
 MARKER = "Couldn't find leader endpoint for partitions Set({}) while sending for a-transactor-{}"
 SEQUENCES = "{} (incoming seq. number), 9 (current end sequence number)"
 RESET = "orders [{}]: offset reset (at offset 5 (leader epoch {}), broker 1): Offset out of range"
+COPIED = "id:orders-1] Copied 0{}.log to remote storage with segment-id\n"
+DELETED = "id:orders-1] About to delete remote log segment a due to retention {}"
 OUT_OF_ORDER = "OutOfOrderSequenceException"
 DUPLICATE = Case("duplicate(log)", detail={"last_offset": "1"}, batches=((5, 0), (5, 1)))
 ABORTED = {"lost-write": finding("aborted", EXAMPLE)}
@@ -171,6 +173,10 @@ CASES = [
      Case("client-gave-up", logged="at ConsumerGroup.lambda$fromClassicGroup$1",
           detail={"error": "UNKNOWN"}),
      [{"logged": ""}, {"detail": {"error": "FENCED_INSTANCE_ID"}}]),
+    ("finding-20",
+     Case("unjustified-deletion(leader)", logged=2 * COPIED.format(5) + DELETED.format("size")),
+     [{"logged": COPIED.format(5) + COPIED.format(9) + DELETED.format("size")},
+      {"logged": 2 * COPIED.format(5) + DELETED.format("time")}]),
     ("KIP-101",
      Case("lost-write(explained)", kafka="0.10.2.2", logged="Truncating log orders-1 to offset 5",
           loss=(LossCode.LEADER_CHANGE, 1)),

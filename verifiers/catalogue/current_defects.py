@@ -119,6 +119,15 @@ def _conversion_failed(evidence: RunEvidence, example: ViolationExample) -> bool
     return is_unknown_error and bool(evidence.logged("ConsumerGroup.lambda$fromClassicGroup"))
 
 
+def _uploads_were_counted_twice(evidence: RunEvidence, example: ViolationExample) -> bool:
+    """Size retention deleted remote segments of a partition that has a segment uploaded twice."""
+    uploads = evidence.logged_about(".log to remote storage with segment-id", example)
+    segments = [name for line in uploads for name in re.findall(r"Copied (\d+)\.log", line)]
+    deletions = evidence.logged_about("About to delete remote log segment", example)
+    by_size = any("due to retention size" in line for line in deletions)
+    return by_size and len(set(segments)) < len(segments)
+
+
 CURRENT_DEFECTS = (
     Defect(
         id="finding-1",
@@ -278,5 +287,14 @@ CURRENT_DEFECTS = (
         advice="Let a new group complete its first rebalance before members of the other protocol "
         "join it.",
         signs=dict.fromkeys(("client-gave-up", "unexplained-answer"), _conversion_failed),
+    ),
+    Defect(
+        id="finding-20",
+        finding=20,
+        title="Segments that two leaders uploaded count twice towards retention.bytes",
+        versions=Versions(since="3.6"),
+        advice="With tiered storage, leave room in retention.bytes for duplicate segments, or "
+        "limit the topic by time only.",
+        signs={"unjustified-deletion(leader)": _uploads_were_counted_twice},
     ),
 )
