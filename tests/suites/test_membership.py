@@ -2,6 +2,7 @@
 
 import pytest
 
+from harness.core.run_dir import RunDir
 from harness.core.verdict import Verdict
 from harness.core.version import DEFAULT_KAFKA
 from verifiers.run_folder.result import read_verdict
@@ -18,7 +19,7 @@ def test_without_faults_a_mixed_group_keeps_its_promises_and_the_self_test_passe
     workload = {**MEMBERS, "mixed_protocols": True}
     path = run_scenario("undisturbed", workload=workload, duration_s=30, **SMALL).run_dir.path
 
-    report = read_verdict(path)
+    report = read_verdict(RunDir(path))
     assert [reason.code for reason in report.reason_details] == ["no-fault"]
     outcome = self_test(path)
     assert outcome.passed, outcome.to_json()
@@ -35,4 +36,4 @@ def test_javas_kip_848_consumer_survives_the_loss_of_its_coordinator(run_scenari
         **SMALL,
     )
 
-    assert result.verdict is Verdict.VALID, read_verdict(result.run_dir.path).reasons
+    assert result.verdict is Verdict.VALID, result.report.reasons

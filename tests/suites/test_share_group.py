@@ -2,6 +2,7 @@
 
 import pytest
 
+from harness.core.run_dir import RunDir
 from harness.core.verdict import Verdict
 from harness.run import scenario_run
 from verifiers.run_folder.result import read_verdict
@@ -18,7 +19,7 @@ def test_without_faults_only_the_fault_is_missing_and_the_self_test_passes(run_s
         "undisturbed", seed=2, workload=workload, duration_s=15, **SMALL
     ).run_dir.path
 
-    report = read_verdict(path)
+    report = read_verdict(RunDir(path))
     assert [reason.code for reason in report.reason_details] == ["no-fault"]
     assert report.adequacy["share-redelivered"]["figures"]["redeliveries"] > 0
     outcome = self_test(path)
@@ -36,7 +37,7 @@ def test_kills_and_partitions_of_leader_and_share_coordinator_break_no_promise(r
         **SMALL,
     )
 
-    assert result.verdict is Verdict.VALID, read_verdict(result.run_dir.path).reasons
+    assert result.verdict is Verdict.VALID, result.report.reasons
 
 
 def test_a_group_whose_settings_change_unnoticed_is_invalid(run_scenario, monkeypatch):
@@ -57,7 +58,7 @@ def test_a_group_whose_settings_change_unnoticed_is_invalid(run_scenario, monkey
 
     result = run_scenario("undisturbed", seed=2, workload=workload, duration_s=15, **SMALL)
 
-    found = read_verdict(result.run_dir.path).anomalies
+    found = result.report.anomalies
     assert result.verdict is Verdict.INVALID
     assert found["G1a"].forbidden
     assert "locked" in found["share-double-lock"].forbidden_kinds
