@@ -117,6 +117,7 @@ def no_high_watermark_was_sampled(copy: RunCopy) -> InjectedChange:
 
 @injection(rule="timeline-witnessed", kind="leaders")
 def a_partition_has_no_timeline(copy: RunCopy) -> InjectedChange:
+    _faults(copy.contents)  # The rule applies only to runs with a fault.
     topic, number = tp = copy.contents.some_partition
     copy.keep_lines("timeline.jsonl", lambda line: (line["topic"], line["partition"]) != tp)
     return injected(f"the timeline has no leader of {topic}-{number}")
