@@ -469,6 +469,30 @@ STORIES = (
         ],
     ),
     Story(
+        title="a record that one poll returned twice is repeated only as often as it is processed",
+        why=_AT_LEAST,
+        ops=[
+            *log(0),
+            joins(FIRST),
+            given(FIRST, 0, 0, 0),
+            processes(FIRST, 0),
+            joins(SECOND),
+            given(SECOND, 0, 0),
+            processes(SECOND, 0),
+        ],
+        finds=[
+            row(
+                "consume-repeat", "uncommitted", offset=0, process=201, at_s=7,
+                after_ns="4000000000", after_process="200", group="g one", poll="0",
+            ),
+            row(
+                "int-nonmonotonic-poll", offset=0, value=(1, 0), process=200, at_s=3,
+                after_ns="3000000000", after_offset="0", after_poll="0", after_value=of(1, 0),
+                poll="0",
+            ),
+        ],
+    ),
+    Story(
         title="a client that does not tell its polls is dated by its processing",
         why=_AT_LEAST,
         ops=[

@@ -46,12 +46,16 @@ def consume_repeat(
     key = ["group", "topic", "partition", "offset"]
     # Repeats are rare, so only they are joined with the polls.
     repeated = processing.groupBy(*key).count().where("count > 1").select(*key)
-    deliveries = polls.select(
-        "process", "op", "topic", "partition", "offset", "value", F.col("time_ns").alias("given_ns")
+    delivery = ["process", "op", "topic", "partition", "offset"]
+    # A poll that returns a record twice does not show that it was processed twice.
+    deliveries = (
+        polls.join(repeated, key[1:], "left_semi")
+        .groupBy(*delivery)
+        .agg(F.min("value").alias("value"), F.min("time_ns").alias("given_ns"))
     )
     dated = (
         processing.join(repeated, key, "left_semi")
-        .join(deliveries, ["process", "op", "topic", "partition", "offset"], "left")
+        .join(deliveries, delivery, "left")
         .withColumn("given_ns", F.coalesce("given_ns", "time_ns"))
         # If a client does not record values, assume the value that other clients read there.
         .withColumn(
