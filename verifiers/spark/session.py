@@ -302,6 +302,10 @@ def _configuration(master: str, heap_mib: int, archive: Sequence[str]) -> SparkC
     options = [
         f"-Dlog4j2.configurationFile={log4j.as_uri()}",
         *("-XX:+UseParallelGC", "-XX:TieredStopAtLevel=1", "-Xshare:auto", *archive),
+        # Otherwise the JVM runs a full collection each time its heap or its class metadata grows.
+        *(f"-Xms{heap_mib // 2}m", "-XX:MetaspaceSize=400m", "-XX:ReservedCodeCacheSize=200m"),
+        # Huge pages save four fifths of the page faults. Only Linux knows the option.
+        *("-XX:+IgnoreUnrecognizedVMOptions", "-XX:+UseTransparentHugePages"),
     ]
     (
         conf.set("spark.sql.adaptive.enabled", "true")
@@ -316,6 +320,8 @@ def _configuration(master: str, heap_mib: int, archive: Sequence[str]) -> SparkC
         .set("spark.locality.wait", "0")
         # One verification compiles several hundred classes; the next one needs them again.
         .set("spark.sql.codegen.cache.maxEntries", "5000")
+        # Spark's own extensions register machine learning functions, which takes up to a second.
+        .set("spark.sql.extensions.test.loadFromCp", "false")
         .set("spark.cleaner.referenceTracking.blocking", "false")
         .set("spark.driver.extraJavaOptions", " ".join(options))
     )
