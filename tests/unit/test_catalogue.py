@@ -34,7 +34,9 @@ from verifiers.verdict.fingerprint import Fingerprint
 
 __all__ = ["any_version", "machine"]
 
-EXAMPLE = ViolationExample(topic="orders", partition=1, offset=0, value=value_of(2, 7), process=2)
+EXAMPLE = ViolationExample(
+    topic="orders", partition=1, offset=0, value=value_of(2, 7), process=2, time_ns=10**10
+)
 RUNNER = SimpleNamespace(
     seed=1, run=SimpleNamespace(name="mixed", cluster=SimpleNamespace(kafka="4.4.0"))
 )
@@ -54,8 +56,10 @@ class Case:
     destroyed: bool = False
     loss: tuple[LossCode, int] | None = None
     situation: str = ""
+    situation_s: float = 5.0
     detail: dict = field(default_factory=dict)
-    batches: tuple[tuple[int, int], ...] = ()
+    batches: tuple[tuple[int, int] | None, ...] = ()
+    offset: int = 0
     in_flight: int = 5
     others: dict = field(default_factory=dict)
 
@@ -96,8 +100,9 @@ def matches(tmp_path, monkeypatch):
         segment = tmp_path / "00000000000000000000.log"
         segment.write_bytes(
             b"".join(
-                transactional(offset, [EXAMPLE.value], producer=producer, producer_epoch=epoch)
-                for offset, (producer, epoch) in enumerate(case.batches)
+                transactional(offset, [EXAMPLE.value], producer=batch[0], producer_epoch=batch[1])
+                for offset, batch in enumerate(case.batches)
+                if batch
             )
         )
         leader = SimpleNamespace(topic_partition=("orders", 1), leads=True, segments=(segment,))
@@ -107,7 +112,9 @@ def matches(tmp_path, monkeypatch):
             contract=Contract(max_in_flight=case.in_flight), journal=journal_of(case),
         )  # fmt: skip
         name, _, kind = case.anomaly.removesuffix(")").partition("(")
-        own = finding(kind, *(examples or [replace(EXAMPLE, detail=case.detail)]))
+        own = finding(
+            kind, *(examples or [replace(EXAMPLE, detail=case.detail, offset=case.offset)])
+        )
         fault = VerifiedFault(
             id="1", name="", target="", victims=(1,), injected_at_s=1.0, healed_at_s=2.0,
             proven=True, destroys_data=case.destroyed,
@@ -118,7 +125,8 @@ def matches(tmp_path, monkeypatch):
         ]
         verdict = replace(
             report(RUNNER), anomalies={name: own, **case.others}, faults=(fault,),
-            loss_causes=tuple(losses), situations={case.situation: {"count": 1}},
+            loss_causes=tuple(losses),
+            situations={case.situation: {"count": 1, "first_s": case.situation_s}},
         )  # fmt: skip
         return [each.id for each in match_defects(verdict, run) if each.anomaly == name]
 
@@ -148,6 +156,8 @@ CASES = [
       {"anomaly": "lost-write(explained)"}]),
     ("KAFKA-17754", Case("dirty-read", held=("EndTxn", 2), others=ABORTED),
      [{"others": {}}, {"others": {"lost-write": finding("explained", EXAMPLE)}}, {"held": None}]),
+    ("KAFKA-17754", Case("G1a(partly-destroyed)", held=("EndTxn", 2), destroyed=True),
+     [{"held": None}]),
     ("finding-5", Case("client-gave-up(sequence)", logged=SEQUENCES.format(7), killed=True),
      [{"logged": SEQUENCES.format(12)}, {"killed": False}, {"destroyed": True}]),
     ("finding-6",
@@ -160,8 +170,12 @@ CASES = [
     ("finding-8", replace(DUPLICATE, logged=OUT_OF_ORDER),
      [{"batches": ((5, 0), (5, 0))}, {"batches": ((5, 0), (6, 1))}, {"logged": ""},
       {"client": "java:4.3.1"}]),
+    ("finding-8",
+     Case("duplicate(moved)", logged=OUT_OF_ORDER, offset=1, detail={"last_offset": "2"},
+          batches=((5, 0), None, (5, 1))),
+     [{"batches": ((5, 1), None, (5, 1))}, {"batches": (None, None, (5, 0))}]),
     ("librdkafka-4953", replace(DUPLICATE, situation="send-expired"),
-     [{"batches": ((5, 1), (5, 1))}, {"situation": ""}, {"batches": ()}]),
+     [{"batches": ((5, 1), (5, 1))}, {"situation": ""}, {"situation_s": 12.0}, {"batches": ()}]),
     ("finding-11",
      Case("client-gave-up(other)", detail={"words": "Unable to reconstruct MessageSet"}),
      [{"detail": {"words": "Broker: Invalid message"}}]),
@@ -169,6 +183,12 @@ CASES = [
      [{"client_logged": RESET.format(1, 4)}, {"client_logged": RESET.format(2, -1)}]),
     ("finding-16", Case("deleted-key-returned(after-outage)"),
      [{"anomaly": "deleted-key-returned(replica)"}]),
+    ("finding-16",
+     Case("G1a(partly-destroyed)",
+          others={"wrong-transaction-marker": finding("after-outage", EXAMPLE)}),
+     [{"others": {"wrong-transaction-marker": finding("replica", EXAMPLE)}},
+      {"others": {"wrong-transaction-marker": finding("after-outage", replace(EXAMPLE, value=1))}},
+      {"others": {}}]),
     ("finding-19",
      Case("client-gave-up", logged="at ConsumerGroup.lambda$fromClassicGroup$1",
           detail={"error": "UNKNOWN"}),
@@ -245,7 +265,7 @@ def test_known_builtin_keeps_a_match_from_deciding_the_exit_code(
 
     runs = json.loads(out)["runs"]
     assert status == code, err
-    assert "matches KAFKA-17754" in err
+    assert "INVALID: G1a ×3 (forbidden) · matches KAFKA-17754" in err
     assert runs[-1]["verdict"] == "INVALID"
     assert any("again" in run for run in runs) is (code == 1)
 

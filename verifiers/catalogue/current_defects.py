@@ -8,7 +8,10 @@ from verifiers.catalogue.evidence import RunEvidence, sender
 from verifiers.run_folder.causes import LossCode
 from verifiers.run_folder.result import ViolationExample
 
-_BROKEN_TRANSACTION = ("G1a(read_committed)", "lost-write(aborted)", "torn-transaction(decided)")
+# The second kind means only that some fault also destroyed a copy of the transaction's outcome.
+_ABORTED_READS = ("G1a(read_committed)", "G1a(partly-destroyed)")
+_DUPLICATES = ("duplicate(log)", "duplicate(moved)")
+_BROKEN_TRANSACTION = (*_ABORTED_READS, "lost-write(aborted)", "torn-transaction(decided)")
 _MISSED_BY_REPLICA = (
     "deleted-key-returned", "lost-last-value", "stuck-last-stable-offset",
     "wrong-transaction-marker",
@@ -37,6 +40,12 @@ def _end_txn_was_late(evidence: RunEvidence, example: ViolationExample) -> bool:
     return evidence.delivered_late("EndTxn", sender(example)) or any(
         _names_transactor(line, example) for line in rejections
     )
+
+
+def _replica_missed_abort(evidence: RunEvidence, example: ViolationExample) -> bool:
+    markers = evidence.report.anomalies.get("wrong-transaction-marker")
+    missed = markers.examples_of("after-outage") if markers else ()
+    return any((each.topic, each.value) == (example.topic, example.value) for each in missed)
 
 
 def _broken_transaction(sign: Sign, *more: str) -> dict[str, Sign]:
@@ -86,20 +95,26 @@ def _epoch_was_bumped(evidence: RunEvidence, example: ViolationExample) -> bool:
     last_offset = example.detail.get("last_offset", "")
     first = evidence.producer_at(example, example.offset)
     last = evidence.producer_at(example, int(last_offset)) if last_offset.isdigit() else None
-    return first is not None and last is not None and first[0] == last[0] and first[1] < last[1]
+    if last is None or example.offset is None:
+        return False
+    if first is None:
+        # The cleaner has removed the first copy, which is superseded by the second.
+        return last[1] > 0 and not evidence.wrote_below(example, last, example.offset)
+    return first[0] == last[0] and first[1] < last[1]
 
 
 def _bumped_after_rejection(evidence: RunEvidence, example: ViolationExample) -> bool:
     return (
         evidence.client == "librdkafka"
-        and not evidence.reached("send-expired")
+        and not evidence.reached("send-expired", by_ns=example.time_ns)
         and bool(evidence.logged("OutOfOrderSequenceException"))
         and _epoch_was_bumped(evidence, example)
     )
 
 
 def _bumped_after_timeout(evidence: RunEvidence, example: ViolationExample) -> bool:
-    return evidence.reached("send-expired") and _epoch_was_bumped(evidence, example)
+    has_expired = evidence.reached("send-expired", by_ns=example.time_ns)
+    return has_expired and _epoch_was_bumped(evidence, example)
 
 
 def _batch_was_not_rebuilt(_: RunEvidence, example: ViolationExample) -> bool:
@@ -200,7 +215,7 @@ CURRENT_DEFECTS = (
         title="An epoch bump duplicates records on other partitions",
         versions=Versions(since="0.11"),
         advice="Idempotence holds only until the producer bumps its epoch, for any partition.",
-        signs={"duplicate(log)": _bumped_after_rejection},
+        signs=dict.fromkeys(_DUPLICATES, _bumped_after_rejection),
     ),
     Defect(
         id="librdkafka-4953",
@@ -209,7 +224,7 @@ CURRENT_DEFECTS = (
         versions=Versions(since="0.11"),
         link=f"{LIBRDKAFKA}4953",
         advice="Set delivery.timeout.ms above the longest outage, or use transactions.",
-        signs={"duplicate(log)": _bumped_after_timeout},
+        signs=dict.fromkeys(_DUPLICATES, _bumped_after_timeout),
     ),
     Defect(
         id="finding-10",
@@ -263,7 +278,10 @@ CURRENT_DEFECTS = (
         advice="Set delete.retention.ms above the longest outage of a broker, and give a broker "
         "that was away for longer an empty disk.",
         # The checkers give this kind only to replicas that were outside the ISR for that long.
-        signs={f"{name}(after-outage)": lambda *_: True for name in _MISSED_BY_REPLICA},
+        signs={
+            **{f"{name}(after-outage)": lambda *_: True for name in _MISSED_BY_REPLICA},
+            **dict.fromkeys(_ABORTED_READS, _replica_missed_abort),
+        },
     ),
     Defect(
         id="finding-17",

@@ -38,8 +38,12 @@ class RunEvidence:
     def destroyed_data(self) -> bool:
         return any(f.destroys_data and f.injected_at_s is not None for f in self.report.faults)
 
-    def reached(self, situation: str) -> bool:
-        return bool(self.report.situations.get(situation, {}).get("count"))
+    def reached(self, situation: str, *, by_ns: int | None = None) -> bool:
+        """Return whether a situation occurred; with `by_ns`, at most a second after that time."""
+        entry = self.report.situations.get(situation, {})
+        if by_ns is None or entry.get("first_s") is None:
+            return bool(entry.get("count"))
+        return bool(entry["first_s"] <= (by_ns - self.run.origin_ns) / 1e9 + 1)
 
     def logged(self, text: str) -> list[str]:
         """Return the lines of all brokers' server logs that contain a text."""
@@ -81,6 +85,19 @@ class RunEvidence:
             for batch in rows.filter(covers).to_pylist():
                 return batch["producer_id"], batch["producer_epoch"]
         return None
+
+    def wrote_below(
+        self, example: ViolationExample, producer: tuple[int, int], offset: int
+    ) -> bool:
+        """Return whether that log has a batch of this producer id and epoch below an offset."""
+        leader = self._leaders[example.topic, example.partition]
+        is_earlier = (
+            (pc.field("producer_id") == producer[0])
+            & (pc.field("producer_epoch") == producer[1])
+            & (pc.field("base_offset") < offset)
+        )
+        segments = (path for path in leader.segments if int(path.stem) < offset and path.is_file())
+        return any(len(rows.filter(is_earlier)) for path in segments for rows in read_headers(path))
 
     @cached_property
     def _leaders(self) -> dict[tuple[str | None, int | None], Replica]:

@@ -104,7 +104,7 @@ class SearchSummary:
                     "forbidden": _forbidden(result),
                     "shown": sorted(shown_by(result)),
                     "fingerprints": [each.id for each in result.fingerprints],
-                    "matches": sorted({n for each in result.fingerprints for n in each.defects}),
+                    "matches": result.defects,
                     "known": self.known.covers(result),
                     "repeated": len(again),
                     "found_again": sum(r.verdict is Verdict.INVALID for r in again),

@@ -107,7 +107,13 @@ class ScenarioResult:
     stopped: bool = False
 
     def __str__(self) -> str:
-        return f"{self.ended}: {self.found}"
+        matches = f" · matches {', '.join(self.defects)}" if self.defects else ""
+        return f"{self.ended}: {self.found}{matches}"
+
+    @property
+    def defects(self) -> list[str]:
+        """The ids of the known defects that its violations match."""
+        return sorted({name for each in self.fingerprints for name in each.defects})
 
     @property
     def ended(self) -> str:
