@@ -35,8 +35,6 @@ class Bug:
         fixed: the nearest version without the bug.
         flags: search flags for the contract, workload or client. They never choose the faults,
             their timing or the broker properties.
-        goal_min: the goal for the median time to detection, in minutes. Of the bugs with None, one
-            must be found within `OTHERS_GOAL_MIN`.
     """
 
     id: str
@@ -46,7 +44,6 @@ class Bug:
     fixed: Version
     workload: str = "send_poll"
     flags: tuple[str, ...] = ()
-    goal_min: float | None = None
 
     @property
     def allows_unclean_election(self) -> bool:
@@ -65,8 +62,6 @@ class Bug:
         ]
 
 
-OTHERS_GOAL_MIN = 60.0
-
 _CLEAN = ("--unclean-election", "off")
 """No contract forbids what an unclean election loses or lets a group skip."""
 
@@ -81,7 +76,6 @@ _ALL = (
         affected=_BEFORE_KIP101,
         fixed=_SINCE_KIP101,
         flags=_CLEAN,
-        goal_min=10,
     ),
     Bug(
         id="kip101-divergence",
@@ -91,7 +85,6 @@ _ALL = (
         fixed=_SINCE_KIP101,
         # After unclean elections the replicas of the fixed version diverge too: that is kip279.
         flags=_CLEAN,
-        goal_min=15,
     ),
     Bug(
         id="kip279",
@@ -105,7 +98,6 @@ _ALL = (
             *("--min-isr", "1"),
             *("--unclean-election", "on"),
         ),
-        goal_min=15,
     ),
     Bug(
         id="kip966",
@@ -115,7 +107,6 @@ _ALL = (
         fixed=Version(kafka="4.1.2"),
         # With min.insync.replicas=1 the last replica is a member of the ISR like any other.
         flags=("--replication-factor", "3", "--min-isr", "2", *_CLEAN),
-        goal_min=15,
     ),
     Bug(
         id="kafka5600",
@@ -125,7 +116,6 @@ _ALL = (
         fixed=Version(kafka="0.11.0.3"),
         workload="consumer_group",
         flags=_CLEAN,
-        goal_min=15,
     ),
     Bug(
         id="kafka17754",
@@ -181,7 +171,6 @@ _ALL = (
         fixed=Version(client="librdkafka:2.13.2"),
         workload="consumer_group",
         flags=_CLEAN,
-        goal_min=15,
     ),
 )
 

@@ -10,9 +10,12 @@ from typing import Any
 
 from harness.configuration.field_values import read_dataclass
 from harness.core.run_dir import SCHEMA, read_lines
-from tests.bench._bugs import OTHERS_GOAL_MIN, Bug, Side
+from tests.bench._bugs import Bug, Side
 from tests.bench._goals import Goal
 
+GOAL_MIN = 10.0
+GOAL_PERCENT = 80
+"""This share of the bugs should have a median time to detection of at most GOAL_MIN minutes."""
 _UNKNOWN = "UNKNOWN"
 
 
@@ -103,6 +106,10 @@ class Figures:
     @property
     def is_median_known(self) -> bool:
         return 2 * self.found > len(self.affected)
+
+    @property
+    def meets_goal(self) -> bool:
+        return self.is_median_known and (self.median_s or 0.0) <= GOAL_MIN * 60
 
     @property
     def median_min(self) -> str:
@@ -235,36 +242,19 @@ def contribution_of(
     )
 
 
-def goals_of(asked: Sequence[Figures], measured: Sequence[Figures]) -> list[Goal]:
-    """Return the goals of the requested bugs; `measured` covers all bugs."""
-    goals = []
+def goals_of(asked: Sequence[Figures]) -> list[Goal]:
+    """Return the goals of the requested bugs."""
+    goals = [
+        Goal(
+            name=f"bugs with a median of at most {GOAL_MIN:g} minutes, of {len(asked)}",
+            measured=sum(figures.meets_goal for figures in asked),
+            at_least=math.ceil(len(asked) * GOAL_PERCENT / 100),
+        )
+    ]
     for figures in asked:
-        bug = figures.bug
-        if bug.goal_min is not None:
-            goals.append(
-                Goal(
-                    name=f"{bug.id}, minutes until it is found, median",
-                    measured=_minutes(figures),
-                    at_most=bug.goal_min,
-                )
-            )
-        name = f"{bug.id}, on the fixed version {bug.fixed}"
+        name = f"{figures.bug.id}, on the fixed version {figures.bug.fixed}"
         alarms, known = len(figures.false_alarms), sum(trial.known for trial in figures.fixed)
         goals.append(Goal(name=f"{name}, false alarms", measured=alarms, at_most=0))
         # The absence of false alarms means nothing if every run was UNKNOWN.
         goals.append(Goal(name=f"{name}, runs not UNKNOWN", measured=known, at_least=1))
-    if any(figures.bug.goal_min is None for figures in asked):
-        others = [figures for figures in measured if figures.bug.goal_min is None]
-        goals.append(
-            Goal(
-                name=f"the first of {', '.join(each.bug.id for each in others)}, minutes, median",
-                measured=min(map(_minutes, others)),
-                at_most=OTHERS_GOAL_MIN,
-            )
-        )
     return goals
-
-
-def _minutes(figures: Figures) -> float:
-    known = figures.is_median_known and figures.median_s is not None
-    return round((figures.median_s or 0.0) / 60, 2) if known else math.inf

@@ -4,8 +4,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from harness.core.run_dir import write_atomically
-from tests.bench._bugs import OTHERS_GOAL_MIN
-from tests.bench._power_figures import Contribution, Figures
+from tests.bench._power_figures import GOAL_MIN, GOAL_PERCENT, Contribution, Figures
 
 NOTES_BEGIN = "<!-- Notes begin: the command keeps the text between these two markers. -->"
 NOTES_END = "<!-- Notes end. -->"
@@ -43,9 +42,9 @@ that used the current flags. Use an empty store for a new series.
 
 ## Results
 
-The goal is for the median. "Any" means that at least one of the bugs so marked should be found
-within {OTHERS_GOAL_MIN:g} minutes. The commit is that of kafka-chaos during the trials on the
-affected version. A *false alarm* is a trial that reported the bug on the fixed version.
+The goal is a median of at most {GOAL_MIN:g} minutes for {GOAL_PERCENT} % of the bugs, and no
+*false alarm*: a trial that reported the bug on the fixed version. The commit is that of kafka-chaos
+during the trials on the affected version.
 
 """
 
@@ -72,7 +71,7 @@ def notes_of(page: str) -> str:
 def page(figures: Sequence[Figures], *, contributions: Sequence[Contribution], notes: str) -> str:
     lines = [
         *_head(
-            *("bug", "affected version", "found", "median, min", "goal, min", "runs per hour"),
+            *("bug", "affected version", "found", "median, min", "runs per hour"),
             *("commit", "fixed version", "false alarms"),
         ),
         *map(_result_row, figures),
@@ -107,7 +106,6 @@ def _result_row(figures: Figures) -> str:
         bug.affected,
         f"{figures.found} of {len(figures.affected)}" if figures.affected else _NOT_YET,
         figures.median_min if figures.affected else "",
-        "any" if bug.goal_min is None else f"{bug.goal_min:g}",
         "" if runs_per_hour is None else f"{runs_per_hour:.0f}",
         ", ".join(dict.fromkeys(trial.commit for trial in figures.affected)),
         bug.fixed,

@@ -1,13 +1,13 @@
 """Measure which known bugs an unscripted search finds, how quickly, and its false alarms.
 
-    kafka-chaos bench power [--bug ID …] [--budget 20m] [--goes 5] [--without PATTERN …]
+    kafka-chaos bench power [--bug ID …] [--budget 10m] [--goes 3] [--without PATTERN …]
         [--resume] [--page docs/power.md] [--json] [--store runs/power]
 
 A trial runs `kafka-chaos search` with one seed in a separate process. On the affected version it
-runs until the bug is found or the budget is spent. On the fixed version it runs for the median time
-to detection plus one run, and must not find the bug. Each trial is appended to power.jsonl in the
-store, and the results cover all trials there that used the current flags. Use a new store after
-changing the search.
+runs until the bug is found or the budget is spent. One trial on the fixed version runs for the
+median time to detection plus one run, and must not find the bug. Each trial is appended to
+power.jsonl in the store, and the results cover all trials there that used the current flags. Use a
+new store after changing the search.
 
 After each trial, the run folders without a finding are reduced to their verdicts.
 """
@@ -48,10 +48,11 @@ from harness.core.schedule import Mix
 from harness.core.verdict import Verdict
 from harness.machine.client_packages import ensure_client
 from harness.machine.images import ensure_agent_image, ensure_broker_image
-from tests.bench._bugs import BUGS, OTHERS_GOAL_MIN, Bug, Side, bugs_of
+from tests.bench._bugs import BUGS, Bug, Side, bugs_of
 from tests.bench._goals import exit_code
 from tests.bench._power_console import describe_trial, show_results
 from tests.bench._power_figures import (
+    GOAL_MIN,
     Figures,
     Trial,
     contribution_of,
@@ -62,8 +63,6 @@ from tests.bench._power_figures import (
 )
 from tests.bench._power_page import write_page
 
-BUDGET_S = 20 * 60.0
-"""The default budget for a bug with its own goal. The others get `OTHERS_GOAL_MIN`."""
 _ROOT = Path(__file__).resolve().parents[2]
 _TRIALS_FILE = "power.jsonl"
 _ASKED_INTERVAL_S = 0.5
@@ -142,8 +141,8 @@ def _arguments(arguments: list[str]) -> argparse.Namespace:
     parser.add_argument("--bug", metavar="ID", help=f"{', '.join(BUGS)}; default: all", **listed)
     parser.add_argument(
         "--budget",
-        help="time limit per trial on the affected version; default: 20m, or "
-        f"{OTHERS_GOAL_MIN:g}m for a bug without an individual goal",
+        default=f"{GOAL_MIN:g}m",
+        help="time limit per trial on the affected version; default: %(default)s",
     )
     parser.add_argument(
         "--fixed-budget",
@@ -151,7 +150,13 @@ def _arguments(arguments: list[str]) -> argparse.Namespace:
         "plus one run",
     )
     parser.add_argument(
-        "--goes", type=int, default=5, help="trials per version; 0 only shows stored results"
+        "--goes",
+        type=int,
+        default=3,
+        help="trials on the affected version; 0 only shows stored results",
+    )
+    parser.add_argument(
+        "--fixed-goes", type=int, default=1, help="trials on the fixed version, at most --goes"
     )
     parser.add_argument("--seed", type=int, default=1, help="seed of the first trial")
     parser.add_argument(
@@ -165,8 +170,8 @@ def _arguments(arguments: list[str]) -> argparse.Namespace:
     parser.add_argument("--json", action="store_true", help="print one JSON document on stdout")
     parser.add_argument("--store", type=Path, default=Path("runs/power"), help="folder for trials")
     given = parser.parse_args(arguments)
-    if given.goes < 0 or given.seed < 0:
-        raise UsageError("--goes and --seed must be 0 or more.")
+    if min(given.goes, given.fixed_goes, given.seed) < 0:
+        raise UsageError("--goes, --fixed-goes and --seed must be 0 or more.")
     return given
 
 
@@ -185,9 +190,10 @@ def main(arguments: list[str]) -> int:
     _reject_unused_patterns(given.without, bugs)
     bench = Bench(
         store=given.store.resolve(),
-        budget_s=parse_duration_s(given.budget) if given.budget else None,
+        budget_s=parse_duration_s(given.budget),
         min_fixed_s=parse_duration_s(given.fixed_budget) if given.fixed_budget else 0.0,
         seeds=range(given.seed, given.seed + given.goes),
+        fixed_trials=given.fixed_goes,
         resume=given.resume,
     )
     with stoppable() as stop:
@@ -212,7 +218,7 @@ def main(arguments: list[str]) -> int:
     if given.page:
         write_page(given.page, everything, contributions=contributions)
     # Measuring a pattern's contribution has no goal.
-    goals = [] if given.without else goals_of(asked, everything)
+    goals = [] if given.without else goals_of(asked)
     if given.json:
         document = {
             "schema": SCHEMA,
@@ -220,11 +226,7 @@ def main(arguments: list[str]) -> int:
             "bugs": [figures.document() for figures in asked],
             "contributions": [each.document() for each in those],
             "goals": [
-                {
-                    "name": goal.name,
-                    "measured": goal.measured if math.isfinite(goal.measured) else None,
-                    "is_met": goal.is_met,
-                }
+                {"name": goal.name, "measured": goal.measured, "is_met": goal.is_met}
                 for goal in goals
             ],
         }
@@ -234,25 +236,21 @@ def main(arguments: list[str]) -> int:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Bench:
-    """The benchmark's options. A `budget_s` of None uses each bug's default."""
+    """The benchmark's options."""
 
     store: Path
-    budget_s: float | None = None
-    min_fixed_s: float = 0.0
-    seeds: Sequence[int] = range(1, 6)
-    resume: bool = False
+    budget_s: float
+    min_fixed_s: float
+    seeds: Sequence[int]
+    fixed_trials: int
+    resume: bool
 
     @property
     def trials_file(self) -> Path:
         return self.store / _TRIALS_FILE
 
-    def budget_s_of(self, bug: Bug) -> float:
-        if self.budget_s is not None:
-            return self.budget_s
-        return BUDGET_S if bug.goal_min is not None else OTHERS_GOAL_MIN * 60
-
     def figures(self, bug: Bug, trials: Sequence[Trial]) -> Figures:
-        return figures_of(bug, trials, budget_s=self.budget_s_of(bug))
+        return figures_of(bug, trials, budget_s=self.budget_s)
 
     def measure(
         self, bugs: Sequence[Bug], *, without: Sequence[str], stop: threading.Event
@@ -282,12 +280,12 @@ class Bench:
     def _on_affected(self, bug: Bug, without: str) -> Iterator[Wanted]:
         for seed in self.seeds:
             yield Wanted(
-                bug=bug, side="affected", seed=seed, budget_s=self.budget_s_of(bug), without=without
+                bug=bug, side="affected", seed=seed, budget_s=self.budget_s, without=without
             )
 
     def _on_fixed(self, bug: Bug) -> Iterator[Wanted]:
         needed_s = self.figures(bug, read_trials(self.trials_file)).fixed_budget_s
-        for seed in self.seeds:
+        for seed in self.seeds[: self.fixed_trials]:
             yield Wanted(bug=bug, side="fixed", seed=seed, budget_s=max(needed_s, self.min_fixed_s))
 
     def _make(self, wanted: Iterator[Wanted], journal: Journal, stop: threading.Event) -> None:

@@ -1,7 +1,6 @@
 """The bench `power`: what a search's document says, what goes say together, and what is kept."""
 
 import json
-import math
 import signal
 import sys
 import threading
@@ -204,8 +203,8 @@ def test_a_contribution_compares_what_was_found_in_the_time_of_the_shortest_go_w
     assert contribution_of("divided", LOSS, goes, patterns=("--patterns", "returned")) is None
 
 
-def missed(asked: Figures, *others: Figures) -> set[str]:
-    goals = goals_of([asked], [asked, *others])
+def missed(*asked: Figures) -> set[str]:
+    goals = goals_of(asked)
     assert exit_code(goals) == any(not goal.is_met for goal in goals)
     return {goal.name.rpartition(", ")[0] for goal in goals if not goal.is_met}
 
@@ -242,15 +241,11 @@ def test_a_fixed_version_of_which_nothing_is_known_misses_the_goal(fixed: list[T
     assert missed(figures(60.0, fixed=fixed))
 
 
-def test_of_the_bugs_without_a_goal_one_has_to_be_found_within_an_hour() -> None:
-    seldom = BUGS["kafka17754"]
-    none = Figures(
-        bug=OTHER, budget_s=3600.0, affected=[go(OTHER)], fixed=[go(OTHER, side="fixed")]
-    )
-    late = Figures(bug=seldom, budget_s=3600.0, affected=[go(seldom, at=3500.0)])
+@pytest.mark.parametrize(("quick", "met"), [(8, True), (7, False)])
+def test_eight_of_ten_bugs_must_be_found_quickly(quick, met):
+    asked = [figures(60.0 if n < quick else None, fixed=SILENT) for n in range(10)]
 
-    assert missed(none)
-    assert not missed(none, late)
+    assert (not missed(*asked)) is met
 
 
 def test_no_median_is_null_in_the_document() -> None:
@@ -368,7 +363,7 @@ def bench(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> Callable[..., A
 def test_the_fixed_version_has_the_median_of_the_affected_one_and_the_time_of_a_run(
     searches: Searches, bench: Callable[..., Any]
 ) -> None:
-    code, said = bench("--bug", "kip101-loss", "--goes", "3")
+    code, said = bench("--bug", "kip101-loss", "--budget", "20m", "--fixed-goes", "3")
 
     assert [(each.side, each.seed, each.budget_s) for each in searches] == [
         *(("affected", seed, 1200.0) for seed in (1, 2, 3)),
@@ -378,6 +373,13 @@ def test_the_fixed_version_has_the_median_of_the_affected_one_and_the_time_of_a_
     (figure,) = said["bugs"]
     assert (figure["found"], figure["goes"], figure["median_s"]) == (3, 3, 120.0)
     assert (figure["fixed_goes"], figure["false_alarms"]) == (3, [])
+
+
+def test_by_default_a_bug_gets_three_trials_of_ten_minutes_and_one_when_fixed(searches, bench):
+    bench("--bug", "kip101-loss")
+
+    assert [each.side for each in searches] == [*["affected"] * 3, "fixed"]
+    assert {each.budget_s for each in searches} == {600.0}
 
 
 def test_the_fixed_version_may_be_given_more_time(
@@ -635,7 +637,7 @@ def test_the_page_shows_figures_alarms_and_contributions() -> None:
 
     text = page(every(measured), contributions=[contribution], notes="")
 
-    assert f"| `kip101-loss` | 0.10.2.2 | 2 of 3 | 5.0 | 10 | 5 | {alarm.commit} |" in text
+    assert f"| `kip101-loss` | 0.10.2.2 | 2 of 3 | 5.0 | 5 | {alarm.commit} |" in text
     assert "| 0.11.0.3 | 1 of 2 (23 min; 2 runs, 0 UNKNOWN, 0 with other violations) |" in text
     assert "| `kip101-loss` | `returned` | 20 | 0 of 2, > 20 | 2 of 3, 5.0 |" in text
 
@@ -699,11 +701,3 @@ def test_the_published_trials_of_a_bug_are_one_series(bug):
 
     assert len({(trial.side, trial.seed) for trial in trials}) == len(trials)
     assert len({trial.commit for trial in trials if trial.side == "affected"}) == 1
-
-
-def test_an_infinite_median_is_shown_as_such(capsys: pytest.CaptureFixture[str]) -> None:
-    (goal, *_) = goals_of([figures(None)], [])
-
-    assert goal.measured == math.inf
-    exit_code([goal])
-    assert "not reached (goal: at most 10)" in capsys.readouterr().err
