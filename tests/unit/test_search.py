@@ -364,3 +364,9 @@ def test_nothing_is_dealt_to_a_controller_that_has_no_log_to_lose(
     assert (Controller() in scenario.schedule.targets) is there
     # What can be done to any process is done to a controller too.
     assert Controller() in plain.schedule.targets
+
+
+def test_only_the_first_run_with_a_kind_of_violation_is_repeated():
+    results = _run(search(), [Verdict.INVALID] * 6)
+
+    assert [each.settings["number"] for each in results] == [1, 1, 1, 1, 2, 3]

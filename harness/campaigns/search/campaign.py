@@ -89,7 +89,13 @@ class Search:
 
     def _is_repeated(self, run: ScenarioResult) -> bool:
         # With --stop-at, spend no time on repeating the version's other defects.
-        return run.verdict is Verdict.INVALID and not (self.stop_at or self.known.covers(run))
+        if self.stop_at or run.verdict is not Verdict.INVALID or self.known.covers(run):
+            return False
+        return not any(
+            shown_by(run) <= shown_by(earlier) and not self.known.covers(earlier)
+            for earlier in invalid_runs(self.results)
+            if earlier.settings["number"] < run.settings["number"]
+        )
 
     def is_over(self) -> bool:
         return any(map(self.is_last, invalid_runs(self.results)))
