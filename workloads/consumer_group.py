@@ -130,6 +130,13 @@ class ConsumerGroup(Load):
             since=_FIRST_STATIC_MEMBERS,
         ),
         Sample("freeze_members", (None, "on"), why="a member commits after it was fenced"),
+        Sample(
+            "mixed_protocols",
+            (None, None, "on"),
+            why="a coordinator converts a running group between the two protocols",
+            since=FIRST_CONSUMER_PROTOCOL,
+            built_in_only=True,
+        ),
     )
 
     producers: int = 1

@@ -61,6 +61,13 @@ class Retention(MixedProducers):
         Sample("delete_records_every", ("1s", "5s", "1h"), why="requests race with retention"),
         Sample("consumer_pause", ("4s", "14s"), why="a consumer resumes near the log start"),
         Sample(
+            "tiered",
+            (None, "on"),
+            why="leaders upload and delete remote segments, and followers start above them",
+            since=_FIRST_TIERED,
+            built_in_only=True,
+        ),
+        Sample(
             "topic_config",
             (
                 ["retention.ms=3000", "retention.bytes=-1", "segment.ms=200"],

@@ -32,12 +32,14 @@ class Sample:
             weight. None keeps the default. With no values, the setting is not sampled.
         why: the behaviour that these values make more likely.
         since: the first Kafka version that has the setting.
+        built_in_only: not sampled on a user's cluster, which may lack what the values need.
     """
 
     name: str
     values: Sequence[object]
     why: str
     since: tuple[int, ...] = ()
+    built_in_only: bool = False
 
 
 def declared_flags(workload: type) -> list[Flag]:

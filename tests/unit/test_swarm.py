@@ -4,11 +4,12 @@ import json
 from collections import Counter
 from dataclasses import replace
 from functools import cache
-from itertools import chain, islice
+from itertools import chain, islice, product
 
 import pytest
 
 from harness.campaigns.search.campaign import Search
+from harness.campaigns.search.sampled_settings import sample_flags
 from harness.campaigns.search.steering import FULL_SPEED, RECIPES
 from harness.campaigns.search.swarm import DESTRUCTIVE, FAMILIES
 from harness.campaigns.shared.scenario_result import ScenarioResult
@@ -181,3 +182,34 @@ def test_a_fault_that_causes_no_election_starts_no_pattern_that_waits_for_one():
     flags = {"scenario": "search", "faults": "latency,broker_kill", "patterns": "successor"}
 
     assert names(step.fault for step in plan(scenario_of(flags), 1)) == {"broker_kill"}
+
+
+def test_the_faults_on_a_workloads_own_apis_are_all_used_within_three_runs():
+    runs = scenarios(search(workload="transactional"), 3)
+
+    used = {
+        (describe(f)["name"], getattr(f, "api", "")) for r in runs for f in r.schedule.dense_faults
+    }
+
+    assert used >= set(
+        product(
+            ("request_hold", "response_drop", "response_delay"),
+            ("EndTxn", "TxnOffsetCommit", "AddPartitionsToTxn"),
+        )
+    )
+
+
+@pytest.mark.parametrize(
+    ("workload", "name", "too_old"),
+    [("retention", "tiered", "3.5.2"), ("consumer_group", "mixed_protocols", "3.9.1")],
+)
+def test_a_feature_is_sampled_only_on_built_in_clusters_that_have_it(workload, name, too_old):
+    def values(kafka, **flags):
+        flags["workload"] = workload
+        runs = (
+            sample_flags(flags, str(n), clusters="7", cluster=0, kafka=kafka) for n in range(20)
+        )
+        return {run.get(name) for run in runs}
+
+    assert values("4.4.0") == {None, "on"}
+    assert values(too_old) == values("4.4.0", compose=["compose.yaml"]) == {None}

@@ -143,7 +143,7 @@ def test_a_conflicting_flag_is_rejected(flag, message):
         (None, "ebcd20e11728995c"),
         ("send_poll", "90bfdf9241a5f91d"),
         ("transactional", "d6a89c7240ffa4b4"),
-        ("consumer_group", "44701c03b250e5d8"),
+        ("consumer_group", "dd9b2257bd3d35bc"),
         ("none", "bab4148fe17b4363"),
     ],
 )

@@ -101,13 +101,13 @@ def sample_flags(
     """
     version = _version(kafka)
     sampled = {name: value for name, value in flags.items() if value is not None}
-    for sample in _supported(run_samples(flags.get("workload")), version):
+    for sample in _run_samples_for(flags, version):
         random = Random(f"{stream}/{sample.name}")  # noqa: S311 (seeded on purpose, not a secret)
         sampled.setdefault(sample.name, random.choice(sample.values))
     if flags.get("min_isr") is None:
         sampled["min_isr"] = min(sampled["min_isr"], sampled["replication_factor"])
     # The settings of a user's cluster cannot be changed.
-    is_built_in = not (flags.get("compose") or flags.get("bootstrap"))
+    is_built_in = _is_built_in(flags)
     if is_built_in and flags.get("metadata") != "zookeeper":
         for sample in _supported(CLUSTER_SAMPLES, version):
             sampled.setdefault(sample.name, _cycled(sample, clusters, cluster))
@@ -127,11 +127,20 @@ def sample_flags(
 def pair_probabilities(flags: Flags, user_flags: Flags, *, kafka: str) -> dict[str, float]:
     """Return the probability of each pair of sampled values in `flags`, keyed "a=1 and b=2"."""
     shares = {}
-    for sample in _supported(run_samples(user_flags.get("workload")), _version(kafka)):
+    for sample in _run_samples_for(user_flags, _version(kafka)):
         if user_flags.get(sample.name) is None:
             values, value = sample.values, flags.get(sample.name)
             shares[f"{sample.name}={value}"] = max(1, values.count(value)) / len(values)
     return {f"{a} and {b}": shares[a] * shares[b] for a, b in combinations(shares, 2)}
+
+
+def _is_built_in(flags: Flags) -> bool:
+    return not (flags.get("compose") or flags.get("bootstrap"))
+
+
+def _run_samples_for(flags: Flags, version: tuple[int, ...]) -> list[Sample]:
+    samples = _supported(run_samples(flags.get("workload")), version)
+    return [sample for sample in samples if _is_built_in(flags) or not sample.built_in_only]
 
 
 def _version(kafka: str) -> tuple[int, ...]:

@@ -44,7 +44,10 @@ DESTRUCTIVE = (
 )  # fmt: skip
 
 _EFFECTS = ("request_hold", "response_drop", "response_delay")
-_DENSE_PER_RUN = 3
+_MIN_DENSE_PER_RUN = 3
+_RUNS_TO_COVER = 4
+"""A workload with more APIs gets more dense faults per run, to use most in this many runs."""
+_COMMON_APIS = ("Produce", "Fetch")
 _REBALANCE_APIS = ("JoinGroup", "SyncGroup")
 _TRIPWIRES = ("isr_change_sent", "leader_epoch_checkpoint")
 """The failpoints that need another fault, and that `tripwire` is sure to reach."""
@@ -80,15 +83,21 @@ class Swarm:
         return list(dict.fromkeys((*required, *(self.random.choice(g) for g in groups if g))))
 
     def dense_faults(self, *, required: Sequence[str] = ()) -> list[str]:
-        """Return the required request faults, and those that earlier runs have used least."""
-        subjects = [f"api={api}" for api in busy_apis(self.scenario)]
+        """Return the required request faults, and those that earlier runs have used least.
+
+        Faults on the APIs that distinguish the workload come first, and twice as often.
+        """
+        apis = busy_apis(self.scenario)
+        own = {f"{e}(api={api})" for e in _EFFECTS for api in apis if api not in _COMMON_APIS}
+        subjects = [f"api={api}" for api in apis]
         subjects += ["listener=replication", "listener=controller"]
         texts = [f"{effect}({subject})" for effect in _EFFECTS for subject in subjects]
         texts += ["connection_reset", "connection_reset(listener=replication)"]
         possible = self._possible(texts)
         self.random.shuffle(possible)
-        possible.sort(key=lambda text: self.uses.get(text, 0))
-        return list(dict.fromkeys((*required, *possible)))[:_DENSE_PER_RUN]
+        possible.sort(key=lambda text: (self.uses.get(text, 0) + 0.5) / (1 + (text in own)))
+        count = max(_MIN_DENSE_PER_RUN, len(possible) // _RUNS_TO_COVER)
+        return list(dict.fromkeys((*required, *possible)))[:count]
 
     def patterns(self, faults: Sequence[str], *, required: Sequence[str] = ()) -> list[str]:
         """Return the required patterns or else the scenario's, adapted to the faults."""
