@@ -20,6 +20,7 @@ from tests.unit.campaign_commands import run_until_interrupted
 from tests.unit.campaign_fixture import any_version, machine, report
 from verifiers.catalogue import evidence
 from verifiers.catalogue.matching import DEFECTS, match_defects
+from verifiers.checks.execution import _summary
 from verifiers.run_folder.causes import LossCause, LossCode
 from verifiers.run_folder.folder import RunInput
 from verifiers.run_folder.journal import parse_faults
@@ -296,3 +297,16 @@ def test_a_match_in_a_control_is_never_known():
 
     assert known.of(fingerprint, kafka="4.4.0").link.endswith("KAFKA-17754")
     assert known.of(replace(fingerprint, control="leader_cut_and_kill"), kafka="4.4.0") is None
+
+
+def test_a_frequent_kind_leaves_examples_of_a_rare_one_to_match():
+    def rows(kind, offsets):
+        shared = {"anomaly": "G1a", "kind": kind, "count": len(offsets), "from_ns": None}
+        return [
+            asdict(EXAMPLE) | shared | {"offset": offset, "rank": rank}
+            for rank, offset in enumerate(offsets, 1)
+        ]
+
+    summary = _summary(rows("read_uncommitted", range(32)) + rows("read_committed", (90, 91)))
+
+    assert [each.offset for each in summary.examples["G1a"]] == [*range(30), 90, 91]

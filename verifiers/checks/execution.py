@@ -4,11 +4,13 @@ import logging
 from collections.abc import Callable, Collection, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field, replace
+from operator import itemgetter
 
 from pyspark.sql import DataFrame, Row, SparkSession, Window
 from pyspark.sql import functions as F
 from pyspark.sql.types import IntegerType, StringType, StructField, StructType
 
+from harness.core.grouping import by_key
 from verifiers.checks import polling
 from verifiers.checks.checker import CHECKERS, can_find, checkers_of_runs, frames_wanted
 from verifiers.checks.crashes import Crashes
@@ -67,7 +69,8 @@ class CheckResults:
 
     Attributes:
         counts: the number of violations, by anomaly and kind.
-        examples: at most MAX_EXAMPLES per anomaly, ordered by topic, partition and offset.
+        examples: at most MAX_EXAMPLES per anomaly, ordered by topic, partition and offset. Its
+            kinds get equal shares, so that a frequent kind does not hide a rare one.
         checkers: "ran" or "crashed", by name.
         times: the times of the first and last violation in ns, by anomaly, where known.
     """
@@ -372,17 +375,23 @@ def _summarise(found: DataFrame) -> dict[int, CheckResults]:
 
 def _summary(rows: Sequence[Row]) -> CheckResults:
     counts: dict[tuple[str, str | None], int] = {}
-    examples: dict[str, list[ViolationExample]] = {}
     times: dict[str, tuple[int, int]] = {}
-    for row in sorted(rows, key=_sort_key):
+    rows = sorted(rows, key=_sort_key)
+    for row in rows:
         counts[row["anomaly"], row["kind"]] = row["count"]
         if row["from_ns"] is not None:
             since, until = times.get(row["anomaly"], (row["from_ns"], row["to_ns"]))
             times[row["anomaly"]] = (min(since, row["from_ns"]), max(until, row["to_ns"]))
-        columns = {column.name: row[column.name] for column in ANOMALY_SCHEMA.fields}
-        examples.setdefault(row["anomaly"], []).append(ViolationExample(**columns))
-    lowest = {name: tuple(rows[:MAX_EXAMPLES]) for name, rows in examples.items()}
-    return CheckResults(counts=counts, examples=lowest, times=times)
+    examples = {name: _examples(own) for name, own in by_key(rows, itemgetter("anomaly")).items()}
+    return CheckResults(counts=counts, examples=examples, times=times)
+
+
+def _examples(rows: Sequence[Row]) -> tuple[ViolationExample, ...]:
+    first_of_each_kind = sorted(rows, key=itemgetter("rank"))[:MAX_EXAMPLES]
+    return tuple(
+        ViolationExample(**{name: row[name] for name in ANOMALY_SCHEMA.names})
+        for row in sorted(first_of_each_kind, key=_sort_key)
+    )
 
 
 def _sort_key(row: Row) -> tuple[object, ...]:
