@@ -190,7 +190,8 @@ def base_frames(check: Find, available: Collection[str] = ()) -> frozenset[str]:
 def can_find(check: Find, empty: Collection[str]) -> bool:
     """Return whether a checker can find anything, given the names of the empty frames."""
     # A derived frame can have rows even if one of its inputs is empty.
-    if NEEDED.intersection(frames_wanted(check), empty):
+    requested = set(frames_wanted(check))
+    if NEEDED.intersection(requested, empty) or (requested and requested <= set(empty)):
         return False
     wanted = base_frames(check)
     if feature_frames().intersection(wanted, empty):

@@ -129,6 +129,7 @@ def build(
     counted = {
         "any_values": values,
         "values": odd_values,
+        "losses": records.lost(values),
         "turns": turns,
         "slots": offsets.suspects(odd_values, log),
         "processing": processing,
@@ -136,10 +137,9 @@ def build(
         "aborted_reads": history.aborted_reads,
         **txn_frames,
     }
-    marks = [frame.select(F.lit(name).alias("frame")) for name, frame in counted.items()]
-    sizes = {row["frame"]: row["count"] for row in union(marks).groupBy("frame").count().collect()}
-    _LOG.debug("suspects: %s", sizes)
-    empty = frozenset({*counted, "parts", "txn_reads", "txn_cycles"}) - frozenset(sizes)
+    if history.transactional:
+        counted["parts"] = counted["parts"].where(transactions.is_missing_part())
+    empty = _without_rows(counted) | ({"parts", "txn_reads", "txn_cycles"} - counted.keys())
 
     def known(name: str, frame: DataFrame) -> DataFrame:
         # Spark optimises away a frame that is literally empty.
@@ -154,6 +154,9 @@ def build(
     elif "turns" not in empty:
         jumps = polling.jumps(turns, values, history.events)
         suspects["turns"] = persist(polling.unexplained_jumps(jumps, log))
+    # Markers, seeks and removed records explain nearly all jumps.
+    if "turns" in suspects:
+        empty |= _without_rows({"turns": suspects["turns"]})
     session = history.polls.sparkSession
     by_name = {
         **history.recorded(),
@@ -172,6 +175,14 @@ def build(
         **suspects,
     }
     return SharedFrames(by_name=by_name, kept=tuple(kept), empty=empty)
+
+
+def _without_rows(frames: Mapping[str, DataFrame]) -> frozenset[str]:
+    """Return the names of the empty frames; runs one job."""
+    marks = [frame.select(F.lit(name).alias("frame")) for name, frame in frames.items()]
+    sizes = {row["frame"]: row["count"] for row in union(marks).groupBy("frame").count().collect()}
+    _LOG.debug("suspects: %s", sizes)
+    return frozenset(frames.keys() - sizes.keys())
 
 
 def _jumps_with_removals(

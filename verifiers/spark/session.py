@@ -318,6 +318,9 @@ def _configuration(master: str, heap_mib: int, archive: Sequence[str]) -> SparkC
         .set("spark.default.parallelism", str(cores))
         .set("spark.shuffle.compress", "true")
         .set("spark.locality.wait", "0")
+        # Each sort, aggregation and broadcast takes at least one page. At the default of 32 MiB,
+        # those of one verification fill the heap, and garbage collection takes three times as long.
+        .set("spark.buffer.pageSize", "2m")
         # One verification compiles several hundred classes; the next one needs them again.
         .set("spark.sql.codegen.cache.maxEntries", "5000")
         # Spark's own extensions register machine learning functions, which takes up to a second.

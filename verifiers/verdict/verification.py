@@ -237,7 +237,7 @@ class Verification:
             counts_future = background.submit(
                 self._count, history, values, built.by_name["log"], comparison_future
             )
-            suspects = None if "values" in built.empty else values
+            suspects = None if "losses" in built.empty else values
             built = built.with_more(compared.frames(self.context.spark, suspects), compared.empty)
             rows = merged_rows((member, loaded.timeline) for member, loaded in self.members.items())
             empty = frozenset(name for name in SCHEMAS if not rows[name])

@@ -6,6 +6,7 @@ from pyspark.sql import functions as F
 from verifiers.checks.checker import Severity, checker, offences
 from verifiers.checks.details import columns
 from verifiers.facts.history.losses import with_causes
+from verifiers.facts.history.transactions import is_missing_part
 
 _KINDS = ("decided", "divergent", "explained", "last-known", "partly-destroyed", "destroyed")
 """Ordered from worst to mildest."""
@@ -32,7 +33,7 @@ def torn_transaction(
     Source: atomicity of transactions, KIP-98.
     """
     outcomes = txns.select("process", "txn", F.col("type").alias("outcome"))
-    lacking = ~F.col("found") & F.col("searched")
+    lacking = is_missing_part()
     loss_ranks = _loss_ranks(parts.where(lacking), losses, loss_causes)
     first = F.struct("topic", "partition", "offset", "value")
     torn = (

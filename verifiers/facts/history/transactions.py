@@ -110,6 +110,11 @@ def parts(history: History, values: DataFrame) -> DataFrame:
     )
 
 
+def is_missing_part() -> Column:
+    """Return whether the final read should have found a row of `parts`, and did not."""
+    return ~F.col("found") & F.col("searched")
+
+
 def txn_reads(history: History) -> DataFrame:
     """Return the transactional records that were read inside a transaction.
 
