@@ -110,6 +110,7 @@ class ConsumerGroup(Load):
             "Suspend members before a commit until their session has expired. Default: off.",
         ),
     )
+    search_apis: ClassVar[tuple[str, ...]] = ("OffsetCommit", "Heartbeat", "ConsumerGroupHeartbeat")
     search_samples: ClassVar[tuple[Sample, ...]] = (
         Sample("rate", ("10", "60", "300"), why="members can catch up before the run ends"),
         Sample("partition_eof", (None, "on"), why="polls return EOF events among the records"),

@@ -72,6 +72,11 @@ class ShareGroup(Load):
         Flag("transactions", "Send in transactions, some of which abort. Default: off."),
         CHURN_EVERY,
     )
+    search_apis: ClassVar[tuple[str, ...]] = (
+        "ShareFetch",
+        "ShareAcknowledge",
+        "ShareGroupHeartbeat",
+    )
     search_samples: ClassVar[tuple[Sample, ...]] = (
         Sample("rate", ("10", "150", "1000"), why="a fetch acquires one record, or many batches"),
         Sample("topic_partitions", (2, 2, 6), why="members share a partition, or have several"),

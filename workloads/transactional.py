@@ -59,6 +59,7 @@ class Transactional(Load):
             field="think_s",
         ),
     )
+    search_apis: ClassVar[tuple[str, ...]] = ("AddPartitionsToTxn", "TxnOffsetCommit", "EndTxn")
     search_samples: ClassVar[tuple[Sample, ...]] = (
         RATES,
         Sample(

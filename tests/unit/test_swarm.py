@@ -12,6 +12,7 @@ from harness.campaigns.search.campaign import Search
 from harness.campaigns.search.sampled_settings import sample_flags
 from harness.campaigns.search.steering import FULL_SPEED, RECIPES
 from harness.campaigns.search.swarm import DESTRUCTIVE, FAMILIES
+from harness.campaigns.shared.accepted_findings import AcceptedFindings
 from harness.campaigns.shared.scenario_result import ScenarioResult
 from harness.cli.settings import scenario_of
 from harness.configuration.descriptions import parse_fault
@@ -23,6 +24,7 @@ from harness.run.nemesis import plan
 from tests.unit.campaign_commands import run_until_interrupted
 from tests.unit.campaign_fixture import any_version, machine
 from verifiers.facts.situations.situation import SITUATIONS
+from verifiers.verdict.fingerprint import Fingerprint
 
 __all__ = ["any_version", "machine"]
 
@@ -213,3 +215,23 @@ def test_a_feature_is_sampled_only_on_built_in_clusters_that_have_it(workload, n
 
     assert values("4.4.0") == {None, "on"}
     assert values(too_old) == values("4.4.0", compose=["compose.yaml"]) == {None}
+
+
+@pytest.mark.parametrize("builtin", [True, False])
+def test_the_fault_that_provoked_a_known_defect_is_not_used_again(builtin):
+    campaign = replace(search(workload="transactional"), known=AcceptedFindings(builtin=builtin))
+    campaign.stop_at = frozenset({"phantom"})
+    cells = campaign.cells()
+    match = Fingerprint(anomaly="G1a", defects=("KAFKA-17754",))
+    campaign.results = [
+        ScenarioResult(
+            settings=next(cells).settings,
+            verdict=Verdict.INVALID,
+            reasons=(),
+            fingerprints=(match,),
+        )
+    ]
+
+    later = [cell.settings["flags"].get("dense_faults", "") for cell in islice(cells, 1, 7)]
+
+    assert any("request_hold(api=EndTxn)" in faults for faults in later) is not builtin

@@ -172,6 +172,7 @@ CURRENT_DEFECTS = (
         versions=Versions(since="3.6"),
         advice=f"{_NEW_PRODUCER} after a network partition.",
         signs={"client-gave-up(sequence)": _verification_kept_old_sequence},
+        provoked_by=("request_hold(api=Produce)",),
     ),
     Defect(
         id="KAFKA-17754",
@@ -182,6 +183,7 @@ CURRENT_DEFECTS = (
         advice="Use a client and brokers with transaction version 2 (KIP-890), or create a new "
         "producer after an EndTxn timeout.",
         signs=_broken_transaction(_end_txn_was_late, "client-gave-up(state)"),
+        provoked_by=("request_hold(api=EndTxn)",),
     ),
     Defect(
         id="finding-5",

@@ -29,6 +29,7 @@ class Defect:
         link: the upstream report; empty if none is known.
         signs: by anomaly, as `name` for any kind or as `name(kind)`. Empty if the defect causes no
             violation that the evidence could attribute to it.
+        provoked_by: the dense faults that cause it in most runs with transactions.
     """
 
     id: str
@@ -38,6 +39,7 @@ class Defect:
     link: str = ""
     advice: str
     signs: Mapping[str, Sign] = field(default_factory=dict)
+    provoked_by: tuple[str, ...] = ()
 
     def sign_of(self, anomaly: str, kind: str) -> Sign | None:
         return self.signs.get(f"{anomaly}({kind})") or self.signs.get(anomaly)

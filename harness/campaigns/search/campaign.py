@@ -2,7 +2,7 @@
 
 import json
 import time
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 from itertools import count
@@ -35,6 +35,7 @@ from harness.campaigns.shared.shard import WHOLE, Shard
 from harness.core.run_dir import SCHEMA
 from harness.core.scenario import Scenario
 from harness.core.verdict import Verdict
+from verifiers.catalogue.matching import DEFECTS
 
 SCENARIO = "search"
 _SHORTEST_RUN_S = 100.0
@@ -150,7 +151,14 @@ class Search:
                 for n, result in verified.items()
             },
             with_known_findings={n for n, result in verified.items() if self.known.covers(result)},
+            avoided=self._provoking(verified.values()),
         ).most_novel()
+
+    def _provoking(self, results: Iterable[ScenarioResult]) -> set[str]:
+        """Return the faults that provoke the known defects that these runs matched."""
+        matched = {name for result in results for name in result.defects}
+        known = matched & DEFECTS.keys() if self.known.builtin else ()
+        return {fault for name in known for fault in DEFECTS[name].provoked_by}
 
 
 def run_search(search: Search, session: Session) -> SearchSummary:

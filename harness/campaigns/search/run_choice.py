@@ -77,6 +77,7 @@ class NextRun:
         reached: by run, its situations. Runs whose verification may be pending are left out, so
             that the choice is deterministic.
         with_known_findings: those of the same runs that found only what is known.
+        avoided: see `Swarm`.
     """
 
     space: SearchSpace
@@ -84,6 +85,7 @@ class NextRun:
     chosen: Mapping[int, Choice]
     reached: Mapping[int, Collection[str]]
     with_known_findings: Collection[int] = field(default_factory=frozenset)
+    avoided: Collection[str] = ()
 
     def most_novel(self) -> Choice:
         """Sample several candidates, and return the one whose choices have been used least.
@@ -190,6 +192,7 @@ class NextRun:
             random=Random(f"{stream}/swarm"),  # noqa: S311 (seeded, not a secret)
             uses=self._uses,
             failed_checks=self.space.failed_checks,
+            avoided=self.avoided,
         )
         if not all(map(swarm.can_inject, (*recipe.faults, *recipe.dense_faults))):
             raise UsageError("This cluster or machine lacks a fault that the situation needs.")

@@ -18,6 +18,7 @@ from harness.core.access import has_client_tls
 from harness.core.fault import Fault, describe, fault_traits, unmet_requirement
 from harness.core.scenario import Scenario
 from harness.core.schedule import Mix
+from harness.core.workload import transactional_ids_of
 
 OUTAGES = (
     *["broker_kill"] * 4, "broker_stop", "broker_pause", "gc_pause", "partition",
@@ -47,7 +48,6 @@ _EFFECTS = ("request_hold", "response_drop", "response_delay")
 _MIN_DENSE_PER_RUN = 3
 _RUNS_TO_COVER = 4
 """A workload with more APIs gets more dense faults per run, to use most in this many runs."""
-_COMMON_APIS = ("Produce", "Fetch")
 _REBALANCE_APIS = ("JoinGroup", "SyncGroup")
 _TRIPWIRES = ("isr_change_sent", "leader_epoch_checkpoint")
 """The failpoints that need another fault, and that `tripwire` is sure to reach."""
@@ -61,12 +61,14 @@ class Swarm:
         scenario: the run without them.
         uses: by the text of a dense fault, the number of earlier runs that had it.
         failed_checks: the `doctor` checks that this machine does not pass.
+        avoided: the dense faults that would only reproduce a known defect of transactions.
     """
 
     scenario: Scenario
     random: Random
     uses: Mapping[str, int]
     failed_checks: Collection[str] = ()
+    avoided: Collection[str] = ()
 
     def faults(self, *, is_destructive: bool, required: Sequence[str] = ()) -> list[str]:
         """Return two to four faults, including the required ones."""
@@ -85,14 +87,16 @@ class Swarm:
     def dense_faults(self, *, required: Sequence[str] = ()) -> list[str]:
         """Return the required request faults, and those that earlier runs have used least.
 
-        Faults on the APIs that distinguish the workload come first, and twice as often.
+        Faults on the workload's `search_apis` come first, and twice as often.
         """
-        apis = busy_apis(self.scenario)
-        own = {f"{e}(api={api})" for e in _EFFECTS for api in apis if api not in _COMMON_APIS}
-        subjects = [f"api={api}" for api in apis]
+        own_apis = getattr(self.scenario.workload, "search_apis", ())
+        own = {f"{effect}(api={api})" for effect in _EFFECTS for api in own_apis}
+        subjects = [f"api={api}" for api in busy_apis(self.scenario)]
         subjects += ["listener=replication", "listener=controller"]
         texts = [f"{effect}({subject})" for effect in _EFFECTS for subject in subjects]
         texts += ["connection_reset", "connection_reset(listener=replication)"]
+        if transactional_ids_of(self.scenario.workload):
+            texts = [text for text in texts if text not in self.avoided]
         possible = self._possible(texts)
         self.random.shuffle(possible)
         possible.sort(key=lambda text: (self.uses.get(text, 0) + 0.5) / (1 + (text in own)))
