@@ -465,3 +465,9 @@ def test_every_rule_says_in_one_sentence_what_it_asks_for() -> None:
         sentence = first_sentence(RULES[name])
         assert sentence.endswith("."), name
         assert len(sentence) <= 100, name
+
+
+def test_a_request_fault_needs_no_send_in_flight(given):
+    given.story.fault(50, 60, 2, by=None, hits_requests=True).send(70, 71)
+
+    assert RULES["load-met-damage"](given.evidence()).state is RuleState.HELD

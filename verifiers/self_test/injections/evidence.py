@@ -70,7 +70,10 @@ def nothing_is_acknowledged_under_faults(copy: RunCopy) -> InjectedChange:
 
 @injection(rule="load-met-damage", kind="while a fault was active")
 def nothing_is_sent_during_a_fault(copy: RunCopy) -> InjectedChange:
-    last = max(_faults(copy.contents), key=lambda fault: fault.end_ns)
+    faults = [fault for fault in _faults(copy.contents) if not fault.traits.hits_requests]
+    if not faults:
+        raise NotInjectable("the run has only request faults, which need no sends")
+    last = max(faults, key=lambda fault: fault.end_ns)
     sends = copy.contents.rows("send")
     invoked, completed = sends.numbers("invoke_ns"), sends.numbers("complete_ns")
     in_flight = (invoked <= last.end_ns) & (completed >= last.decided_ns) & (invoked != NONE)

@@ -32,7 +32,8 @@ def load_met_damage(evidence: RunEvidence) -> RuleResult:
     faults = (*evidence.events.faults, *evidence.run.operations)
     if evidence.is_claim or not faults:
         return rule_result(reasons, **figures)
-    idle = [fault for fault in faults if not attempted.get(fault.id)]
+    # A request fault is confirmed only if it hit a request, and that request is its load.
+    idle = [f for f in faults if not attempted.get(f.id) and not f.traits.hits_requests]
     if idle:
         reasons.append(
             f"Nothing was sent while {named(f'{f.name} ({f.id})' for f in idle)} was active, so "
