@@ -235,3 +235,27 @@ def test_the_fault_that_provoked_a_known_defect_is_not_used_again(builtin):
     later = [cell.settings["flags"].get("dense_faults", "") for cell in islice(cells, 1, 7)]
 
     assert any("request_hold(api=EndTxn)" in faults for faults in later) is not builtin
+
+
+def test_no_family_is_starved_by_those_with_more_steps():
+    plans = [names(step.fault for step in plan(c.run.scenario, c.seed)) for c in default_cells()]
+
+    runs = [
+        sum(
+            not planned.isdisjoint(names(map(parse_fault, family)) - {"partition"})
+            for planned in plans
+        )
+        for family in FAMILIES[1:]
+    ]
+
+    assert 2 <= min(runs) <= max(runs) <= 7
+
+
+def test_a_sampled_contract_tolerates_one_outage():
+    contracts = [cell.run.scenario.contract for cell in default_cells()]
+
+    assert {(each.replication_factor, each.min_isr) for each in contracts} == {
+        (3, 2),
+        (3, 1),
+        (2, 1),
+    }

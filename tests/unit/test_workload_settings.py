@@ -140,11 +140,11 @@ def test_a_conflicting_flag_is_rejected(flag, message):
 @pytest.mark.parametrize(
     ("workload", "digest"),
     [
-        (None, "ebcd20e11728995c"),
-        ("send_poll", "90bfdf9241a5f91d"),
-        ("transactional", "d6a89c7240ffa4b4"),
-        ("consumer_group", "dd9b2257bd3d35bc"),
-        ("none", "bab4148fe17b4363"),
+        (None, "93ba15d874447938"),
+        ("send_poll", "ed6f6ec334af0147"),
+        ("transactional", "3f1ae9df2c05093d"),
+        ("consumer_group", "378d76d4f20f4c9b"),
+        ("none", "5461926f8ec1e739"),
     ],
 )
 def test_a_seed_keeps_sampling_the_same_settings(workload, digest):

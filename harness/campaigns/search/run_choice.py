@@ -24,6 +24,7 @@ _FIRST_TO_VARY = 5
 _KNOWN_PENALTY = 3
 """The choices of a run with only known findings count as used this many more times."""
 _FAULT_FLAGS = ("faults", "dense_faults", "patterns")
+_FAULT_KEY = "fault "
 _TURNS = 6
 _DESTRUCTIVE_TURNS, _STEERED_TURNS, _FULL_SPEED_TURN, _TURN_WITHOUT_DENSE = (0, 3), (0, 2, 4), 1, 3
 """Runs take six turns in rotation, so that even a short search has each kind of run."""
@@ -95,7 +96,7 @@ class NextRun:
         rarity = rarity_weights({n: self.chosen[n].kinds for n in self.reached}, self.reached)
         refused = UsageError("No valid settings could be sampled.")
         for aim, recipe in self._recipes():
-            best, best_novelty = None, 0.0
+            best, best_score = None, (0, 0.0)
             for candidate in range(_CANDIDATES):
                 try:
                     flags, seed, kinds = self._sample(f"{self._stream}/{candidate}", recipe)
@@ -107,9 +108,12 @@ class NextRun:
                     rarity.get(kind, 1.0) / (1 + self._uses[kind] / share)
                     for kind, share in kinds.items()
                 )
-                if best is None or novelty > best_novelty:
+                # A short plan can miss some of the faults that the swarm enabled.
+                planned = sum(kind.startswith(_FAULT_KEY) for kind in kinds)
+                score = (planned if self.space.swarms else 0, novelty)
+                if best is None or score > best_score:
                     keys = frozenset([*kinds, *filter(None, [aim])])
-                    best, best_novelty = Choice(flags=flags, seed=seed, kinds=keys), novelty
+                    best, best_score = Choice(flags=flags, seed=seed, kinds=keys), score
             if best is not None:
                 return best
         raise refused
@@ -163,7 +167,8 @@ class NextRun:
                 aims = [name for name in RECIPES if name not in reached]
                 Random(f"{self._stream}/aim").shuffle(aims)  # noqa: S311 (seeded, not a secret)
                 may_destroy = self._turn in _DESTRUCTIVE_TURNS
-                for aim in sorted(aims, key=lambda name: self._uses[name]):
+                # The rotation reaches a single fault soon, but rarely a particular cascade.
+                for aim in sorted(aims, key=lambda n: (self._uses[n], not RECIPES[n].patterns)):
                     recipe = RECIPES[aim]
                     if recipe.fits(self._fixed) and recipe.is_destructive == may_destroy:
                         yield aim, recipe
@@ -190,6 +195,8 @@ class NextRun:
             # The scenario's own faults may not suit this cluster, and are replaced anyway.
             scenario=self.space.make({**flags, "faults": OUTAGES[0]}, topic_of(1, None)),
             random=Random(f"{stream}/swarm"),  # noqa: S311 (seeded, not a secret)
+            stream=f"{self.space.seed}{self.space.shard.suffix}",
+            index=self.number - 1,
             uses=self._uses,
             failed_checks=self.space.failed_checks,
             avoided=self.avoided,
@@ -216,6 +223,10 @@ def _plan_kinds(scenario: Scenario, seed: int) -> dict[str, float]:
         if step.dense:
             continue
         fault, target = (describe(part)["name"] for part in (step.fault, step.target))
+        keys += [f"{_FAULT_KEY}{fault}", f"pattern {step.pattern}"]
+        if step.lane != "faults":
+            # An operation's target matters little, and it follows no other fault.
+            continue
         if place := getattr(step.fault, "point", None) or getattr(step.fault, "api", None):
             keys.append(f"{fault} at {place}")
         if step.after is None:

@@ -4,7 +4,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
 from itertools import combinations
 from random import Random
-from typing import Any
+from typing import Any, TypeVar
 
 from harness.core.contract import Contract
 from harness.core.version import (
@@ -18,6 +18,7 @@ from harness.core.workload import WORKLOADS
 from harness.core.workload_settings import Sample, declared_samples
 
 Flags = Mapping[str, Any]
+T = TypeVar("T")
 
 CLUSTER_SAMPLES = (
     Sample(
@@ -89,7 +90,8 @@ def sample_flags(
 ) -> dict[str, Any]:
     """Return `flags` with a sampled value for each setting that the user did not set.
 
-    `min_isr` is capped at the replication factor, and the batch size at half a log segment.
+    `min_isr` stays below the replication factor, or any outage would stop all writes. The batch
+    size is capped at half a log segment.
 
     Args:
         flags: the user's settings.
@@ -105,17 +107,17 @@ def sample_flags(
         random = Random(f"{stream}/{sample.name}")  # noqa: S311 (seeded on purpose, not a secret)
         sampled.setdefault(sample.name, random.choice(sample.values))
     if flags.get("min_isr") is None:
-        sampled["min_isr"] = min(sampled["min_isr"], sampled["replication_factor"])
+        sampled["min_isr"] = min(sampled["min_isr"], max(1, sampled["replication_factor"] - 1))
     # The settings of a user's cluster cannot be changed.
     is_built_in = _is_built_in(flags)
     if is_built_in and flags.get("metadata") != "zookeeper":
         for sample in _supported(CLUSTER_SAMPLES, version):
-            sampled.setdefault(sample.name, _cycled(sample, clusters, cluster))
+            sampled.setdefault(sample.name, _of_cluster(sample, clusters, cluster))
     properties = [*sampled.get("broker_config", ())]
     user_keys = {text.partition("=")[0] for text in properties}
     for sample in _supported(BROKER_SAMPLES, version) if is_built_in else ():
         if sample.name not in user_keys:
-            properties.append(f"{sample.name}={_cycled(sample, clusters, cluster)}")
+            properties.append(f"{sample.name}={_of_cluster(sample, clusters, cluster)}")
     config = dict(text.split("=", 1) for text in properties)
     if flags.get("batch_size") is None and "log.segment.bytes" in config:
         # Brokers reject a batch that is larger than a segment.
@@ -157,9 +159,13 @@ def _supported(samples: Iterable[Sample], version: tuple[int, ...]) -> Iterator[
             yield sample
 
 
-def _cycled(sample: Sample, stream: str, index: int) -> object:
+def _of_cluster(sample: Sample, stream: str, index: int) -> object:
+    return cycled(sample.values, f"{stream}/{sample.name}", index)
+
+
+def cycled(choices: Iterable[T], stream: str, index: int) -> T:
     """Return the index-th value of a shuffled cycle that uses every value before it repeats one."""
-    values = list(sample.values)
+    values = list(choices)
     cycle, place = divmod(index, len(values))
-    Random(f"{stream}/{sample.name}/{cycle}").shuffle(values)  # noqa: S311 (seeded on purpose, not a secret)
+    Random(f"{stream}/{cycle}").shuffle(values)  # noqa: S311 (seeded on purpose, not a secret)
     return values[place]

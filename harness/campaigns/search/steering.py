@@ -112,6 +112,10 @@ RECIPES: Mapping[str, Recipe] = {
     "transaction-timed-out": Recipe(
         workloads=("transactional",), settings={"transaction_timeout": "5s", "think_time": "30s"}
     ),
+    "two-leader-changes-before-catch-up": Recipe(
+        faults=(*_KILL, "fetch_stall"), patterns=("divided", "successor"),
+        settings={"broker_config": ["replica.lag.time.max.ms=10000"]},
+    ),
     "unclean-election": Recipe(
         faults=_KILL, patterns=("stale_leader", "alternation"),
         settings={"unclean_election": "on", "min_isr": 1},

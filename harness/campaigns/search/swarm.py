@@ -13,6 +13,7 @@ from random import Random
 
 from faults.failpoints.catalog import built_in_failpoints
 from faults.request_selection import busy_apis
+from harness.campaigns.search.sampled_settings import cycled
 from harness.configuration.descriptions import call, parse_fault
 from harness.core.access import has_client_tls
 from harness.core.fault import Fault, describe, fault_traits, unmet_requirement
@@ -21,10 +22,10 @@ from harness.core.schedule import Mix
 from harness.core.workload import transactional_ids_of
 
 OUTAGES = (
-    *["broker_kill"] * 4, "broker_stop", "broker_pause", "gc_pause", "partition",
+    "broker_kill", "broker_stop", "broker_pause", "gc_pause", "partition",
     "partition(listener=replication)", "host_vanish", "address_change",
 )  # fmt: skip
-"""Every run has one of these, which make the cluster elect leaders. Repeats add weight."""
+"""Every run has one of these, which make the cluster elect leaders."""
 
 FAMILIES = (
     OUTAGES,
@@ -59,6 +60,9 @@ class Swarm:
 
     Attributes:
         scenario: the run without them.
+        random: differs between the candidates for a run.
+        stream, index: the search's seed and the run's position from 0. They rotate the families,
+            which a comparison of candidates would rank by the number of their steps.
         uses: by the text of a dense fault, the number of earlier runs that had it.
         failed_checks: the `doctor` checks that this machine does not pass.
         avoided: the dense faults that would only reproduce a known defect of transactions.
@@ -66,6 +70,8 @@ class Swarm:
 
     scenario: Scenario
     random: Random
+    stream: str
+    index: int
     uses: Mapping[str, int]
     failed_checks: Collection[str] = ()
     avoided: Collection[str] = ()
@@ -76,13 +82,27 @@ class Swarm:
         apis = _REBALANCE_APIS if "Heartbeat" in busy_apis(self.scenario) else ()
         rebalances = [f"{effect}(api={api},every=2)" for effect in _EFFECTS for api in apis]
         families = list(filter(None, map(self._possible, (*FAMILIES, rebalances))))
-        count = min(len(families), self.random.choice((1, 2)) - bool(required))
-        groups = [*self.random.sample(families, count)]
+        chosen = [*required]
         if not set(required) & set(OUTAGES):
-            groups.insert(0, self._possible(OUTAGES))
+            # A crash is the only outage that is followed by log recovery.
+            is_crash = cycled((True, False), f"{self.stream}/crash", self.index)
+            chosen += self._one_of(OUTAGES[:1] if is_crash else OUTAGES[1:]) or self._one_of(
+                OUTAGES
+            )
         if is_destructive and not set(required) & set(DESTRUCTIVE):
-            groups.append(self._possible(DESTRUCTIVE))
-        return list(dict.fromkeys((*required, *(self.random.choice(g) for g in groups if g))))
+            # Not this candidate's choice: the one with the most failpoints would always win.
+            possible = self._possible(DESTRUCTIVE)
+            chosen += [cycled(possible, f"{self.stream}/destroy", self.index)] if possible else []
+        if families and len(required) < 2:
+            chosen += self._one_of(cycled(families, f"{self.stream}/family", self.index))
+        if families and len(chosen) < 3:
+            chosen += self._one_of(cycled(families, f"{self.stream}/second family", self.index))
+        return list(dict.fromkeys(chosen))
+
+    def _one_of(self, texts: Sequence[str]) -> list[str]:
+        """Return one of the faults, or none if none can be injected."""
+        possible = self._possible(texts)
+        return [self.random.choice(possible)] if possible else []
 
     def dense_faults(self, *, required: Sequence[str] = ()) -> list[str]:
         """Return the required request faults, and those that earlier runs have used least.
