@@ -9,7 +9,7 @@ from pyspark.sql import SparkSession
 from harness.core.op import value_of
 from tests.spark.conftest import to_history
 from tests.spark.ops import Op, Rec, end, fail, filler, final, info, ok, poll
-from verifiers.checks.execution import build
+from verifiers.checks.shared_frames import build
 from verifiers.facts.history import records
 from verifiers.facts.history.recorded import History
 from verifiers.facts.scanning import digests, offsets

@@ -15,11 +15,10 @@ from verifiers.checks.execution import (
     FOUND,
     FOUND_SCHEMA,
     CheckResults,
-    SharedFrames,
-    build,
     read_violations,
     run_checkers,
 )
+from verifiers.checks.shared_frames import SharedFrames, build
 from verifiers.facts.features.feature import (
     FeatureFrames,
     FeatureInputs,

@@ -1,0 +1,214 @@
+"""Builds the frames that all checkers share, and finds out which of them are empty."""
+
+import logging
+from collections.abc import Callable, Mapping
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass, replace
+
+from pyspark.sql import DataFrame
+from pyspark.sql import functions as F
+
+from verifiers.checks import polling
+from verifiers.facts.cycles.transactions import backward_edges, cycles
+from verifiers.facts.history import consumption, order, records, transactions
+from verifiers.facts.history.recorded import History
+from verifiers.facts.scanning import digests, offsets, presorted, removed_blocks
+from verifiers.spark.arrow import frame_of, nothing_like
+from verifiers.spark.plans import keep, union
+
+_LOG = logging.getLogger(__name__)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class SharedFrames:
+    """The shared frames of one run.
+
+    Attributes:
+        kept: the persisted frames, which the caller must unpersist.
+        empty: the names of frames that are known to have no rows.
+    """
+
+    by_name: Mapping[str, DataFrame]
+    kept: tuple[DataFrame, ...]
+    empty: frozenset[str] = frozenset()
+
+    def with_more(self, frames: Mapping[str, DataFrame], empty: frozenset[str]) -> "SharedFrames":
+        return SharedFrames(
+            by_name={**self.by_name, **frames}, kept=self.kept, empty=self.empty | empty
+        )
+
+
+def build(
+    history: History,
+    *,
+    digest_first: bool = False,
+    progress: Callable[[str], None] = _LOG.debug,
+) -> SharedFrames:
+    """Build the shared frames, with one job for the large shuffles.
+
+    The persisted frames are small, and Spark knows their sizes when it plans the checkers.
+
+    `digest_first` gives the same frames without shuffling every record, at the cost of extra jobs.
+    It reads individual values only where digests differ (scanning/digests.py), and checks the order
+    of records without sorting them (scanning/presorted.py). `progress` receives progress messages.
+    """
+    kept: list[DataFrame] = []
+
+    def persist(frame: DataFrame) -> DataFrame:
+        kept.append(keep(frame))
+        return kept[-1]
+
+    removals = history.removals
+    log = persist(offsets.log(history, by_scan=digest_first))
+    if digest_first and removals.topics:
+        log = persist(removed_blocks.with_partial_agreement(log, history))
+    checked = (
+        _narrow_by_digests(history, log, progress, persist)
+        if digest_first
+        else _SuspectRecords(history=history, values=persist(records.values(history)))
+    )
+    values = checked.values
+    turns = persist(
+        removed_blocks.without_compacted_gaps(order.turns(history, checked.polls), removals)
+    )
+    processing = consumption.processing(history.events)
+    txn_frames: dict[str, DataFrame] = {}
+    if history.transactional:
+        txn_reads = persist(transactions.txn_reads(history))
+        txn_frames = {
+            "parts": persist(transactions.parts(history, values)),
+            "txn_reads": txn_reads,
+            "txn_cycles": backward_edges(txn_reads, history),
+        }
+    # If no other value is suspect, most checkers need not even be planned.
+    odd_values = records.without_unplaced(values)
+    counted = {
+        "any_values": values,
+        "values": odd_values,
+        "losses": records.lost(values),
+        "turns": turns,
+        "slots": offsets.suspects(odd_values, log),
+        "processing": processing,
+        "txns": history.txns,
+        "aborted_reads": history.aborted_reads,
+        **txn_frames,
+    }
+    if history.transactional:
+        counted["parts"] = counted["parts"].where(transactions.is_missing_part())
+    empty = _without_rows(counted) | ({"parts", "txn_reads", "txn_cycles"} - counted.keys())
+
+    def known(name: str, frame: DataFrame) -> DataFrame:
+        # Spark optimises away a frame that is literally empty.
+        return nothing_like(frame) if name in empty else frame
+
+    suspects = {name: frame for name, frame in txn_frames.items() if name not in empty}
+    if "txn_cycles" in suspects:
+        suspects["txn_cycles"] = cycles(suspects["txn_reads"], history)
+    all_values, values = known("any_values", values), known("values", values)
+    if removals.topics:
+        suspects |= _jumps_with_removals(history, turns, values, log, persist)
+    elif "turns" not in empty:
+        jumps = polling.jumps(turns, values, history.events)
+        suspects["turns"] = persist(polling.unexplained_jumps(jumps, log))
+    # Markers, seeks and removed records explain nearly all jumps.
+    if "turns" in suspects:
+        empty |= _without_rows({"turns": suspects["turns"]})
+    session = history.polls.sparkSession
+    by_name = {
+        **history.recorded(),
+        "txns": known("txns", history.txns),
+        "aborted_reads": known("aborted_reads", history.aborted_reads),
+        "values": values,
+        "log": log,
+        "turns": frame_of(session, [], polling.TURNS_SCHEMA),
+        "producing": persist(
+            removals.with_hidden_losses(order.producing(history, all_values, checked.sends))
+        ),
+        "slots": frame_of(session, [], offsets.SLOTS_SCHEMA)
+        if "slots" in empty
+        else offsets.slots(checked.history, values, log),
+        "processing": known("processing", processing),
+        **suspects,
+    }
+    return SharedFrames(by_name=by_name, kept=tuple(kept), empty=empty)
+
+
+def _without_rows(frames: Mapping[str, DataFrame]) -> frozenset[str]:
+    """Return the names of the empty frames; runs one job."""
+    marks = [frame.select(F.lit(name).alias("frame")) for name, frame in frames.items()]
+    sizes = {row["frame"]: row["count"] for row in union(marks).groupBy("frame").count().collect()}
+    _LOG.debug("suspects: %s", sizes)
+    return frozenset(frames.keys() - sizes.keys())
+
+
+def _jumps_with_removals(
+    history: History,
+    turns: DataFrame,
+    values: DataFrame,
+    log: DataFrame,
+    persist: Callable[[DataFrame], DataFrame],
+) -> dict[str, DataFrame]:
+    """Return `turns`, and the `jumps` whose timing the features compaction and retention check."""
+    jumps = persist(polling.may_be_reset(polling.jumps(turns, values, history.events), history))
+    others = jumps.where(~F.col("may_be_reset")).drop("may_be_reset")
+    skips = polling.unexplained_jumps(others, removed_blocks.required_log(log, history.removals))
+    return {"jumps": jumps, "turns": persist(history.removals.with_hidden_losses(skips))}
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class _SuspectRecords:
+    """The part of a history that has to be checked.
+
+    Attributes:
+        history: at least the records of suspect values, and of offsets that may hold several.
+        values: persisted.
+        polls: the polls that `turns` needs; None means all.
+        sends: the sends that `producing` needs; None means all.
+    """
+
+    history: History
+    values: DataFrame
+    polls: DataFrame | None = None
+    sends: DataFrame | None = None
+
+
+def _narrow_by_digests(
+    history: History,
+    log: DataFrame,
+    progress: Callable[[str], None],
+    persist: Callable[[DataFrame], DataFrame],
+) -> _SuspectRecords:
+    progress("Comparing digests and order of the acknowledged, polled and finally read records.")
+    suspect_blocks = persist(digests.suspect_value_blocks(history))
+    polls, sends = persist(presorted.polls(history)), persist(presorted.sends(history, []))
+    # One of these jobs is planned while workers scan for the other.
+    with ThreadPoolExecutor(1, "order") as executor:
+        ordering = executor.submit(presorted.are_sorted, polls, sends)
+        doubt = digests.count_suspects(log, suspect_blocks)
+        polls_sorted, sends_sorted = ordering.result()
+    if doubt.is_large:
+        progress(f"Digests differ for {doubt.records:,} records: checking the entire history.")
+        return _SuspectRecords(history=history, values=persist(records.values(history)))
+    narrowed = history
+    if doubt.records == 0:
+        progress("All digests agree.")
+        values = nothing_like(records.values(history))
+    else:
+        progress(f"Digests differ for {doubt.records:,} records: checking each of them.")
+        suspect_history = digests.suspect_history(history, log, suspect_blocks)
+        narrowed = replace(
+            suspect_history,
+            sends=persist(suspect_history.sends),
+            polls=persist(suspect_history.polls),
+            final=persist(suspect_history.final),
+        )
+        values = persist(records.values(narrowed))
+        suspicious = values.select("value").toArrow()["value"].to_pylist()
+        # The order check also needs the sends next to each suspect value.
+        sends = persist(presorted.sends(history, suspicious))
+    return _SuspectRecords(
+        history=narrowed,
+        values=values,
+        polls=polls if polls_sorted else None,
+        sends=sends if sends_sorted else None,
+    )
