@@ -307,12 +307,14 @@ class Receivers:
     traits: ClassVar[TargetTraits] = TargetTraits(for_requests=True, needs_container=True)
 
     def choose(self, cluster: Processes, random: Random) -> tuple[Broker, ...]:  # noqa: ARG002 (protocol signature)
-        return tuple(
+        running = tuple(
             node
             for node in cluster.nodes
             if node.node_id < FIRST_ZOOKEEPER or node in cluster.brokers
             if cluster.process_of(node) is not None
         )
+        # Isolated controllers alone receive no request of a client or a broker.
+        return running if any(node in cluster.brokers for node in running) else ()
 
 
 def _leader_and_followers(

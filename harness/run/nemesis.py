@@ -18,7 +18,7 @@ from harness.core.run_dir import SCHEMA, canonical_json
 from harness.core.scenario import Scenario, Step
 from harness.core.wait import pause, wait_until
 from harness.run.injector import Active, Header, Injector
-from harness.run.overlaps import can_overlap, keeps_quorum
+from harness.run.overlaps import can_overlap, keeps_quorum, keeps_writing
 from harness.run.step_limits import AFTER_SKIPPED, NO_TARGET, StepLimits
 
 _VICTIM_S = 40.0
@@ -362,9 +362,12 @@ class Nemesis:
         new = fault_traits(fault)
         if new.is_operation or self.lane == "dense":
             return True
-        if self.limits.skips_impossible and new.ends_lead_by == "shutdown":
+        if self.limits.skips_impossible:
+            cluster = self.injector.cluster
             impaired = [e.victims for e in self.injector.faults if e.traits.takes_roles]
-            if not keeps_quorum(self.injector.cluster, victims, *impaired):
+            if new.ends_lead_by == "shutdown" and not keeps_quorum(cluster, victims, *impaired):
+                return False
+            if new.hits_code and not keeps_writing(cluster, *impaired):
                 return False
         return all(
             can_overlap(entry.traits, new, shares_victim=not set(entry.victims).isdisjoint(victims))

@@ -41,3 +41,8 @@ def keeps_quorum(
     quorum = set(voters(brokers=spec.brokers, controllers=spec.controllers))
     impaired = {node.node_id for victims in (stopping, *others) for node in victims}
     return 2 * len(quorum - impaired) > len(quorum)
+
+
+def keeps_writing(cluster: Cluster, *others: Collection[Broker]) -> bool:
+    """Return whether most brokers are unimpaired. Otherwise no write may reach a failpoint."""
+    return 2 * len(set(cluster.brokers).difference(*others)) > len(cluster.brokers)

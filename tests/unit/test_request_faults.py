@@ -170,3 +170,13 @@ def test_a_compose_files_internal_tls_listener_is_rejected(properties, encrypted
 )
 def test_the_default_listener_is_the_one_that_receives_the_api(api, kafka, listener):
     assert ResponseDrop(api).listener_on(ClusterSpec(kafka=kafka)) == listener
+
+
+@pytest.mark.parametrize(("running", "chosen"), [({1, 101}, [1, 101]), ({101}, [])])
+def test_a_controller_receives_requests_only_while_a_broker_runs(running, chosen):
+    nodes = [SimpleNamespace(node_id=number) for number in (1, 2, 101)]
+    cluster = SimpleNamespace(
+        nodes=nodes, brokers=nodes[:2], process_of=lambda node: node.node_id in running or None
+    )
+
+    assert [node.node_id for node in Receivers().choose(cluster, None)] == chosen

@@ -16,6 +16,7 @@ from harness.cli.scenario_file import scenario_text
 from harness.cli.settings import scenario_of
 from harness.cluster import start_priority
 from harness.core.errors import UsageError
+from harness.core.fault import FaultTraits
 from harness.core.scenario import Step
 from harness.core.schedule import Script
 from harness.run.backlog import Backlog
@@ -196,3 +197,23 @@ def test_a_dense_step_survives_a_scenario_file(invoke, tmp_path):
 
     assert code == 0, err
     assert '"dense": true' in out
+
+
+@pytest.mark.usefixtures("instant_time")
+def test_a_failpoint_is_armed_only_when_most_brokers_can_take_writes(run):
+    class Outage(Recorded):
+        traits = BrokerKill.traits
+
+    class Failpoint(Recorded):
+        traits = FaultTraits(hits_code=True)
+
+    events = []
+    steps = [
+        Step(at_s=1, fault=Outage("a", events), target=BrokerOfId(1), hold_s=10),
+        Step(at_s=2, fault=Outage("b", events), target=BrokerOfId(2), hold_s=20),
+        Step(at_s=3, fault=Failpoint("c", events), target=BrokerOfId(3), hold_s=2),
+    ]
+
+    run(FakeCluster(), steps, limits=StepLimits(skips_impossible=True), max_at_once=3)
+
+    assert events == ["+a", "+b", "-a", "+c", "-c", "-b"]
