@@ -65,6 +65,9 @@ def of_fatals(fatals: Any, clients: Any) -> Any:
         (of_fatals, {"txns"}, True),
         (of_fatals, {"clients"}, False),
         (CHECKERS["G1a"], {"txns"}, True),
+        (CHECKERS["lost-write"], {"losses"}, False),
+        # A record with an unknown outcome is never lost, but its transaction can be torn.
+        (CHECKERS["torn-transaction"], {"losses"}, True),
     ],
 )
 def test_a_checker_is_run_if_anything_is_left_to_look_at(

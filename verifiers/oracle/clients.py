@@ -29,8 +29,8 @@ CLIENTS = (
         ),
         permitted(
             "A request of the same producer was delayed in the network. A late InitProducerId "
-            "request bumps the epoch, and a late request that adds to a transaction starts its "
-            "timeout.",
+            "request bumps the epoch, a late request that adds to a transaction starts its "
+            "timeout, and a late EndTxn ends it.",
             "late",
             source="KIP-98, fencing of zombies and transaction timeouts",
             given=LATE_REQUEST,

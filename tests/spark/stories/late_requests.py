@@ -144,5 +144,27 @@ STORIES = (
             ("it ended a transaction since", "fenced", held(1, "AddPartitionsToTxn", 2.1, 2.4)),
         )
     ),
+    *(
+        Story(
+            title=f"a commit that fails with INVALID_TXN_STATE is {kind} if {case}",
+            why=_WHY,
+            ops=[
+                txn("ok", 1, 0), txn("ok", 1, 1), txn("info", 1, 2),
+                fatal(1, "INVALID_TXN_STATE: odd", op=2),
+            ],
+            timeline={**timeline, "clients": [ended(1, 0, timeout_s=20.0)]},
+            finds=[
+                row("client-gave-up", kind, topic=None, partition=None, process=1, at_s=3,
+                    open_s="1.0", error="INVALID_TXN_STATE", words="INVALID_TXN_STATE: odd"),
+            ],
+        )
+        for case, kind, timeline in (
+            ("a held EndTxn arrived during it", "late", held(1, "EndTxn", 1.2, 2.4)),
+            ("that arrived before it began", "state", held(1, "EndTxn", 0.2, 1.4)),
+            ("that arrived after the error", "state", held(1, "EndTxn", 1.2, 3.4)),
+            ("that was another producer's", "state", held(2, "EndTxn", 1.2, 2.4)),
+            ("a Produce request was held", "state", held(1, "Produce", 1.2, 2.4)),
+        )
+    ),
 )
 # fmt: on

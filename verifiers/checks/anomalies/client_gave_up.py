@@ -39,7 +39,8 @@ def client_gave_up(fatals: DataFrame, clients: DataFrame, late_requests: DataFra
     - own, timed-out: it was fenced by its own earlier request, or by its transaction timeout. A
       clock shift while the transaction was open counts towards the timeout.
     - late: it was fenced by a request of its own that a fault held. InitProducerId bumps the epoch,
-      and AddPartitionsToTxn or AddOffsetsToTxn starts the transaction timeout early.
+      and AddPartitionsToTxn or AddOffsetsToTxn starts the transaction timeout early. Or its commit
+      failed with INVALID_TXN_STATE, after a held EndTxn arrived during the transaction.
     - destroyed, partly-destroyed: it was fenced after faults destroyed every copy, or one copy, of
       the transaction state. A coordinator may abort a transaction whose end it has forgotten.
     - sequence: the broker lost the producer's sequence number.
@@ -91,6 +92,14 @@ def _may_fence(request: Column) -> Column:
     return may_follow("init_begun_ns") & (bumps_epoch | times_out)
 
 
+def _may_end_transaction(request: Column) -> Column:
+    return (
+        (request["api"] == "EndTxn")
+        & (F.col("time_ns") - F.col("open_ns") <= request["answered_ns"])
+        & (request["delivered_ns"] < F.col("time_ns"))
+    )
+
+
 def _clock_skew_ns() -> Column:
     """Return how much older shifted clocks can have made the failed transaction appear."""
 
@@ -110,6 +119,7 @@ def _kind() -> Column:
         F.when(error.isin(*SEQUENCE), "sequence")
         .when(error.isin(*REFUSED), "refused")
         .when((error == "INVALID_TXN_STATE") & ~F.col("committing"), "unbegun")
+        .when((error == "INVALID_TXN_STATE") & F.exists("held", _may_end_transaction), "late")
         .when(error == "INVALID_TXN_STATE", "state")
         .when(~error.isin(*FENCED), "fatal")
         .when(F.coalesce(is_late, F.lit(False)), "timed-out")
