@@ -106,7 +106,7 @@ def build(
         suspects["txn_cycles"] = cycles(suspects["txn_reads"], history)
     all_values, values = known("any_values", values), known("values", values)
     if removals.topics:
-        suspects |= _jumps_with_removals(history, turns, values, log, persist)
+        suspects |= _jumps_with_removals(history, known("turns", turns), values, log, persist)
     elif "turns" not in empty:
         jumps = polling.jumps(turns, values, history.events)
         suspects["turns"] = persist(polling.unexplained_jumps(jumps, log))

@@ -241,7 +241,7 @@ class Verification:
             rows = merged_rows((member, loaded.timeline) for member, loaded in self.members.items())
             empty = frozenset(name for name in SCHEMAS if not rows[name])
             built = built.with_more(frames_of(self.context.spark, rows), empty)
-            features = self._features(history, built, compared)
+            features = self._features(history, built, compared, digest_first=digest_first)
             kept += tuple(frame for each in features.values() for frame in each.kept)
             more = {name: f for each in features.values() for name, f in each.by_name.items()}
             built = built.with_more(more, feature_frames().difference(more))
@@ -266,7 +266,12 @@ class Verification:
         )
 
     def _features(
-        self, history: History, built: SharedFrames, compared: ReplicaComparison
+        self,
+        history: History,
+        built: SharedFrames,
+        compared: ReplicaComparison,
+        *,
+        digest_first: bool,
     ) -> dict[str, FeatureFrames]:
         inputs = FeatureInputs(
             spark=self.context.spark,
@@ -276,6 +281,7 @@ class Verification:
             replicas=compared,
             events={member.number: loaded.events for member, loaded in self.members.items()},
             scratch=self.context.scratch,
+            digest_first=digest_first,
         )
         with self.context.stopwatch("verify: build features"):
             return build_features(inputs)

@@ -11,9 +11,11 @@ from pyspark.sql import functions as F
 from pyspark.sql.types import ArrayType
 
 from verifiers.facts.features.feature import FeatureFrames, FeatureInputs, Figures, feature
-from verifiers.facts.features.tables import wrong_keys
+from verifiers.facts.features.tables import missed_tombstones, wrong_keys
 from verifiers.facts.features.topic_limits import compacted_limits
-from verifiers.facts.history.compaction import with_keys
+from verifiers.facts.features.unsettled_keys import of_keys, unsettled_keys
+from verifiers.facts.history.compaction import KEY, with_keys
+from verifiers.facts.history.recorded import readable
 from verifiers.facts.replicas.batches import ReplicaSummary, SegmentReader, read_segments
 from verifiers.facts.replicas.keyed_records import KEYED_RECORDS, read_keyed_records
 from verifiers.facts.scanning.removed_blocks import BLOCK, block_of
@@ -22,7 +24,7 @@ from verifiers.run_folder.folder import RunInput, TopicPartition
 from verifiers.run_folder.retention import compacted_topics
 from verifiers.run_folder.shared_job import number_of
 from verifiers.spark import storage
-from verifiers.spark.arrow import frame_of
+from verifiers.spark.arrow import frame_of, nothing_like
 from verifiers.spark.columns import BOOL, INT, LONG, TEXT, struct
 from verifiers.spark.plans import keep
 
@@ -37,6 +39,7 @@ of the ISR for longer than `delete.retention.ms`.
 
 _PARTITION = ["topic", "partition"]
 _REPLICA = ["broker", *_PARTITION]
+_BATCH = [*_REPLICA, "segment", "position"]
 
 
 @feature(
@@ -62,17 +65,34 @@ def compaction(inputs: FeatureInputs) -> FeatureFrames:
         storage.join(inputs.scratch, "keyed-records"),
         SegmentReader(read_keyed_records, KEYED_RECORDS),
     )
-    stored = keep(with_keys(_stored(records, batches, partitions), limits))
-    keys = keep(wrong_keys(inputs, updates, stored, partitions, limits))
-    wrong = keep(_wrong_records(stored, inputs.history.sends, partitions))
+    kept = [batches]
+
+    def persist(frame: DataFrame) -> DataFrame:
+        kept.append(keep(frame))
+        # Once Spark knows that a frame is small, it joins a long history to it without a shuffle.
+        is_empty = inputs.digest_first and not kept[-1].count()
+        return nothing_like(frame) if is_empty else kept[-1]
+
+    last, sends = updates.where("is_last"), inputs.history.sends
+    outcomes = persist(batches.where(F.col("outcome").isNotNull()).select(*_BATCH, "outcome"))
+    copies = with_keys(_copies(records, outcomes, partitions), limits)
+    final = with_keys(readable(inputs.history.final), limits)
+    missed = missed_tombstones(inputs, last, limits)
+    if inputs.digest_first:
+        unsettled = persist(unsettled_keys(last, copies, final, partitions))
+        last, copies, final = (of_keys(rows, unsettled) for rows in (last, copies, final))
+    stored = persist(_stored(copies))
+    if inputs.digest_first:
+        sends = sends.join(stored.select("topic", "value"), ["topic", "value"], "left_semi")
+    early = persist(_early_jumps(inputs.frames["jumps"], blocks))
     return FeatureFrames(
         by_name={
-            "wrong_keys": keys,
-            "wrong_records": wrong,
+            "wrong_keys": persist(wrong_keys(last, stored, final, partitions, missed)),
+            "wrong_records": persist(_wrong_records(stored, sends, partitions)),
             "replica_batches": batches,
-            "early_skips": _early_skips(inputs.frames["jumps"], updates, blocks),
+            "early_skips": _early_skips(early, updates),
         },
-        kept=(batches, stored, keys, wrong),
+        kept=tuple(kept),
         figures=_figures(inputs, blocks, partitions),
     )
 
@@ -144,17 +164,19 @@ def _replica_batches(batches: DataFrame, partitions: DataFrame) -> DataFrame:
     )
 
 
-def _stored(records: DataFrame, batches: DataFrame, partitions: DataFrame) -> DataFrame:
-    """Return each distinct record on disk, with its `outcome` and the `brokers` that have it."""
-    place = [*_REPLICA, "segment", "position"]
-    outcomes = batches.where(F.col("outcome").isNotNull()).select(*place, "outcome")
+def _copies(records: DataFrame, outcomes: DataFrame, partitions: DataFrame) -> DataFrame:
+    """Return each replica's records below `bound`, with their `outcome` and partition's columns."""
     return (
         records.join(partitions, _PARTITION)
         .where(F.col("offset") < F.col("bound"))
-        .join(outcomes, place, "left")
-        .groupBy(*_PARTITION, "offset", "value", "stored_key", "stored_tombstone", "outcome")
-        .agg(F.array_sort(F.collect_set("broker")).alias("brokers"))
+        .join(outcomes, _BATCH, "left")
     )
+
+
+def _stored(copies: DataFrame) -> DataFrame:
+    """Return each distinct record on disk, with the `brokers` that have it."""
+    record = ["offset", "value", "tombstone", "stored_key", "stored_tombstone", "outcome"]
+    return copies.groupBy(*KEY, *record).agg(F.array_sort(F.collect_set("broker")).alias("brokers"))
 
 
 def _wrong_records(stored: DataFrame, sends: DataFrame, partitions: DataFrame) -> DataFrame:
@@ -182,7 +204,7 @@ def _wrong_records(stored: DataFrame, sends: DataFrame, partitions: DataFrame) -
     )
     is_doubtful = outcome != F.when(is_ok, "commit").when(is_failed, "abort").otherwise("open")
     suspects = (
-        stored.join(sent.hint("shuffle_hash"), ["topic", "value"], "left")
+        stored.join(sent, ["topic", "value"], "left")
         .withColumn("problem", problem)
         .where(F.col("problem").isNotNull() | is_doubtful)
     )
@@ -197,13 +219,10 @@ def _differ(one: str, other: str) -> Column:
     return ~F.col(one).eqNullSafe(F.col(other))
 
 
-def _early_skips(jumps: DataFrame, updates: DataFrame, blocks: DataFrame) -> DataFrame:
-    """Return the acknowledged `updates` that a consumer skipped before they were removable.
-
-    Added columns: `reader` and `time_ns` of the first such poll.
-    """
+def _early_jumps(jumps: DataFrame, blocks: DataFrame) -> DataFrame:
+    """Return each forward jump once for every block in it that was not yet wholly removable."""
     spanned = F.sequence(block_of("due"), block_of(F.col("offset") - 1))
-    early = (
+    return (
         jumps.where((F.col("mode") == "assign") & (F.col("offset") > F.col("due")))
         .select(*_PARTITION, "due", "time_ns", F.explode(spanned).alias("block"),
                 F.col("offset").alias("landed"), F.col("process").alias("reader"))
@@ -211,11 +230,18 @@ def _early_skips(jumps: DataFrame, updates: DataFrame, blocks: DataFrame) -> Dat
         .where(F.col("time_ns") < F.col("removable_ns"))
         .select(*BLOCK, "due", "landed", "reader", "time_ns")
     )  # fmt: skip
+
+
+def _early_skips(early: DataFrame, updates: DataFrame) -> DataFrame:
+    """Return the acknowledged `updates` that a consumer skipped before they were removable.
+
+    Added columns: `reader` and `time_ns` of the first such poll.
+    """
     is_skipped = (F.col("offset") >= F.col("due")) & (F.col("offset") < F.col("landed"))
     return (
         updates.where(F.col("type") == "ok")
         .withColumn("block", block_of("offset"))
-        .join(early.hint("shuffle_hash"), BLOCK)
+        .join(early, BLOCK)
         .where(is_skipped & (F.col("time_ns") < F.col("removable_ns")))
         .groupBy(*updates.columns)
         .agg(F.min_by("reader", "time_ns").alias("reader"), F.min("time_ns").alias("time_ns"))

@@ -25,6 +25,7 @@ class FeatureInputs:
         frames: the shared frames by name.
         events: each run's faults and partition states, by member number.
         scratch: a folder that all workers can access.
+        digest_first: the history is long, so extra jobs that narrow it down pay off.
     """
 
     spark: SparkSession
@@ -34,6 +35,7 @@ class FeatureInputs:
     replicas: ReplicaComparison
     events: Mapping[int, RunEvents]
     scratch: str
+    digest_first: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

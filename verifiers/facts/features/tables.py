@@ -20,15 +20,12 @@ _LAST = ["offset", "value", "process", "complete_ns", "tombstone"]
 
 
 def wrong_keys(
-    inputs: FeatureInputs,
-    updates: DataFrame,
-    stored: DataFrame,
-    partitions: DataFrame,
-    limits: DataFrame,
+    last: DataFrame, stored: DataFrame, final: DataFrame, partitions: DataFrame, missed: DataFrame
 ) -> DataFrame:
     """Return one row for each key whose last acknowledged record some table does not reflect.
 
-    A table may have a later record instead, whose send has an unknown outcome.
+    A table may have a later record instead, whose send has an unknown outcome. `last` has those
+    `updates`, `final` the final read with its keys, and `missed` the `missed_tombstones`.
 
     Columns:
         topic, partition, key, offset, value, process, complete_ns, tombstone: that record.
@@ -36,8 +33,6 @@ def wrong_keys(
         found_offset, found_value: the older record that a table has instead; null if it has none.
         in_sync, had_outage: of the partition.
     """
-    last = updates.where("is_last").select(*KEY, *_LAST, "may_be_deleted")
-    final = with_keys(readable(inputs.history.final), limits)
     # An open transaction hides a record only because `stuck-last-stable-offset` applies.
     visible = stored.where(F.col("value").isNotNull() & ~F.col("outcome").eqNullSafe("abort"))
     entries = (
@@ -59,9 +54,7 @@ def wrong_keys(
         .withColumn("found", found)
         .where(_is_wrong())
     )
-    wrong = at_rest.select(*KEY, *_LAST, "broker", "found").unionByName(
-        _missed_tombstones(inputs, last, limits)
-    )
+    wrong = at_rest.select(*KEY, *_LAST, "broker", "found").unionByName(missed)
     return (
         wrong.groupBy(*KEY, *_LAST)
         .agg(
@@ -86,7 +79,7 @@ def _is_wrong() -> Column:
     return F.when(is_absent, ~F.col("tombstone") & ~F.col("may_be_deleted")).otherwise(is_stale)
 
 
-def _missed_tombstones(inputs: FeatureInputs, last: DataFrame, limits: DataFrame) -> DataFrame:
+def missed_tombstones(inputs: FeatureInputs, last: DataFrame, limits: DataFrame) -> DataFrame:
     """Return the deleted keys of which a quick reread returned a value and no tombstone.
 
     Kafka promises every tombstone to a read from offset 0 that takes less than

@@ -63,7 +63,8 @@ def updates(history: History, topics: DataFrame, *, may_repeat: bool) -> DataFra
     keyed = with_keys(written, topics).withColumn("partition", partition)
     # Of two sends that were acknowledged at one offset, the earlier one was lost.
     later = (
-        Window.partitionBy(*KEY)
+        # Spark compares whole rows only if their first sort column is equal.
+        Window.partitionBy(*reversed(KEY))
         .orderBy(F.coalesce("offset", F.lit(_ANY_OFFSET)).desc(), F.col("invoke_ns").desc())
         .rowsBetween(Window.unboundedPreceding, -1)
     )

@@ -14,7 +14,7 @@ import pyarrow as pa
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 from pyspark.sql.pandas.types import to_arrow_schema
-from pyspark.sql.types import StructType
+from pyspark.sql.types import ArrayType, StructType
 
 from verifiers.facts.history.recorded import FOREIGN_PROBLEMS, History
 from verifiers.facts.scanning.scan import (
@@ -53,6 +53,9 @@ BLOCK_SCHEMA = struct(
 this run, and `digest` is the XOR of their hashes.
 """
 
+HASHES_SCHEMA = struct(topic=TEXT, partition=INT, block=LONG, source=INT, hashes=ArrayType(LONG))
+"""The hashes of some of a source's records in a block; 0 for a record that is not legible."""
+
 VALUE_BLOCK_SCHEMA = struct(
     topic=TEXT, value_block=LONG, sends=LONG, values=LONG, without_offset=LONG
 )
@@ -81,16 +84,32 @@ _LAST = np.uint64((1 << BLOCK_BITS) - 1)
 def blocks(history: History) -> DataFrame:
     """Return the digests of all acknowledgements, polls and final reads (BLOCK_SCHEMA)."""
 
-    def of(dataset: str, *columns: str, source: int | None) -> DataFrame:
-        kernel = _merging(partial(_blocks_of, source=source), BLOCK_SCHEMA, _BLOCK_FOLDS)
-        return scan(history, dataset, [*_SEEN, *columns], kernel, BLOCK_SCHEMA)
+    def kernel(source: int | None) -> BatchFunction:
+        return _merging(partial(_blocks_of, source=source), BLOCK_SCHEMA, _BLOCK_FOLDS)
 
-    sent = of("send", "type", source=PRODUCERS)
-    polled = of("poll", "problem", "process", source=None)
-    final = of("final", "problem", source=FINAL_READ)
+    sent, read = _scan_sources(history, kernel, BLOCK_SCHEMA)
     # The later aggregation over all sources of a block reuses this partitioning.
-    parts = sent.unionByName(polled).unionByName(final).repartition("topic", "partition", "block")
+    parts = sent.unionByName(read).repartition("topic", "partition", "block")
     return _merged_by_spark(parts, _BLOCK_FOLDS)
+
+
+def block_hashes(history: History) -> tuple[DataFrame, DataFrame]:
+    """Return the hashes of the acknowledgements, and those of all reads (HASHES_SCHEMA)."""
+
+    def kernel(source: int | None) -> BatchFunction:
+        rows_of = partial(_blocks_of, source=source, schema=HASHES_SCHEMA)
+        return lambda batches: chain.from_iterable(map(rows_of, batches))
+
+    return _scan_sources(history, kernel, HASHES_SCHEMA)
+
+
+def _scan_sources(
+    history: History, kernel: Callable[[int | None], BatchFunction], schema: StructType
+) -> tuple[DataFrame, DataFrame]:
+    sent = scan(history, "send", [*_SEEN, "type"], kernel(PRODUCERS), schema)
+    polled = scan(history, "poll", [*_SEEN, "problem", "process"], kernel(None), schema)
+    final = scan(history, "final", [*_SEEN, "problem"], kernel(FINAL_READ), schema)
+    return sent, polled.unionByName(final)
 
 
 def value_blocks(history: History) -> DataFrame:
@@ -106,7 +125,9 @@ def _merged_by_spark(parts: DataFrame, folds: Mapping[str, _Fold]) -> DataFrame:
     return parts.groupBy(*keys).agg(*merged)
 
 
-def _blocks_of(batch: pa.RecordBatch, *, source: int | None) -> Iterator[pa.RecordBatch]:
+def _blocks_of(
+    batch: pa.RecordBatch, *, source: int | None, schema: StructType = BLOCK_SCHEMA
+) -> Iterator[pa.RecordBatch]:
     """Yield the block digests of a batch. If `source` is None, the process column is used."""
     partition, has_partition = numbers(batch, "partition")
     offset, has_offset = numbers(batch, "offset")
@@ -132,7 +153,7 @@ def _blocks_of(batch: pa.RecordBatch, *, source: int | None) -> Iterator[pa.Reco
     hashes = np.where(legible, _hashes(offset, value), np.uint64(0))
     firsts = rows[starts]
     yield _batch(
-        BLOCK_SCHEMA,
+        schema,
         {
             "topic": texts.take(pa.array(topic[firsts])),
             "partition": partition[firsts],
@@ -142,6 +163,9 @@ def _blocks_of(batch: pa.RecordBatch, *, source: int | None) -> Iterator[pa.Reco
             "records": np.diff(starts, append=len(rows)),
             "legible": np.add.reduceat(legible.astype(np.int64), starts),
             "digest": np.bitwise_xor.reduceat(hashes, starts).view(np.int64),
+            "hashes": pa.ListArray.from_arrays(
+                np.append(starts, len(rows)).astype(np.int32), hashes.view(np.int64)
+            ),
         },
     )
 

@@ -27,6 +27,7 @@ from pyspark.sql import functions as F
 from pyspark.sql.types import StructType
 
 from verifiers.facts.history.recorded import History
+from verifiers.facts.scanning.compacted_gaps import CompactedGaps
 from verifiers.facts.scanning.scan import Flags, Numbers, codes, grouped, is_one_of, numbers, scan
 from verifiers.run_folder.schema import POLL_SCHEMA, SEND_SCHEMA
 from verifiers.spark.arrow import BatchFunction
@@ -51,7 +52,9 @@ def polls(history: History) -> DataFrame:
         batch: the batch that contained the row.
         place: the row's position in its lane within that batch, or UNSORTED.
     """
-    kernel = _kernel(_POLL_ORDER, None)
+    key_blocks = history.removals.key_blocks
+    gaps = None if key_blocks is None else CompactedGaps.of(key_blocks)
+    kernel = _kernel(_POLL_ORDER, None, gaps)
     return scan(history, "poll", _POLL_COLUMNS, kernel, _kept_of(POLL_SCHEMA, _POLL_COLUMNS))
 
 
@@ -117,12 +120,15 @@ def _not_refused(batch: pa.RecordBatch) -> pa.RecordBatch:
     return rows.set_column(place, rows.schema.field(place), offset).filter(pa.array(wanted))
 
 
-def _kernel(order: Sequence[str], suspicious: Numbers | None) -> BatchFunction:
+def _kernel(
+    order: Sequence[str], suspicious: Numbers | None, gaps: CompactedGaps | None = None
+) -> BatchFunction:
     """Return the batch function that selects rows.
 
     Args:
         order: the columns that a lane is sorted by.
         suspicious: sorted values whose sends are kept; None if the rows are polls.
+        gaps: the gaps between polled records that count as in order.
     """
 
     def keep(batches: Iterator[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
@@ -130,13 +136,17 @@ def _kernel(order: Sequence[str], suspicious: Numbers | None) -> BatchFunction:
         base = int.from_bytes(os.urandom(5), "little") << 22
         for number, batch in enumerate(batches):
             if batch.num_rows:
-                yield _kept(batch, base + number, order, suspicious)
+                yield _kept(batch, base + number, order, suspicious, gaps)
 
     return keep
 
 
 def _kept(
-    batch: pa.RecordBatch, number: int, order: Sequence[str], suspicious: Numbers | None
+    batch: pa.RecordBatch,
+    number: int,
+    order: Sequence[str],
+    suspicious: Numbers | None,
+    gaps: CompactedGaps | None,
 ) -> pa.RecordBatch:
     by_lane, lane = _lanes(batch)
     same = lane[1:] == lane[:-1]
@@ -146,6 +156,8 @@ def _kept(
 
     offset_delta = np.diff(numbers(batch, "offset")[0][by_lane])
     is_normal = (offset_delta == 1) if suspicious is None else (offset_delta > 0)
+    if gaps is not None:
+        is_normal |= gaps.between(batch, by_lane)
     if suspicious is not None:
         value = numbers(batch, "value")[0][by_lane]
         # Keep the pair if a suspicious value is in [before, after].

@@ -3,10 +3,10 @@
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
-from verifiers.facts.history.recorded import History, is_from_this_run
+from verifiers.facts.history.recorded import History
 from verifiers.facts.history.removals import Removals, in_topics
 from verifiers.facts.scanning import block_digests
-from verifiers.facts.scanning.block_digests import BLOCK_BITS, FINAL_READ, PRODUCERS
+from verifiers.facts.scanning.block_digests import BLOCK_BITS, PRODUCERS
 
 BLOCK = ["topic", "partition", "block"]
 
@@ -87,8 +87,8 @@ def _bits_from(offset: str) -> Column:
 def with_partial_agreement(log: DataFrame, history: History) -> DataFrame:
     """Return `log` with `alike` also set for the blocks that only lack removable records.
 
-    Digests cannot compare a source that has part of a block, so its reads are joined with the
-    acknowledgements. Sources that have the whole block, as most consumers do, are not.
+    Digests cannot compare a source that has part of a block, so the hash of each of its reads is
+    looked up among the acknowledgements. Most consumers have the whole block, and need no lookup.
     """
     removals = history.removals
     by_source = block_digests.blocks(history).where(in_topics(removals.topics))
@@ -119,15 +119,16 @@ def with_partial_agreement(log: DataFrame, history: History) -> DataFrame:
 
 def _unmatched_blocks(history: History, partial: DataFrame) -> DataFrame:
     """Return the blocks in which a partial source read what was not acknowledged there."""
-    place = ["topic", "partition", "offset", "value"]
-    reads = history.polls.withColumn("source", F.col("process")).unionByName(
-        history.final.withColumn("source", F.lit(FINAL_READ))
+    sent, read = block_digests.block_hashes(history)
+    acked = (
+        sent.repartition(*BLOCK)
+        .groupBy(*BLOCK)
+        .agg(F.flatten(F.collect_list("hashes")).alias("acked"))
     )
-    value = F.when(is_from_this_run(), F.col("value"))
     return (
-        reads.select(*place[:3], value.alias("value"), block_of("offset").alias("block"), "source")
-        .join(F.broadcast(partial), [*BLOCK, "source"], "left_semi")
-        .join(history.sends.where(F.col("type") == "ok").hint("shuffle_hash"), place, "left_anti")
+        read.join(F.broadcast(partial), [*BLOCK, "source"], "left_semi")
+        .join(acked, BLOCK, "left")
+        .where(F.col("acked").isNull() | (F.size(F.array_except("hashes", "acked")) > 0))
         .select(*BLOCK, F.lit(True).alias("unmatched"))
         .distinct()
     )
