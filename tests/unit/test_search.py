@@ -370,3 +370,12 @@ def test_only_the_first_run_with_a_kind_of_violation_is_repeated():
     results = _run(search(), [Verdict.INVALID] * 6)
 
     assert [each.settings["number"] for each in results] == [1, 1, 1, 1, 2, 3]
+
+
+def test_a_repetition_with_another_violation_does_not_reproduce_a_finding():
+    first, same, other = _run(search(), [Verdict.INVALID] * 3)
+    other = replace(other, anomalies={"duplicate": AnomalyCount(count=1, permitted=False)})
+
+    (found,) = SearchSummary(seed=7, kafka="3.9.1", elapsed_s=1, results=[first, same, other]).found
+
+    assert (found["found_again"], found["repeated"]) == (1, 2)

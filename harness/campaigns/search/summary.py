@@ -91,7 +91,7 @@ class SearchSummary:
 
     @property
     def found(self) -> list[dict[str, Any]]:
-        """The INVALID runs, and how many of their repetitions were INVALID too."""
+        """The INVALID runs, and how many of their repetitions had one of their violations."""
         entries = []
         for result in invalid_runs(self.results):
             again = repetitions(result, self.results)
@@ -107,7 +107,7 @@ class SearchSummary:
                     "matches": result.defects,
                     "known": self.known.covers(result),
                     "repeated": len(again),
-                    "found_again": sum(r.verdict is Verdict.INVALID for r in again),
+                    "found_again": sum(bool(shown_by(result) & shown_by(r)) for r in again),
                 }
             )
         return entries
