@@ -69,6 +69,8 @@ STORIES = (
           ends=read_from(0, 0)),
     case("old records may expire, on each replica at its own time", 4, log_start("leader", 4, 8.1),
          disks=from_offsets(HIGH, 4, 2, 5)),
+    case("a record that was acknowledged without an offset may have expired", 4,
+         log_start("leader", 4, 8.1), ops=[ok(2, 0, None)]),
     case("a young record is deleted", 4, log_start("leader", 4, 7),
          finds=[deletion("leader", 4, 7, later=4, broker="1")]),
     case("records beyond retention.bytes may be deleted", 4, log_start("leader", 4, 9),

@@ -35,7 +35,8 @@ def values(history: History) -> DataFrame:
         partitions: 1, or 2 for several. The partition of an unacknowledged send does not count.
         searched: the final read definitely covered its expected offset.
         deleted: that offset is below the log start offset (retention, DeleteRecords, or truncation
-            of the log's head), or the cleaner may have removed the record.
+            of the log's head), or the cleaner may have removed the record. In an expiring topic,
+            an unknown offset counts as the lowest.
         unsought: it was acknowledged and never read, and the final read did not reach its offset.
     """
     ok = F.col("type") == "ok"
@@ -148,6 +149,8 @@ def _with_coverage(known: DataFrame, history: History) -> DataFrame:
     joined = with_ends(known, history.ends, partition)
     searched = was_searched(offset)
     deleted = F.coalesce(offset < F.col("low"), F.lit(False)) | F.col("compacted")
+    # The acknowledgement of a retry can lack the offset.
+    deleted |= (known["finals"] == 0) & history.removals.may_have_expired(offset)
     never_read = (known["send"] == _OK) & (known["polls"] == 0) & (known["finals"] == 0)
     coverage = {
         "searched": searched & ~deleted,

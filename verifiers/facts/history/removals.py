@@ -33,6 +33,11 @@ class Removals:
         """The persisted frames, which the caller must unpersist."""
         return tuple(frame for frame in (self.updates, self.key_blocks) if frame is not None)
 
+    def may_have_expired(self, offset: Column) -> Column:
+        """Return whether an offset, or an unknown one, can be below `low` of `with_ends`."""
+        is_below = F.coalesce(offset, F.lit(0)) < F.col("low")
+        return F.coalesce(in_topics(self.expiring) & is_below, F.lit(False))
+
     def with_compacted(self, rows: DataFrame) -> DataFrame:
         """Add `compacted` to rows with a topic and a value: the cleaner may have removed it."""
         if self.updates is None:

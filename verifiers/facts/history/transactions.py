@@ -12,7 +12,6 @@ from verifiers.facts.history.recorded import (
     was_searched,
     with_ends,
 )
-from verifiers.facts.history.removals import in_topics
 from verifiers.facts.history.shared import shared_frame
 
 _VALUE = ["topic", "value"]
@@ -100,9 +99,7 @@ def parts(history: History, values: DataFrame) -> DataFrame:
     joined = with_ends(
         removals.with_compacted(members).join(read, _VALUE, "left"), history.ends, partition
     )
-    # A record without an offset may be below the log start offset.
-    is_expired = in_topics(removals.expiring) & (F.coalesce("offset", F.lit(0)) < F.col("low"))
-    is_kept = ~F.col("compacted") & ~F.coalesce(is_expired, F.lit(False))
+    is_kept = ~F.col("compacted") & ~removals.may_have_expired(F.col("offset"))
     return joined.select(
         *sends.columns,
         F.coalesce("found", F.lit(False)).alias("found"),
