@@ -141,6 +141,10 @@ COPIED = "id:orders-1] Copied 0{}.log to remote storage with segment-id\n"
 DELETED = "id:orders-1] About to delete remote log segment a due to retention {}"
 OUT_OF_ORDER = "OutOfOrderSequenceException"
 DUPLICATE = Case("duplicate(log)", detail={"last_offset": "1"}, batches=((5, 0), (5, 1)))
+REJECTED = OUT_OF_ORDER + " for producer 4 at offset {} in partition orders-{}: "
+NO_SEQUENCE = REJECTED.format(9, 1) + "3 (incoming seq. number), -1 (current end sequence number)"
+FATAL = "ProduceRequest for orders [{}] with 3 message(s) failed (PID{{Id:{},Epoch:6}}, base seq 3"
+ADVANCED = "partition=orders-1, dir=/data] Incremented log start offset to 5\n"
 ABORTED = {"lost-write": finding("aborted", EXAMPLE)}
 
 CASES = [
@@ -198,6 +202,15 @@ CASES = [
      Case("unjustified-deletion(leader)", logged=2 * COPIED.format(5) + DELETED.format("size")),
      [{"logged": COPIED.format(5) + COPIED.format(9) + DELETED.format("size")},
       {"logged": 2 * COPIED.format(5) + DELETED.format("time")}]),
+    ("finding-8",
+     Case("duplicate(moved)", logged=REJECTED.format(1, 1), detail={"last_offset": "1"}),
+     [{"logged": REJECTED.format(0, 1)}, {"logged": REJECTED.format(2, 1)},
+      {"logged": REJECTED.format(1, 2)}, {"batches": ((5, 0), (5, 0))}]),
+    ("finding-22",
+     Case("client-gave-up(sequence)", logged=ADVANCED + NO_SEQUENCE,
+          detail={"words": FATAL.format(1, 4)}),
+     [{"logged": NO_SEQUENCE}, {"logged": ADVANCED + NO_SEQUENCE.replace(" -1 ", " 1 ")},
+      {"detail": {"words": FATAL.format(1, 40)}}, {"detail": {"words": FATAL.format(2, 4)}}]),
     ("KIP-101",
      Case("lost-write(explained)", kafka="0.10.2.2", logged="Truncating log orders-1 to offset 5",
           loss=(LossCode.LEADER_CHANGE, 1)),

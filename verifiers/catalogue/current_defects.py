@@ -1,6 +1,7 @@
 """The numbered findings of docs/findings.md."""
 
 import re
+from dataclasses import replace
 
 from harness.core.version import Versions, numbers
 from verifiers.catalogue.defect import JIRA, KIPS, LIBRDKAFKA, TRACES_OF_LOSS, Defect, Sign
@@ -17,6 +18,7 @@ _MISSED_BY_REPLICA = (
     "wrong-transaction-marker",
 )  # fmt: skip
 _SEQUENCES = re.compile(r"(\d+) \(incoming seq\. number\), (\d+) \(current end sequence number\)")
+_REJECTED_BATCH = re.compile(r"ProduceRequest for (\S+) \[(\d+)\] .*?PID\{Id:(\d+),")
 _FIRST_TRANSACTION_VERSION_2 = (4, 0)
 _NEW_PRODUCER = "Be ready to create a new producer"
 
@@ -108,8 +110,28 @@ def _bumped_after_rejection(evidence: RunEvidence, example: ViolationExample) ->
         evidence.client == "librdkafka"
         and not evidence.reached("send-expired", by_ns=example.time_ns)
         and bool(evidence.logged("OutOfOrderSequenceException"))
-        and _epoch_was_bumped(evidence, example)
+        and (_epoch_was_bumped(evidence, example) or _rejected_between_copies(evidence, example))
     )
+
+
+def _rejected_between_copies(evidence: RunEvidence, example: ViolationExample) -> bool:
+    """The epochs are unknown, because the second copy is gone. A batch was rejected before it."""
+    first, last = example.offset, example.detail.get("last_offset", "")
+    if first is None or not last.isdigit() or evidence.producer_at(example, int(last)):
+        return False
+    lines = "\n".join(evidence.logged_about("OutOfOrderSequenceException", example))
+    return any(first < int(end) <= int(last) for end in re.findall(r"at offset (\d+) in", lines))
+
+
+def _only_marker_was_left(evidence: RunEvidence, example: ViolationExample) -> bool:
+    """A leader knew no sequence of this producer, in a partition that had deleted records."""
+    batch = _REJECTED_BATCH.search(example.detail.get("words", ""))
+    if batch is None:
+        return False
+    place = replace(example, topic=batch[1], partition=int(batch[2]))
+    rejections = evidence.logged_about("-1 (current end sequence number)", place)
+    has_deleted = bool(evidence.logged_about("Incremented log start offset", place))
+    return has_deleted and any(f"for producer {batch[3]} " in line for line in rejections)
 
 
 def _bumped_after_timeout(evidence: RunEvidence, example: ViolationExample) -> bool:
@@ -316,5 +338,19 @@ CURRENT_DEFECTS = (
         advice="With tiered storage, leave room in retention.bytes for duplicate segments, or "
         "limit the topic by time only.",
         signs={"unjustified-deletion(leader)": _uploads_were_counted_twice},
+    ),
+    Defect(
+        id="finding-21",
+        finding=21,
+        title="A full disk fails sends with an error that is not retried",
+        advice="Treat UNKNOWN_SERVER_ERROR as an unknown outcome, and check the leader's disk.",
+    ),
+    Defect(
+        id="finding-22",
+        finding=22,
+        title="A marker without its records makes the leader reject a valid sequence",
+        versions=Versions(since="2.5"),
+        advice=f"{_NEW_PRODUCER} if all of its records in a partition can be deleted.",
+        signs={"client-gave-up(sequence)": _only_marker_was_left},
     ),
 )
