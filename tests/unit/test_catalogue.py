@@ -31,7 +31,7 @@ from verifiers.run_folder.result import (
     ViolationExample,
 )
 from verifiers.run_folder.run_info import RunInfo
-from verifiers.verdict.fingerprint import Fingerprint
+from verifiers.verdict.fingerprint import Fingerprint, _cause_keys
 
 __all__ = ["any_version", "machine"]
 
@@ -315,11 +315,24 @@ def test_a_match_in_a_control_is_never_known():
 def test_a_frequent_kind_leaves_examples_of_a_rare_one_to_match():
     def rows(kind, offsets):
         shared = {"anomaly": "G1a", "kind": kind, "count": len(offsets), "from_ns": None}
-        return [
-            asdict(EXAMPLE) | shared | {"offset": offset, "rank": rank}
-            for rank, offset in enumerate(offsets, 1)
-        ]
+        return [asdict(EXAMPLE) | shared | {"offset": offset} for offset in offsets]
 
     summary = _summary(rows("read_uncommitted", range(32)) + rows("read_committed", (90, 91)))
 
-    assert [each.offset for each in summary.examples["G1a"]] == [*range(30), 90, 91]
+    assert [each.offset for each in summary.examples["G1a"]] == [*range(32), 90, 91]
+
+
+def test_examples_beyond_the_first_32_do_not_change_a_fingerprint():
+    faults = tuple(
+        VerifiedFault(
+            id=name, name=name, target="", victims=(1,), injected_at_s=at_s, healed_at_s=at_s + 2,
+            proven=True,
+        )
+        for name, at_s in (("broker_kill", 9.0), ("partition", 99.0))
+    )  # fmt: skip
+
+    def causes(*kinds):
+        found = AnomalyFinding(count=40, examples=tuple(replace(EXAMPLE, kind=k) for k in kinds))
+        return _cause_keys(replace(report(RUNNER), faults=faults), found, "rare", 0)
+
+    assert causes(*["common"] * 32, "rare") == causes(*["common"] * 32) != causes("rare")

@@ -2,13 +2,11 @@
 
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from operator import itemgetter
 
 from pyspark.sql import DataFrame, Row, SparkSession, Window
 from pyspark.sql import functions as F
 from pyspark.sql.types import IntegerType, StringType, StructField, StructType
 
-from harness.core.grouping import by_key
 from verifiers.checks.checker import CHECKERS, can_find, checkers_of_runs, frames_wanted
 from verifiers.checks.crashes import Crashes
 from verifiers.checks.shared_frames import SharedFrames
@@ -22,7 +20,7 @@ from verifiers.spark.errors import SPARK_ERRORS, is_unreadable
 from verifiers.spark.plans import union
 
 MAX_EXAMPLES = 32
-"""Maximum number of examples per anomaly in a verdict. `anomalies/` holds every violation."""
+"""Maximum number of examples per kind in a verdict. `anomalies/` holds every violation."""
 
 FOUND_SCHEMA = StructType([StructField("anomaly", StringType()), *ANOMALY_SCHEMA.fields])
 """The schema of `anomalies/`."""
@@ -41,8 +39,7 @@ class CheckResults:
 
     Attributes:
         counts: the number of violations, by anomaly and kind.
-        examples: at most MAX_EXAMPLES per anomaly, ordered by topic, partition and offset. Its
-            kinds get equal shares, so that a frequent kind does not hide a rare one.
+        examples: by anomaly, at most MAX_EXAMPLES per kind, ordered by topic, partition and offset.
         checkers: "ran" or "crashed", by name.
         times: the times of the first and last violation in ns, by anomaly, where known.
     """
@@ -183,22 +180,15 @@ def _summarise(found: DataFrame) -> dict[int, CheckResults]:
 def _summary(rows: Sequence[Row]) -> CheckResults:
     counts: dict[tuple[str, str | None], int] = {}
     times: dict[str, tuple[int, int]] = {}
-    rows = sorted(rows, key=_sort_key)
-    for row in rows:
+    examples: dict[str, tuple[ViolationExample, ...]] = {}
+    for row in sorted(rows, key=_sort_key):
         counts[row["anomaly"], row["kind"]] = row["count"]
         if row["from_ns"] is not None:
             since, until = times.get(row["anomaly"], (row["from_ns"], row["to_ns"]))
             times[row["anomaly"]] = (min(since, row["from_ns"]), max(until, row["to_ns"]))
-    examples = {name: _examples(own) for name, own in by_key(rows, itemgetter("anomaly")).items()}
+        columns = {name: row[name] for name in ANOMALY_SCHEMA.names}
+        examples[row["anomaly"]] = (*examples.get(row["anomaly"], ()), ViolationExample(**columns))
     return CheckResults(counts=counts, examples=examples, times=times)
-
-
-def _examples(rows: Sequence[Row]) -> tuple[ViolationExample, ...]:
-    first_of_each_kind = sorted(rows, key=itemgetter("rank"))[:MAX_EXAMPLES]
-    return tuple(
-        ViolationExample(**{name: row[name] for name in ANOMALY_SCHEMA.names})
-        for row in sorted(first_of_each_kind, key=_sort_key)
-    )
 
 
 def _sort_key(row: Row) -> tuple[object, ...]:

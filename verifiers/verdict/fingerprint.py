@@ -7,7 +7,7 @@ look like English because released versions displayed them. Reword the labels, n
 import hashlib
 import re
 from collections import Counter
-from dataclasses import asdict, dataclass, field
+from dataclasses import asdict, dataclass, field, replace
 from typing import Any
 
 from harness.core.contract import Contract
@@ -17,6 +17,9 @@ from verifiers.run_folder.first_layout import requested_contract
 from verifiers.run_folder.folder import RunInput
 from verifiers.run_folder.parsing import as_unreadable
 from verifiers.run_folder.result import AnomalyFinding, Report, VerifiedFault, ViolationExample
+
+_HASHED_EXAMPLES = 32
+"""Released ids were computed from this many examples of an anomaly, whatever their kinds."""
 
 CONTROL_PREFIX = "control-"
 """Starts the id of a finding in a control run. Such an id cannot be listed as known."""
@@ -209,7 +212,7 @@ def _cause_keys(
 ) -> list[str]:
     if kind == "unexplained":
         return [_UNEXPLAINED]
-    examples = finding.examples_of(kind)
+    examples = replace(finding, examples=finding.examples[:_HASHED_EXAMPLES]).examples_of(kind)
     if keys := {_loss_key(cause) for cause in map(report.loss_cause_of, examples) if cause}:
         return sorted(keys)
     # A violation can coincide with a fault by chance, so use the fault that most of them met.
