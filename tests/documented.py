@@ -33,7 +33,7 @@ NOT_RUN: Mapping[str, str] = {
     r"kafka-chaos run --compose examples/compose.yaml --duration 48s .*": ELSEWHERE,
     r"kafka-chaos run --rate 0 --record-size 1000 .*": FINDING,
     r"kafka-chaos run --workload transactional .*--duration [34]0s.*": FINDING,
-    r"kafka-chaos run --workload retention --tiered on .*--seed 1": FINDING,
+    r"kafka-chaos run --workload retention --tiered on .*--seed [13]": FINDING,
     r"kafka-chaos run .*--faults disk_full .*--seed 1": FINDING,
     r"kafka-chaos run search --delivery-timeout .*": FINDING,
     r"kafka-chaos search .* --seed .*": FINDING,

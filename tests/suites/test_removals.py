@@ -57,8 +57,12 @@ def test_kills_and_partitions_break_nothing(run_scenario, name, fields):
 
 
 def assert_only_known_tiered_findings(verdict):
-    """Accept finding 20, and the errors of a deposed leader whose remote segments are deleted."""
-    known = {each["anomaly"] for each in verdict["known_defects"] if each["id"] == "finding-20"}
+    """Accept findings 20 and 23, and errors of a deposed leader whose remote segments are gone."""
+    known = {
+        each["anomaly"]
+        for each in verdict["known_defects"]
+        if each["id"] in ("finding-20", "finding-23")
+    }
     accepted = {("undecided-anomaly", "unexplained-answer")}
     accepted |= {("forbidden-anomaly", anomaly) for anomaly in known}
     reasons = {(each["code"], each["anomaly"]) for each in verdict["reason_details"]}

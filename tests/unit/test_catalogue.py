@@ -145,6 +145,8 @@ REJECTED = OUT_OF_ORDER + " for producer 4 at offset {} in partition orders-{}: 
 NO_SEQUENCE = REJECTED.format(9, 1) + "3 (incoming seq. number), -1 (current end sequence number)"
 FATAL = "ProduceRequest for orders [{}] with 3 message(s) failed (PID{{Id:{},Epoch:6}}, base seq 3"
 ADVANCED = "partition=orders-1, dir=/data] Incremented log start offset to 5\n"
+BELOW_START = "id:orders-1] About to delete a segment due to log-start-offset 3 breach\n"
+NEW_START = "\norders-1] Incremented log start offset to 5 due to segment deletion"
 ABORTED = {"lost-write": finding("aborted", EXAMPLE)}
 
 CASES = [
@@ -211,6 +213,11 @@ CASES = [
           detail={"words": FATAL.format(1, 4)}),
      [{"logged": NO_SEQUENCE}, {"logged": ADVANCED + NO_SEQUENCE.replace(" -1 ", " 1 ")},
       {"detail": {"words": FATAL.format(1, 40)}}, {"detail": {"words": FATAL.format(2, 4)}}]),
+    ("finding-23",
+     Case("unjustified-deletion(leader)", detail={"log_start": "5"},
+          logged=BELOW_START + DELETED.format("size") + NEW_START),
+     [{"detail": {"log_start": "9"}}, {"logged": DELETED.format("size") + NEW_START},
+      {"logged": BELOW_START + DELETED.format("time") + NEW_START}]),
     ("KIP-101",
      Case("lost-write(explained)", kafka="0.10.2.2", logged="Truncating log orders-1 to offset 5",
           loss=(LossCode.LEADER_CHANGE, 1)),

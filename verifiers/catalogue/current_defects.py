@@ -165,6 +165,17 @@ def _uploads_were_counted_twice(evidence: RunEvidence, example: ViolationExample
     return by_size and len(set(segments)) < len(segments)
 
 
+def _deleted_segments_were_counted(evidence: RunEvidence, example: ViolationExample) -> bool:
+    """The pass that advanced to this log start deleted by log start offset, and then by size."""
+    lines = "\n".join(evidence.logged_about(" due to ", example))
+    start = re.escape(example.detail.get("log_start", "?"))
+    one_pass = (
+        r"due to log-start-offset \d+ breach.*\n(?:.*due to retention size.*\n)+"
+        rf".*Incremented log start offset to {start} due to segment deletion"
+    )
+    return re.search(one_pass, lines) is not None
+
+
 CURRENT_DEFECTS = (
     Defect(
         id="finding-1",
@@ -352,5 +363,13 @@ CURRENT_DEFECTS = (
         versions=Versions(since="2.5"),
         advice=f"{_NEW_PRODUCER} if all of its records in a partition can be deleted.",
         signs={"client-gave-up(sequence)": _only_marker_was_left},
+    ),
+    Defect(
+        id="finding-23",
+        finding=23,
+        title="Remote segments below the log start offset count towards retention.bytes",
+        versions=Versions(since="3.6"),
+        advice="Do not use DeleteRecords on a tiered topic that is near its retention.bytes.",
+        signs={"unjustified-deletion(leader)": _deleted_segments_were_counted},
     ),
 )
