@@ -60,6 +60,7 @@ class Case:
     situation_s: float = 5.0
     detail: dict = field(default_factory=dict)
     batches: tuple[tuple[int, int] | None, ...] = ()
+    is_copied: bool = True
     offset: int = 0
     in_flight: int = 5
     others: dict = field(default_factory=dict)
@@ -106,6 +107,8 @@ def matches(tmp_path, monkeypatch):
                 if batch
             )
         )
+        if not case.is_copied:
+            segment.unlink()
         leader = SimpleNamespace(topic_partition=("orders", 1), leads=True, segments=(segment,))
         monkeypatch.setattr(evidence, "read_copied", lambda _: SimpleNamespace(replicas=[leader]))
         run = RunInput(
@@ -207,7 +210,7 @@ CASES = [
     ("finding-8",
      Case("duplicate(moved)", logged=REJECTED.format(1, 1), detail={"last_offset": "1"}),
      [{"logged": REJECTED.format(0, 1)}, {"logged": REJECTED.format(2, 1)},
-      {"logged": REJECTED.format(1, 2)}, {"batches": ((5, 0), (5, 0))}]),
+      {"logged": REJECTED.format(1, 2)}, {"is_copied": False}, {"batches": ((5, 0), (5, 0))}]),
     ("finding-22",
      Case("client-gave-up(sequence)", logged=ADVANCED + NO_SEQUENCE,
           detail={"words": FATAL.format(1, 4)}),

@@ -117,7 +117,9 @@ def _bumped_after_rejection(evidence: RunEvidence, example: ViolationExample) ->
 def _rejected_between_copies(evidence: RunEvidence, example: ViolationExample) -> bool:
     """The epochs are unknown, because the second copy is gone. A batch was rejected before it."""
     first, last = example.offset, example.detail.get("last_offset", "")
-    if first is None or not last.isdigit() or evidence.producer_at(example, int(last)):
+    if first is None or not last.isdigit() or not evidence.has_log_of(example):
+        return False
+    if evidence.producer_at(example, int(last)):
         return False
     lines = "\n".join(evidence.logged_about("OutOfOrderSequenceException", example))
     return any(first < int(end) <= int(last) for end in re.findall(r"at offset (\d+) in", lines))

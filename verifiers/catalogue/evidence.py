@@ -74,6 +74,13 @@ class RunEvidence:
         place = example.topic, example.partition
         return [c for c in self.report.loss_causes if c.count and (c.topic, c.partition) == place]
 
+    def has_log_of(self, example: ViolationExample) -> bool:
+        """Return whether the folder has the final leader's log of a violation's partition."""
+        leader = self._leaders.get((example.topic, example.partition))
+        return (
+            leader is not None and bool(leader.segments) and all(map(Path.is_file, leader.segments))
+        )
+
     def producer_at(self, example: ViolationExample, offset: int | None) -> tuple[int, int] | None:
         """Return the producer id and epoch of a batch in the final leader's copied log."""
         leader = self._leaders.get((example.topic, example.partition))
