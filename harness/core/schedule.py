@@ -10,6 +10,7 @@ from harness.core.errors import UsageError
 from harness.core.fault import Fault, Target, describe, lane_of, phrase
 from harness.core.input_limits import MAX_STEPS
 from harness.core.pattern import FAR_ENOUGH, Alone, Deck, Pattern, fitting, lot
+from harness.core.rotation import cycled
 from harness.core.scenario import Schedule, Step, check_dense
 from harness.deprecated.members import renamed_field
 
@@ -120,10 +121,8 @@ class Mix:
         _check_step_count(periods, used_s=duration_s, duration_s=duration_s)
         deck = Deck(stream="", faults=(), targets=self.targets, hold_s=_DENSE_HOLD_S)
         for number in range(periods):
-            turn, place = divmod(number, len(self.dense_faults))
-            order = list(self.dense_faults)
-            Random(f"{seed}/dense/{turn}").shuffle(order)  # noqa: S311 (seeded, not a secret)
-            (step,) = Alone().steps(order[place], replace(deck, stream=f"{seed}/dense/{number}"))
+            fault = cycled(self.dense_faults, f"{seed}/dense", number)
+            (step,) = Alone().steps(fault, replace(deck, stream=f"{seed}/dense/{number}"))
             yield replace(step, at_s=number * _DENSE_PERIOD_S, dense=True)
 
     def _lane(self, lane: str) -> tuple[Fault, ...]:

@@ -4,9 +4,10 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
 from itertools import combinations
 from random import Random
-from typing import Any, TypeVar
+from typing import Any
 
 from harness.core.contract import Contract
+from harness.core.rotation import cycled
 from harness.core.version import (
     FIRST_IDEMPOTENCE,
     FIRST_KRAFT,
@@ -18,7 +19,6 @@ from harness.core.workload import WORKLOADS
 from harness.core.workload_settings import Sample, declared_samples
 
 Flags = Mapping[str, Any]
-T = TypeVar("T")
 
 CLUSTER_SAMPLES = (
     Sample(
@@ -161,11 +161,3 @@ def _supported(samples: Iterable[Sample], version: tuple[int, ...]) -> Iterator[
 
 def _of_cluster(sample: Sample, stream: str, index: int) -> object:
     return cycled(sample.values, f"{stream}/{sample.name}", index)
-
-
-def cycled(choices: Iterable[T], stream: str, index: int) -> T:
-    """Return the index-th value of a shuffled cycle that uses every value before it repeats one."""
-    values = list(choices)
-    cycle, place = divmod(index, len(values))
-    Random(f"{stream}/{cycle}").shuffle(values)  # noqa: S311 (seeded on purpose, not a secret)
-    return values[place]

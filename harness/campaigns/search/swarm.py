@@ -13,10 +13,10 @@ from random import Random
 
 from faults.failpoints.catalog import built_in_failpoints
 from faults.request_selection import busy_apis
-from harness.campaigns.search.sampled_settings import cycled
 from harness.configuration.descriptions import call, parse_fault
 from harness.core.access import has_client_tls
 from harness.core.fault import Fault, describe, fault_traits, unmet_requirement
+from harness.core.rotation import cycled
 from harness.core.scenario import Scenario
 from harness.core.schedule import Mix
 from harness.core.workload import transactional_ids_of
@@ -81,7 +81,7 @@ class Swarm:
         # Members send these only during a rebalance, which is too rare for a dense fault.
         apis = _REBALANCE_APIS if "Heartbeat" in busy_apis(self.scenario) else ()
         rebalances = [f"{effect}(api={api},every=2)" for effect in _EFFECTS for api in apis]
-        families = list(filter(None, map(self._possible, (*FAMILIES, rebalances))))
+        families = [each for each in (*FAMILIES, rebalances) if any(map(self.can_inject, each))]
         chosen = [*required]
         if not set(required) & set(OUTAGES):
             # A crash is the only outage that is followed by log recovery.
