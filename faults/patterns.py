@@ -187,6 +187,28 @@ class StaleLeader:
         )
 
 
+@pattern("brief_leader")
+@dataclass(frozen=True, slots=True)
+class BriefLeader:
+    """Like `stale_leader`, but hit the stale leader 0 to 2 s after its election.
+
+    Its epoch may then have no records. A fault that leaves the process running is preferred,
+    because log recovery removes such an epoch.
+    """
+
+    def fits(self, fault: Fault, deck: Deck) -> bool:
+        return StaleLeader().fits(fault, deck)
+
+    def steps(self, fault: Fault, deck: Deck) -> tuple[Step, ...]:
+        first, second, _ = StaleLeader().steps(fault, deck)
+        leader = _partition(deck)
+        other = deck.only(_keeps_running).fault("last fault")
+        last = _following(leader.election(), other, leader, deck, within_s=first.hold_s + _LATE_S)
+        # With equal holds, the previous leader is back before the stale one.
+        second = replace(second, hold_s=first.hold_s)
+        return first, second, replace(last, at_s=second.at_s, hold_s=first.hold_s)
+
+
 @pattern("divided")
 @dataclass(frozen=True, slots=True)
 class Divided:
@@ -310,6 +332,10 @@ def _coordinators(deck: Deck) -> list[Target]:
 def _stalls_fetches(fault: Fault) -> bool:
     traits = fault_traits(fault)
     return traits.hits_pairs and traits.reads_requests
+
+
+def _keeps_running(traits: FaultTraits) -> bool:
+    return traits.causes_elections and not traits.stops_process
 
 
 def _keeps_disks(traits: FaultTraits) -> bool:
