@@ -1,4 +1,4 @@
-"""Slow the producers while a consumer group is too far behind to catch up soon after the run."""
+"""Slow the producers when more records would only delay the end of a run."""
 
 import threading
 from collections import deque
@@ -52,10 +52,16 @@ def limit_backlog(context: RunContext, stop: threading.Event) -> None:
             if backlog.is_too_long
             else "The group has caught up, so the producers return to their rate."
         )
-        for producer in producers:
+        slow_producers(context, is_slow=backlog.is_too_long)
+
+
+def slow_producers(context: RunContext, *, is_slow: bool = True) -> None:
+    """Make the producers send a few records per second, or return to their rate."""
+    for client in tuple(context.clients):
+        if client.spec.role == "producer":
             # The run reports a client that has exited.
             with suppress(KafkaChaosError):
-                producer.order({"do": "slow", "is_slow": backlog.is_too_long})
+                client.order({"do": "slow", "is_slow": is_slow})
 
 
 def _total(clients: Sequence[ClientProcess], counter: str) -> int:

@@ -196,6 +196,8 @@ class Nemesis:
     _healing: dict[str, Future[Evidence]] = field(default_factory=dict)
     _injecting: list[Future[Active | None]] = field(default_factory=list)
     _destroyed: set[Broker] = field(default_factory=set)
+    _restarted: set[Broker] = field(default_factory=set)
+    """The brokers that were stopped since all ISRs were last seen full."""
     _isr_timeout_s: float = _FULL_ISR_S
 
     def for_lane(self, lane: Lane) -> "Nemesis":
@@ -369,6 +371,10 @@ class Nemesis:
                 return False
             if new.hits_code and not keeps_writing(cluster, *impaired):
                 return False
+            # Log recovery flushes everything, so there is nothing to lose until it has fetched.
+            is_flushed = new.ends_lead_by == "power loss" and self._restarted.intersection(victims)
+            if is_flushed and not self.has_full_isr():
+                return False
         return all(
             can_overlap(entry.traits, new, shares_victim=not set(entry.victims).isdisjoint(victims))
             for entry in self.injector.faults
@@ -421,6 +427,8 @@ class Nemesis:
             self._skip(waiting, late)
             return
         self._has_skipped_last = False
+        if fault_traits(step.fault).stops_process:
+            self._restarted.update(victims)
         injecting = self.injector.executor.submit(self.injector.inject, header, victims)
         self._injecting = [injecting]
         while not injecting.done():
@@ -439,6 +447,7 @@ class Nemesis:
         if self.injector.faults:
             return False
         if self.has_full_isr():
+            self._restarted.clear()
             return True
         if self.is_vain():
             self.has_given_up = True

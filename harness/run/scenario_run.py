@@ -28,7 +28,7 @@ from harness.core.workload import (
     Sharing,
     transactional_ids_of,
 )
-from harness.run.backlog import limit_backlog
+from harness.run.backlog import limit_backlog, slow_producers
 from harness.run.broker_exits import BrokerExits, Restarter
 from harness.run.churn import Churn
 from harness.run.cleanup_control import control_cleanup
@@ -205,6 +205,9 @@ class ScenarioRun:
             _await_steady(context)
         if not isinstance(workload, Grouped):
             self._inject_faults(context)
+            if self.scenario.keeps_going and getattr(workload, "rate_per_s", None) == 0:
+                # A follower may never catch up with a leader that is written at full speed.
+                slow_producers(context)
             return
         watch = GroupWatch(context.cluster.access, workload.group, is_share=limits is not None)
         churn = Churn(
@@ -216,8 +219,7 @@ class ScenarioRun:
             transactional = bool(transactional_ids_of(workload))
             progress = ShareProgress(context, watch, limits, transactional=transactional)
         context.catch_up = partial(churn.catch_up, limit_s=_CATCH_UP_S, progress=progress)
-        # A foreign client's producer takes no commands.
-        if self.scenario.keeps_going and limits is None and not context.runtime.command:
+        if self.scenario.keeps_going and limits is None:
             load_over = threading.Event()
             context.at_end.append(load_over.set)
             threading.Thread(

@@ -217,3 +217,21 @@ def test_a_failpoint_is_armed_only_when_most_brokers_can_take_writes(run):
     run(FakeCluster(), steps, limits=StepLimits(skips_impossible=True), max_at_once=3)
 
     assert events == ["+a", "+b", "-a", "+c", "-c", "-b"]
+
+
+@pytest.mark.usefixtures("instant_time")
+@pytest.mark.parametrize(("victim", "is_skipped"), [(1, True), (2, False)])
+def test_a_restarted_broker_loses_power_only_after_it_has_caught_up(run, victim, is_skipped):
+    class Crash(Recorded):
+        traits = FaultTraits(stops_process=True, ends_lead_by="power loss")
+
+    events, limits = [], StepLimits(skips_impossible=True)
+    steps = [
+        Step(at_s=1, fault=Crash("a", events), target=BrokerOfId(1), hold_s=2),
+        Step(at_s=2, fault=Crash("b", events), target=BrokerOfId(victim), hold_s=2),
+    ]
+
+    run(FakeCluster(), steps, limits=limits, max_at_once=3, has_full_isr=lambda: not events)
+
+    assert reasons(limits) == [("2", NO_TARGET)] * is_skipped
+    assert ("+b" in events) is not is_skipped
