@@ -8,7 +8,7 @@ from random import Random
 from typing import Any
 
 from harness.campaigns.search.sampled_settings import Flags, pair_probabilities, sample_flags
-from harness.campaigns.search.steering import FULL_SPEED, RECIPES, Recipe
+from harness.campaigns.search.steering import CASCADES, FULL_SPEED, RECIPES, Recipe
 from harness.campaigns.search.swarm import OUTAGES, Swarm
 from harness.campaigns.shared.campaign import RUNS_PER_CLUSTER
 from harness.campaigns.shared.rarity import rarity_weights
@@ -23,7 +23,7 @@ _CANDIDATES = 12
 _FIRST_TO_VARY = 5
 _KNOWN_PENALTY = 3
 """The choices of a run with only known findings count as used this many more times."""
-_FAULT_FLAGS = ("faults", "dense_faults", "patterns")
+_FAULT_FLAGS = ("faults", "dense_faults", "patterns", "targets")
 _FAULT_KEY = "fault "
 _TURNS = 6
 _DESTRUCTIVE_TURNS, _STEERED_TURNS, _FULL_SPEED_TURN, _TURN_WITHOUT_DENSE = (0, 3), (0, 2, 4), 1, 3
@@ -57,7 +57,13 @@ class SearchSpace:
     def stored(self, settings: Mapping[str, Any]) -> Choice:
         """Return the choice that a stored run was made with, possibly by an earlier release."""
         flags, seed = settings["flags"], int(settings["seed"])
-        return Choice(flags=flags, seed=seed, kinds=frozenset(self.kinds(flags, seed, self.flags)))
+        cascades = [
+            name
+            for name, recipe in CASCADES.items()
+            if recipe.fits(flags) and flags.get("patterns") == ",".join(recipe.patterns)
+        ]
+        kinds = frozenset([*self.kinds(flags, seed, self.flags), *cascades])
+        return Choice(flags=flags, seed=seed, kinds=kinds)
 
     def kinds(self, flags: Flags, seed: int, fixed: Flags) -> dict[str, float]:
         """Return the probability of each choice by its key; raise UsageError for invalid flags."""
@@ -162,17 +168,25 @@ class NextRun:
         if self.space.swarms and self._repeated is None:
             if self._turn == _FULL_SPEED_TURN and FULL_SPEED.fits(self._fixed):
                 yield "", FULL_SPEED
-            if self._turn in _STEERED_TURNS:
-                reached = {name for names in self.reached.values() for name in names}
-                aims = [name for name in RECIPES if name not in reached]
-                Random(f"{self._stream}/aim").shuffle(aims)  # noqa: S311 (seeded, not a secret)
-                may_destroy = self._turn in _DESTRUCTIVE_TURNS
-                # The rotation reaches a single fault soon, but rarely a particular cascade.
-                for aim in sorted(aims, key=lambda n: (self._uses[n], not RECIPES[n].patterns)):
-                    recipe = RECIPES[aim]
-                    if recipe.fits(self._fixed) and recipe.is_destructive == may_destroy:
-                        yield aim, recipe
+            may_destroy = self._turn in _DESTRUCTIVE_TURNS
+            for aim in self._aims():
+                recipe = RECIPES[aim]
+                if recipe.fits(self._fixed) and recipe.is_destructive == may_destroy:
+                    yield aim, recipe
         yield "", Recipe()
+
+    def _aims(self) -> Iterator[str]:
+        """Yield the situations to aim at, most urgent first."""
+        workload = self._fixed.get("workload") or "send_poll"
+        for name, recipe in CASCADES.items():
+            if recipe.early_for == workload and not self._uses[name]:
+                yield name
+        if self._turn in _STEERED_TURNS:
+            reached = {name for names in self.reached.values() for name in names}
+            aims = [name for name in RECIPES if name not in reached]
+            Random(f"{self._stream}/aim").shuffle(aims)  # noqa: S311 (seeded, not a secret)
+            # The rotation reaches a single fault soon, but rarely a particular pattern.
+            yield from sorted(aims, key=lambda name: (self._uses[name], not RECIPES[name].patterns))
 
     def _sample(self, stream: str, recipe: Recipe) -> tuple[Flags, int, dict[str, float]]:
         space, repeated = self.space, self._repeated
@@ -182,6 +196,7 @@ class NextRun:
             flags = sample_flags(
                 fixed, stream, clusters=f"{space.seed}{space.shard.suffix}", kafka=space.kafka,
                 cluster=(self.number - 1) // (RUNS_PER_CLUSTER * space.jobs),
+                preferred=recipe.preferred,
             )  # fmt: skip
         if repeated is not None:
             seed = repeated.seed
@@ -203,9 +218,11 @@ class NextRun:
         )
         if not all(map(swarm.can_inject, (*recipe.faults, *recipe.dense_faults))):
             raise UsageError("This cluster or machine lacks a fault that the situation needs.")
-        is_destructive = self._turn in _DESTRUCTIVE_TURNS
-        faults = swarm.faults(is_destructive=is_destructive, required=recipe.faults)
-        texts = {"faults": faults, "patterns": swarm.patterns(faults, required=recipe.patterns)}
+        faults, patterns = list(recipe.faults), list(recipe.patterns)
+        if not recipe.early_for:
+            faults = swarm.faults(is_destructive=self._turn in _DESTRUCTIVE_TURNS, required=faults)
+            patterns = swarm.patterns(faults, required=patterns)
+        texts = {"faults": faults, "patterns": patterns}
         if self._turn != _TURN_WITHOUT_DENSE:
             texts["dense_faults"] = swarm.dense_faults(required=recipe.dense_faults)
         return {name: ",".join(each) for name, each in texts.items() if each}

@@ -86,7 +86,13 @@ def run_samples(workload: str | None) -> list[Sample]:
 
 
 def sample_flags(
-    flags: Flags, stream: str, *, clusters: str, cluster: int, kafka: str
+    flags: Flags,
+    stream: str,
+    *,
+    clusters: str,
+    cluster: int,
+    kafka: str,
+    preferred: Flags | None = None,
 ) -> dict[str, Any]:
     """Return `flags` with a sampled value for each setting that the user did not set.
 
@@ -100,24 +106,30 @@ def sample_flags(
         cluster: the cluster's index, from 0. A search starts few clusters, so they cycle through
             the values instead of choosing independently.
         kafka: the brokers' version.
+        preferred: by the name of a sampled setting, the value to take instead of a random one.
     """
-    version = _version(kafka)
+    version, preferred = _version(kafka), preferred or {}
+
+    def of_cluster(sample: Sample) -> object:
+        value = cycled(sample.values, f"{clusters}/{sample.name}", cluster)
+        return preferred.get(sample.name, value)
+
     sampled = {name: value for name, value in flags.items() if value is not None}
     for sample in _run_samples_for(flags, version):
         random = Random(f"{stream}/{sample.name}")  # noqa: S311 (seeded on purpose, not a secret)
-        sampled.setdefault(sample.name, random.choice(sample.values))
+        sampled.setdefault(sample.name, preferred.get(sample.name, random.choice(sample.values)))
     if flags.get("min_isr") is None:
         sampled["min_isr"] = min(sampled["min_isr"], max(1, sampled["replication_factor"] - 1))
     # The settings of a user's cluster cannot be changed.
     is_built_in = _is_built_in(flags)
     if is_built_in and flags.get("metadata") != "zookeeper":
         for sample in _supported(CLUSTER_SAMPLES, version):
-            sampled.setdefault(sample.name, _of_cluster(sample, clusters, cluster))
+            sampled.setdefault(sample.name, of_cluster(sample))
     properties = [*sampled.get("broker_config", ())]
     user_keys = {text.partition("=")[0] for text in properties}
     for sample in _supported(BROKER_SAMPLES, version) if is_built_in else ():
         if sample.name not in user_keys:
-            properties.append(f"{sample.name}={_of_cluster(sample, clusters, cluster)}")
+            properties.append(f"{sample.name}={of_cluster(sample)}")
     config = dict(text.split("=", 1) for text in properties)
     if flags.get("batch_size") is None and "log.segment.bytes" in config:
         # Brokers reject a batch that is larger than a segment.
@@ -157,7 +169,3 @@ def _supported(samples: Iterable[Sample], version: tuple[int, ...]) -> Iterator[
             yield replace(sample, values=(str(SMALLEST_SEGMENT),))
         elif version >= sample.since:
             yield sample
-
-
-def _of_cluster(sample: Sample, stream: str, index: int) -> object:
-    return cycled(sample.values, f"{stream}/{sample.name}", index)

@@ -16,13 +16,18 @@ class Recipe:
     Attributes:
         workloads: those that it applies to; empty for all.
         settings: by flag name. The user's flags take precedence.
+        preferred: values for sampled settings. Unlike `settings`, the recipe also applies where
+            the user has set another value, or the cluster has no such setting.
+        early_for: see `CASCADES`.
     """
 
     faults: tuple[str, ...] = ()
     dense_faults: tuple[str, ...] = ()
     patterns: tuple[str, ...] = ()
     settings: Mapping[str, Any] = field(default_factory=dict)
+    preferred: Mapping[str, Any] = field(default_factory=dict)
     workloads: tuple[str, ...] = ()
+    early_for: str = ""
 
     @property
     def is_destructive(self) -> bool:
@@ -63,24 +68,56 @@ FULL_SPEED = Recipe(
 
 _KILL = ("broker_kill",)
 _SPARE_BROKER = {"brokers": 4}
-_SHORT_LAG = {"broker_config": ["replica.lag.time.max.ms=3000"]}
+_LAG = "replica.lag.time.max.ms"
+_BUSY_REPLICAS = {
+    "replication_factor": 3, "min_isr": 2, "unclean_election": None, "controllers": 1,
+    "topic_partitions": 6, "rate": "300", "quiet": None,
+}  # fmt: skip
+
+CASCADES: Mapping[str, Recipe] = {
+    "group-coordinator-lost": Recipe(
+        faults=_KILL, patterns=("successor",), workloads=("consumer_group",),
+        early_for="consumer_group",
+        settings={"targets": "coordinator_of,receivers"},
+        preferred={"offsets.topic.num.partitions": "1", "offsets.load.buffer.size": "16384"},
+    ),
+    "transaction-coordinator-lost": Recipe(
+        faults=_KILL, patterns=("successor",), workloads=("transactional",),
+        early_for="transactional",
+        settings={"targets": "transaction_coordinator_of,receivers"},
+        preferred={"transaction.state.log.num.partitions": "1"},
+    ),
+    "unclean-election": Recipe(
+        faults=(*_KILL, "broker_pause"), patterns=("stale_leader", "brief_leader"),
+        early_for="send_poll",
+        settings={"unclean_election": "on", "min_isr": 1},
+        preferred={"replication_factor": 2, "controllers": 1, "topic_partitions": 6},
+    ),
+    "two-leader-changes-before-catch-up": Recipe(
+        faults=(*_KILL, "broker_pause", "fetch_stall"), patterns=("divided",),
+        early_for="send_poll",
+        settings={"replication_factor": 3}, preferred={**_BUSY_REPLICAS, _LAG: "10000"},
+    ),
+    "last-isr-member-lost": Recipe(
+        faults=("broker_pause", "power_loss"), patterns=("last_in_sync",),
+        early_for="send_poll", preferred={**_BUSY_REPLICAS, _LAG: "3000"},
+    ),
+}  # fmt: skip
+"""By situation, the failovers that need particular faults, patterns and settings at once.
+
+A swarm rarely combines those. So a search of the workload `early_for` gives each an early run, in
+this order, and adds only dense faults to it.
+"""
 
 RECIPES: Mapping[str, Recipe] = {
+    **CASCADES,
     "corrupt-log-recovered": Recipe(faults=("corrupt_batch",)),
     "deposed-leader-writes": Recipe(faults=("partition",), settings={"rate": "300"}),
     "emptied-replica-back-in-isr": Recipe(faults=("disk_wipe",)),
     "follower-back-when-leader-goes": Recipe(faults=_KILL, patterns=("returned", "successor")),
-    "group-coordinator-lost": Recipe(
-        faults=_KILL, patterns=("successor",), workloads=("consumer_group",),
-        settings={"broker_config": ["offsets.topic.num.partitions=1"]},
-    ),
     "idle-leader-lost": Recipe(
         faults=_KILL, patterns=("alternation", "successor"), workloads=("send_poll",),
         settings={"quiet": "15s"},
-    ),
-    "last-isr-member-lost": Recipe(
-        faults=("partition(listener=replication)", "power_loss"), patterns=("last_in_sync",),
-        settings=_SHORT_LAG,
     ),
     "leader-at-new-address": Recipe(faults=("address_change",)),
     "leader-clock-jumped": Recipe(faults=("clock_jump",)),
@@ -103,22 +140,10 @@ RECIPES: Mapping[str, Recipe] = {
     ),
     "slow-follower-left-isr": Recipe(
         faults=("bandwidth",), workloads=("send_poll",),
-        settings={"rate": "300", "record_size": 2000, **_SHORT_LAG},
-    ),
-    "transaction-coordinator-lost": Recipe(
-        faults=_KILL, patterns=("successor",), workloads=("transactional",),
-        settings={"broker_config": ["transaction.state.log.num.partitions=1"]},
+        settings={"rate": "300", "record_size": 2000}, preferred={_LAG: "3000"},
     ),
     "transaction-timed-out": Recipe(
         workloads=("transactional",), settings={"transaction_timeout": "5s", "think_time": "30s"}
-    ),
-    "two-leader-changes-before-catch-up": Recipe(
-        faults=(*_KILL, "fetch_stall"), patterns=("divided", "successor"),
-        settings={"broker_config": ["replica.lag.time.max.ms=10000"]},
-    ),
-    "unclean-election": Recipe(
-        faults=_KILL, patterns=("stale_leader", "alternation"),
-        settings={"unclean_election": "on", "min_isr": 1},
     ),
 }  # fmt: skip
 """By situation. The others are reached often enough by chance."""
