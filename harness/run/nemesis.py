@@ -448,6 +448,7 @@ class Nemesis:
             return False
         if self.has_full_isr():
             self._restarted.clear()
+            self._destroyed.clear()
             return True
         if self.is_vain():
             self.has_given_up = True

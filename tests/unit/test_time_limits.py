@@ -235,3 +235,23 @@ def test_a_restarted_broker_loses_power_only_after_it_has_caught_up(run, victim,
 
     assert reasons(limits) == [("2", NO_TARGET)] * is_skipped
     assert ("+b" in events) is not is_skipped
+
+
+@pytest.mark.usefixtures("instant_time")
+def test_data_that_was_replicated_again_does_not_hold_back_a_later_cascade(run):
+    class Wipe(Recorded):
+        traits = FaultTraits(destroys_data=True)
+
+    events = []
+    steps = [
+        Step(at_s=1, fault=Wipe("a", events), target=BrokerOfId(2), hold_s=2),
+        step("outage", events, 10, hold_s=20),
+        Step(at_s=12, fault=Wipe("b", events), target=BrokerOfId(3), hold_s=2),
+    ]
+
+    run(
+        FakeCluster(), steps, max_at_once=3, destroys_at_most=1,
+        has_full_isr=lambda: ("+outage" in events) == ("-outage" in events),
+    )  # fmt: skip
+
+    assert events == ["+a", "-a", "+outage", "+b", "-b", "-outage"]
