@@ -37,7 +37,7 @@ _RENEW_DRAIN_S = 2.0
 """Maximum pause in sending while an expired producer drains."""
 _HEADER = b"kafka-chaos"
 _SLOW_RATE_PER_S = 2.0
-"""While a group catches up. The run still needs acknowledgements to see that the cluster works."""
+"""While a group or followers catch up. Acknowledgements must still show that the cluster works."""
 _CATCH_UP_S = 1.0
 """After a longer stall, pacing restarts instead of sending the whole backlog."""
 

@@ -52,10 +52,16 @@ def limit_backlog(context: RunContext, stop: threading.Event) -> None:
             if backlog.is_too_long
             else "The group has caught up, so the producers return to their rate."
         )
-        slow_producers(context, is_slow=backlog.is_too_long)
+        _slow_producers(context, is_slow=backlog.is_too_long)
 
 
-def slow_producers(context: RunContext, *, is_slow: bool = True) -> None:
+def end_full_speed(context: RunContext, after_s: float, stop: threading.Event) -> None:
+    """Slow the producers after `after_s` or a stop. At full speed, followers may never catch up."""
+    pause(after_s, stop)
+    _slow_producers(context, is_slow=True)
+
+
+def _slow_producers(context: RunContext, *, is_slow: bool) -> None:
     """Make the producers send a few records per second, or return to their rate."""
     for client in tuple(context.clients):
         if client.spec.role == "producer":

@@ -28,7 +28,7 @@ from harness.core.workload import (
     Sharing,
     transactional_ids_of,
 )
-from harness.run.backlog import limit_backlog, slow_producers
+from harness.run.backlog import end_full_speed, limit_backlog
 from harness.run.broker_exits import BrokerExits, Restarter
 from harness.run.churn import Churn
 from harness.run.cleanup_control import control_cleanup
@@ -204,10 +204,9 @@ class ScenarioRun:
             context.start_clients(self.scenario.workload.clients(self.contract))
             _await_steady(context)
         if not isinstance(workload, Grouped):
-            self._inject_faults(context)
-            if self.scenario.keeps_going and getattr(workload, "rate_per_s", None) == 0:
-                # A follower may never catch up with a leader that is written at full speed.
-                slow_producers(context)
+            is_flood = self.scenario.keeps_going and getattr(workload, "rate_per_s", None) == 0
+            tasks = [partial(end_full_speed, context, self.scenario.duration_s)] if is_flood else []
+            self._inject_faults(context, *tasks)
             return
         watch = GroupWatch(context.cluster.access, workload.group, is_share=limits is not None)
         churn = Churn(

@@ -1,6 +1,7 @@
 """How a run keeps to a campaign's budget, and keeps going when a step or a client cannot."""
 
 import math
+import threading
 import time
 from dataclasses import replace
 from unittest.mock import Mock
@@ -19,7 +20,7 @@ from harness.core.errors import UsageError
 from harness.core.fault import FaultTraits
 from harness.core.scenario import Step
 from harness.core.schedule import Script
-from harness.run.backlog import Backlog
+from harness.run.backlog import Backlog, end_full_speed
 from harness.run.broker_exits import BrokerExits, Restarter
 from harness.run.nemesis import plan
 from harness.run.runner import Runner
@@ -158,6 +159,15 @@ def test_producers_slow_down_until_the_backlog_has_halved():
         states.append(backlog.is_too_long)
 
     assert states[5:] == [False, True, True, False, False]
+
+
+def test_only_producers_are_slowed_when_the_time_at_full_speed_is_over():
+    producer, consumer = (Mock(**{"spec.role": role}) for role in ("producer", "consumer"))
+
+    end_full_speed(Mock(clients=[producer, consumer]), 0, threading.Event())
+
+    producer.order.assert_called_once_with({"do": "slow", "is_slow": True})
+    consumer.order.assert_not_called()
 
 
 def test_a_starting_container_gets_more_cpu_once_and_then_its_usual_share(monkeypatch):
