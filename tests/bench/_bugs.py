@@ -102,7 +102,8 @@ _ALL = (
     Bug(
         id="kip966",
         meaning="the last in-sync replica stays leader after losing unflushed records",
-        anomalies=("lost-write", "inconsistent-offsets", "dirty-read"),
+        # The kind `last-known` is a defect of the fix: finding 1 in docs/findings.md.
+        anomalies=("lost-write(partly-destroyed)",),
         affected=Version(kafka="3.9.1"),
         fixed=Version(kafka="4.1.2"),
         # With min.insync.replicas=1 the last replica is a member of the ISR like any other.
@@ -131,7 +132,7 @@ _ALL = (
     Bug(
         id="kafka10706",
         meaning="conflicting leader epochs cause an endless truncation loop",
-        anomalies=("isr-not-whole",),
+        anomalies=("isr-not-whole(truncating)",),
         affected=Version(kafka="2.6.0"),
         fixed=Version(kafka="2.6.1"),
     ),

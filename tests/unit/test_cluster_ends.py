@@ -2,6 +2,7 @@
 
 from pathlib import Path
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 
@@ -13,6 +14,8 @@ from verifiers.facts.timeline.builder import read_rows
 from verifiers.facts.timeline.elections import read_elections
 from verifiers.facts.timeline.partition_states import read_timeline
 from verifiers.facts.timeline.recovery import recoveries, recovery_in
+from verifiers.facts.timeline.truncation_loops import looping_replicas
+from verifiers.run_folder.broker_logs import in_utc
 from verifiers.run_folder.folder import RunInput
 
 S = 1_000_000_000
@@ -76,6 +79,34 @@ def test_a_replica_that_falls_behind_again_has_not_caught_up() -> None:
     samples = [*told(10, b1=100, b3=100), *told(20, b1=100, b3=100), *told(110, b1=200, b3=99)]
 
     assert found(recoveries(meta(SHORT), samples)) == [("orders", 0, "behind", 3)]
+
+
+@pytest.mark.parametrize(
+    ("seconds", "partition", "progress", "kind"),
+    [
+        pytest.param(range(60, 120), 0, 0, "truncating", id="loop"),
+        pytest.param(range(60, 120), 1, 0, "behind", id="another partition"),
+        pytest.param(range(60, 120), 0, 1, "behind", id="falling offsets"),
+        pytest.param(range(60, 120, 5), 0, 0, "behind", id="few"),
+        pytest.param(range(95, 120), 0, 0, "behind", id="brief"),
+        pytest.param(range(10, 100), 0, 0, "behind", id="ended"),
+        pytest.param(range(115, 200), 0, 0, "behind", id="after the wait"),
+    ],
+)
+def test_only_an_endless_truncation_is_more_than_slow(tmp_path, seconds, partition, progress, kind):
+    log = tmp_path / "server.log"
+    log.write_text(
+        "".join(
+            f"[{in_utc(1000 * at_s)}] INFO [Log partition=orders-{partition}, dir=/data] "
+            f"Truncating to {500 - progress * at_s} has no effect\n"
+            for at_s in seconds
+        )
+    )
+    clock = Mock(span_ns=lambda at_ms: (at_ms * 10**6,) * 2)
+
+    looping = looping_replicas([(3, log)], clock, meta(SHORT))
+
+    assert found(recoveries(meta(SHORT), [], looping)) == [("orders", 0, kind, 3)]
 
 
 def test_a_leader_that_is_not_sampled_proves_nothing() -> None:

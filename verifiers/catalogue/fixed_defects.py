@@ -38,6 +38,10 @@ def _has_stale_znode_version(evidence: RunEvidence, _: ViolationExample) -> bool
     return bool(evidence.logged("Cached zkVersion"))
 
 
+def _has_unknown_epoch(evidence: RunEvidence, _: ViolationExample) -> bool:
+    return bool(evidence.logged("unknown to the replica"))
+
+
 def _controller_failed(evidence: RunEvidence, _: ViolationExample) -> bool:
     return evidence.reached("controller-lost")
 
@@ -98,6 +102,14 @@ FIXED_DEFECTS = (
             ("replica-divergence(in-sync)", "epoch-disorder(renamed)", "lost-write(divergent)"),
             _epochs_were_skipped,
         ),
+    ),
+    Defect(
+        id="KAFKA-10706",
+        title="A follower keeps a leader epoch without records, and never finishes truncating",
+        versions=Versions(since="2.0", before="2.6.1"),
+        link=f"{JIRA}KAFKA-10706",
+        advice="Restart the follower, and upgrade to 2.6.1 or later.",
+        signs={"isr-not-whole(truncating)": _has_unknown_epoch},
     ),
     Defect(
         id="KAFKA-12686",

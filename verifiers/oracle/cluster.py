@@ -38,8 +38,8 @@ CLUSTER = (
         "broker-ended",
         "A node's process exited, and no injected fault explains it.",
         undecided(
-            "The process received a SIGKILL that the run did not send, for example from the "
-            "kernel's OOM killer, so the run did not follow its plan.",
+            "The process received a SIGKILL that no fault sent, so the run did not follow its "
+            "plan. The kernel's OOM killer sends one, and so does a search if a shutdown hangs.",
             "killed",
             source="signal(7); the kernel log lists OOM kills",
         ),
@@ -94,10 +94,16 @@ CLUSTER = (
             source="full_isr_within_s of the scenario; Kafka documentation, replication design",
         ),
         forbidden(
+            "A follower must finish truncating and then fetch. This one truncated to the same "
+            "offset again and again, with no fault active.",
+            "truncating",
+            source="KIP-279; broken in KAFKA-10706",
+        ),
+        forbidden(
             "A leader must add a follower that has caught up back to the ISR.",
             source="Kafka documentation, replication design and replica.lag.time.max.ms; KIP-497",
         ),
-        kinds=("caught-up", "behind", "leaderless", "unregistered", "unanswered"),
+        kinds=("caught-up", "behind", "leaderless", "unregistered", "unanswered", "truncating"),
     ),
     rule_set(
         "two-controllers",

@@ -24,6 +24,7 @@ from verifiers.facts.timeline.processes import read_processes
 from verifiers.facts.timeline.recovery import recoveries, recovery_in
 from verifiers.facts.timeline.rejected_batches import read_refusals
 from verifiers.facts.timeline.transactions import read_transactions
+from verifiers.facts.timeline.truncation_loops import looping_replicas
 from verifiers.facts.timeline.windows import (
     EpochStarts,
     ceilings,
@@ -31,6 +32,7 @@ from verifiers.facts.timeline.windows import (
     high_watermarks,
     shortages,
 )
+from verifiers.run_folder.broker_logs import broker_logs
 from verifiers.run_folder.clients import client_settings, read_clients
 from verifiers.run_folder.folder import RunInput
 from verifiers.run_folder.group import GroupRecord
@@ -252,8 +254,9 @@ def _rows_of_cluster(timeline: Timeline, run: RunInput) -> dict[str, Sequence[Ma
     advice = "restore its run.json and cluster/, or run again"
     with as_unreadable(f"{run.path} does not say how its cluster ended", advice):
         coordinators, transactional_ids = read_transactions(run, timeline.clock)
+        looping = looping_replicas(broker_logs(RunDir(run.path)), timeline.clock, run.info.recovery)
         return {
-            "recoveries": recoveries(run.info.recovery, timeline.samples),
+            "recoveries": recoveries(run.info.recovery, timeline.samples, looping),
             "processes": read_processes(run, timeline.clock),
             "refusals": read_refusals(run),
             "elections": read_elections(run.path / "cluster", timeline),

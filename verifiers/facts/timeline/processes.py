@@ -56,12 +56,14 @@ def read_processes(run: RunInput, clock: BrokerClock) -> list[_Row]:
             is_planned = _failed_dirs(failed_disks, number, span) > 0
             if status == 1 and _is_early_restart(restarts, number, last_error, **span):
                 continue
+            # A search kills a broker that hangs while it exits (KAFKA-4039).
+            was_exiting = status == _KILL and any(level == "FATAL" for level, _ in errors)
             rows.append(
                 {
                     **known,
                     **span,
                     # `no-space` is for a disk that filled up by accident.
-                    "kind": _kind(status, None if is_planned else last_error),
+                    "kind": _kind(1 if was_exiting else status, None if is_planned else last_error),
                     "status": status,
                     "said": last_error,
                 }

@@ -1,9 +1,10 @@
 """Whether the cluster recovered within its bound after the last fault was healed."""
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Any
 
 from harness.core.grouping import by_key
+from verifiers.facts.timeline.truncation_loops import Replica
 from verifiers.run_folder.run_info import RecoveryInfo
 
 _Row = dict[str, Any]
@@ -12,7 +13,11 @@ CAUGHT_UP_S = 30.0
 default of replica.lag.time.max.ms."""
 
 
-def recoveries(recovery: RecoveryInfo | None, samples: Sequence[Mapping[str, Any]]) -> list[_Row]:
+def recoveries(
+    recovery: RecoveryInfo | None,
+    samples: Sequence[Mapping[str, Any]],
+    looping: Collection[Replica] = (),
+) -> list[_Row]:
     """Return the rows of the `recoveries` frame."""
     if recovery is None:
         return []
@@ -26,7 +31,7 @@ def recoveries(recovery: RecoveryInfo | None, samples: Sequence[Mapping[str, Any
     rows: list[_Row] = [{"topic": "", "kind": None, **times}]
     if not recovery.whole:
         span = (times["from_ns"], times["to_ns"])
-        rows += [{**row, **times} for row in _missing(recovery, samples, span)]
+        rows += [{**row, **times} for row in _missing(recovery, samples, span, looping)]
     return rows
 
 
@@ -43,7 +48,10 @@ def recovery_in(recovery: RecoveryInfo | None) -> dict[str, Any] | None:
 
 
 def _missing(
-    recovery: RecoveryInfo, samples: Sequence[Mapping[str, Any]], span: tuple[int, int]
+    recovery: RecoveryInfo,
+    samples: Sequence[Mapping[str, Any]],
+    span: tuple[int, int],
+    looping: Collection[Replica],
 ) -> Iterator[_Row]:
     unregistered, left_down = recovery.unregistered, recovery.left_down
     listed: set[int] = set()
@@ -62,6 +70,8 @@ def _missing(
                 kind = "unregistered"
             elif caught_up_ns is not None and caught_up_ns >= CAUGHT_UP_S * 1e9:
                 kind = "caught-up"
+            elif (state.topic, state.partition, node) in looping:
+                kind = "truncating"
             yield {**place, **known, "missing": node, "kind": kind, "caught_up_ns": caught_up_ns}
     for node in sorted(unregistered - listed):
         yield {"topic": "", "missing": node, "kind": "unregistered"}
