@@ -113,10 +113,12 @@ class ConsumerGroup(Load):
     search_apis: ClassVar[tuple[str, ...]] = ("OffsetCommit", "Heartbeat", "ConsumerGroupHeartbeat")
     search_samples: ClassVar[tuple[Sample, ...]] = (
         Sample("rate", ("10", "60", "300"), why="members can catch up before the run ends"),
-        Sample("partition_eof", (None, "on"), why="polls return EOF events among the records"),
+        Sample(
+            "partition_eof", (None, "on", "on"), why="polls return EOF events among the records"
+        ),
         Sample(
             "commit_position",
-            (None, "on"),
+            (None, "on", "on"),
             why="the client library, not the application, chooses the committed offset",
         ),
         Sample(

@@ -276,3 +276,10 @@ def test_a_container_that_ended_is_told(tmp_path: Path) -> None:
     assert {(row["kind"], row.get("status"), row["said"]) for row in rows} == {
         ("container", 137, "its container exited at now, out of memory")
     }
+
+
+@pytest.mark.parametrize(("level", "kind"), [("FATAL", "exited"), ("ERROR", "killed")])
+def test_a_broker_that_is_killed_after_a_fatal_error_was_already_exiting(tmp_path, level, kind):
+    rows = run_of(tmp_path, (1, 40, 137), log=f"[2026-11-22 12:00:34,000] {level} Exiting\n")
+
+    assert [row["kind"] for row in rows if row["kind"]] == [kind]

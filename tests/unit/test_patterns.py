@@ -16,6 +16,7 @@ from faults.partition import Partition
 from faults.patterns import (
     Alternation,
     Blackout,
+    BriefLeader,
     Divided,
     LastInSync,
     Late,
@@ -161,6 +162,14 @@ def test_a_stale_replica_comes_back_when_its_leader_is_gone(
     for before, step in pairwise(steps):
         assert before.at_s < step.at_s < before.at_s + before.hold_s
         assert before.at_s + before.hold_s - step.at_s < 1.01
+
+
+@pytest.mark.parametrize("stream", [str(n) for n in range(5)])
+def test_a_brief_leader_is_hit_after_its_election_without_a_restart(stream):
+    _, second, last = BriefLeader().steps(BrokerKill(), deck(stream))
+
+    assert (last.fault, last.after.event) == (Partition(), second.target.election())
+    assert last.hold_s >= second.hold_s
 
 
 def test_only_kills_make_stale_leaders() -> None:

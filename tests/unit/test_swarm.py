@@ -10,7 +10,7 @@ import pytest
 
 from harness.campaigns.search.campaign import Search
 from harness.campaigns.search.sampled_settings import sample_flags
-from harness.campaigns.search.steering import FULL_SPEED, RECIPES
+from harness.campaigns.search.steering import CASCADES, FULL_SPEED, RECIPES
 from harness.campaigns.search.swarm import DESTRUCTIVE, FAMILIES
 from harness.campaigns.shared.accepted_findings import AcceptedFindings
 from harness.campaigns.shared.scenario_result import ScenarioResult
@@ -259,3 +259,34 @@ def test_a_sampled_contract_tolerates_one_outage():
         (3, 1),
         (2, 1),
     }
+
+
+def cascades_of(cells):
+    by_patterns = {",".join(r.patterns): n for n, r in CASCADES.items() if not r.workloads}
+    return [by_patterns.get(cell.settings["flags"]["patterns"]) for cell in cells]
+
+
+def test_each_cascade_of_the_workload_gets_one_of_the_first_five_runs_to_itself():
+    cells = default_cells()[:5]
+
+    runs = {name: cell for name, cell in zip(cascades_of(cells), cells, strict=True) if name}
+
+    assert set(runs) == {n for n, recipe in CASCADES.items() if recipe.early_for == "send_poll"}
+    for name, cell in runs.items():
+        assert names(cell.run.scenario.schedule.faults) == set(CASCADES[name].faults)
+
+
+def test_a_cascade_keeps_the_users_settings_and_needs_no_kraft():
+    cells = list(islice(search("2.6.0", rate="50", unclean_election="off").cells(), 3))
+
+    assert set(filter(None, cascades_of(cells))) == {
+        "two-leader-changes-before-catch-up",
+        "last-isr-member-lost",
+    }
+    assert {cell.run.scenario.workload.rate_per_s for cell in cells} == {50}
+
+
+def test_a_resumed_search_does_not_repeat_a_cascade():
+    campaign = replace(search(), stored={1: default_cells()[0].settings})
+
+    assert cascades_of(islice(campaign.cells(), 3)) == cascades_of(default_cells()[:3])
