@@ -245,8 +245,10 @@ class Churn:
                 else "a second member of the group, so that one is left",
             )
         except WaitTimeout as error:
-            self._decide(number, move.kind, None, at_s=move.at_s)
-            self._note("failed", id=number, error=str(error))
+            # After a stop, the move is left out like those that follow it.
+            if not self._stop.is_set():
+                self._decide(number, move.kind, None, at_s=move.at_s)
+                self._note("failed", id=number, error=str(error))
             return []
 
     def _freeze(self, number: str, move: Move, client: ClientProcess) -> None:

@@ -440,3 +440,13 @@ def test_a_frozen_member_is_resumed_whether_or_not_the_group_replaces_it(
     assert resumed == [decided["process"]]
     assert seen["evidence"]["observed"]
     assert seen["evidence"]["details"]["expelled"] is is_expelled
+
+
+def test_a_move_that_still_waits_for_a_member_at_a_stop_has_not_failed(tmp_path, monkeypatch):
+    context, watch = make(tmp_path)
+    monkeypatch.setattr(Churn, "_victims", lambda *_: context.stop.set())
+
+    run(context, watch, Move(at_s=0, kind="leave"))
+
+    assert context.stop.is_set()
+    assert "m3" not in {line.get("id") for line in context.run_dir.lines("members.jsonl")}
