@@ -77,6 +77,7 @@ if TYPE_CHECKING:
     from faults.partition import Partition as Partition
     from faults.patterns import Alternation as Alternation
     from faults.patterns import Blackout as Blackout
+    from faults.patterns import BriefLeader as BriefLeader
     from faults.patterns import Divided as Divided
     from faults.patterns import LastInSync as LastInSync
     from faults.patterns import Late as Late

@@ -251,13 +251,14 @@ def test_runs_share_a_cluster_and_have_settings_of_their_own() -> None:
 @pytest.mark.parametrize("workload", ["send_poll", "consumer_group", "transactional"])
 def test_a_repetition_has_the_plan_of_its_run(workload: str) -> None:
     looked = search(workload=workload)
-    first = next(iter(looked.cells()))
+    # The first run may hit only a coordinator, and then its plan names no topic.
+    _, first = islice(looked.cells(), 2)
     assert first.again is not None
     again = first.again(1)
 
     plans = [cell.run.plan_json(cell.seed) for cell in (first, again)]
-    assert "run-1-again-1" in plans[1]
-    assert plans[1].replace("run-1-again-1", "run-1") == plans[0]
+    assert "run-2-again-1" in plans[1]
+    assert plans[1].replace("run-2-again-1", "run-2") == plans[0]
 
 
 def test_what_is_given_is_not_drawn() -> None:

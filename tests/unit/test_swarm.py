@@ -232,7 +232,7 @@ def test_the_fault_that_provoked_a_known_defect_is_not_used_again(builtin):
         )
     ]
 
-    later = [cell.settings["flags"].get("dense_faults", "") for cell in islice(cells, 1, 7)]
+    later = [cell.settings["flags"].get("dense_faults", "") for cell in islice(cells, 1, 10)]
 
     assert any("request_hold(api=EndTxn)" in faults for faults in later) is not builtin
 

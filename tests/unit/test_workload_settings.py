@@ -143,7 +143,7 @@ def test_a_conflicting_flag_is_rejected(flag, message):
         (None, "93ba15d874447938"),
         ("send_poll", "ed6f6ec334af0147"),
         ("transactional", "3f1ae9df2c05093d"),
-        ("consumer_group", "378d76d4f20f4c9b"),
+        ("consumer_group", "2c3482d8d6f700b7"),
         ("none", "5461926f8ec1e739"),
     ],
 )

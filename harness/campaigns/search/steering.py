@@ -79,13 +79,15 @@ CASCADES: Mapping[str, Recipe] = {
         faults=_KILL, patterns=("successor",), workloads=("consumer_group",),
         early_for="consumer_group",
         settings={"targets": "coordinator_of,receivers"},
-        preferred={"offsets.topic.num.partitions": "1", "offsets.load.buffer.size": "16384"},
+        preferred={
+            "rate": "300", "offsets.topic.num.partitions": "1", "offsets.load.buffer.size": "16384",
+        },
     ),
     "transaction-coordinator-lost": Recipe(
         faults=_KILL, patterns=("successor",), workloads=("transactional",),
         early_for="transactional",
         settings={"targets": "transaction_coordinator_of,receivers"},
-        preferred={"transaction.state.log.num.partitions": "1"},
+        preferred={"rate": "300", "transaction.state.log.num.partitions": "1"},
     ),
     "unclean-election": Recipe(
         faults=(*_KILL, "broker_pause"), patterns=("stale_leader", "brief_leader"),

@@ -126,7 +126,8 @@ class SearchSummary:
         verdicts = Counter(result.verdict.name for result in self.firsts)
         tally = ", ".join(f"{verdicts[v.name]} {v.name}" for v in Verdict if verdicts[v.name])
         headline = (
-            f"{self.verdict.name}  {len(self.firsts):,} runs ({tally}) on Kafka {self.kafka}",
+            f"{self.verdict.name}  {len(self.firsts):,} run{'s' * (len(self.firsts) != 1)} "
+            f"({tally}) on Kafka {self.kafka}",
             f"{self.runs_an_hour:,.0f} runs per hour",
             f"{self.faults_an_hour:,.0f} confirmed faults per hour",
             str(self.time_spent),
