@@ -290,6 +290,9 @@ class Transactor:
         _LOG.warning("replacing the producer in transaction %s: %s", attempt.number, failed)
         if failed.fatal:
             self.recorder.event("fatal", op=attempt.number, detail=str(failed))
+        else:
+            # The abandoned client lives on. Its abort may bump the epoch and fence its successor.
+            self.recorder.event("init", detail="unanswered")
         producer.discard()
         self._producer = None
         # This event marks that order is not guaranteed across the replacement.

@@ -3,6 +3,7 @@
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any, ClassVar, cast
+from unittest.mock import Mock
 
 import pytest
 from confluent_kafka import KafkaError, Message
@@ -235,6 +236,22 @@ def test_a_commit_after_a_takeover_has_failed_for_certain_if_it_is_refused(
     assert told == events
     asked = [row["detail"] for row in done.rows("event") if row["f"] == "init"]
     assert [words == "unanswered" for words in asked] == [False, not gets_the_id]
+
+
+def test_a_client_that_is_abandoned_in_an_abort_may_still_take_the_id(tmp_path, monkeypatch):
+    def fails(remedy):
+        return Mock(side_effect=TransactionFailed(KafkaError(KafkaError._TIMED_OUT), remedy))
+
+    producer = Mock(commit=fails("abort"), abort=fails("replace"))
+    monkeypatch.setattr("workloads.transactor.TransactionalProducer", Mock(return_value=producer))
+    transactor = here(tmp_path, Control())
+
+    transactor.transact()
+    transactor.recorder.close(used=transactor.used)
+
+    seal(tmp_path)
+    events = Run(tmp_path, None).rows("event")
+    assert [row["detail"] == "unanswered" for row in events if row["f"] == "init"] == [False, True]
 
 
 @pytest.mark.parametrize(("is_stopped", "longest_s"), [(False, 10.0), (True, MAX_WAIT_S)])

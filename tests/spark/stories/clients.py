@@ -251,6 +251,16 @@ STORIES = (
         ],
     ),
     Story(
+        title="a commit that the client rejects itself is followed by an abort",
+        why="librdkafka sends no EndTxn(commit) after a failed send",
+        ops=[txn("fail", 1, 0, committing=True), fatal(1, "INVALID_TXN_STATE: Broker: odd", op=0)],
+        timeline={"clients": [ended(1, 0, timeout_s=20.0)]},
+        finds=[
+            row("client-gave-up", "unbegun", topic=None, partition=None, process=1, at_s=1,
+                error="INVALID_TXN_STATE", words="INVALID_TXN_STATE: Broker: odd", open_s="1.0"),
+        ],
+    ),
+    Story(
         title="other fatal errors, and a cluster that lets a client in no more",
         why="librdkafka, INTRODUCTION.md, fatal errors",
         ops=[

@@ -2,7 +2,7 @@
 
 A client records such an error as a `fatal` event, and continues with a new instance if it can. A
 transactional client also records each InitProducerId request as `init`, with its duration or the
-fact that it timed out.
+fact that it timed out. It also records the request that an abandoned instance may still send.
 """
 
 from pyspark.sql import DataFrame, Window
@@ -22,7 +22,8 @@ def fatals(events: DataFrame, txns: DataFrame) -> DataFrame:
     Columns:
         process, time_ns, error (its name in `confluent_kafka.KafkaError`), words (the message).
         open_ns: how long the current transaction had been open; null outside a transaction.
-        committing: its commit had been attempted; null outside a transaction.
+        committing: its commit may have been sent; null outside a transaction. After a failed send,
+            the client rejects the commit and aborts instead.
         is_doubtful: an earlier InitProducerId request of this process ran at an unknown time.
         longest_init_s: the duration of this process's slowest InitProducerId request, or null.
         init_begun_ns: when its last successful InitProducerId request began, or null.
@@ -41,7 +42,8 @@ def fatals(events: DataFrame, txns: DataFrame) -> DataFrame:
     init_begun_ns = F.col("time_ns") - (init_s * 1e9).cast("long")
     known = known.withColumn("init_begun_ns", F.max(init_begun_ns).over(before))
     begun = txns.select(
-        *("process", F.col("txn").alias("op"), F.col("invoke_ns").alias("begun_ns"), "committing"),
+        *("process", F.col("txn").alias("op"), F.col("invoke_ns").alias("begun_ns")),
+        (F.col("committing") & (F.col("type") != "fail")).alias("committing"),
         F.lag("invoke_ns").over(Window.partitionBy("process").orderBy("txn")).alias("previous_ns"),
     )
     return (
