@@ -51,6 +51,8 @@ KeepCluster = Literal["never", "failed", "always"]
 _STEADY_S = 60.0
 _UNRESPONSIVE_GRACE_S = 10.0
 _CATCH_UP_S = 2.0
+_HUNG_CONSUMER_S = 45.0
+"""Within a budget, a consumer that has not stopped after this time is killed."""
 _REFUSALS_EVERY_S = 10.0
 _READERS_S = 600.0
 _OVERTIME_S = 10.0
@@ -225,6 +227,8 @@ class Runner:
                     context.catch_up()
                 # Give consumers time to poll the last acknowledged records.
                 pause(_CATCH_UP_S, self.stop)
+                if self.deadline_s < math.inf:
+                    limit_s = min(limit_s, _HUNG_CONSUMER_S)
                 context.stop_clients("consumer", limit_s=limit_s)
 
     def _await_recovery(self, context: RunContext) -> tuple[int, ...]:
