@@ -18,8 +18,7 @@ _INTRODUCTION = f"""\
 # Detection power
 
 `kafka-chaos bench power` measures which known bugs `kafka-chaos search`
-([campaigns.md](campaigns.md)) finds without a script for them, and how quickly. The results below
-were measured with the same faults in every run. The present choice of faults has not been measured.
+([campaigns.md](campaigns.md)) finds without a script for them, and how quickly.
 
 ## Method
 

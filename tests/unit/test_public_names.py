@@ -12,7 +12,8 @@ from harness.core.registry import Registry
 from kafka_chaos.__main__ import main
 
 NAMES = """
-    AddPartitions AddressChange After AllBrokers Alone Alternation Answer Bandwidth Blackout Broker
+    AddPartitions AddressChange After AllBrokers Alone Alternation Answer Bandwidth Blackout
+    BriefLeader Broker
     BrokerAnswers BrokerKill BrokerOfId BrokerPause BrokerReplace BrokerStop CaughtUp Change Chaos
     Claim ClientLink ClientSpec ClockJump Cluster ClusterBroken ClusterMetadata ClusterSpec
     CommitsRest CommitsResume Compacted ConfigChange ConnectionReset ConsumerGroup Contract

@@ -274,6 +274,8 @@ def test_each_cascade_of_the_workload_gets_one_of_the_first_five_runs_to_itself(
     assert set(runs) == {n for n, recipe in CASCADES.items() if recipe.early_for == "send_poll"}
     for name, cell in runs.items():
         assert names(cell.run.scenario.schedule.faults) == set(CASCADES[name].faults)
+        patterns = {step.pattern for step in plan(cell.run.scenario, cell.seed) if not step.dense}
+        assert patterns == set(CASCADES[name].patterns)
 
 
 def test_a_cascade_keeps_the_users_settings_and_needs_no_kraft():

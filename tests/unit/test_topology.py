@@ -470,3 +470,11 @@ def test_a_cluster_id_never_looks_like_a_flag(monkeypatch: pytest.MonkeyPatch) -
     monkeypatch.setattr("harness.cluster.topology.uuid.uuid4", lambda: next(drawn))
 
     assert _cluster_id() == "A" * 22
+
+
+def test_a_dedicated_controller_accepts_tiered_topics():
+    _, document = rendered(controllers=1, tiered=True)
+
+    settings = properties(document["configs"]["controller-101"]["content"])
+
+    assert settings["remote.log.storage.system.enable"] == "true"

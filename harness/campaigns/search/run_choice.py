@@ -23,8 +23,8 @@ _CANDIDATES = 12
 _FIRST_TO_VARY = 5
 _KNOWN_PENALTY = 3
 """The choices of a run with only known findings count as used this many more times."""
-_FAULT_FLAGS = ("faults", "dense_faults", "patterns", "targets")
-_FAULT_KEY = "fault "
+_FAULT_FLAGS = ("faults", "dense_faults", "patterns", "targets", "hold")
+_FAULT_KEY, _PATTERN_KEY = "fault ", "pattern "
 _TURNS = 6
 _DESTRUCTIVE_TURNS, _STEERED_TURNS, _FULL_SPEED_TURN, _TURN_WITHOUT_DENSE = (0, 3), (0, 2, 4), 1, 3
 """Runs take six turns in rotation, so that even a short search has each kind of run."""
@@ -114,8 +114,9 @@ class NextRun:
                     rarity.get(kind, 1.0) / (1 + self._uses[kind] / share)
                     for kind, share in kinds.items()
                 )
-                # A short plan can miss some of the faults that the swarm enabled.
-                planned = sum(kind.startswith(_FAULT_KEY) for kind in kinds)
+                # A short plan can miss some of the swarm's faults, or of a cascade's patterns.
+                wanted = (_FAULT_KEY, _PATTERN_KEY) if recipe.early_for else _FAULT_KEY
+                planned = sum(kind.startswith(wanted) for kind in kinds)
                 score = (planned if self.space.swarms else 0, novelty)
                 if best is None or score > best_score:
                     keys = frozenset([*kinds, *filter(None, [aim])])
@@ -240,7 +241,7 @@ def _plan_kinds(scenario: Scenario, seed: int) -> dict[str, float]:
         if step.dense:
             continue
         fault, target = (describe(part)["name"] for part in (step.fault, step.target))
-        keys += [f"{_FAULT_KEY}{fault}", f"pattern {step.pattern}"]
+        keys += [f"{_FAULT_KEY}{fault}", f"{_PATTERN_KEY}{step.pattern}"]
         if step.lane != "faults":
             # An operation's target matters little, and it follows no other fault.
             continue

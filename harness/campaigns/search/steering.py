@@ -92,8 +92,8 @@ CASCADES: Mapping[str, Recipe] = {
     "unclean-election": Recipe(
         faults=(*_KILL, "broker_pause"), patterns=("stale_leader", "brief_leader"),
         early_for="send_poll",
-        settings={"unclean_election": "on", "min_isr": 1},
-        preferred={"replication_factor": 2, "controllers": 1, "topic_partitions": 6},
+        settings={"unclean_election": "on", "min_isr": 1, "hold": "6s-9s"},
+        preferred={"replication_factor": 2, "controllers": 1, "topic_partitions": 6, "quiet": "3s"},
     ),
     "two-leader-changes-before-catch-up": Recipe(
         faults=(*_KILL, "broker_pause", "fetch_stall"), patterns=("divided",),
