@@ -700,4 +700,4 @@ def test_the_published_trials_of_a_bug_are_one_series(bug):
     ]
 
     assert len({(trial.side, trial.seed) for trial in trials}) == len(trials)
-    assert len({trial.commit for trial in trials if trial.side == "affected"}) == 1
+    assert {trial.commit for trial in trials} <= {read_trials(DOCS / "power.jsonl")[0].commit}
