@@ -129,6 +129,10 @@ def _dropped(_: str, packets: object) -> str:
     return f"{count} {'packet was' if packets == 1 else 'packets were'} dropped"
 
 
+def _error(_: str, message: object) -> str:
+    return f"error: {format_value(message).removesuffix('.')}"
+
+
 def _hit_count(_: str, count: object) -> str | None:
     return f"{count:,} {'hit' if count == 1 else 'hits'}" if isinstance(count, int) else None
 
@@ -161,6 +165,7 @@ _SHARED_LABELS: EvidenceLabels = {
     ),
     "probes": EvidenceLabel("probe connections", _probes),
     "also_affected": EvidenceLabel("", "also affected: {}"),
+    "error": EvidenceLabel("", _error),
     HIT_COUNT: EvidenceLabel("", _hit_count),
     HITS: EvidenceLabel("record of hits", _first_hit),
 }

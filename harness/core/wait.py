@@ -136,7 +136,8 @@ def wait_until(
         stop: ends the wait when set.
 
     Raises:
-        WaitTimeout: the timeout expired or `stop` was set. The message includes the last value.
+        WaitTimeout: the timeout expired or `stop` was set. The message includes the last value,
+            unless it is None or False.
     """
     begin = time.monotonic()
     stop = stop or threading.Event()
@@ -149,13 +150,17 @@ def wait_until(
                     log.info("waited %.1f of at most %g s for %s", waited_s, timeout_s, what)
                 return value
             if waited_s >= timeout_s:
-                raise WaitTimeout(f"Waited {timeout_s:g} s for {what}; last seen: {value!r}.")
+                raise WaitTimeout(f"Waited {timeout_s:g} s for {what}{_last_seen(value)}.")
             if stop.wait(min(interval_s, timeout_s - waited_s)):
                 waited_s = time.monotonic() - begin
                 raise WaitTimeout(
-                    f"Stopped waiting for {what} after {waited_s:.1f} of {timeout_s:g} s; "
-                    f"last seen: {value!r}."
+                    f"Stopped waiting for {what} after {waited_s:.1f} of {timeout_s:g} s"
+                    f"{_last_seen(value)}."
                 )
+
+
+def _last_seen(value: object) -> str:
+    return "" if value is None or value is False else f"; last seen: {value!r}"
 
 
 def pause(seconds: float, stop: threading.Event | None = None) -> bool:

@@ -10,6 +10,7 @@ from harness.core.cluster import ClusterSpec
 from harness.core.contract import Contract
 from harness.core.duration import parse_duration_s, parse_range_s
 from harness.core.errors import UsageError, WaitTimeout
+from harness.core.evidence import format_details, sources_of
 from harness.core.op import producer_of, sequence_of, value_of
 from harness.core.registry import Registry
 from harness.core.verdict import Verdict
@@ -85,6 +86,19 @@ def test_a_wait_that_is_stopped_says_so_and_not_that_its_time_was_over(
 def test_a_wait_that_ends_shows_the_last_state_seen(instant_time: list[float]) -> None:
     with pytest.raises(WaitTimeout, match=r"Waited 5 s for a word; last seen: \[\]"):
         wait_until(list, timeout_s=5, what="a word")
+
+
+@pytest.mark.parametrize("value", [None, False])
+def test_a_wait_for_a_plain_condition_shows_no_last_state(instant_time, value):
+    with pytest.raises(WaitTimeout, match=r"^Waited 5 s for a leader\.$"):
+        wait_until(lambda: value, timeout_s=5, what="a leader")
+
+
+def test_an_error_in_evidence_is_a_phrase_and_no_independent_check():
+    details = {"error": "The run was stopped."}
+
+    assert format_details(details) == "error: The run was stopped"
+    assert sources_of(details) == []
 
 
 def test_a_stop_of_another_is_set_when_one_of_both_is() -> None:
