@@ -104,3 +104,29 @@ def test_what_follows_the_next_fault_is_put_down_to_that_one(tmp_path: Path) -> 
     found = effects(story.events(), (), {"1": True, "2": True})
 
     assert (found["1"].felt, found["2"].felt) == ("unfelt", "felt")
+
+
+@pytest.mark.parametrize(
+    ("cuts_clients", "has_crash", "lost_leadership"),
+    [(False, False, True), (True, False, False), (False, True, False)],
+)
+def test_a_request_fault_gets_a_leader_change_only_if_it_alone_can_cause_it(
+    tmp_path, cuts_clients, has_crash, lost_leadership
+):
+    story = Story(path=tmp_path).state(0, 1, (1, 2, 3)).state(13, 2, (2, 3))
+    story.fault(10, 20, 1, 2, 3, hits_requests=True, cuts_clients=cuts_clients)
+    if has_crash:
+        story.fault(11, 15, 1, by="crash")
+
+    signs = effects(story.events(), (), {"1": True})["1"].signs
+
+    assert any("lost leadership" in sign for sign in signs) is lost_leadership
+
+
+def test_a_request_fault_does_not_end_the_aftermath_of_a_crash(tmp_path):
+    story = Story(path=tmp_path).state(0, 1, (1, 2, 3)).state(13, 2, (2, 3))
+    story.fault(10, 11, 1, by="crash").fault(12, 14, 1, 2, 3, hits_requests=True)
+
+    signs = effects(story.events(), (), {"1": True})["1"].signs
+
+    assert "broker 1 lost leadership of orders-0 after 3.0 s" in signs

@@ -300,3 +300,53 @@ def test_a_cut_names_the_fault_that_made_it(tmp_path: Path) -> None:
 
     ((at_ns, cut),) = events.cuts
     assert (at_ns, cut.who, cut.to) == (1 * S, "2 (made_up)", 4)
+
+
+CLIENT_REQUESTS = {"hits_requests": True, "cuts_clients": True}
+NODE_REQUESTS = {"hits_requests": True}
+
+
+def names_reached(story):
+    return {name for name, entry in reached(story.events()).items() if entry["count"]}
+
+
+@pytest.mark.parametrize("traits", [CLIENT_REQUESTS, NODE_REQUESTS])
+def test_a_request_fault_does_not_hide_the_fault_that_cost_a_leader(tmp_path, traits):
+    story = Story(path=tmp_path).state(0, 1, (1, 2, 3)).fault(10, 20, 1, by="power loss")
+    story.fault(11, 14, 1, 2, 3, **traits).state(12, 1, (1, 2, 3)).state(13, 2, (2, 3)).send(11, 14)
+
+    names = names_reached(story)
+
+    assert "leader-lost-by-power-loss" in names
+    assert not names & {"leader-lost-by-session-end", "quorum-without-majority"}
+
+
+@pytest.mark.parametrize("traits", [CLIENT_REQUESTS, NODE_REQUESTS])
+def test_a_preferred_election_during_a_request_fault_is_no_lost_leader(tmp_path, traits):
+    story = Story(path=tmp_path).state(0, 2, (1, 2, 3)).fault(5, 15, 1, 2, 3, **traits)
+    story.state(10, 1, (1, 2, 3)).send(9, 11)
+
+    assert names_reached(story) == {"preferred-leader-elected-back"}
+
+
+def test_an_operation_moves_leadership_during_a_request_fault(tmp_path):
+    story = Story(path=tmp_path).fault(5, 15, 1, 2, 3, **CLIENT_REQUESTS)
+
+    REACHED["leader-moved-by-operation"](story)
+
+    assert "leader-moved-by-operation" in names_reached(story)
+
+
+@pytest.mark.parametrize(("traits", "is_cause"), [(CLIENT_REQUESTS, False), (NODE_REQUESTS, True)])
+def test_only_a_fault_on_requests_between_nodes_can_get_a_leader_fenced(tmp_path, traits, is_cause):
+    story = Story(path=tmp_path).state(0, 1, (1, 2, 3)).fault(10, 20, 1, 2, 3, **traits)
+    story.state(13, 2, (2, 3)).send(12, 14)
+
+    assert ("leader-lost-by-session-end" in names_reached(story)) is is_cause
+
+
+@pytest.mark.parametrize("trait", ["hits_pairs", "cuts_clients", "slows_links", "hits_requests"])
+def test_a_fault_that_leaves_its_voters_in_the_quorum_costs_no_majority(tmp_path, trait):
+    story = Story(path=tmp_path).fault(5, 20, 1, 2, **{trait: True})
+
+    assert "quorum-without-majority" not in names_reached(story)

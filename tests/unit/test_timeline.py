@@ -430,6 +430,10 @@ def test_times_of_a_fault_are_measured(tmp_path: Path) -> None:
     assert told["faults"] == {"1": {"shrink_s": 3.5, "elect_s": 3.5, "recover_s": 4.0}}
     assert told["changes"] == 3
 
+    decided, healed = fault(11, 12, 1, 2, 3, fault_id="2")
+    with_request_fault = [*fault(10, 20, 1), decided | {"traits": {"hits_requests": True}}, healed]
+    assert reactions(timeline, with_request_fault, META)["faults"] == told["faults"]
+
 
 def test_the_replica_that_was_furthest_behind_is_told() -> None:
     def end(at_s: int, broker: int, log_end: int, *, topic: str = "orders") -> Line:

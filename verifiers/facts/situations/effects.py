@@ -49,9 +49,14 @@ def effects(
     for number, fault in enumerate(events.faults):
         if not proven.get(fault.id):
             continue
-        later = [other.decided_ns for other in events.faults[number + 1 :]]
+        later = [
+            other.decided_ns
+            for other in events.faults[number + 1 :]
+            if fault.traits.hits_requests or not other.traits.hits_requests
+        ]
         until_ns = fault.end_ns + round(AFTERMATH_S * 1e9)
-        # Anything after the next fault starts is attributed to that fault.
+        # Anything after the next fault starts is attributed to that fault. A request fault does not
+        # end the aftermath of another kind.
         until_ns = min([until_ns, *(at_ns for at_ns in later if at_ns > fault.end_ns)])
         signs = tuple(_signs(events, replace(fault, end_ns=until_ns), latencies))
         by_id[fault.id] = Effect(felt="felt" if signs else "unfelt", signs=signs)
@@ -65,7 +70,27 @@ def effects(
 
 def _signs(events: RunEvents, fault: RecordedFault, latencies: Sequence[Latency]) -> Iterator[str]:
     """Yield the signs of a fault whose span has been extended by the aftermath."""
-    yield from _of_partitions(events, fault)
+    if not fault.traits.hits_requests or _may_change_cluster(events, fault):
+        yield from _of_partitions(events, fault)
+        yield from _of_nodes(events, fault)
+    yield from _of_clients(events, fault, latencies)
+    # A retry takes milliseconds and leaves no trace in the history. The fault was confirmed only
+    # if a sender or a broker reacted to a hit.
+    if fault.traits.hits_requests and (count := fault.details("heal").get("hit_count")):
+        yield f"requests or connections hit: {count:,}"
+
+
+def _may_change_cluster(events: RunEvents, request_fault: RecordedFault) -> bool:
+    """Return whether it hits traffic between nodes while no other kind of fault has an effect."""
+    return request_fault.traits.takes_roles and not any(
+        other.decided_ns <= request_fault.end_ns
+        and request_fault.decided_ns <= other.end_ns + round(AFTERMATH_S * 1e9)
+        for other in events.faults
+        if not other.traits.hits_requests
+    )
+
+
+def _of_nodes(events: RunEvents, fault: RecordedFault) -> Iterator[str]:
     for (_, old), (at_ns, new) in pairwise(events.elected_controllers):
         if old.node_id in fault.victims and new.node_id != old.node_id and fault.covers(at_ns):
             yield f"node {new.node_id} became the controller {_after(fault, at_ns)}"
@@ -80,11 +105,6 @@ def _signs(events: RunEvents, fault: RecordedFault, latencies: Sequence[Latency]
             place = f"{cut.topic}-{cut.partition} to offset {cut.to:,}"
             yield f"broker {cut.broker} truncated {place} {_after(fault, at_ns)}"
             break
-    yield from _of_clients(events, fault, latencies)
-    # A retry takes milliseconds and leaves no trace in the history. The fault was confirmed only
-    # if a sender or a broker reacted to a hit.
-    if fault.traits.hits_requests and (count := fault.details("heal").get("hit_count")):
-        yield f"requests or connections hit: {count:,}"
 
 
 def _of_operation(

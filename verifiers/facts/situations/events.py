@@ -100,13 +100,16 @@ class RunEvents:
     def fault_on(
         self, node_id: int | None, at_ns: int, *, aftermath_ns: int = 0
     ) -> RecordedFault | None:
-        """Return a node's latest fault that was active at `at_ns` or `aftermath_ns` before."""
+        """Return a node's latest fault that was active at `at_ns` or `aftermath_ns` before.
+
+        A request fault usually has every node as a victim, so any other fault takes precedence.
+        """
         hits = [
             fault
             for fault in self.faults
             if node_id in fault.victims and fault.decided_ns <= at_ns <= fault.end_ns + aftermath_ns
         ]
-        return hits[-1] if hits else None
+        return max(reversed(hits), key=lambda fault: not fault.traits.hits_requests, default=None)
 
     # -- partitions --------------------------------------------------------------------------------
 
@@ -171,7 +174,19 @@ class RunEvents:
 
     def cause_of(self, change: LeaderChange) -> RecordedFault | None:
         """Return the fault that cost a partition its leader, or None if none did."""
-        return self.fault_on(change.before.leader, change.after_ns, aftermath_ns=_SESSION_NS)
+        return self.fault_on_leader(change, aftermath_ns=_SESSION_NS)
+
+    def fault_on_leader(
+        self, change: LeaderChange, *, aftermath_ns: int = 0
+    ) -> RecordedFault | None:
+        """Return the old leader's fault, unless it is a request fault that cannot be the cause."""
+        leader = change.before.leader
+        fault = self.fault_on(leader, change.after_ns, aftermath_ns=aftermath_ns)
+        if fault is None or not fault.traits.hits_requests:
+            return fault
+        # Lost heartbeats can get a broker fenced. Only the last ISR member then stays in the ISR.
+        was_fenced = change.after.leader is None or leader not in change.after.isr
+        return fault if fault.traits.takes_roles and was_fenced else None
 
     # -- nodes -------------------------------------------------------------------------------------
 

@@ -103,7 +103,7 @@ def preferred_leader_elected_back(events: RunEvents) -> Iterator[Occurrence]:
     for change in events.tested_leader_changes:
         if (
             change.after.replicas[:1] == (change.after.leader,)
-            and events.fault_on(change.before.leader, change.after_ns) is None
+            and events.fault_on_leader(change) is None
             and change.before.leader in change.after.isr
         ):
             yield Occurrence(at_ns=change.at_ns, where=change.where)

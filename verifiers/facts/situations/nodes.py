@@ -38,9 +38,10 @@ def quorum_without_majority(events: RunEvents) -> Iterator[Occurrence]:
     voters = events.controllers
     if not voters:
         return
-    for fault in events.faults:
+    outages = [fault for fault in events.faults if fault.traits.causes_elections]
+    for fault in outages:
         at_ns = fault.decided_ns
-        others = (f.victims for f in events.faults if f.decided_ns <= at_ns < f.end_ns)
+        others = (f.victims for f in outages if f.decided_ns <= at_ns < f.end_ns)
         hit = frozenset[int]().union(*others)
         if fault.victims & voters and 2 * len(voters - hit) <= len(voters):
             yield Occurrence(at_ns=at_ns)

@@ -11,8 +11,7 @@ _DEPOSED_NS = 30_000_000_000
 
 def planned_by(events: RunEvents, change: LeaderChange) -> RecordedFault | None:
     """Return the operation that moved leadership from a broker without an active fault, if any."""
-    active = events.fault_on(change.before.leader, change.after_ns)
-    if active is not None or change.after.leader is None:
+    if events.fault_on_leader(change) is not None or change.after.leader is None:
         return None
     requests = [
         each

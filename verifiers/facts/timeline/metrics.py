@@ -18,7 +18,8 @@ def reaction_times(
 ) -> dict[str, Any]:
     """Return the cluster's reaction times for verdict.json, given the faults in order.
 
-    Times are when the monitor saw a change, up to 0.25 s late.
+    Times are when the monitor saw a change, up to 0.25 s late. Request faults are left out: their
+    victims are all nodes, and they come too often to measure anything between them.
 
     Returns:
         `faults`, by id: `shrink_s` from the fault's start until all victims had left their ISRs,
@@ -29,7 +30,7 @@ def reaction_times(
     """
     history = by_key(timeline.lines, itemgetter("topic", "partition"))
     copies = {topic.name: topic.replication_factor for topic in topics}
-    spans = [span for span in faults if span.victims]
+    spans = [span for span in faults if span.victims and not span.traits.hits_requests]
     following_ns = [*(span.decided_ns for span in spans[1:]), None]
     return {
         "changes": sum(_changes(lines) for lines in history.values()),
