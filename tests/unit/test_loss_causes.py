@@ -147,8 +147,14 @@ def test_where_nobody_leads_the_log_goes_on_where_the_next_leader_says(tmp_path:
 
 @pytest.mark.parametrize(
     ("cut", "is_cut_later"),
-    [((15, 2, 40), True), ((15, 2, 41), False), ((5, 1, 40), False), ((35, 1, 40), False)],
-    ids=["the new leader", "above it", "before the change", "after the epoch began"],
+    [
+        pytest.param((15, 2, 40), True, id="the new leader"),
+        pytest.param((15, 2, 41), False, id="above it"),
+        pytest.param((5, 1, 40), False, id="before the change"),
+        pytest.param((35, 1, 40), False, id="after the epoch began"),
+        pytest.param((35, 2, 40), True, id="the leader began the epoch again"),
+        pytest.param((35, 2, 30), False, id="the leader did not begin the epoch there"),
+    ],
 )
 def test_an_epoch_that_begins_where_a_fault_cut_says_nothing_of_the_change_before(
     cut: Cut, is_cut_later: bool, tmp_path: Path

@@ -350,3 +350,27 @@ def test_a_fault_that_leaves_its_voters_in_the_quorum_costs_no_majority(tmp_path
     story = Story(path=tmp_path).fault(5, 20, 1, 2, **{trait: True})
 
     assert "quorum-without-majority" not in names_reached(story)
+
+
+@pytest.mark.parametrize(
+    ("victim", "by", "isr", "count"),
+    [
+        (1, "power loss", (1,), 1),
+        (2, "power loss", (1,), 0),
+        (1, "session end", (1,), 0),
+        (1, "power loss", (1, 2), 0),
+    ],
+)
+def test_the_last_isr_member_is_lost_although_no_controller_records_it(
+    tmp_path, victim, by, isr, count
+):
+    story = Story(path=tmp_path).state(0, 1, isr).fault(10, 20, victim, by=by, stops_process=True)
+    story.state(25, 1, (1, 2, 3))
+
+    assert reached(story.events())["last-isr-member-lost"]["count"] == count
+
+
+def test_a_recorded_loss_of_the_last_isr_member_counts_once(tmp_path):
+    story = Story(path=tmp_path).state(0, 1, (1,)).fault(10, 20, 1, by="crash", stops_process=True)
+
+    assert reached(story.state(13, None, (1,)).events())["last-isr-member-lost"]["count"] == 1

@@ -1,12 +1,13 @@
 """Situations of the ISR and of replica logs."""
 
 from collections.abc import Callable, Iterator
-from itertools import pairwise
+from itertools import zip_longest
 
 from verifiers.facts.situations.events import RunEvents, after_silence
 from verifiers.facts.situations.situation import Occurrence, situation
 from verifiers.facts.timeline.partition_states import CommittedState
 from verifiers.run_folder.folder import partition_name
+from verifiers.run_folder.journal import FOR_EVER_NS
 
 
 def _entered(events: RunEvents, holds: Callable[[CommittedState], bool]) -> Iterator[Occurrence]:
@@ -45,10 +46,19 @@ def isr_of_one(events: RunEvents) -> Iterator[Occurrence]:
 @situation("last-isr-member-lost")
 def last_isr_member_lost(events: RunEvents) -> Iterator[Occurrence]:
     """The last in-sync replica is lost, and the partition has no leader."""
+    crashes = [f for f in events.faults if f.traits.is_crash and not f.traits.hits_code]
     for partition, states in events.states():
-        for before, after in pairwise(states):
-            if before.leader is not None and after.leader is None:
-                yield Occurrence(at_ns=after.from_ns, where=partition_name(partition))
+        where = partition_name(partition)
+        for before, after in zip_longest(states, states[1:]):
+            if after and before.leader is not None and after.leader is None:
+                yield Occurrence(at_ns=after.from_ns, where=where)
+            elif len(before.isr) == 1:
+                # If the controller is down as well, nothing records that there is no leader.
+                until_ns = after.from_ns if after else FOR_EVER_NS
+                for crash in crashes:
+                    is_alone = before.from_ns <= crash.decided_ns < until_ns
+                    if is_alone and before.leader in crash.victims:
+                        yield Occurrence(at_ns=crash.decided_ns, where=where)
 
 
 @situation("log-truncated")

@@ -193,16 +193,19 @@ def _is_cut_later(
 ) -> bool:
     """Return whether a fault truncated a log between a leader change and the next listed epoch.
 
-    The epoch's start offset then shows what the fault left, not where the new leader continued.
+    The epoch's start offset then shows what the fault left, not where the new leader continued. So
+    it does if the leader lost records during the epoch, and began it again after its restart.
     """
     if epoch is None or begin is None:
         return False
     states = events.timeline.states[change.partition]
     begun_ns = next((each.from_ns for each in states if each.leader_epoch >= epoch), FOR_EVER_NS)
+    ended_ns = next((each.from_ns for each in states if each.leader_epoch > epoch), FOR_EVER_NS)
     return any(
-        cut.cause and cut.topic_partition == change.partition and cut.to <= begin
+        (at_ns < begun_ns and cut.to <= begin)
+        or (at_ns < ended_ns and (cut.broker, cut.to) == (change.after.leader, begin))
         for at_ns, cut in events.cuts
-        if change.at_ns < at_ns < begun_ns
+        if change.at_ns < at_ns and cut.cause and cut.topic_partition == change.partition
     )
 
 
