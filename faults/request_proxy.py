@@ -102,6 +102,11 @@ class ProxyFault(ABC):
         journal = _journal(cluster, victims)
         return [self._hit(entry) for entry in journal["hits"]] if journal else []
 
+    def has_confirmed_hit(self, cluster: Nodes, victims: Sequence[Broker]) -> bool:
+        """Return whether the effect of a hit has been seen outside the proxy."""
+        journal = _journal(cluster, victims)
+        return journal is not None and bool(self._reactions(journal))
+
     def heal(self, cluster: Nodes, victims: Sequence[Broker]) -> Evidence:
         def has_reaction() -> bool:
             journal = _journal(cluster, victims)

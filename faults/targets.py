@@ -302,19 +302,20 @@ class AllBrokers:
 @target("receivers")
 @dataclass(frozen=True, slots=True)
 class Receivers:
-    """Every running Kafka node, so that a request fault finds its requests wherever they go."""
+    """Every Kafka node, so that a request fault finds its requests wherever they go."""
 
     traits: ClassVar[TargetTraits] = TargetTraits(for_requests=True, needs_container=True)
 
     def choose(self, cluster: Processes, random: Random) -> tuple[Broker, ...]:  # noqa: ARG002 (protocol signature)
-        running = tuple(
+        # Isolated controllers alone receive no request of a client or a broker.
+        if all(cluster.process_of(broker) is None for broker in cluster.brokers):
+            return ()
+        # A stopped broker may restart, and become the coordinator, while the fault awaits a hit.
+        return tuple(
             node
             for node in cluster.nodes
             if node.node_id < FIRST_ZOOKEEPER or node in cluster.brokers
-            if cluster.process_of(node) is not None
         )
-        # Isolated controllers alone receive no request of a client or a broker.
-        return running if any(node in cluster.brokers for node in running) else ()
 
 
 def _leader_and_followers(

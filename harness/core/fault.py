@@ -159,7 +159,9 @@ class Fault(Protocol):
     - `prepare(cluster: Cluster) -> None`, which a scenario calls before its clients start, under a
       lease that outlasts the run. It must be idempotent, and `inject` must work without it;
     - `hits(cluster: Cluster, victims) -> Sequence[Hit]`, which returns the hits so far, for the
-      event `hit`. Another thread calls it at any time from the start of `inject`.
+      event `hit`. Another thread calls it at any time from the start of `inject`;
+    - `has_confirmed_hit(cluster: Cluster, victims) -> bool`, for a request fault whose hits count
+      only once their sender reacts. As a dense fault, it stays active until this returns True.
     """
 
     def inject(self, cluster: Cluster, victims: Sequence[Broker]) -> Evidence:

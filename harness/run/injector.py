@@ -187,14 +187,17 @@ class Injector:
     def heal_after_hit(self, entry: Active) -> Evidence:
         """Heal a fault whose hold is over. A request fault without a hit first waits for one.
 
-        Clients pause while they reconnect or restart. The wait ends well within the lease.
+        Clients pause while they reconnect or restart. A dense fault waits for a confirmed hit,
+        since another fault may kill the sender before it reacts. The wait ends within the lease.
         """
-        hits = getattr(entry.header.fault, "hits", None)
-        if hits and entry.traits.hits_requests and entry.evidence.observed:
+        is_hit = getattr(entry.header.fault, "hits", None)
+        if entry.header.dense:
+            is_hit = getattr(entry.header.fault, "has_confirmed_hit", is_hit)
+        if is_hit and entry.traits.hits_requests and entry.evidence.observed:
             # The heal reports a missing hit, and an agent that does not respond.
             with suppress(KafkaChaosError):
                 wait_until(
-                    lambda: hits(entry.cluster, entry.victims),
+                    lambda: is_hit(entry.cluster, entry.victims),
                     timeout_s=_DENSE_WAIT_S if entry.header.dense else self.lease_margin_s / 2,
                     interval_s=_HIT_POLL_S,
                     stop=self.stop,

@@ -10,14 +10,16 @@ from pathlib import Path
 import pytest
 from confluent_kafka import Producer
 
+from faults.broker_kill import BrokerKill
 from faults.client_link import ClientLink
 from faults.connection_reset import ConnectionReset
 from faults.fetch_stall import FetchStall
 from faults.request_hold import RequestHold
 from faults.response_delay import ResponseDelay
 from faults.response_drop import ResponseDrop
+from faults.targets import Receivers
 from harness.configuration.overrides import Overrides, configure
-from harness.core.cluster import ClusterSpec, Lease
+from harness.core.cluster import ClusterSpec, Lease, TopicSpec
 from harness.core.errors import ClusterBroken
 from harness.core.wait import pause, wait_until
 from kafka_chaos import Chaos, launch
@@ -136,6 +138,27 @@ def test_a_fault_without_a_matching_request_is_not_confirmed(cluster, leader):
     with pytest.raises(AssertionError, match="not confirmed"), Chaos(cluster, 1)(fault, leader):
         cluster.await_full_isr([READY], timeout_s=60)
 
+    assert is_direct(cluster)
+
+
+def test_a_broker_that_was_stopped_is_hit_after_its_restart(cluster, leader):
+    fault, there = ResponseDrop("Fetch", listener="replication"), leased(cluster, "returning")
+
+    def is_hit():
+        return any(hit.node == leader.node_id for hit in fault.hits(there, victims))
+
+    with Chaos(cluster, 1)(BrokerKill(), leader):
+        victims = Receivers().choose(cluster, None)
+        injected = fault.inject(there, victims)
+    try:
+        # The restarted broker leads one of these partitions, so its followers fetch from it.
+        cluster.create_topic(TopicSpec(name="returning", partitions=3, replication_factor=3))
+        wait_until(is_hit, timeout_s=60, what="a hit on the restarted broker")
+    finally:
+        healed = fault.heal(there, victims)
+
+    assert injected.observed, injected.details
+    assert healed.observed, healed.details
     assert is_direct(cluster)
 
 

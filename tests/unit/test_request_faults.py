@@ -2,6 +2,7 @@
 
 import json
 import time
+from contextlib import closing
 from types import SimpleNamespace
 
 import pytest
@@ -15,9 +16,11 @@ from harness.cli.scenario_file import read_scenario_file, scenario_text
 from harness.cluster.compose_files.nodes import ServiceNode
 from harness.cluster.compose_files.read import ComposeFile
 from harness.configuration.overrides import Overrides, configure, repeated
-from harness.core.cluster import ClusterSpec
+from harness.core.cluster import Broker, ClusterSpec
 from harness.core.errors import UsageError
-from harness.core.run_dir import RunDir
+from harness.core.fault import Evidence
+from harness.core.run_dir import Journal, RunDir
+from harness.run.injector import Active, Header, Injector
 from harness.run.nemesis import plan
 from harness.run.scenario_run import settings_of
 
@@ -97,6 +100,35 @@ def test_a_heal_lets_the_only_delay_run_until_it_can_be_observed():
     assert ResponseDelay("Produce").heal(cluster, ["victim"]).observed
 
 
+@pytest.mark.usefixtures("instant_time")
+@pytest.mark.parametrize("dense", [True, False])
+def test_a_dense_fault_stays_armed_if_the_sender_of_its_hit_is_killed(tmp_path, dense):
+    hits = [{"node": 1, "client_id": "killed", "api_key": 1, "hit_ns": 1}]
+    journal = {"nodes": [1], "matched": 1, "hit_count": 1, "pending": 0, "unanswered": 0}
+    restarted_s = time.monotonic() + 20
+
+    def ask_agent(_, command, **__):
+        if command == "proxy_disarm":
+            journal["nodes"] = []
+        if journal["nodes"] and time.monotonic() >= restarted_s:
+            hits[1:] = [hits[0] | {"client_id": "restarted", "reconnected_ns": 2}]
+        return {"journal": {**journal, "hits": hits}}
+
+    cluster = SimpleNamespace(fault_state={"rule": "r"}, ask_agent=ask_agent)
+    active = Active(
+        header=Header(
+            fault_id="1", fault=ResponseDrop("Fetch"), target="all", at_s=0, hold_s=1, dense=dense
+        ),
+        cluster=cluster, victims=(Broker(1, "broker-1"),), due_ns=0,
+        evidence=Evidence("inject", observed=True),
+    )  # fmt: skip
+
+    with closing(Journal(tmp_path / "faults.jsonl")) as faults:
+        healed = Injector(cluster=cluster, journal=faults, active=[active]).heal_after_hit(active)
+
+    assert healed.observed is dense
+
+
 EVERY_FAULT = (
     "request_hold(EndTxn, until=Produce, limit=3)",
     "response_drop(share=0.25)",
@@ -172,8 +204,8 @@ def test_the_default_listener_is_the_one_that_receives_the_api(api, kafka, liste
     assert ResponseDrop(api).listener_on(ClusterSpec(kafka=kafka)) == listener
 
 
-@pytest.mark.parametrize(("running", "chosen"), [({1, 101}, [1, 101]), ({101}, [])])
-def test_a_controller_receives_requests_only_while_a_broker_runs(running, chosen):
+@pytest.mark.parametrize(("running", "chosen"), [({1, 101}, [1, 2, 101]), ({101}, [])])
+def test_receivers_include_stopped_brokers_as_long_as_one_broker_runs(running, chosen):
     nodes = [SimpleNamespace(node_id=number) for number in (1, 2, 101)]
     cluster = SimpleNamespace(
         nodes=nodes, brokers=nodes[:2], process_of=lambda node: node.node_id in running or None
