@@ -139,6 +139,11 @@ def matches(tmp_path, monkeypatch):
 
 MARKER = "Couldn't find leader endpoint for partitions Set({}) while sending for a-transactor-{}"
 SEQUENCES = "{} (incoming seq. number), 9 (current end sequence number)"
+SESSION_OVER = "%4|1.0|SESSTMOUT|member-2#consumer-1| Consumer group session timed out"
+INSTANCE_FENCED = (
+    "given member.id {} is identified as a known static member member-{}, but not matching",
+    "Request memberId={} for static member with groupInstanceId=member-{} is fenced by",
+)
 RESET = "orders [{}]: offset reset (at offset 5 (leader epoch {}), broker 1): Offset out of range"
 COPIED = "id:orders-1] Copied 0{}.log to remote storage with segment-id\n"
 DELETED = "id:orders-1] About to delete remote log segment a due to retention {}"
@@ -216,6 +221,11 @@ CASES = [
           detail={"words": FATAL.format(1, 4)}),
      [{"logged": NO_SEQUENCE}, {"logged": ADVANCED + NO_SEQUENCE.replace(" -1 ", " 1 ")},
       {"detail": {"words": FATAL.format(1, 40)}}, {"detail": {"words": FATAL.format(2, 4)}}]),
+    *(("librdkafka-3437",
+       Case("static-reassignment(fenced)", client_logged=SESSION_OVER, logged=text.format("", 2)),
+       [{"client_logged": ""}, {"logged": text.format("member-2-a", 2)},
+        {"logged": text.format("", 20)}])
+      for text in INSTANCE_FENCED),
     ("finding-23",
      Case("unjustified-deletion(leader)", detail={"log_start": "5"},
           logged=BELOW_START + DELETED.format("size") + NEW_START),

@@ -19,6 +19,12 @@ _MISSED_BY_REPLICA = (
 )  # fmt: skip
 _SEQUENCES = re.compile(r"(\d+) \(incoming seq\. number\), (\d+) \(current end sequence number\)")
 _REJECTED_BATCH = re.compile(r"ProduceRequest for (\S+) \[(\d+)\] .*?PID\{Id:(\d+),")
+_TIMED_OUT_CLIENT = re.compile(r"\|SESSTMOUT\|([^#|]+)#")
+_HEARTBEAT_WITHOUT_MEMBER_ID = (
+    "given member.id  is identified as a known static member {},",
+    "Request memberId= for static member with groupInstanceId={} is fenced",
+)
+"""The coordinator's message in 2.8, and in later versions."""
 _FIRST_TRANSACTION_VERSION_2 = (4, 0)
 _NEW_PRODUCER = "Be ready to create a new producer"
 
@@ -156,6 +162,16 @@ def _reset_without_epoch(evidence: RunEvidence, example: ViolationExample) -> bo
 def _conversion_failed(evidence: RunEvidence, example: ViolationExample) -> bool:
     is_unknown_error = "UNKNOWN" in "".join(example.detail.values())
     return is_unknown_error and bool(evidence.logged("ConsumerGroup.lambda$fromClassicGroup"))
+
+
+def _fenced_after_own_timeout(evidence: RunEvidence, example: ViolationExample) -> bool:
+    """A static member's client id is its instance id."""
+    timeouts = "\n".join(evidence.clients_logged("SESSTMOUT", process=example.process))
+    return any(
+        evidence.logged(message.format(instance))
+        for instance in set(_TIMED_OUT_CLIENT.findall(timeouts))
+        for message in _HEARTBEAT_WITHOUT_MEMBER_ID
+    )
 
 
 def _uploads_were_counted_twice(evidence: RunEvidence, example: ViolationExample) -> bool:
@@ -373,5 +389,13 @@ CURRENT_DEFECTS = (
         versions=Versions(since="3.6"),
         advice="Do not use DeleteRecords on a tiered topic that is near its retention.bytes.",
         signs={"unjustified-deletion(leader)": _deleted_segments_were_counted},
+    ),
+    Defect(
+        id="librdkafka-3437",
+        finding=24,
+        title="A static member is fenced after its own session timeout",
+        link=f"{LIBRDKAFKA}3437",
+        advice="Create a new consumer after FENCED_INSTANCE_ID if its session has just timed out.",
+        signs={"static-reassignment(fenced)": _fenced_after_own_timeout},
     ),
 )

@@ -57,9 +57,10 @@ class RunEvidence:
         name = re.compile(rf"(?<![\w.-]){re.escape(f'{example.topic}-{example.partition}')}\b")
         return [line for line in self.logged(text) if name.search(line)]
 
-    def clients_logged(self, text: str) -> list[str]:
-        """Return the lines of all clients' logs that contain a text."""
-        return list(_lines_with(text, sorted(self.run.path.glob("clients/process-*.log"))))
+    def clients_logged(self, text: str, *, process: int | None = None) -> list[str]:
+        """Return the lines of one client's log, or of all clients' logs, that contain a text."""
+        logs = self.run.path.glob(f"clients/process-{'*' if process is None else process}.log")
+        return list(_lines_with(text, sorted(logs)))
 
     def delivered_late(self, api: str, process: int | None) -> bool:
         """Return whether a fault held one of a client's requests and then delivered it."""
