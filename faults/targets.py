@@ -308,7 +308,7 @@ class Receivers:
 
     def choose(self, cluster: Processes, random: Random) -> tuple[Broker, ...]:  # noqa: ARG002 (protocol signature)
         # Isolated controllers alone receive no request of a client or a broker.
-        if all(cluster.process_of(broker) is None for broker in cluster.brokers):
+        if not cluster.running():
             return ()
         # A stopped broker may restart, and become the coordinator, while the fault awaits a hit.
         return tuple(

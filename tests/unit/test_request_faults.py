@@ -207,8 +207,9 @@ def test_the_default_listener_is_the_one_that_receives_the_api(api, kafka, liste
 @pytest.mark.parametrize(("running", "chosen"), [({1, 101}, [1, 2, 101]), ({101}, [])])
 def test_receivers_include_stopped_brokers_as_long_as_one_broker_runs(running, chosen):
     nodes = [SimpleNamespace(node_id=number) for number in (1, 2, 101)]
+    brokers = nodes[:2]
     cluster = SimpleNamespace(
-        nodes=nodes, brokers=nodes[:2], process_of=lambda node: node.node_id in running or None
+        nodes=nodes, brokers=brokers, running=lambda: [b for b in brokers if b.node_id in running]
     )
 
     assert [node.node_id for node in Receivers().choose(cluster, None)] == chosen
