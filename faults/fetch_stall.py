@@ -1,7 +1,7 @@
 """Stall replication between two brokers."""
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import ClassVar
 
 from faults.checks import by_link, mended, swallowed
@@ -11,6 +11,7 @@ from harness.core.fault import Evidence, FaultTraits, fault
 
 _PROBE_S = 2.0
 _FETCH_API_KEY = 1
+_WHY_IDLE = "does neither broker follow the other?"
 
 
 @fault("fetch_stall")
@@ -27,6 +28,10 @@ class FetchStall:
 
     Limits: requests are recognised by the API key in their first bytes, so it is rejected with TLS.
     It does not model a slow follower.
+
+    Attributes:
+        quiet: the link may be idle at first, so it is enough if packets are dropped by the time of
+            the heal.
     """
 
     traits: ClassVar[FaultTraits] = FaultTraits(
@@ -36,20 +41,26 @@ class FetchStall:
         proof="Fetch requests must be dropped while probes still get through",
     )
 
+    quiet: bool = False
+
     def inject(self, cluster: Links, victims: Sequence[Broker]) -> Evidence:
         pair = ends_of(victims)
         drop_fetches(cluster, [pair])
-        dropped = swallowed(cluster)
+        dropped = cluster.dropped_packets() if self.quiet else swallowed(cluster)
+        is_missed = dropped == 0 and not self.quiet
         probes = cluster.probe([pair, pair[::-1]], timeout_s=_PROBE_S)
         return Evidence(
             "inject",
-            observed=dropped > 0 and Answer.UNREACHABLE not in probes.values(),
+            observed=not is_missed and Answer.UNREACHABLE not in probes.values(),
             details={"dropped_packets": dropped, "probes": by_link(probes)},
-            question="does neither broker follow the other?" if dropped == 0 else "",
+            question=_WHY_IDLE if is_missed else "",
         )
 
     def heal(self, cluster: Links, victims: Sequence[Broker]) -> Evidence:
-        return mended(cluster, [ends_of(victims)], probe_s=_PROBE_S)
+        healed = mended(cluster, [ends_of(victims)], probe_s=_PROBE_S)
+        if self.quiet and not healed.details["dropped_packets"]:
+            return replace(healed, observed=False, question=_WHY_IDLE)
+        return healed
 
 
 def drop_fetches(cluster: Links, pairs: Sequence[tuple[Broker, Broker]]) -> None:

@@ -34,14 +34,17 @@ class Link:
     `min_bytes` the probes must get through instead; with `listener=controller` they are ignored.
     After healing, probes get a response or a refusal.
 
-    Limits: an idle link drops nothing and is not confirmed. Between containers, one packet can hold
-    up to 64 KiB of merged segments; retransmissions are at most 1,500 bytes.
+    Limits: an idle link drops nothing and is not confirmed unless `quiet` is set. Between
+    containers, one packet can hold up to 64 KiB of merged segments; retransmissions are at most
+    1,500 bytes.
 
     Attributes:
         direction: `both`; `forth`, from the first victim to the second; or `back`. Either direction
             stalls every TCP connection, but packets in the other direction still arrive.
         listener: `all`, `replication` or `controller`, whichever node opened the connection.
         min_bytes: drop only IP packets longer than this, 64 to 1,400 bytes; 0 drops all.
+        quiet: the link may be idle, so dropped probes are enough to confirm the fault. It has no
+            effect with `min_bytes` or `listener=controller`, which do not drop probes.
     """
 
     traits: ClassVar[FaultTraits] = FaultTraits(
@@ -53,6 +56,7 @@ class Link:
     direction: Direction = "both"
     listener: Listener = "all"
     min_bytes: int = 0
+    quiet: bool = False
 
     def __post_init__(self) -> None:
         if self.min_bytes and not 64 <= self.min_bytes <= _MAX_MIN_BYTES:
@@ -66,9 +70,12 @@ class Link:
         cluster.cut(
             [pair], listener=self.listener, direction=self.direction, longer_than=self.min_bytes
         )
-        dropped = swallowed(cluster)
+        counts_probes = self.quiet and not self.min_bytes and self.listener != "controller"
+        dropped = 0 if counts_probes else swallowed(cluster)
         probe_s = _PASSING_PROBE_S if self.min_bytes else _PROBE_S
         probes = cluster.probe([pair, pair[::-1]], timeout_s=probe_s)
+        if counts_probes:
+            dropped = cluster.dropped_packets()
         unreachable = [link for link, answer in probes.items() if answer is Answer.UNREACHABLE]
         if self.min_bytes:
             as_cut = not unreachable

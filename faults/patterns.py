@@ -8,6 +8,8 @@ from dataclasses import dataclass, replace
 from faults.crash_at import CrashAt
 from faults.events import BrokerAnswers, Healed, IsrGrew, IsrShrank
 from faults.failpoints.catalog import built_in_failpoint
+from faults.fetch_stall import FetchStall
+from faults.link import Link
 from faults.pause_at import PauseAt
 from faults.targets import (
     AllBrokers,
@@ -228,6 +230,9 @@ class Divided:
     def steps(self, fault: Fault, deck: Deck) -> tuple[Step, ...]:
         followers = [target for target in deck.targets if isinstance(target, TwoFollowers)]
         pair = deck.one_of("partition", followers)
+        if isinstance(fault, FetchStall | Link):
+            # If one broker leads every partition, the link is idle until the election.
+            fault = replace(fault, quiet=True)
         leader = LeaderOf(pair.topic, pair.partition)
         hold_s = _long_hold_s(deck, "first hold")
         partition_s = _PARTITION_LEAD_S + hold_s + deck.hold_s_of("hold")

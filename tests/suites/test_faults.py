@@ -25,7 +25,7 @@ from harness.cluster.docker_cluster import DockerCluster
 from harness.cluster.launch import launch
 from harness.core.cluster import Broker, ClientDirection, ClusterSpec, Direction, Lease, TopicSpec
 from harness.core.errors import ClusterBroken, WaitTimeout
-from harness.core.fault import Fault, fault_traits
+from harness.core.fault import Fault, fault_traits, registered_name
 from harness.core.wait import wait_until
 from tests.suites.network_checks import is_unimpaired, network_state, request_s
 from tests.suites.witnesses import (
@@ -318,6 +318,27 @@ def test_brokers_that_cannot_fetch_from_each_other_hear_everything_else(
     assert healed.observed
     cluster.await_full_isr([READY], timeout_s=90)
     assert log_bytes(follower, READY) > held
+
+
+@pytest.mark.nightly
+@pytest.mark.parametrize("fault", [FetchStall(quiet=True), Link(quiet=True)], ids=registered_name)
+def test_a_quiet_fault_between_two_followers_is_confirmed(cluster, victim, leased, fault):
+    followers = tuple(broker for broker in cluster.brokers if broker != victim)
+    between = leased()
+    on_leader = cluster.leased(Lease(fault_id="leader", hold_s=60, limit_s=180))
+
+    injected = fault.inject(between, followers)
+    try:
+        if isinstance(fault, FetchStall):
+            BrokerKill().inject(on_leader, (victim,))
+            try:
+                wait_until(between.dropped_packets, timeout_s=60, what="a fetch from a new leader")
+            finally:
+                BrokerKill().heal(on_leader, (victim,))
+    finally:
+        healed = fault.heal(between, followers)
+
+    assert (injected.observed, healed.observed) == (True, True), (injected, healed)
 
 
 @pytest.mark.parametrize("direction", ["both", "to_client", "to_broker"])

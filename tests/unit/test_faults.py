@@ -202,6 +202,35 @@ def test_a_fault_that_one_witness_does_not_confirm_is_not_proven(
         assert not deed(leased, hit(fault)).observed
 
 
+@pytest.mark.parametrize("is_idle_at_heal", [False, True])
+def test_a_quiet_fetch_stall_must_drop_packets_before_it_is_healed(is_idle_at_heal):
+    cluster, fault = FakeCluster(is_idle=True), FetchStall(quiet=True)
+    leased = cluster.leased(LEASE)
+
+    assert fault.inject(leased, TWO).observed
+    cluster.is_idle = is_idle_at_heal
+
+    assert fault.heal(leased, TWO).observed is not is_idle_at_heal
+
+
+@pytest.mark.parametrize(
+    ("fault", "is_confirmed"),
+    [
+        (Link(quiet=True), True),
+        (Link(), False),
+        (Link(quiet=True, min_bytes=200), False),
+        (Link(quiet=True, listener="controller"), False),
+    ],
+)
+def test_dropped_probes_confirm_only_a_quiet_link(fault, is_confirmed):
+    class OnlyProbes(FakeCluster):
+        def probe(self, *args, **kwargs):
+            self.is_idle = False
+            return super().probe(*args, **kwargs)
+
+    assert fault.inject(OnlyProbes(is_idle=True).leased(LEASE), TWO).observed is is_confirmed
+
+
 def test_a_client_link_of_a_broker_that_is_ill_is_not_proven() -> None:
     class Ill(FakeCluster):
         def _answer(self, source: Broker, target: Broker) -> Answer:

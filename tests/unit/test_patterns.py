@@ -68,7 +68,7 @@ def test_a_pattern_begins_with_the_fault_it_was_given(name: str, stream: str) ->
 
     steps = pattern.steps(first, cards)
 
-    assert steps[0].fault == first
+    assert steps[0].fault == (Link(quiet=True) if name == "divided" else first)
     assert (steps[0].at_s, steps[0].after) == (0, None)
     assert all(step.after is not None or step.at_s > 0 for step in steps[1:])
     assert all(0 <= step.after.delay_s <= 2 for step in steps if step.after)
@@ -148,6 +148,13 @@ def test_only_who_takes_processes_away_blacks_out_and_only_a_link_divides() -> N
     assert not Divided().fits(Link(), replace(cards, faults=(*FAULTS, FetchStall())))
     assert not Divided().fits(BrokerKill(), cards)
     assert not Divided().fits(Link(), deck())
+
+
+@pytest.mark.parametrize("fault", [Link, FetchStall])
+def test_divided_accepts_a_link_that_is_idle_until_the_election(fault):
+    first, *_ = Divided().steps(fault(), replace(deck(), targets=EVERYBODY))
+
+    assert first.fault == fault(quiet=True)
 
 
 @pytest.mark.parametrize("hold_s", [None, (0.4, 0.9)])
