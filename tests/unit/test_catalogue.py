@@ -38,6 +38,7 @@ __all__ = ["any_version", "machine"]
 EXAMPLE = ViolationExample(
     topic="orders", partition=1, offset=0, value=value_of(2, 7), process=2, time_ns=10**10
 )
+SHRINK = "[Partition orders-1 broker=1] Shrinking ISR from 1,2 to 1."
 RUNNER = SimpleNamespace(
     seed=1, run=SimpleNamespace(name="mixed", cluster=SimpleNamespace(kafka="4.4.0"))
 )
@@ -247,8 +248,11 @@ CASES = [
     ("KAFKA-10706",
      Case("isr-not-whole(truncating)", kafka="2.6.0", logged="epoch 1 unknown to the replica"),
      [{"logged": ""}, {"kafka": "2.6.1"}]),
-    ("KAFKA-12686", Case("isr-not-whole(caught-up)", kafka="2.8.2", situation="controller-lost"),
-     [{"situation": ""}, {"kafka": "3.0.0"}, {"kafka": "2.6.0"}]),
+    ("KAFKA-12686",
+     Case("isr-not-whole(caught-up)", kafka="2.8.2", logged=SHRINK, detail={"leader": "1"}),
+     [{"logged": f"{SHRINK}\n[Partition orders-1 broker=1] ISR updated to 1 and version updated"},
+      {"logged": SHRINK.replace("orders-1", "orders-2")}, {"detail": {"leader": "2"}},
+      {"kafka": "3.0.0"}, {"kafka": "2.6.0"}]),
     ("KIP-966",
      Case("lost-write(partly-destroyed)", kafka="3.9.1", destroyed=True,
           situation="last-isr-member-lost", loss=(LossCode.TRUNCATION, 1)),

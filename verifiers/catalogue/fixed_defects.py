@@ -42,8 +42,11 @@ def _has_unknown_epoch(evidence: RunEvidence, _: ViolationExample) -> bool:
     return bool(evidence.logged("unknown to the replica"))
 
 
-def _controller_failed(evidence: RunEvidence, _: ViolationExample) -> bool:
-    return evidence.reached("controller-lost")
+def _isr_update_never_completed(evidence: RunEvidence, example: ViolationExample) -> bool:
+    """The leader's last log line about the partition's ISR proposes a shrink."""
+    lines = evidence.logged_about(f"broker={example.detail.get('leader')}] ", example)
+    changes = [line for line in lines if "Shrinking ISR" in line or "ISR updated" in line]
+    return bool(changes) and "Shrinking ISR" in changes[-1]
 
 
 def _had_several_in_flight(evidence: RunEvidence, _: ViolationExample) -> bool:
@@ -117,7 +120,7 @@ FIXED_DEFECTS = (
         versions=Versions(since="2.7", before="3.0"),
         link=f"{JIRA}KAFKA-12686",
         advice="Restart the leader, and upgrade to 3.0 or later.",
-        signs={"isr-not-whole(caught-up)": _controller_failed},
+        signs={"isr-not-whole(caught-up)": _isr_update_never_completed},
     ),
     Defect(
         id="KIP-966",
