@@ -30,6 +30,7 @@ from tests.unit.campaign_fixture import any_version, machine
 from tests.unit.fake_cluster import FakeCluster
 from tests.unit.test_nemesis import Recorded, _journal, run
 from tests.unit.test_runner import Pool, ShortRun, execute
+from verifiers.run_folder.run_info import salvage_info
 
 __all__ = ["any_version", "execute", "machine", "run"]
 
@@ -115,6 +116,17 @@ def test_the_deadline_leaves_time_to_verify_each_jobs_run(instant_time):
 @pytest.mark.parametrize(("shortest_run_s", "fits"), [(math.inf, False), (100, True)])
 def test_a_shortened_run_can_use_the_rest_of_the_budget(instant_time, shortest_run_s, fits):
     budget = Budget(total_s=600, shortest_run_s=shortest_run_s, runs_s=[160, 160, 160])
+    instant_time[0] += 480
+
+    assert budget.fits_another_run(waiting=0) is fits
+
+
+@pytest.mark.parametrize(("steady_s", "fits"), [(5, True), (40, False)])
+def test_no_shortened_run_starts_without_time_for_faults(instant_time, steady_s, fits):
+    ends_s = {"start": (0, 24), "steady": (24, 24 + steady_s), "faults": (70, 160)}
+    phases = [{"name": n, "from_ns": a * 10**9, "to_ns": b * 10**9} for n, (a, b) in ends_s.items()]
+    info, _ = salvage_info({"phases": phases})
+    budget = Budget(total_s=600, shortest_run_s=100, runs_s=[160], startups_s=[info.startup_s])
     instant_time[0] += 480
 
     assert budget.fits_another_run(waiting=0) is fits

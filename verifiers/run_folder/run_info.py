@@ -182,6 +182,12 @@ class RunInfo:
         return [(p.name, p.from_ns, p.to_ns) for p in self.phases if p.to_ns is not None]
 
     @property
+    def startup_s(self) -> float:
+        """How long it took to start the cluster and the clients."""
+        phases = (each for each in self.finished_phases if each[0] in ("start", "steady"))
+        return sum(to_ns - from_ns for _, from_ns, to_ns in phases) / 1e9
+
+    @property
     def load_ns(self) -> tuple[int, int] | None:
         """When the workload ran under the fault plan; None if the run ended before that."""
         ends = {name: to_ns for name, _, to_ns in self.finished_phases}

@@ -6,11 +6,15 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from statistics import median
 
+from harness.run.step_limits import WIND_DOWN_S
+
 _GRACE_S = 15.0
 """A run's deadline may pass the budget by this much. Stopping it then takes at most 30 s more."""
 _FIRST_VERIFICATION_S = 40.0
 _SHORTEST_DEADLINE_S = 90.0
 """Leaves the first run time for a cluster and one fault, however small the budget is."""
+_SHORTEST_FAULTS_S = 30.0
+"""A shortened run has at least this long for its faults."""
 
 
 @dataclass(slots=True, kw_only=True)
@@ -20,11 +24,14 @@ class Budget:
     Attributes:
         total_s: None means no limit.
         shortest_run_s: a run starts if it has this much time, even if runs usually take longer.
+            It needs more if runs start so slowly that no time would be left for faults.
+        startups_s: how long runs took to start their cluster and clients.
     """
 
     total_s: float | None
     shortest_run_s: float = math.inf
     runs_s: list[float] = field(default_factory=list)
+    startups_s: list[float] = field(default_factory=list)
     verifications_s: list[float] = field(default_factory=list)
     _begin_s: float = field(default_factory=lambda: time.monotonic())
 
@@ -32,7 +39,9 @@ class Budget:
         """Return whether one more run and `waiting` pending verifications fit."""
         if self.total_s is None or not self.runs_s:
             return True
-        runs_s = [min(seconds, self.shortest_run_s) for seconds in self.runs_s]
+        with_faults_s = median(self.startups_s or [0.0]) + _SHORTEST_FAULTS_S + WIND_DOWN_S
+        shortest_s = max(self.shortest_run_s, with_faults_s)
+        runs_s = [min(seconds, shortest_s) for seconds in self.runs_s]
         needed_s = time_needed_s(runs_s, self.verifications_s, waiting=waiting)
         return time.monotonic() - self._begin_s + needed_s <= self.total_s
 

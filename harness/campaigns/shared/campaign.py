@@ -48,6 +48,7 @@ from harness.core.version import DEFAULT_KAFKA
 from harness.core.wait import StopOf, pause
 from harness.run.context import Run
 from harness.run.runner import KeepCluster, Runner
+from verifiers.run_folder.run_info import salvage_info
 
 log = logging.getLogger(__name__)
 
@@ -378,6 +379,7 @@ class _Runs(Generic[R, S]):
                     pause(backoff_s, self._session.stop)
                     self._budget.runs_s[-1] += backoff_s
                 continue
+            self._budget.startups_s.append(salvage_info(outcome.meta())[0].startup_s)
             executed = {
                 "settings": cell.settings,
                 "run": outcome.name,
