@@ -19,6 +19,7 @@ from faults.targets import (
     IsrDownTo,
     LeaderOf,
     OutOfSync,
+    Receivers,
     TransactionCoordinatorOf,
     TwoFollowers,
 )
@@ -284,6 +285,9 @@ class Late:
 
     def steps(self, fault: Fault, deck: Deck) -> tuple[Step, ...]:
         target = deck.one_of("coordinator", _coordinators(deck))
+        if getattr(fault, "api", None) and Receivers() in deck.targets:
+            # The API may belong to another coordinator, and a coordinator may move.
+            target = Receivers()
         return (Step(at_s=0, fault=fault, target=target, hold_s=deck.outlasting_s("hold")),)
 
 

@@ -27,6 +27,7 @@ from faults.patterns import (
     Successor,
 )
 from faults.power_loss import PowerLoss
+from faults.response_drop import ResponseDrop
 from faults.targets import (
     AllBrokers,
     Controller,
@@ -38,6 +39,7 @@ from faults.targets import (
     LeaderOf,
     OutOfSync,
     RandomBroker,
+    Receivers,
     TransactionCoordinatorOf,
     TwoFollowers,
 )
@@ -96,6 +98,14 @@ def test_clients_of_coordinators_are_cut_off_for_longer_than_they_wait() -> None
     assert not Late().fits(ClientLink(), deck())
     asked = replace(cards, hold_s=(2.0, 3.0))
     assert 2 <= Late().steps(ClientLink(), asked)[0].hold_s <= 3
+
+
+def test_late_follows_the_requests_of_one_api_to_any_broker():
+    coordinator = CoordinatorOf("orders-group")
+    cards = replace(deck(), targets=(coordinator, Receivers()))
+
+    assert Late().steps(ResponseDrop(api="SyncGroup"), cards)[0].target == Receivers()
+    assert Late().steps(ResponseDrop(), cards)[0].target == coordinator
 
 
 def test_what_brokers_do_not_feel_is_part_of_no_other_pattern_but_alone() -> None:
