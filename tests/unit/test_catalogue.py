@@ -9,6 +9,7 @@ from types import SimpleNamespace
 import pytest
 
 from faults.broker_kill import BrokerKill
+from faults.partition import Partition
 from faults.request_hold import RequestHold
 from harness.campaigns.shared.accepted_findings import AcceptedFindings
 from harness.cli.known_file import known_findings
@@ -55,6 +56,7 @@ class Case:
     client_logged: str = ""
     held: tuple[str, int] | None = None
     killed: bool = False
+    partitioned_s: tuple[int, int] | None = None
     destroyed: bool = False
     loss: tuple[LossCode, int] | None = None
     situation: str = ""
@@ -77,6 +79,12 @@ def journal_of(case):
     if case.killed:
         lines += [
             {"id": 2, "event": "decided", "time_ns": 1, "traits": asdict(BrokerKill().traits)}
+        ]
+    if case.partitioned_s:
+        from_ns, to_ns = (seconds * 10**9 for seconds in case.partitioned_s)
+        lines += [
+            {"id": 4, "event": "decided", "time_ns": from_ns, "traits": asdict(Partition.traits)},
+            {"id": 4, "event": "healed", "time_ns": to_ns, "evidence": {}},
         ]
     if case.held:
         fault, (api, process) = RequestHold(), case.held
@@ -112,8 +120,9 @@ def matches(tmp_path, monkeypatch):
             segment.unlink()
         leader = SimpleNamespace(topic_partition=("orders", 1), leads=True, segments=(segment,))
         monkeypatch.setattr(evidence, "read_copied", lambda _: SimpleNamespace(replicas=[leader]))
+        info = RunInfo(kafka=case.kafka, client=case.client, started_utc="1970-01-01T00:00:00Z")
         run = RunInput(
-            path=tmp_path, info=RunInfo(kafka=case.kafka, client=case.client), origin_ns=0,
+            path=tmp_path, info=info, origin_ns=0,
             contract=Contract(max_in_flight=case.in_flight), journal=journal_of(case),
         )  # fmt: skip
         name, _, kind = case.anomaly.removesuffix(")").partition("(")
@@ -145,7 +154,10 @@ INSTANCE_FENCED = (
     "given member.id {} is identified as a known static member member-{}, but not matching",
     "Request memberId={} for static member with groupInstanceId=member-{} is fenced by",
 )
-RESET = "orders [{}]: offset reset (at offset 5 (leader epoch {}), broker 1): Offset out of range"
+RESET = (
+    "%4|30.500|OFFSET|member-2#consumer-1| [thrd:main]: orders [{}]: offset reset (at offset 5 "
+    "(leader epoch {}), broker 1): Offset out of range"
+)
 COPIED = "id:orders-1] Copied 0{}.log to remote storage with segment-id\n"
 DELETED = "id:orders-1] About to delete remote log segment a due to retention {}"
 OUT_OF_ORDER = "OutOfOrderSequenceException"
@@ -195,8 +207,11 @@ CASES = [
     ("finding-11",
      Case("client-gave-up(other)", detail={"words": "Unable to reconstruct MessageSet"}),
      [{"detail": {"words": "Broker: Invalid message"}}]),
-    ("finding-13", Case("consume-repeat(committed)", client_logged=RESET.format(1, -1)),
-     [{"client_logged": RESET.format(1, 4)}, {"client_logged": RESET.format(2, -1)}]),
+    ("finding-13",
+     Case("consume-repeat(committed)", client_logged=RESET.format(1, -1), partitioned_s=(20, 40)),
+     [{"client_logged": RESET.format(1, 4)}, {"client_logged": RESET.format(2, -1)},
+      {"partitioned_s": (1, 5)}, {"partitioned_s": (35, 40)},
+      {"partitioned_s": None, "killed": True}]),
     ("finding-16", Case("deleted-key-returned(after-outage)"),
      [{"anomaly": "deleted-key-returned(replica)"}]),
     ("finding-16",

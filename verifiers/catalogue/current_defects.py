@@ -152,9 +152,11 @@ def _batch_was_not_rebuilt(_: RunEvidence, example: ViolationExample) -> bool:
 
 
 def _reset_without_epoch(evidence: RunEvidence, example: ViolationExample) -> bool:
+    """A commit beyond the log's end causes the same reset, but needs no deposed leader."""
     partition = f"{example.topic} [{example.partition}]"
+    texts = partition, "(leader epoch -1)", "Offset out of range"
     return any(
-        partition in line and "(leader epoch -1)" in line and "Offset out of range" in line
+        all(text in line for text in texts) and evidence.may_have_deposed_leader(line)
         for line in evidence.clients_logged("offset reset (at offset")
     )
 

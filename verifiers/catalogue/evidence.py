@@ -3,6 +3,7 @@
 import re
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
+from datetime import datetime
 from functools import cached_property
 from pathlib import Path
 
@@ -18,6 +19,10 @@ from verifiers.run_folder.broker_logs import broker_logs
 from verifiers.run_folder.causes import LossCause
 from verifiers.run_folder.folder import RunInput
 from verifiers.run_folder.result import Report, ViolationExample
+
+_CLIENT_TIME = re.compile(r"%\d\|(\d+\.\d+)\|")
+_STEP_DOWN_NS = 10 * 10**9
+"""How long after a heal a broker may still take itself for the leader."""
 
 
 @dataclass(frozen=True)
@@ -61,6 +66,19 @@ class RunEvidence:
         """Return the lines of one client's log, or of all clients' logs, that contain a text."""
         logs = self.run.path.glob(f"clients/process-{'*' if process is None else process}.log")
         return list(_lines_with(text, sorted(logs)))
+
+    def may_have_deposed_leader(self, client_line: str) -> bool:
+        """Return whether a replaced leader may have been running when librdkafka logged a line."""
+        logged = _CLIENT_TIME.match(client_line)
+        if logged is None or not self.run.info.started_utc:
+            return False
+        started_s = datetime.fromisoformat(self.run.info.started_utc).timestamp()
+        at_ns = self.run.origin_ns + (float(logged[1]) - started_s) * 1e9
+        return any(
+            fault.decided_ns <= at_ns <= fault.end_ns + _STEP_DOWN_NS
+            for fault in self.run.journal
+            if fault.traits.causes_elections and not fault.traits.stops_process
+        )
 
     def delivered_late(self, api: str, process: int | None) -> bool:
         """Return whether a fault held one of a client's requests and then delivered it."""
