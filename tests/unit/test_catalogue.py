@@ -39,6 +39,7 @@ __all__ = ["any_version", "machine"]
 EXAMPLE = ViolationExample(
     topic="orders", partition=1, offset=0, value=value_of(2, 7), process=2, time_ns=10**10
 )
+CLOCK = {"sample": "clock", "asked_ns": 0, "answered_ns": 10**6, "host_ns": 1000 * 10**9}
 SHRINK = "[Partition orders-1 broker=1] Shrinking ISR from 1,2 to 1."
 RUNNER = SimpleNamespace(
     seed=1, run=SimpleNamespace(name="mixed", cluster=SimpleNamespace(kafka="4.4.0"))
@@ -105,6 +106,7 @@ def matches(tmp_path, monkeypatch):
         for name, text in (
             ("cluster/broker-1/server.log", case.logged),
             ("clients/process-2.log", case.client_logged),
+            ("samples.jsonl", json.dumps(CLOCK)),
         ):
             (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
             (tmp_path / name).write_text(f"{text}\n")
@@ -120,9 +122,8 @@ def matches(tmp_path, monkeypatch):
             segment.unlink()
         leader = SimpleNamespace(topic_partition=("orders", 1), leads=True, segments=(segment,))
         monkeypatch.setattr(evidence, "read_copied", lambda _: SimpleNamespace(replicas=[leader]))
-        info = RunInfo(kafka=case.kafka, client=case.client, started_utc="1970-01-01T00:00:00Z")
         run = RunInput(
-            path=tmp_path, info=info, origin_ns=0,
+            path=tmp_path, info=RunInfo(kafka=case.kafka, client=case.client), origin_ns=0,
             contract=Contract(max_in_flight=case.in_flight), journal=journal_of(case),
         )  # fmt: skip
         name, _, kind = case.anomaly.removesuffix(")").partition("(")
@@ -155,7 +156,7 @@ INSTANCE_FENCED = (
     "Request memberId={} for static member with groupInstanceId=member-{} is fenced by",
 )
 RESET = (
-    "%4|30.500|OFFSET|member-2#consumer-1| [thrd:main]: orders [{}]: offset reset (at offset 5 "
+    "%4|1030.500|OFFSET|member-2#consumer-1| [thrd:main]: orders [{}]: offset reset (at offset 5 "
     "(leader epoch {}), broker 1): Offset out of range"
 )
 COPIED = "id:orders-1] Copied 0{}.log to remote storage with segment-id\n"

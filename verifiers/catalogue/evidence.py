@@ -3,7 +3,6 @@
 import re
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
-from datetime import datetime
 from functools import cached_property
 from pathlib import Path
 
@@ -14,6 +13,7 @@ from harness.core.op import producer_of
 from harness.core.run_dir import RunDir
 from verifiers.facts.replicas.copied import Replica, read_copied
 from verifiers.facts.replicas.segments import read_headers
+from verifiers.facts.timeline.clock import BrokerClock
 from verifiers.facts.timeline.late_requests import delivered_late, sender_of
 from verifiers.run_folder.broker_logs import broker_logs
 from verifiers.run_folder.causes import LossCause
@@ -70,11 +70,8 @@ class RunEvidence:
     def may_have_deposed_leader(self, client_line: str) -> bool:
         """Return whether a replaced leader may have been running when librdkafka logged a line."""
         logged = _CLIENT_TIME.match(client_line)
-        if logged is None or not self.run.info.started_utc:
-            return False
-        started_s = datetime.fromisoformat(self.run.info.started_utc).timestamp()
-        at_ns = self.run.origin_ns + (float(logged[1]) - started_s) * 1e9
-        return any(
+        at_ns = self._clock.latest_ns(round(1000 * float(logged[1]))) if logged else None
+        return at_ns is not None and any(
             fault.decided_ns <= at_ns <= fault.end_ns + _STEP_DOWN_NS
             for fault in self.run.journal
             if fault.traits.causes_elections and not fault.traits.stops_process
@@ -124,6 +121,11 @@ class RunEvidence:
         )
         segments = (path for path in leader.segments if int(path.stem) < offset and path.is_file())
         return any(len(rows.filter(is_earlier)) for path in segments for rows in read_headers(path))
+
+    @cached_property
+    def _clock(self) -> BrokerClock:
+        """The machine's clock, which clients share with the brokers whose clock is not shifted."""
+        return BrokerClock.read(RunDir(self.run.path).lines("samples.jsonl"))
 
     @cached_property
     def _leaders(self) -> dict[tuple[str | None, int | None], Replica]:
