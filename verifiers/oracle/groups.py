@@ -26,6 +26,12 @@ _LATE_COMMIT = permitted(
     given=LATE_REQUEST,
     by="a late request",
 )
+_UNANSWERED_COMMIT = undecided(
+    "The group went back to the offset of an OffsetCommit request that the member had abandoned. "
+    "If the coordinator handled that request late, it replaced a later commit.",
+    "unanswered",
+    source="Kafka protocol, OffsetCommit, which has no sequence number",
+)
 
 GROUPS = (
     rule_set(
@@ -83,8 +89,12 @@ GROUPS = (
         ),
         reasons.LAST_KNOWN_COMMIT,
         *reasons.PARTLY_DESTROYED,
+        _UNANSWERED_COMMIT,
         forbidden(_COMMIT_STAYS),
-        kinds=("uncommitted", "committed", "late", "partly-destroyed", AT_MOST_ONCE, EXACTLY_ONCE),
+        kinds=(
+            *("uncommitted", "committed", "late", "unanswered", "partly-destroyed"),
+            *(AT_MOST_ONCE, EXACTLY_ONCE),
+        ),
     ),
     rule_set(
         "lost-commit",
@@ -95,14 +105,16 @@ GROUPS = (
         *transaction_state_lost(),
         reasons.LAST_KNOWN_COMMIT,
         *reasons.PARTLY_DESTROYED,
+        _UNANSWERED_COMMIT,
         forbidden(_COMMIT_STAYS),
-        kinds=("in-sync", "partly-destroyed", "late"),
+        kinds=("in-sync", "partly-destroyed", "late", "unanswered"),
     ),
     rule_set(
         "group-stuck",
         "After the last fault healed, a consumer group did not commit up to the end of a "
         "partition.",
         _LATE_COMMIT,
+        _UNANSWERED_COMMIT,
         undecided(
             "No member was left to report its position, so it is unknown whether the group could "
             "have continued.",
@@ -134,6 +146,6 @@ GROUPS = (
             "consuming.",
             source="KIP-62, KIP-848; broken in KAFKA-12890",
         ),
-        kinds=(*WHY_BEHIND, "late"),
+        kinds=(*WHY_BEHIND, "late", "unanswered"),
     ),
 )

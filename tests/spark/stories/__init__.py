@@ -17,6 +17,7 @@ from tests.spark.stories import (
     share_groups,
     timeline,
     transactions,
+    unanswered_commits,
     values,
 )
 
@@ -28,6 +29,7 @@ STORIES = (
     *ownership.STORIES,
     *share_groups.STORIES,
     *late_requests.STORIES,
+    *unanswered_commits.STORIES,
     *transactions.STORIES,
     *timeline.STORIES,
     *clients.STORIES,

@@ -12,6 +12,7 @@ from verifiers.facts.history.consumption import (
     with_copy_destroyed,
 )
 from verifiers.facts.history.late_commits import with_late_commit
+from verifiers.facts.history.unanswered_commits import with_unanswered_commit
 
 
 @checker(
@@ -36,7 +37,9 @@ def consume_repeat(
       request may have overwritten the last such commit.
     - partly-destroyed: the same, but a fault destroyed a copy of that commit in between.
     - transactional: the group commits offsets in transactions, so it expects exactly-once.
-    - committed: a commit past the record was acknowledged before the redelivery.
+    - unanswered: a commit past the record was acknowledged before the redelivery, and the repeats
+      begin at the offset of a request that the committing member had abandoned.
+    - committed: any other repeat after such a commit.
     - before-processing: the first member commits before processing, so its commit was accepted
       although the group had already rebalanced without it.
     - uncommitted: any other repeat.
@@ -93,11 +96,16 @@ def consume_repeat(
     with_commit = with_late_commit(
         with_commit, events, late_requests, back_to="offset", seen_ns="given_ns"
     )
+    rewind = Window.partitionBy(*key[:-1], "process", "committed_by", "committed_ns")
+    with_commit = with_unanswered_commit(
+        with_commit.withColumn("start", F.min("offset").over(rewind)), events, back_to="start"
+    )
     with_destruction = with_copy_destroyed(with_commit.drop("value"), taken_commits, "given_ns")
     kind = (
         F.when(F.col("is_late"), "late")
         .when(F.col("destroyed"), "partly-destroyed")
         .when(F.col("commits") == EXACTLY_ONCE, EXACTLY_ONCE)
+        .when(F.col("is_unanswered"), "unanswered")
         .when(F.col("committed").isNotNull(), "committed")
         .when(F.col("after_commits") == AT_MOST_ONCE, AT_MOST_ONCE)
         .otherwise("uncommitted")

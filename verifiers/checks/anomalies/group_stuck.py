@@ -7,6 +7,7 @@ from verifiers.checks.checker import Severity, checker, offences
 from verifiers.checks.details import columns
 from verifiers.facts.history.consumption import acknowledged
 from verifiers.facts.history.late_commits import with_late_commit
+from verifiers.facts.history.unanswered_commits import with_unanswered_commit
 from verifiers.run_folder.group import STALLED
 
 
@@ -26,7 +27,7 @@ def group_stuck(group_ends: DataFrame, events: DataFrame, late_requests: DataFra
     One row per partition, at the committed offset if known. `end` is the log end offset, `still_s`
     the time without a commit, and `bound_s` its limit. `verifiers.run_folder.group.WHY_BEHIND`
     lists the kinds. The kind is "late" instead if the group did commit the end, and a held
-    OffsetCommit request may have overwritten that commit.
+    OffsetCommit request may have overwritten that commit, or "unanswered" if an abandoned one may.
 
     Source: KIP-62 and KIP-848, which bound how long a rebalance waits for a member.
     """
@@ -43,10 +44,13 @@ def group_stuck(group_ends: DataFrame, events: DataFrame, late_requests: DataFra
         )
     )
     behind = group_ends.where(F.col("why").isNotNull()).join(last_commits, place, "left")
-    is_late = F.col("is_late") & (F.col("why") == STALLED) & (F.col("reached") >= F.col("end"))
+    behind = with_late_commit(behind, events, late_requests, back_to="committed", seen_ns="time_ns")
+    went_back = (F.col("why") == STALLED) & (F.col("reached") >= F.col("end"))
     return offences(
-        with_late_commit(behind, events, late_requests, back_to="committed", seen_ns="time_ns"),
-        kind=F.when(is_late, "late").otherwise(F.col("why")),
+        with_unanswered_commit(behind, events, back_to="committed"),
+        kind=F.when(went_back & F.col("is_late"), "late")
+        .when(went_back & F.col("is_unanswered"), "unanswered")
+        .otherwise(F.col("why")),
         offset="committed",
         detail=columns("group", "end", "still_s", "bound_s", "members", "strangers", "state"),
     )

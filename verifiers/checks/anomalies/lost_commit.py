@@ -7,6 +7,7 @@ from verifiers.checks.checker import Severity, checker, offences
 from verifiers.checks.details import columns
 from verifiers.facts.history.consumption import acknowledged, fetched, with_copy_destroyed
 from verifiers.facts.history.late_commits import with_late_commit
+from verifiers.facts.history.unanswered_commits import with_unanswered_commit
 
 
 @checker(
@@ -23,7 +24,8 @@ def lost_commit(
     One row per response that is behind the last commit acknowledged before its request. The offset
     is the committed one, and `fetched` is the returned one (absent if the coordinator had none).
     The kind is "late" if a held OffsetCommit request may have overwritten the commit,
-    "partly-destroyed" if a fault destroyed a copy of it in between, otherwise "in-sync".
+    "partly-destroyed" if a fault destroyed a copy of it in between, "unanswered" if a
+    request that the member had abandoned may have overwritten it, otherwise "in-sync".
 
     Source: KAFKA-5600 and KAFKA-20634, in which a new coordinator returned older commits.
     """
@@ -42,10 +44,12 @@ def lost_commit(
     )
     gone = earlier.where(F.coalesce(F.col("fetched"), F.lit(-1)) < F.col("offset"))
     gone = with_late_commit(gone, events, late_requests, back_to="fetched", seen_ns="time_ns")
+    gone = with_unanswered_commit(gone, events, back_to="fetched")
     return offences(
         with_copy_destroyed(gone, taken_commits, "time_ns"),
         kind=F.when(F.col("is_late"), "late")
         .when(F.col("destroyed"), "partly-destroyed")
+        .when(F.col("is_unanswered"), "unanswered")
         .otherwise("in-sync"),
         detail=columns("group", "fetched", "committed_by", "committed_ns"),
     )
