@@ -14,7 +14,7 @@ from harness.core.pattern import fitting
 from harness.core.scenario import Scenario, Step
 from harness.core.schedule import Mix
 from harness.core.version import numbers
-from harness.core.workload import Grouped, Transacting
+from harness.core.workload import Grouped, transactional_ids_of
 
 _ROLES: dict[type, tuple[Role, ...]] = {
     targets.LeaderOf: ("leader", "replica"),
@@ -110,7 +110,7 @@ def _triggers_of(scenario: Scenario) -> frozenset[Trigger]:
     triggers: set[Trigger] = {"time", "restart"}
     if any(client.role == "producer" for client in workload.clients(scenario.contract)):
         triggers.add("writes")
-    if isinstance(workload, Transacting):
+    if transactional_ids_of(workload):
         triggers.add("transactions")
     # A share group commits no offsets.
     if isinstance(workload, Grouped) and hasattr(workload, "commits"):

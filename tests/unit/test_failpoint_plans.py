@@ -75,6 +75,7 @@ def test_the_seed_chooses_only_points_that_the_workload_reaches():
 
     assert points_of("crash_at", scenario="up") == idle
     assert points_of("crash_at") == idle | writes
+    assert points_of("crash_at", workload_name="share_group") == idle | writes
     assert points_of("crash_at", workload_name="transactional") - idle - writes == {
         "after_prepare_commit", "between_markers",
     }  # fmt: skip
