@@ -110,6 +110,11 @@ class FaultTraits:
         is_partial = self.hits_requests or (self.hits_code and not self.stops_process)
         return self.takes_roles and not (is_slow or is_partial or self.clock_shift_s)
 
+    @property
+    def deposes_silently(self) -> bool:
+        """Whether a victim can lose its roles while its process and connections survive."""
+        return self.causes_elections and self.ends_lead_by == "session end"
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class TargetTraits:

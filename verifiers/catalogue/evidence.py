@@ -74,7 +74,7 @@ class RunEvidence:
         return at_ns is not None and any(
             fault.decided_ns <= at_ns <= fault.end_ns + _STEP_DOWN_NS
             for fault in self.run.journal
-            if fault.traits.causes_elections and not fault.traits.stops_process
+            if fault.traits.deposes_silently
         )
 
     def delivered_late(self, api: str, process: int | None) -> bool:

@@ -37,7 +37,7 @@ CLIENTS = (
             by="a late request",
         ),
         undecided(
-            "An earlier InitProducerId request from the same process timed out. If the broker "
+            "The same process had given up on an earlier InitProducerId request. If the broker "
             "handled it late, it fenced the retry.",
             "own",
             source="KIP-98, fencing of zombies",

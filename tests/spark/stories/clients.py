@@ -233,6 +233,30 @@ STORIES = (
             ("fenced", {"copy_taken_ns": 3 * S}),
         )
     ),
+    *(
+        Story(
+            title=f"a producer whose InitProducerId took {took_s} s, {case} a stall, is {kind}",
+            why="a broker that returns still handles a request that the client has sent elsewhere",
+            ops=[
+                event(1, "init", detail=took_s, time_ns=20 * S),
+                fatal(1, "_FENCED: Local: fenced", time_ns=40 * S),
+            ],
+            timeline={"clients": [
+                ended(1, 0, timeout_s=60.0)
+                | {"stall_begins_ns": [from_s * S], "stall_ends_ns": [to_s * S]},
+            ]},
+            finds=[
+                row("client-gave-up", kind, topic=None, partition=None, process=1, at_s=40,
+                    error="_FENCED", words="_FENCED: Local: fenced"),
+            ],
+        )
+        for took_s, case, from_s, to_s, kind in (
+            ("5.5", "during", 16, 30, "own"),
+            ("0.6", "during", 16, 30, "fenced"),
+            ("5.5", "before", 21, 30, "fenced"),
+            ("5.5", "after", 2, 14, "fenced"),
+        )
+    ),
     Story(
         title="who aborts what its coordinator has not heard of is refused; a commit is in doubt",
         why="librdkafka issue 4849: an abort that overtakes AddPartitionsToTxn",

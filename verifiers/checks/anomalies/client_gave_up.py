@@ -19,6 +19,7 @@ REFUSED = (
 """Groups of fatal errors, by their names in `confluent_kafka.KafkaError`."""
 
 _SHIFTS = ("shift_begins_ns", "shift_ends_ns", "shifts_ns")
+_STALLS = ("stall_begins_ns", "stall_ends_ns")
 _CRASHES = (-4, -6, -7, -8, -11)
 """SIGILL, SIGABRT, SIGBUS, SIGFPE and SIGSEGV: signals that the process itself causes."""
 
@@ -53,7 +54,7 @@ def client_gave_up(fatals: DataFrame, clients: DataFrame, late_requests: DataFra
     Source: librdkafka, INTRODUCTION.md, fatal errors; KIP-98.
     """
     client_facts = clients.select(
-        "process", "txn_timeout_s", "copy_taken_ns", "all_taken_ns", *_SHIFTS
+        "process", "txn_timeout_s", "copy_taken_ns", "all_taken_ns", *_SHIFTS, *_STALLS
     )
     failures = fatals.join(F.broadcast(client_facts), "process", "left")
     held = late_requests.groupBy("process").agg(
@@ -100,6 +101,16 @@ def _may_end_transaction(request: Column) -> Column:
     )
 
 
+def _may_be_stranded(init: Column) -> Column:
+    return F.exists(
+        F.arrays_zip(*_STALLS),
+        lambda stall: (
+            (stall["stall_begins_ns"] <= init["to_ns"])
+            & (init["from_ns"] <= stall["stall_ends_ns"])
+        ),
+    )
+
+
 def _clock_skew_ns() -> Column:
     """Return how much older shifted clocks can have made the failed transaction appear."""
 
@@ -124,7 +135,7 @@ def _kind() -> Column:
         .when(~error.isin(*FENCED), "fatal")
         .when(F.coalesce(is_late, F.lit(False)), "timed-out")
         .when(F.exists("held", _may_fence), "late")
-        .when(F.col("is_doubtful"), "own")
+        .when(F.col("is_doubtful") | F.exists("slow_inits", _may_be_stranded), "own")
         # A short transaction timeout also shortens socket.timeout.ms, which triggers a retry.
         .when(F.col("longest_init_s") > F.col("txn_timeout_s"), "own")
         .when(F.col("time_ns") >= F.col("all_taken_ns"), "destroyed")

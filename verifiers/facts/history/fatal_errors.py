@@ -13,6 +13,8 @@ from verifiers.facts.history.shared import shared_frame
 
 REPEATED_AFTER_S = 10.0
 """librdkafka retries after `socket.timeout.ms`, so a slower request may have run twice."""
+_FAILOVER_S = 2.0
+"""It also retries if the coordinator moves, which takes at least this long for a silent broker."""
 
 
 @shared_frame("fatals")
@@ -26,6 +28,7 @@ def fatals(events: DataFrame, txns: DataFrame) -> DataFrame:
             the client rejects the commit and aborts instead.
         is_doubtful: an earlier InitProducerId request of this process ran at an unknown time.
         longest_init_s: the duration of this process's slowest InitProducerId request, or null.
+        slow_inits: the `from_ns` and `to_ns` of those that may have spanned a failover.
         init_begun_ns: when its last successful InitProducerId request began, or null.
         previous_ns: when the transaction before the current one began, or null.
     """
@@ -41,6 +44,9 @@ def fatals(events: DataFrame, txns: DataFrame) -> DataFrame:
     known = known.withColumn("longest_init_s", F.max(init_s).over(before))
     init_begun_ns = F.col("time_ns") - (init_s * 1e9).cast("long")
     known = known.withColumn("init_begun_ns", F.max(init_begun_ns).over(before))
+    span = F.struct(init_begun_ns.alias("from_ns"), F.col("time_ns").alias("to_ns"))
+    slow_inits = F.collect_list(F.when(init_s >= _FAILOVER_S, span)).over(before)
+    known = known.withColumn("slow_inits", slow_inits)
     begun = txns.select(
         *("process", F.col("txn").alias("op"), F.col("invoke_ns").alias("begun_ns")),
         (F.col("committing") & (F.col("type") != "fail")).alias("committing"),
@@ -51,7 +57,7 @@ def fatals(events: DataFrame, txns: DataFrame) -> DataFrame:
         .join(begun, ["process", "op"], "left")
         .select(
             *("process", "time_ns", "committing", "is_doubtful", "longest_init_s"),
-            *("init_begun_ns", "previous_ns"),
+            *("slow_inits", "init_begun_ns", "previous_ns"),
             error_in(F.col("detail")).alias("error"),
             F.col("detail").alias("words"),
             (F.col("time_ns") - F.col("begun_ns")).alias("open_ns"),

@@ -17,7 +17,7 @@ from harness.core.version import numbers
 from verifiers.facts.replicas.copied import Replica, epoch_starts
 from verifiers.facts.timeline.elections import read_elections
 from verifiers.facts.timeline.explanations import clients_of, explanations
-from verifiers.facts.timeline.late_requests import late_requests
+from verifiers.facts.timeline.late_requests import late_requests, stalls
 from verifiers.facts.timeline.metrics import reaction_times
 from verifiers.facts.timeline.partition_states import Timeline, read_timeline, write_states
 from verifiers.facts.timeline.processes import read_processes
@@ -128,11 +128,13 @@ SCHEMAS = {
     ),
     # One row per client, as in `ClientRecord`. `copy_taken_ns` and `all_taken_ns` are when faults
     # first truncated one replica, and all replicas, of the transaction log. The arrays are the
-    # intervals in which a node's clock was shifted, and by how much either way.
+    # intervals in which a node's clock was shifted, and by how much either way; then those in which
+    # a broker was silent.
     "clients": struct(
         process=INT, role=TEXT, txn_timeout_s=DOUBLE, exit_code=INT, asked_to_stop=BOOL,
         killed=BOOL, ended_ns=LONG, copy_taken_ns=LONG, all_taken_ns=LONG,
         shift_begins_ns=ArrayType(LONG), shift_ends_ns=ArrayType(LONG), shifts_ns=ArrayType(LONG),
+        stall_begins_ns=ArrayType(LONG), stall_ends_ns=ArrayType(LONG),
     ),
 }  # fmt: skip
 
@@ -234,7 +236,9 @@ def _rows(
             for begin, end in spans
         ],
         "group_ends": list(_group_ends(run.group)) if run.group else [],
-        "clients": [asdict(client) | _shifts(timeline) for client in read_clients(run.path)],
+        "clients": [
+            asdict(client) | _shifts(timeline) | stalls(faults) for client in read_clients(run.path)
+        ],
         "explanations": list(explanations(faults, processes)),
         "late_requests": list(late_requests(faults, processes)),
         **_rows_of_cluster(timeline, run),

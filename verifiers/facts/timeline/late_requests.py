@@ -44,3 +44,20 @@ def late_requests(
                         "delivered_ns": hit.at_ns,
                         "answered_ns": hit.details.get("answered_ns", FOR_EVER_NS),
                     }
+
+
+def stalls(faults: Sequence[RecordedFault]) -> dict[str, list[int]]:
+    """Return the intervals in which a request may have been stranded, as columns of `clients`.
+
+    A client gives up on a silent broker, but the broker receives the request once it is back.
+    """
+    silencing = [
+        fault
+        for fault in faults
+        if fault.traits.deposes_silently
+        or (fault.traits.cuts_clients and not fault.traits.hits_requests)
+    ]
+    return {
+        "stall_begins_ns": [fault.decided_ns for fault in silencing],
+        "stall_ends_ns": [fault.end_ns for fault in silencing],
+    }
