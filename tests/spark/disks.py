@@ -32,7 +32,9 @@ Disks = Mapping[tuple[int, int], Disk]
 def whole(high: int, *, partition: int = 0) -> Disk:
     """Return a replica that holds so many records."""
     values = [value_of(90 + partition, n) for n in range(high)]
-    return Disk(content=v2(0, values) if high else b"")
+    # The batch builder drops the records that exceed 4 MiB.
+    batches = (v2(first, values[first : first + 50_000]) for first in range(0, high, 50_000))
+    return Disk(content=b"".join(batches))
 
 
 def alike(disk: Disk, *, partition: int = 0) -> dict[tuple[int, int], Disk]:
