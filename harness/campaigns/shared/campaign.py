@@ -379,12 +379,14 @@ class _Runs(Generic[R, S]):
                     pause(backoff_s, self._session.stop)
                     self._budget.runs_s[-1] += backoff_s
                 continue
-            self._budget.startups_s.append(salvage_info(outcome.meta())[0].startup_s)
+            meta = outcome.meta()
+            info, _ = salvage_info(meta)
+            self._budget.startups_s.append(info.startup_s)
             executed = {
                 "settings": cell.settings,
                 "run": outcome.name,
                 "seconds": round(job.seconds, 1),
-                "stopped": outcome.meta().get("stopped", False),
+                "stopped": meta.get("stopped", False),
             }
             self._executed_journal.append(executed, sync=True)
             self._verify(cell, executed)
