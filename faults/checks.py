@@ -176,6 +176,22 @@ def swallowed(cluster: Links) -> int:
         return 0
 
 
+def dropped_and_probed(
+    cluster: Links, pairs: Sequence[tuple[Broker, Broker]], *, probe_s: float, count_probes: bool
+) -> tuple[int, dict[tuple[int, int], Answer]]:
+    """Return the packets that the lease's rules dropped, and a probe of each link both ways.
+
+    The count covers only the cluster's own traffic, unless `count_probes` is set for idle links.
+    """
+    dropped = 0 if count_probes else swallowed(cluster)
+    probes = cluster.probe(_both_ways(pairs), timeout_s=probe_s)
+    return cluster.dropped_packets() if count_probes else dropped, probes
+
+
+def _both_ways(pairs: Sequence[tuple[Broker, Broker]]) -> list[tuple[Broker, Broker]]:
+    return [*pairs, *((second, first) for first, second in pairs)]
+
+
 def mended(cluster: Links, pairs: Sequence[tuple[Broker, Broker]], *, probe_s: float) -> Evidence:
     """Remove the lease's rules, and check that every link carries packets both ways again.
 
@@ -183,11 +199,10 @@ def mended(cluster: Links, pairs: Sequence[tuple[Broker, Broker]], *, probe_s: f
     """
     dropped = cluster.dropped_packets()
     cluster.mend()
-    both_ways = [*pairs, *((second, first) for first, second in pairs)]
     probes: dict[tuple[int, int], Answer] = {}
 
     def all_links_carry() -> bool:
-        probes.update(cluster.probe(both_ways, timeout_s=probe_s))
+        probes.update(cluster.probe(_both_ways(pairs), timeout_s=probe_s))
         return Answer.UNREACHABLE not in probes.values()
 
     try:

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import ClassVar
 
-from faults.checks import by_link, mended, swallowed
+from faults.checks import by_link, dropped_and_probed, mended
 from harness.core.cluster import Answer, Broker, Direction, Links, Listener
 from harness.core.errors import UsageError
 from harness.core.fault import Evidence, FaultTraits, fault
@@ -70,12 +70,12 @@ class Link:
         cluster.cut(
             [pair], listener=self.listener, direction=self.direction, longer_than=self.min_bytes
         )
-        counts_probes = self.quiet and not self.min_bytes and self.listener != "controller"
-        dropped = 0 if counts_probes else swallowed(cluster)
-        probe_s = _PASSING_PROBE_S if self.min_bytes else _PROBE_S
-        probes = cluster.probe([pair, pair[::-1]], timeout_s=probe_s)
-        if counts_probes:
-            dropped = cluster.dropped_packets()
+        dropped, probes = dropped_and_probed(
+            cluster,
+            [pair],
+            probe_s=_PASSING_PROBE_S if self.min_bytes else _PROBE_S,
+            count_probes=self.quiet and not self.min_bytes and self.listener != "controller",
+        )
         unreachable = [link for link, answer in probes.items() if answer is Answer.UNREACHABLE]
         if self.min_bytes:
             as_cut = not unreachable

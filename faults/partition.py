@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from itertools import combinations, product
 from typing import Any, ClassVar
 
-from faults.checks import by_link, mended, swallowed
+from faults.checks import by_link, dropped_and_probed, mended
 from faults.partition_shapes import MIN_BROKERS, Pairs, Shape, shaped_pairs
 from harness.core.cluster import (
     FIRST_CONTROLLER,
@@ -42,7 +42,8 @@ class Partition:
             and all traffic of an extra controller, and `replication` drops neither.
         groups: the node ids on each side, written `groups=1+2/3+4+5`; a node in no group keeps its
             links. By default the victims are separated from all other nodes.
-        quiet: the links may be idle, so dropped probes are enough to confirm the fault.
+        quiet: the links may be idle, so dropped probes are enough to confirm the fault. It has no
+            effect with `listener=controller`, which does not drop probes.
         shape: instead of `groups`. `majority` puts the victim in the largest minority of the
             brokers, away from all other nodes. `bridge` splits the brokers in two, and one broker,
             not the victim, still reaches both halves. In a `ring` of 4 or more, each broker reaches
@@ -93,11 +94,10 @@ class Partition:
     def inject(self, cluster: Links, victims: Sequence[Broker]) -> Evidence:
         pairs = self._pairs(cluster, victims)
         cluster.cut(pairs, listener=self.listener)
-        # On idle links only the probes below are dropped.
-        dropped = 0 if self.quiet else swallowed(cluster)
-        probes = self._probe(cluster, pairs)
-        if self.quiet:
-            dropped = cluster.dropped_packets()
+        count_probes = self.quiet and self.listener != "controller"
+        dropped, probes = dropped_and_probed(
+            cluster, pairs, probe_s=_PROBE_S, count_probes=count_probes
+        )
         blocked = self.listener == "controller" or set(probes.values()) == {Answer.UNREACHABLE}
         details: dict[str, Any] = {"dropped_packets": dropped, "probes": by_link(probes)}
         if others := self._also_affected(pairs, victims):
@@ -139,8 +139,3 @@ class Partition:
             raise UsageError(reason)
         sides = [[nodes[node] for node in group] for group in self.groups]
         return [pair for left, right in combinations(sides, 2) for pair in product(left, right)]
-
-    @staticmethod
-    def _probe(cluster: Links, pairs: Pairs) -> dict[tuple[int, int], Answer]:
-        both_ways = [*pairs, *((second, first) for first, second in pairs)]
-        return cluster.probe(both_ways, timeout_s=_PROBE_S)

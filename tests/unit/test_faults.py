@@ -220,6 +220,9 @@ def test_a_quiet_fetch_stall_must_drop_packets_before_it_is_healed(is_idle_at_he
         (Link(), False),
         (Link(quiet=True, min_bytes=200), False),
         (Link(quiet=True, listener="controller"), False),
+        (Partition(quiet=True), True),
+        (Partition(), False),
+        (Partition(quiet=True, listener="controller"), False),
     ],
 )
 def test_dropped_probes_confirm_only_a_quiet_link(fault, is_confirmed):
