@@ -8,13 +8,13 @@ from dataclasses import dataclass, field, replace
 from random import Random
 from typing import Any, ClassVar
 
-from faults.checks import restarted
+from faults.checks import answers, restarted
 from faults.failpoints.armed import Armed, armed_in, forget
 from faults.failpoints.catalog import built_in_failpoint
 from faults.failpoints.choice import reach_of
 from faults.failpoints.definition import Failpoint, parse_failpoint
 from faults.targets import CoordinatorOf, TransactionCoordinatorOf
-from harness.core.cluster import Broker, Cluster, ClusterSpec
+from harness.core.cluster import Answer, Broker, Cluster, ClusterSpec
 from harness.core.errors import UsageError, WaitTimeout
 from harness.core.evidence import EvidenceLabel, EvidenceLabels
 from harness.core.fault import Evidence, Target
@@ -27,7 +27,8 @@ _DEFAULT_POINT = "high_watermark_checkpoint"
 """For a fault that is injected without a plan: it needs neither load nor a role."""
 _HIT_S = 10.0
 """Twice the default interval of high-watermark checkpoints and of automatic offset commits."""
-_HIT_AFTER_RESTART_S = 25.0
+_START_S = 60.0
+"""On a busy machine, a JVM needs over half a minute to reach log recovery."""
 _NOT_INTERNAL = "(?!__).*"
 _NEEDS = {
     "time": "",
@@ -86,6 +87,10 @@ class FailpointFault(ABC):
     @property
     def restarts_first(self) -> bool:
         return self.point is not None and self.failpoint.reached_by == "restart"
+
+    @property
+    def extra_lease_s(self) -> float:
+        return _START_S if self.restarts_first else 0.0
 
     @property
     def extra_targets(self) -> tuple[Target, ...]:
@@ -150,8 +155,8 @@ class FailpointFault(ABC):
         if point.reached_by != "event":
             with suppress(WaitTimeout):
                 wait_until(
-                    lambda: self.hits(cluster, victims) or armed.rule_errors,
-                    timeout_s=_HIT_AFTER_RESTART_S if self.restarts_first else _HIT_S,
+                    lambda: self._is_hit_or_missed(cluster, victims),
+                    timeout_s=_START_S if self.restarts_first else _HIT_S,
                     what=f"a hit of the failpoint {point.name}",
                     interval_s=0.05,
                 )
@@ -160,6 +165,13 @@ class FailpointFault(ABC):
         return Evidence(
             "inject", observed=True, details=details | (hit_details(hits) if hits else {})
         )
+
+    def _is_hit_or_missed(self, cluster: Cluster, victims: Sequence[Broker]) -> bool:
+        # A broker that responds has finished its startup, and will not reach the point any more.
+        has_started = self.restarts_first and (
+            set(answers(cluster, victims).values()) == {Answer.ANSWERED}
+        )
+        return bool(self.hits(cluster, victims) or armed_in(cluster).rule_errors or has_started)
 
     @abstractmethod
     def heal(self, cluster: Cluster, victims: Sequence[Broker]) -> Evidence: ...

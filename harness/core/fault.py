@@ -161,6 +161,7 @@ class Fault(Protocol):
     - `resolve_step(step: Step, random: Random, scenario: Scenario) -> Step`, in place of `resolve`
       if the parameters and the target depend on each other;
     - `extra_targets`, which a mix adds to its default targets if the workload has them;
+    - `extra_lease_s`, the seconds added to its lease because `inject` may wait that long;
     - `prepare(cluster: Cluster) -> None`, which a scenario calls before its clients start, under a
       lease that outlasts the run. It must be idempotent, and `inject` must work without it;
     - `hits(cluster: Cluster, victims) -> Sequence[Hit]`, which returns the hits so far, for the

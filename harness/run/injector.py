@@ -118,10 +118,11 @@ class Injector:
         if reason := unmet_requirement(header.fault, self.cluster.spec):
             self.refuse(header, UsageError(reason))
             return None
+        extra_s = _DENSE_WAIT_S if header.dense else getattr(header.fault, "extra_lease_s", 0.0)
         lease = Lease(
             fault_id=header.fault_id,
             hold_s=header.hold_s,
-            limit_s=header.hold_s + self.lease_margin_s + (_DENSE_WAIT_S if header.dense else 0),
+            limit_s=header.hold_s + self.lease_margin_s + extra_s,
         )
         cluster = self.cluster.leased(lease)
         ids = [broker.node_id for broker in victims]

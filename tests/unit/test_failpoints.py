@@ -12,7 +12,7 @@ from faults.crash_at import CrashAt
 from faults.io_error_at import IoErrorAt
 from faults.pause_at import PauseAt
 from faults.targets import BrokerOfId
-from harness.core.cluster import Broker, ClusterSpec, Lease, NodeLayout
+from harness.core.cluster import Answer, Broker, ClusterSpec, Lease, NodeLayout
 from harness.core.fault import fault_traits
 from harness.core.run_dir import Journal
 from harness.core.scenario import Step
@@ -105,6 +105,47 @@ def test_a_hit_with_its_effect_is_confirmed_and_the_broker_runs_again(kind, poin
     assert hit["what"].endswith(f" at {point} on orders-0")
     assert evidence.details.get("ended", []) == [1] * cluster.exits.get(1, []).count(137)
     assert cluster.processes[1] is not None
+
+
+def test_a_slow_start_reaches_log_recovery_within_the_lease(tmp_path, instant_time):
+    start_s = instant_time[0]
+
+    class SlowStart(Brokers):
+        def _answer(self, source, target):
+            return super()._answer(source, target) if self.has_started else Answer.REFUSED
+
+        @property
+        def has_started(self):
+            return instant_time[0] - start_s >= 45
+
+        def _failpoint_hit(self, broker, *, name):
+            response = super()._failpoint_hit(broker, name=name)
+            return response if self.has_started else {**response, "hit": None}
+
+    journal = Journal(tmp_path / "faults.jsonl")
+    injector = Injector(cluster=SlowStart(), journal=journal, executor=Inline())
+    step = Step(at_s=0, fault=PauseAt("log_recovery"), target=BrokerOfId(1), hold_s=5)
+
+    Nemesis(injector=injector, seed=1, max_at_once=1, has_full_isr=lambda: True).run(
+        [step], threading.Event()
+    )
+    journal.close()
+
+    decided, injected, healed = map(
+        json.loads, (tmp_path / "faults.jsonl").read_text().splitlines()
+    )
+    assert injected["evidence"]["details"]["hit_count"] == 1
+    assert healed["evidence"]["observed"]
+    assert instant_time[0] - start_s < decided["lease_s"]
+
+
+def test_the_wait_for_log_recovery_ends_when_the_broker_has_started(instant_time):
+    start_s = instant_time[0]
+
+    evidence = healed(CrashAt("log_recovery"), Brokers(reaching=()))
+
+    assert not evidence.observed
+    assert instant_time[0] - start_s < 1
 
 
 @pytest.mark.parametrize("kind", KINDS)
