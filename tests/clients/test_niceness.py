@@ -39,4 +39,4 @@ def test_producers_under_load_lower_priority(
         # It says its library once it has set itself up.
         wait_until(client.progress, timeout_s=120, what="a client's first line")
 
-        assert os.getpriority(os.PRIO_PROCESS, client.process.pid) == own + niceness
+        assert os.getpriority(os.PRIO_PROCESS, client.process.pid) == min(own + niceness, 19)
