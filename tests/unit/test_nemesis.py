@@ -22,7 +22,7 @@ from faults.targets import AllBrokers, BrokerOfId, LeaderAndFollower, LeaderOf, 
 from harness.core.cluster import Broker, Cluster, Lease
 from harness.core.errors import ClusterBroken, HealFailed
 from harness.core.event import Awaited, Event
-from harness.core.fault import Evidence
+from harness.core.fault import Evidence, FaultTraits
 from harness.core.run_dir import Journal
 from harness.core.scenario import After, Step
 from harness.run.injector import Injector
@@ -210,6 +210,21 @@ def test_one_fault_at_a_time_means_the_second_waits(run: Run, second_at_s: float
     steps = [_step(Recorded("a", events), 1, 10), _step(Recorded("b", events), second_at_s, 2)]
 
     run(FakeCluster(), steps, threading.Event())
+
+    assert events == ["+a", "-a", "+b", "-b"]
+
+
+def test_dense_faults_do_not_overlap_each_other(run: Run) -> None:
+    class Dense(Recorded):
+        traits = FaultTraits(hits_requests=True)
+
+    events: list[str] = []
+    steps = [
+        Step(at_s=at_s, fault=Dense(name, events), target=BrokerOfId(1), hold_s=10, dense=True)
+        for at_s, name in ((1, "a"), (3, "b"))
+    ]
+
+    run(FakeCluster(), steps, lane="dense")
 
     assert events == ["+a", "-a", "+b", "-b"]
 
