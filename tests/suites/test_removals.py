@@ -6,6 +6,7 @@ import shutil
 import pytest
 
 from harness.core.verdict import Verdict
+from verifiers.catalogue.tiered_defects import TIERED_DEFECTS
 from verifiers.verdict.job import verify
 
 pytestmark = [pytest.mark.docker, pytest.mark.nightly]
@@ -57,12 +58,9 @@ def test_kills_and_partitions_break_nothing(run_scenario, name, fields):
 
 
 def assert_only_known_tiered_findings(verdict):
-    """Accept findings 20 and 23, and errors of a deposed leader whose remote segments are gone."""
-    known = {
-        each["anomaly"]
-        for each in verdict["known_defects"]
-        if each["id"] in ("finding-20", "finding-23")
-    }
+    """Accept the tiered findings, and errors of a deposed leader whose remote segments are gone."""
+    ids = {defect.id for defect in TIERED_DEFECTS}
+    known = {each["anomaly"] for each in verdict["known_defects"] if each["id"] in ids}
     accepted = {("undecided-anomaly", "unexplained-answer")}
     accepted |= {("forbidden-anomaly", anomaly) for anomaly in known}
     reasons = {(each["code"], each["anomaly"]) for each in verdict["reason_details"]}

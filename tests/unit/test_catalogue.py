@@ -170,6 +170,14 @@ ADVANCED = "partition=orders-1, dir=/data] Incremented log start offset to 5\n"
 BELOW_START = "id:orders-1] About to delete a segment due to log-start-offset 3 breach\n"
 NEW_START = "\norders-1] Incremented log start offset to 5 due to segment deletion"
 ABORTED = {"lost-write": finding("aborted", EXAMPLE)}
+UPLOAD_DURING_PASS = Case(
+    "unjustified-deletion(leader)",
+    detail={"log_start": "5", "later_bytes": "500"},
+    logged=f"[2026-01-01 10:00:06,813] {COPIED.format(5)}"
+    "[2026-01-01 10:00:06,819] [partition=id:orders-1] About to delete remote log segment x due to "
+    f"retention size 666 breach. Log size after deletion will be 830.\n{NEW_START.strip()}\n"
+    "[UnifiedLog partition=orders-1] Deleting segment LogSegment(baseOffset=5, size=400)",
+)
 
 CASES = [
     ("finding-1", Case("lost-write(last-known)", loss=(LossCode.LAST_KNOWN_LEADER, 1)),
@@ -248,6 +256,16 @@ CASES = [
           logged=BELOW_START + DELETED.format("size") + NEW_START),
      [{"detail": {"log_start": "9"}}, {"logged": DELETED.format("size") + NEW_START},
       {"logged": BELOW_START + DELETED.format("time") + NEW_START}]),
+    ("finding-25", UPLOAD_DURING_PASS,
+     [{"logged": UPLOAD_DURING_PASS.logged.replace(",813", ",113")},
+      {"logged": UPLOAD_DURING_PASS.logged.replace("size=400", "size=200")},
+      {"logged": UPLOAD_DURING_PASS.logged.replace("baseOffset=5", "baseOffset=9")},
+      {"detail": {"log_start": "9", "later_bytes": "500"}}, {"detail": {"log_start": "5"}}]),
+    ("finding-25",
+     Case("wrong-offset-reset(earliest)", offset=5, logged=UPLOAD_DURING_PASS.logged,
+          others={"unjustified-deletion":
+                  finding("leader", replace(EXAMPLE, detail=UPLOAD_DURING_PASS.detail))}),
+     [{"offset": 9}, {"others": {}}, {"logged": ""}, {"anomaly": "wrong-offset-reset(in-range)"}]),
     ("KIP-101",
      Case("lost-write(explained)", kafka="0.10.2.2", logged="Truncating log orders-1 to offset 5",
           loss=(LossCode.LEADER_CHANGE, 1)),

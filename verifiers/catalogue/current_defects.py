@@ -1,4 +1,4 @@
-"""The numbered findings of docs/findings.md."""
+"""The numbered findings of docs/findings.md, except those of tiered storage."""
 
 import re
 from dataclasses import replace
@@ -176,26 +176,6 @@ def _fenced_after_own_timeout(evidence: RunEvidence, example: ViolationExample) 
     )
 
 
-def _uploads_were_counted_twice(evidence: RunEvidence, example: ViolationExample) -> bool:
-    """Size retention deleted remote segments of a partition that has a segment uploaded twice."""
-    uploads = evidence.logged_about(".log to remote storage with segment-id", example)
-    segments = [name for line in uploads for name in re.findall(r"Copied (\d+)\.log", line)]
-    deletions = evidence.logged_about("About to delete remote log segment", example)
-    by_size = any("due to retention size" in line for line in deletions)
-    return by_size and len(set(segments)) < len(segments)
-
-
-def _deleted_segments_were_counted(evidence: RunEvidence, example: ViolationExample) -> bool:
-    """The pass that advanced to this log start deleted by log start offset, and then by size."""
-    lines = "\n".join(evidence.logged_about(" due to ", example))
-    start = re.escape(example.detail.get("log_start", "?"))
-    one_pass = (
-        r"due to log-start-offset \d+ breach.*\n(?:.*due to retention size.*\n)+"
-        rf".*Incremented log start offset to {start} due to segment deletion"
-    )
-    return re.search(one_pass, lines) is not None
-
-
 CURRENT_DEFECTS = (
     Defect(
         id="finding-1",
@@ -362,15 +342,6 @@ CURRENT_DEFECTS = (
         signs=dict.fromkeys(("client-gave-up", "unexplained-answer"), _conversion_failed),
     ),
     Defect(
-        id="finding-20",
-        finding=20,
-        title="Segments that two leaders uploaded count twice towards retention.bytes",
-        versions=Versions(since="3.6"),
-        advice="With tiered storage, leave room in retention.bytes for duplicate segments, or "
-        "limit the topic by time only.",
-        signs={"unjustified-deletion(leader)": _uploads_were_counted_twice},
-    ),
-    Defect(
         id="finding-21",
         finding=21,
         title="A full disk fails sends with an error that is not retried",
@@ -383,14 +354,6 @@ CURRENT_DEFECTS = (
         versions=Versions(since="2.5"),
         advice=f"{_NEW_PRODUCER} if all of its records in a partition can be deleted.",
         signs={"client-gave-up(sequence)": _only_marker_was_left},
-    ),
-    Defect(
-        id="finding-23",
-        finding=23,
-        title="Remote segments below the log start offset count towards retention.bytes",
-        versions=Versions(since="3.6"),
-        advice="Do not use DeleteRecords on a tiered topic that is near its retention.bytes.",
-        signs={"unjustified-deletion(leader)": _deleted_segments_were_counted},
     ),
     Defect(
         id="librdkafka-3437",

@@ -6,10 +6,13 @@ from verifiers.catalogue.current_defects import CURRENT_DEFECTS
 from verifiers.catalogue.defect import Defect
 from verifiers.catalogue.evidence import RunEvidence
 from verifiers.catalogue.fixed_defects import FIXED_DEFECTS
+from verifiers.catalogue.tiered_defects import TIERED_DEFECTS
 from verifiers.run_folder.folder import RunInput
 from verifiers.run_folder.result import DefectMatch, Report, ViolationExample
 
-DEFECTS: Mapping[str, Defect] = {each.id: each for each in (*CURRENT_DEFECTS, *FIXED_DEFECTS)}
+DEFECTS: Mapping[str, Defect] = {
+    each.id: each for each in (*CURRENT_DEFECTS, *TIERED_DEFECTS, *FIXED_DEFECTS)
+}
 
 
 def match_defects(report: Report, run: RunInput) -> tuple[DefectMatch, ...]:
