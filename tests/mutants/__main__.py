@@ -1,10 +1,8 @@
-"""Break dangerous lines one at a time, and demand that the quick tests notice each.
+"""Break critical lines one at a time, and check that the tests detect each change.
 
-Run as a program: `python -m tests.mutants [--only WORDS] [--jobs 2]`. `mutants.toml` names the
-file, what the line says, what it is to say instead, and the tests that must fail then: those of
-`make quick`, and of them only the related ones. A copy of the tree is broken, never the tree. It
-ends with 1 if a mutant survives, and with 2 if one cannot be tried: its line is gone, or its tests
-fail without it or do not end.
+Usage: `python -m tests.mutants [--only WORDS] [--jobs 2]`. `mutants.toml` lists the changes and the
+tests that must fail. They are applied to a copy of the tree. The exit code is 1 if a mutant
+survives, and 2 if one cannot be tried: its line is gone, or its tests time out or fail without it.
 """
 
 import argparse
@@ -24,6 +22,10 @@ from pathlib import Path
 ROOT = Path(__file__).parents[2]
 MUTANTS = Path(__file__).with_name("mutants.toml")
 LIMIT_S = 600
+"""For the tests of one mutant."""
+_BASELINE_LIMIT_S = 3600
+"""For the tests of all mutants on the unchanged tree."""
+_STORY_TEST = "tests/spark/test_stories.py::test_a_story_is_judged_as_it_says"
 _FAILED = 1
 """How pytest ends if tests failed."""
 
@@ -38,13 +40,20 @@ class Mutant:
         before: the text, which must stand there once.
         after: what is put in its place.
         tests: what must fail, as arguments for pytest.
+        stories: the titles of checker cases that must fail. Verifying all cases takes minutes.
     """
 
     what: str
     file: str
     before: str
     after: str
-    tests: tuple[str, ...]
+    tests: Sequence[str] = ()
+    stories: Sequence[str] = ()
+
+    @property
+    def pytest_arguments(self) -> list[str]:
+        cases = [f"{_STORY_TEST}[{title.replace(' ', '-')}]" for title in self.stories]
+        return [*self.tests, *cases]
 
     def reason_not_to_try(self, tree: Path) -> str | None:
         """Return why it cannot be tried in a tree, or None."""
@@ -76,7 +85,7 @@ def read_mutants() -> list[Mutant]:
         TypeError: an entry lacks a field, or has one that is none.
     """
     document = tomllib.loads(MUTANTS.read_text())
-    return [Mutant(**{**entry, "tests": tuple(entry["tests"])}) for entry in document["mutant"]]
+    return [Mutant(**entry) for entry in document["mutant"]]
 
 
 def copy_tree(target: Path) -> Path:
@@ -92,7 +101,9 @@ def copy_tree(target: Path) -> Path:
     return target
 
 
-def run_tests(tree: Path, tests: Sequence[str]) -> subprocess.CompletedProcess[str] | None:
+def run_tests(
+    tree: Path, tests: Sequence[str], limit_s: float
+) -> subprocess.CompletedProcess[str] | None:
     """Run tests in a copy until the first fails; None if they came to no end."""
     environment = {
         **os.environ,
@@ -103,7 +114,7 @@ def run_tests(tree: Path, tests: Sequence[str]) -> subprocess.CompletedProcess[s
     try:
         return subprocess.run(
             [sys.executable, "-m", "pytest", "-q", "-x", "-p", "no:cacheprovider", *tests],
-            cwd=tree, env=environment, capture_output=True, text=True, timeout=LIMIT_S, check=False,
+            cwd=tree, env=environment, capture_output=True, text=True, timeout=limit_s, check=False,
         )  # fmt: skip
     except subprocess.TimeoutExpired:
         return None
@@ -116,7 +127,7 @@ def failure_of(tree: Path, mutant: Mutant) -> str | None:
         RuntimeError: pytest could not run the tests, or they did not end in time.
     """
     with mutant.broken_in(tree):
-        ended = run_tests(tree, mutant.tests)
+        ended = run_tests(tree, mutant.pytest_arguments, LIMIT_S)
     if ended is None:
         # On a busy machine tests that would pass run out of time too.
         raise RuntimeError(f"the tests did not end within {LIMIT_S} s")
@@ -139,7 +150,7 @@ def main(arguments: Sequence[str]) -> int:
     parser.add_argument("--only", default="", metavar="WORDS", help="those whose text has them")
     parser.add_argument("--jobs", type=int, default=2, help="how many are tried at a time")
     asked = parser.parse_args(arguments)
-    mutants = [m for m in read_mutants() if asked.only in f"{m.file} {m.what} {m.tests}"]
+    mutants = [m for m in read_mutants() if asked.only in f"{m.file} {m.what} {m.pytest_arguments}"]
     survivors: list[Mutant] = []
     troubles: list[Mutant] = []
     with tempfile.TemporaryDirectory(prefix="kafka-chaos-mutants-") as folder:
@@ -171,10 +182,11 @@ def main(arguments: Sequence[str]) -> int:
                 troubles.append(mutant)
                 say(f"not tried  {mutant.what}: {reason}")
         tree = trees.get()
-        whole = run_tests(tree, sorted({test for mutant in ready for test in mutant.tests}))
+        tests = sorted({test for mutant in ready for test in mutant.pytest_arguments})
+        whole = run_tests(tree, tests, _BASELINE_LIMIT_S)
         trees.put(tree)
         if whole is None:
-            say(f"The tests hang for {LIMIT_S} s without any mutant.")
+            say(f"The tests did not end within {_BASELINE_LIMIT_S} s without any mutant.")
             return 2
         if whole.returncode != 0:
             say(f"The tests fail without any mutant: {whole.stdout[-3000:]}")

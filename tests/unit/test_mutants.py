@@ -5,12 +5,21 @@ from pathlib import Path
 import pytest
 
 from tests.mutants.__main__ import ROOT, Mutant, failure_of, read_mutants
+from tests.spark.stories import STORIES
 
 
 def test_every_mutant_can_be_tried() -> None:
     why_not = {mutant.what: mutant.reason_not_to_try(ROOT) for mutant in read_mutants()}
 
     assert {what: why for what, why in why_not.items() if why} == {}
+
+
+def test_every_mutant_names_a_test_or_an_existing_story() -> None:
+    titles = {story.title for story in STORIES}
+
+    for mutant in read_mutants():
+        assert mutant.pytest_arguments, mutant.what
+        assert set(mutant.stories) <= titles, mutant.what
 
 
 def test_tests_that_run_out_of_time_have_not_noticed_a_mutant(
