@@ -1,23 +1,30 @@
 """The findings of docs/findings.md in which tiered storage overestimates the size of a log."""
 
 import re
-from datetime import datetime, timedelta
 
 from harness.core.version import Versions
 from verifiers.catalogue.defect import Defect, Sign
 from verifiers.catalogue.evidence import RunEvidence
+from verifiers.run_folder.broker_logs import logged_ms
 from verifiers.run_folder.result import ViolationExample
 
 _VERSIONS = Versions(since="3.6")
-_LOGGED_AT = r"^\[(\d{4}-\d\d-\d\d \d\d:\d\d:\d\d,\d{3})\]"
-_CLEANUP_PASS = timedelta(seconds=0.5)
+_CLEANUP_PASS_MS = 500
 """The longest time between a pass's calculation of the log size and its first deletion."""
+
+
+def _uploads(evidence: RunEvidence, example: ViolationExample) -> list[tuple[int, int | None]]:
+    """Return the base offset of each uploaded segment, and the broker's local time in ms."""
+    return [
+        (int(base), logged_ms(line, utc_offset_ms=0))
+        for line in evidence.logged_about(".log to remote storage with segment-id", example)
+        for base in re.findall(r"Copied (\d+)\.log", line)
+    ]
 
 
 def _uploads_were_counted_twice(evidence: RunEvidence, example: ViolationExample) -> bool:
     """Size retention deleted remote segments of a partition that has a segment uploaded twice."""
-    uploads = evidence.logged_about(".log to remote storage with segment-id", example)
-    segments = [name for line in uploads for name in re.findall(r"Copied (\d+)\.log", line)]
+    segments = [base for base, _ in _uploads(evidence, example)]
     deletions = evidence.logged_about("About to delete remote log segment", example)
     by_size = any("due to retention size" in line for line in deletions)
     return by_size and len(set(segments)) < len(segments)
@@ -45,26 +52,20 @@ def _upload_was_also_counted_as_local(evidence: RunEvidence, example: ViolationE
     found = _pass_by_size(evidence, example)
     deletions = found["deletions"] if found else ""
     sizes_after = re.findall(r"Log size after deletion will be (\d+)", deletions)
-    deleted_at = _logged_at(deletions)
-    if not (sizes_after and deleted_at and "later_bytes" in example.detail):
+    deleted_ms = logged_ms(deletions, utc_offset_ms=0)
+    if not (sizes_after and deleted_ms and "later_bytes" in example.detail):
         return False
     excess = int(sizes_after[-1]) - int(example.detail["later_bytes"])
     uploaded = {
-        int(base)
-        for line in evidence.logged_about(".log to remote storage with segment-id", example)
-        if (at := _logged_at(line)) and abs(at - deleted_at) <= _CLEANUP_PASS
-        for base in re.findall(r"Copied (\d+)\.log", line)
+        base
+        for base, at_ms in _uploads(evidence, example)
+        if at_ms is not None and abs(at_ms - deleted_ms) <= _CLEANUP_PASS_MS
     }
     return any(
         int(base) in uploaded and 0 < excess <= int(size)
         for line in evidence.logged_about("LogSegment(baseOffset=", example)
         for base, size in re.findall(r"baseOffset=(\d+), size=(\d+)", line)
     )
-
-
-def _logged_at(line: str) -> datetime | None:
-    found = re.match(_LOGGED_AT, line)
-    return datetime.fromisoformat(found[1]) if found else None
 
 
 def _early_deletion(sign: Sign) -> dict[str, Sign]:
