@@ -5,13 +5,9 @@ PYTHON ?= python3
 ARGS ?=
 # The gate uses a fixed seed, so that every change gets the same test.
 SEED ?= 7
+# Worker processes of `unit` and `spark`; 0 runs the tests in pytest's own process.
+WORKERS ?= 2
 OLD_KAFKA := 0.10.2.2
-# Two files at a time, in name order, which happens to start the longest first.
-TWO_FILES := --numprocesses=2 --dist=loadfile --no-loadscope-reorder
-# Each of these files runs two clusters, so it runs alone: with a third cluster on two cores, a broker
-# may not start within its timeout.
-CLAIMS := tests/suites/test_claims.py
-TWO_CLUSTERS := $(CLAIMS) tests/suites/test_ended_early.py
 SCREENSHOT := chromium --headless --no-sandbox --hide-scrollbars --window-size=1280,1000 --screenshot
 BENCHES ?= segments verify verify-ops op-cycles verify-runs verify-compacted recording throughput faults start-up
 
@@ -23,7 +19,7 @@ LIMIT := $(shell command -v timeout >/dev/null 2>&1 && echo timeout 1800)
 # Tests start hundreds of processes; without cached bytecode, each would compile its imports.
 export PYTHONDONTWRITEBYTECODE :=
 
-.PHONY: run test quick night-test night-spark night-suites night-claims drawn mutants lint images unit clients spark stories suites benches pages contracts gallery doctor clean ready
+.PHONY: run test quick night-test night-spark night-suites drawn mutants lint images unit clients spark stories suites suites-unbuffered unit-and-spark benches pages contracts gallery doctor clean ready
 .DELETE_ON_ERROR:
 
 run: ready
@@ -31,8 +27,16 @@ run: ready
 
 test: ready
 	@$(MAKE) --no-print-directory --jobs=3 --output-sync=target lint images clients
-	@$(MAKE) --no-print-directory --jobs=2 --output-sync=target unit spark
-	@$(MAKE) --no-print-directory suites
+	@$(MAKE) --no-print-directory --jobs=2 --output-sync=target suites-unbuffered unit-and-spark
+
+# The suites run one cluster at a time and mostly wait for it, so the tests that do not depend on timing
+# run beside them, at low priority. Their output is buffered, and that of the suites is not.
+suites-unbuffered:
+	@$(MAKE) --no-print-directory --output-sync=none suites
+
+unit-and-spark:
+	@nice $(MAKE) --no-print-directory WORKERS=0 unit
+	@nice $(MAKE) --no-print-directory WORKERS=0 spark
 
 # For development: no Docker, and one Spark job that covers every checker.
 quick: $(INSTALLED)
@@ -40,7 +44,7 @@ quick: $(INSTALLED)
 
 # Slow and randomised tests, for a release. All parts run even if one fails.
 night-test: ready
-	@$(MAKE) --no-print-directory --keep-going --jobs=1 night-spark night-suites night-claims drawn mutants benches
+	@$(MAKE) --no-print-directory --keep-going --jobs=1 night-spark night-suites drawn mutants benches
 
 night-spark: $(INSTALLED)
 	@echo "== nightly: Spark and clients"
@@ -48,11 +52,7 @@ night-spark: $(INSTALLED)
 
 night-suites: $(INSTALLED)
 	@echo "== nightly: suites"
-	@$(BIN)/pytest -m nightly $(TWO_FILES) --durations=12 --ignore=$(CLAIMS) tests/suites
-
-night-claims: $(INSTALLED)
-	@echo "== nightly: claims"
-	@$(BIN)/pytest -m nightly --durations=2 $(CLAIMS)
+	@$(BIN)/pytest -m nightly --durations=12 tests/suites
 
 drawn: $(INSTALLED)
 	@echo "== 5,000 random histories"
@@ -66,17 +66,17 @@ mutants: $(INSTALLED)
 
 unit: $(INSTALLED)
 	@echo "== unit tests"
-	@$(BIN)/pytest --quiet --numprocesses=2 --dist=worksteal tests/unit
+	@$(BIN)/pytest --quiet --numprocesses=$(WORKERS) --dist=worksteal tests/unit
 
 # These mostly wait for librdkafka, so more workers than cores help.
 clients: $(INSTALLED)
 	@echo "== clients, against librdkafka's mock cluster"
 	@$(BIN)/pytest --quiet --numprocesses=4 --dist=worksteal tests/clients
 
-# Each worker has one session; a file stays with its worker.
+# Each worker has one session. A file stays with its worker, and the slowest files are listed first.
 spark: $(INSTALLED)
 	@echo "== Spark tests"
-	@$(BIN)/pytest $(TWO_FILES) tests/spark
+	@$(BIN)/pytest --quiet --numprocesses=$(WORKERS) --dist=loadfile --no-loadscope-reorder tests/spark
 
 stories: $(INSTALLED)
 	@echo "== every checker on every test case"
@@ -88,9 +88,7 @@ images: $(INSTALLED)
 
 suites: $(INSTALLED)
 	@echo "== suites: real clusters, real faults"
-	@$(BIN)/pytest $(TWO_FILES) --durations=12 --chaos-seed=$(SEED) $(TWO_CLUSTERS:%=--ignore=%) \
-	  tests/suites examples/test_orders_survive.py
-	@$(BIN)/pytest --durations=4 --chaos-seed=$(SEED) $(TWO_CLUSTERS)
+	@$(BIN)/pytest --durations=12 --chaos-seed=$(SEED) tests/suites examples/test_orders_survive.py
 
 benches: $(INSTALLED)
 	@echo "== benchmarks: each fails if it misses its goal"

@@ -1,16 +1,16 @@
 """Claims on real clusters: the two headlines, and the controls that must lose or repeat records.
 
-All claims on one version of Kafka are one `claims run`: they share clusters, and what is recorded
-is judged behind the next run. The versions go side by side.
+All claims on one Kafka version are one `claims run`, so they share clusters, and each run is
+verified during the next one.
 """
 
 import json
 import os
 import subprocess
 import sys
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
+from functools import cache
 from pathlib import Path
 from typing import Any
 
@@ -64,25 +64,15 @@ def run_claims(claims: Sequence[str], kafka: str, store: Path) -> dict[str, Trie
 
 
 @pytest.fixture(scope="module")
-def tried_on(
-    request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory
-) -> Iterator[TriedOn]:
-    """What came of each claim on a version; the versions are run side by side.
-
-    A claim mostly waits: for an ISR to shrink, for a session to end.
-    """
+def tried_on(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> TriedOn:
+    """The results of the selected claims on a version, which are run on first use."""
     store = tmp_path_factory.mktemp("claims")
     asked: dict[str, list[str]] = {}
     for item in request.session.items:
         if isinstance(item, pytest.Function) and item.module is request.module:
             given = item.callspec.params
             asked.setdefault(str(given["kafka"]), []).append(str(given["claim"]))
-    with ThreadPoolExecutor(len(asked)) as threads:
-        begun = {
-            kafka: threads.submit(run_claims, claims, kafka, store / kafka)
-            for kafka, claims in asked.items()
-        }
-        yield lambda kafka: begun[kafka].result()
+    return cache(lambda kafka: run_claims(asked[kafka], kafka, store / kafka))
 
 
 @pytest.mark.parametrize(

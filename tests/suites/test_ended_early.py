@@ -1,14 +1,11 @@
-"""A run that ends in the middle of a fault: brokers heal, what there is is judged, nothing stays.
-
-Two runs side by side: their harnesses mostly wait.
-"""
+"""A run that ends during a fault: brokers heal, the history is verified, and nothing is left."""
 
 import json
 import os
 import signal
 import subprocess
 import sys
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import docker
@@ -24,70 +21,50 @@ CLI = [sys.executable, "-m", "harness.cli.main"]
 QUIET = {**os.environ, "CI": "1"}
 
 Harness = subprocess.Popen[bytes]
+StartRun = Callable[..., Harness]
 
 
-def begin(store: Path, *flags: str) -> Harness:
-    """Start a run, its document in `out` and what it says in `err`."""
-    store.mkdir()
-    with (store / "out").open("wb") as out, (store / "err").open("wb") as err:
-        return subprocess.Popen(
-            # Two clusters at a time: no more brokers and clients than it takes, and patient limits.
-            [*CLI, "run", *flags, "--brokers", "3", "--producers", "1", "--consumers", "1",
-             "--topic-partitions", "3", "--broker-config", "broker.session.timeout.ms=9000",
-             "--broker-config", "replica.lag.time.max.ms=30000", "--duration", "5m",
-             "--store", str(store), "--json"],
-            stdout=out, stderr=err, env=QUIET,
-        )  # fmt: skip
+@pytest.fixture
+def start_run(tmp_path: Path) -> Iterator[StartRun]:
+    """A function that starts a run in `tmp_path` and returns when its first fault is active.
 
+    The run writes its JSON document to `out` and its log to `err`.
+    """
+    started: list[Harness] = []
+    journal = tmp_path / "latest" / "faults.jsonl"
 
-def is_in_force(harness: Harness, store: Path) -> bool:
-    """Whether the journal says that a fault was injected; the run has to go on until then."""
-    journal = store / "latest" / "faults.jsonl"
-    assert harness.poll() is None, (store / "err").read_text()
-    return journal.exists() and '"injected"' in journal.read_text()
+    def fault_is_active() -> bool:
+        assert started[-1].poll() is None, (tmp_path / "err").read_text()
+        return journal.exists() and '"injected"' in journal.read_text()
 
+    def start(*flags: str) -> Harness:
+        with (tmp_path / "out").open("wb") as out, (tmp_path / "err").open("wb") as err:
+            started.append(subprocess.Popen(
+                [*CLI, "run", *flags, "--brokers", "3", "--producers", "1", "--consumers", "1",
+                 "--topic-partitions", "3", "--broker-config", "broker.session.timeout.ms=9000",
+                 "--broker-config", "replica.lag.time.max.ms=30000", "--duration", "5m",
+                 "--store", str(tmp_path), "--json"],
+                stdout=out, stderr=err, env=QUIET,
+            ))  # fmt: skip
+        wait_until(fault_is_active, timeout_s=300, what="an active fault")
+        return started[-1]
 
-@pytest.fixture(scope="module")
-def ended(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, tuple[Harness, Path]]]:
-    """Two runs that were told to end with their first fault in force, each by its signal's name."""
-    folder = tmp_path_factory.mktemp("ended")
-    runs = {
-        "SIGINT": (
-            begin(folder / "sigint", "--faults", "broker_pause", "--seed", "7"),
-            folder / "sigint",
-        ),
-        "SIGKILL": (
-            begin(
-                folder / "sigkill", "--faults", "partition", "--seed", "8", "--lease-margin", "5s"
-            ),
-            folder / "sigkill",
-        ),
-    }
-    left = dict(runs)
-
-    def have_been_told() -> bool:
-        for name, (harness, store) in list(left.items()):
-            if is_in_force(harness, store):
-                harness.send_signal(signal.Signals[name])
-                del left[name]
-        return not left
-
-    try:
-        wait_until(have_been_told, timeout_s=300, what="a fault in force in either run")
-        runs["SIGKILL"][0].wait(timeout=30)
-        yield runs
-    finally:
-        for harness, _ in runs.values():
-            harness.kill()
-            harness.wait(timeout=30)
-        subprocess.run([*CLI, "clean"], check=False, timeout=300)
+    yield start
+    for harness in started:
+        harness.kill()
+        harness.wait(timeout=30)
+    subprocess.run([*CLI, "clean"], check=False, timeout=300)
 
 
 def test_leases_heal_what_a_killed_harness_left_broken_and_its_history_is_judged(
-    ended: dict[str, tuple[Harness, Path]],
+    start_run: StartRun, tmp_path: Path
 ) -> None:
-    _, store = ended["SIGKILL"]
-    killed_run = (store / "latest").resolve()
+    harness = start_run("--faults", "partition", "--seed", "8", "--lease-margin", "5s")
+
+    harness.kill()
+    harness.wait(timeout=30)
+
+    killed_run = (tmp_path / "latest").resolve()
     engine = docker.from_env()
     labels = labels_of(killed_run)
     (its,) = engine.containers.list(filters={"label": [*labels, "kafka-chaos.agent"]})
@@ -134,18 +111,19 @@ def test_leases_heal_what_a_killed_harness_left_broken_and_its_history_is_judged
 
 
 def test_the_first_ctrl_c_heals_and_judges_what_there_is(
-    ended: dict[str, tuple[Harness, Path]],
+    start_run: StartRun, tmp_path: Path
 ) -> None:
-    harness, store = ended["SIGINT"]
+    harness = start_run("--faults", "broker_pause", "--seed", "7")
 
+    harness.send_signal(signal.SIGINT)
     harness.wait(timeout=1200)
 
-    assert harness.returncode == 130, (store / "err").read_text()
-    verdict = json.loads((store / "out").read_text())
+    assert harness.returncode == 130, (tmp_path / "err").read_text()
+    verdict = json.loads((tmp_path / "out").read_text())
     assert verdict["verdict"] == "UNKNOWN"
     assert any("interrupted" in reason for reason in verdict["reasons"])
     assert verdict["faults"][0]["proven"], "what was injected was healed, and seen to be"
-    assert left_behind(store / "latest") == []
+    assert left_behind(tmp_path / "latest") == []
 
 
 def _command_line(process: Path) -> bytes:
