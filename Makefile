@@ -5,8 +5,8 @@ PYTHON ?= python3
 ARGS ?=
 # The gate uses a fixed seed, so that every change gets the same test.
 SEED ?= 7
-# Worker processes of `unit` and `spark`; 0 runs the tests in pytest's own process.
-WORKERS ?= 2
+# Worker processes of `spark`, each with its own JVM; 0 runs the tests in pytest's own process.
+SPARK_WORKERS ?= 2
 OLD_KAFKA := 0.10.2.2
 SCREENSHOT := chromium --headless --no-sandbox --hide-scrollbars --window-size=1280,1000 --screenshot
 BENCHES ?= segments verify verify-ops op-cycles verify-runs verify-compacted recording throughput faults start-up
@@ -19,24 +19,33 @@ LIMIT := $(shell command -v timeout >/dev/null 2>&1 && echo timeout 1800)
 # Tests start hundreds of processes; without cached bytecode, each would compile its imports.
 export PYTHONDONTWRITEBYTECODE :=
 
-.PHONY: run test quick night-test night-spark night-suites drawn mutants lint images unit clients spark stories suites suites-unbuffered unit-and-spark benches pages contracts gallery doctor clean ready
+.PHONY: run test quick night-test night-spark night-suites drawn mutants lint images unit clients spark stories suites benches pages contracts gallery doctor clean ready
+.PHONY: foreground-images foreground-clients-suites background-lint-unit background-spark
 .DELETE_ON_ERROR:
 
 run: ready
 	@$(BIN)/kafka-chaos run $(ARGS)
 
-test: ready
-	@$(MAKE) --no-print-directory --jobs=3 --output-sync=target lint images clients
-	@$(MAKE) --no-print-directory --jobs=2 --output-sync=target suites-unbuffered unit-and-spark
+# Set-up and the tests that start clients or clusters mostly wait, so the tests that do not depend on
+# timing run beside them, at low priority.
+test: $(INSTALLED)
+	@$(MAKE) --no-print-directory --jobs=2 --output-sync=target foreground-images background-lint-unit
+	@$(MAKE) --no-print-directory --jobs=2 --output-sync=target foreground-clients-suites background-spark
 
-# The suites run one cluster at a time and mostly wait for it, so the tests that do not depend on timing
-# run beside them, at low priority. Their output is buffered, and that of the suites is not.
-suites-unbuffered:
+# The output of a foreground target is shown at once, and that of a background target when it ends.
+foreground-images:
+	@$(MAKE) --no-print-directory --output-sync=none images
+
+foreground-clients-suites:
+	@$(MAKE) --no-print-directory --output-sync=none clients
 	@$(MAKE) --no-print-directory --output-sync=none suites
 
-unit-and-spark:
-	@nice $(MAKE) --no-print-directory WORKERS=0 unit
-	@nice $(MAKE) --no-print-directory WORKERS=0 spark
+background-lint-unit:
+	@nice $(MAKE) --no-print-directory lint
+	@nice $(MAKE) --no-print-directory unit
+
+background-spark:
+	@nice $(MAKE) --no-print-directory SPARK_WORKERS=0 spark
 
 # For development: no Docker, and one Spark job that covers every checker.
 quick: $(INSTALLED)
@@ -57,7 +66,7 @@ night-suites: $(INSTALLED)
 drawn: $(INSTALLED)
 	@echo "== 5,000 random histories"
 	@DRAWN_HISTORIES=5000 DRAWN_SEED=$$(date +%s) \
-	  $(BIN)/pytest --hypothesis-profile=night \
+	  $(BIN)/pytest --hypothesis-profile=night -m "spark or not nightly" \
 	  tests/unit tests/clients tests/spark/test_run_reference.py tests/spark/test_op_reference.py
 
 mutants: $(INSTALLED)
@@ -66,7 +75,7 @@ mutants: $(INSTALLED)
 
 unit: $(INSTALLED)
 	@echo "== unit tests"
-	@$(BIN)/pytest --quiet --numprocesses=$(WORKERS) --dist=worksteal tests/unit
+	@$(BIN)/pytest --quiet --numprocesses=2 --dist=worksteal tests/unit
 
 # These mostly wait for librdkafka, so more workers than cores help.
 clients: $(INSTALLED)
@@ -76,14 +85,15 @@ clients: $(INSTALLED)
 # Each worker has one session. A file stays with its worker, and the slowest files are listed first.
 spark: $(INSTALLED)
 	@echo "== Spark tests"
-	@$(BIN)/pytest --quiet --numprocesses=$(WORKERS) --dist=loadfile --no-loadscope-reorder tests/spark
+	@$(BIN)/pytest --quiet --numprocesses=$(SPARK_WORKERS) --dist=loadfile --no-loadscope-reorder tests/spark
 
 stories: $(INSTALLED)
 	@echo "== every checker on every test case"
 	@$(BIN)/pytest --quiet tests/spark/test_stories.py
 
-# Builds the old Kafka image in parallel with other targets, so that the suites do not wait for it.
+# Like `ready`, and also builds the image of the old Kafka version that the suites use.
 images: $(INSTALLED)
+	@echo "== checking requirements: engine, images, agent, Java, Spark"
 	@$(BIN)/kafka-chaos doctor --fix --quick --kafka $(OLD_KAFKA)
 
 suites: $(INSTALLED)

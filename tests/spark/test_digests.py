@@ -149,6 +149,7 @@ def test_an_excerpt_holds_all_places_that_may_have_two_values(spark: SparkSessio
     assert near.sends.count() < history.sends.count() / 2
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize("damage", [lost, exchanged, sent_twice])
 def test_a_single_damage_is_enough_to_look(
     spark: SparkSession, damage: Callable[[int], list[Op]]

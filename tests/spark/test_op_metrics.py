@@ -293,6 +293,7 @@ def test_what_cannot_be_judged_is_not_measured(told: Mapping[str, dict[str, Any]
     assert told["torn"] == {}
 
 
+@pytest.mark.nightly
 def test_spark_measures_what_a_reference_measures(spark: SparkSession, tmp_path: Path) -> None:
     short = drawn(HISTORIES)
     joints = [joined(short[at : at + JOINED]) for at in range(0, HISTORIES, JOINED)]
@@ -363,6 +364,7 @@ def failing_plan(ops: DataFrame) -> DataFrame:
     return offences(ops, topic=F.concat("run", F.lit("/k")), value=failure, process=None, detail={})
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize(("check", "why"), [(broken_plan, "no plan"), (failing_plan, "no good")])
 def test_a_checker_that_crashes_leaves_its_traceback_and_makes_the_verdict_unknown(
     spark: SparkSession,
@@ -390,6 +392,7 @@ def test_a_checker_that_crashes_leaves_its_traceback_and_makes_the_verdict_unkno
     assert why in file.read_text()
 
 
+@pytest.mark.nightly
 def test_a_crash_is_told_where_its_traceback_cannot_be_written(
     spark: SparkSession, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

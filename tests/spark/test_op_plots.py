@@ -210,6 +210,7 @@ def counts_of(events: Sequence[Mapping[str, Any]]) -> Iterator[tuple[int, int, d
         )  # fmt: skip
 
 
+@pytest.mark.nightly
 def test_what_is_kept_of_the_unseen_is_true_and_has_the_extremes(
     spark: SparkSession, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -271,6 +272,7 @@ def test_keys_without_a_layer_of_their_own_share_one(
     assert series.unseen.keys == 3
 
 
+@pytest.mark.nightly
 def test_lags_that_are_shown_are_those_of_a_reference_and_the_worst_of_each_is_there(
     spark: SparkSession, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -309,6 +311,7 @@ def true(stretch: LagInterval, lags: Sequence[Lag]) -> bool:
     )
 
 
+@pytest.mark.nightly
 def test_of_many_offences_the_first_of_each_anomaly_are_looked_at(
     spark: SparkSession, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -343,6 +346,7 @@ def test_of_many_offences_the_first_of_each_anomaly_are_looked_at(
 # -- with the verdicts ---------------------------------------------------------------------------
 
 
+@pytest.mark.nightly
 def test_plots_are_drawn_beside_the_verdicts(spark: SparkSession, tmp_path: Path) -> None:
     paths = [STORED / f"{name}.jsonl" for name in ("duplicate", "malformed-torn", "clean")]
     told: list[str] = []

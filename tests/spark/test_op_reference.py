@@ -66,6 +66,7 @@ def test_spark_finds_what_a_reference_finds(spark: SparkSession, tmp_path: Path)
     assert any(not Reference(events).found for events in histories)
 
 
+@pytest.mark.nightly
 def test_a_history_in_many_pieces_is_judged_as_one_in_one(
     spark: SparkSession, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -92,6 +92,7 @@ def test_what_a_run_does_not_hold_is_named_and_what_it_has_already_is_its_own(
     assert outcome.passed
 
 
+@pytest.mark.nightly
 def test_a_verifier_without_a_checker_fails(tmp_path: Path, checkers: dict[str, Any]) -> None:
     path = write_plain(tmp_path / "run")
     del checkers["duplicate"]
@@ -104,6 +105,7 @@ def test_a_verifier_without_a_checker_fails(tmp_path: Path, checkers: dict[str, 
     assert missed.anomaly == "duplicate"
 
 
+@pytest.mark.nightly
 def test_a_checker_that_says_too_much_fails(tmp_path: Path, checkers: dict[str, Any]) -> None:
     def phantom(values: DataFrame) -> DataFrame:
         return offences(values.where(F.col("polls") + F.col("finals") > 0), detail={})

@@ -178,6 +178,7 @@ def test_digests_of_several_runs_do_not_mix(
     assert {"duplicate", "inconsistent-offsets", "corrupt-record"} <= set(damaged["anomalies"])
 
 
+@pytest.mark.nightly
 @pytest.mark.usefixtures("spark")
 def test_a_folder_that_cannot_be_judged_spoils_no_other(tmp_path: Path) -> None:
     runs = write({name: RUNS[name] for name in ("in order", "lost", "torn")}, tmp_path)

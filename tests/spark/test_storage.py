@@ -56,6 +56,7 @@ def test_an_op_history_is_judged_whatever_the_default_file_system_is() -> None:
     assert aborted.verdict is Verdict.INVALID
 
 
+@pytest.mark.nightly
 def test_what_only_spark_can_open_is_judged_by_its_own_reader(
     spark: SparkSession, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -141,6 +141,7 @@ def test_all_that_was_found_lies_in_the_folder(judged: Mapping[str, Judged]) -> 
     assert set(found["anomaly"].to_pylist()) == {"lost-write"}
 
 
+@pytest.mark.nightly
 def test_verifying_again_gives_the_same_verdict(
     tmp_path: Path, judged: Mapping[str, Judged]
 ) -> None:
@@ -172,6 +173,7 @@ def test_a_long_history_is_judged_the_same_by_digests_and_exactly(
     assert ("All digests agree." in told) is (name == "good")
 
 
+@pytest.mark.nightly
 def test_a_long_history_can_be_looked_at_record_by_record(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, judged: Mapping[str, Judged]
 ) -> None:

@@ -34,7 +34,7 @@ CONTROLS = {
     "retry-duplicates-no-idempotence": ("duplicate", 101),
 }
 """What each must be caught with, and how often at the least."""
-NIGHTLY_CONTROLS = ("acks0-loss", SHRINKS_TO_SELF)
+GATE_CONTROL = "acks1-loss-on-leader-kill"
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,7 +76,12 @@ def tried_on(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFa
 
 
 @pytest.mark.parametrize(
-    "kafka", [OLDEST, pytest.param(FIRST_WITH_EPOCHS, marks=pytest.mark.nightly), NEWEST]
+    "kafka",
+    [
+        OLDEST,
+        pytest.param(FIRST_WITH_EPOCHS, marks=pytest.mark.nightly),
+        pytest.param(NEWEST, marks=pytest.mark.nightly),
+    ],
 )
 @pytest.mark.parametrize("claim", [HIGH_WATERMARK])
 def test_a_stale_high_watermark_costs_the_batch_up_to_0_10_2(
@@ -119,12 +124,11 @@ def test_two_crashed_replicas_diverge_for_ever_up_to_0_10_2(
         assert "replica-divergence" not in found
 
 
-# The gate runs one control that loses records, and one that duplicates them.
 @pytest.mark.parametrize("kafka", [NEWEST])
 @pytest.mark.parametrize(
     "claim",
     [
-        pytest.param(claim, marks=pytest.mark.nightly if claim in NIGHTLY_CONTROLS else ())
+        pytest.param(claim, marks=() if claim == GATE_CONTROL else pytest.mark.nightly)
         for claim in CONTROLS
     ],
 )

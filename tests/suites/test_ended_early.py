@@ -110,6 +110,7 @@ def test_leases_heal_what_a_killed_harness_left_broken_and_its_history_is_judged
     assert left_behind(killed_run) == []
 
 
+@pytest.mark.nightly
 def test_the_first_ctrl_c_heals_and_judges_what_there_is(
     start_run: StartRun, tmp_path: Path
 ) -> None:

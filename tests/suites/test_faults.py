@@ -247,6 +247,7 @@ def test_a_link_cut_of_the_replication_listener_leaves_the_controllers(
         fault.heal(there, pair)
 
 
+@pytest.mark.nightly
 def test_a_link_that_drops_long_packets_carries_short_ones(
     cluster: DockerCluster, victim: Broker, leased: Leased
 ) -> None:
@@ -281,6 +282,7 @@ def test_a_link_that_drops_long_packets_carries_short_ones(
     cluster.await_full_isr([READY], timeout_s=90)
 
 
+@pytest.mark.nightly
 def test_brokers_that_cannot_fetch_from_each_other_hear_everything_else(
     cluster: DockerCluster, victim: Broker, leased: Leased
 ) -> None:
@@ -442,6 +444,7 @@ def test_a_power_loss_takes_what_was_not_flushed_and_other_replicas_give_it_back
     )
 
 
+@pytest.mark.nightly
 def test_a_power_loss_of_all_brokers_loses_acknowledged_records(
     cluster: DockerCluster, victim: Broker, leased: Leased
 ) -> None:
@@ -474,6 +477,7 @@ def test_a_living_brokers_tail_is_not_cut(
     assert log_bytes(victim, READY) == before
 
 
+@pytest.mark.nightly
 def test_a_shutdown_that_takes_too_long_is_no_proof_and_is_not_helped_along(
     cluster: DockerCluster, victim: Broker, leased: Leased
 ) -> None:

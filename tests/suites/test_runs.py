@@ -17,7 +17,7 @@ from harness.core.verdict import Verdict
 from tests.suites.known_defects import assert_nothing_new, known_defects, unexplained_offences
 from tests.suites.recorded import lost_records
 
-pytestmark = pytest.mark.docker
+pytestmark = [pytest.mark.docker, pytest.mark.nightly]
 
 RunScenario = Callable[..., RunResult]
 
@@ -47,8 +47,6 @@ def summary(outcome: RunResult) -> str:
     return json.dumps(told, indent=2)[:20_000]
 
 
-# By night: by day a cluster of a user's Compose file meets the same faults.
-@pytest.mark.nightly
 def test_acks_all_survives_every_fault(run_scenario: RunScenario) -> None:
     outcome = run_scenario("mixed", duration_s=48)  # a slot for each fault
 
@@ -64,8 +62,6 @@ def test_acks_all_survives_every_fault(run_scenario: RunScenario) -> None:
     assert lost_records(outcome.run_dir.path) == {}
 
 
-# By night: every other run of the suites shows what acks=all keeps.
-@pytest.mark.nightly
 def test_acks_all_loses_nothing_under_the_damage_that_acks_1_does_not_survive(
     run_scenario: RunScenario,
 ) -> None:
@@ -106,8 +102,6 @@ def test_transactions_are_whole_and_zombies_fenced(run_scenario: RunScenario) ->
     assert fenced == taken
 
 
-# By night: by day claim 18 is the same damage, and a night of its own follows each time.
-@pytest.mark.nightly
 def test_a_night_begins_with_the_control_and_finds_every_lost_record(tmp_path: Path) -> None:
     night = subprocess.run(
         [sys.executable, "-m", "harness.cli.main", "nightly", "--budget", "1s", "--json",
@@ -129,7 +123,6 @@ def test_a_night_begins_with_the_control_and_finds_every_lost_record(tmp_path: P
     assert {path.name for path in folder.iterdir()} >= {"summary.json", "summary.md", "junit.xml"}
 
 
-@pytest.mark.nightly
 def test_sigterm_during_the_first_run_of_the_matrix_gives_a_stopped_night(tmp_path: Path) -> None:
     (tmp_path / "night.yaml").write_text("faults: broker_kill\nduration: 5m\n")
     store = tmp_path / "runs"

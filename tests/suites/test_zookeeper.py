@@ -193,6 +193,7 @@ def test_zookeeper_can_die_and_come_back(cluster: DockerCluster, leased: Any) ->
     cluster.await_full_isr([READY], timeout_s=120)
 
 
+@pytest.mark.nightly
 def test_a_power_loss_cuts_message_sets_at_their_boundaries(
     cluster: DockerCluster, leased: Any
 ) -> None:
@@ -309,6 +310,7 @@ def test_a_broker_that_cannot_load_its_logs_is_named_by_the_healing(
     assert healed.details["cannot_start"] == [victim.node_id]
 
 
+@pytest.mark.nightly
 def test_a_link_is_cut_between_two_old_brokers_alone(cluster: DockerCluster, leased: Any) -> None:
     leader = wait_until(
         lambda: cluster.leader_of(READY, 0), timeout_s=60, what=f"a leader of {READY}-0"
