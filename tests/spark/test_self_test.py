@@ -120,6 +120,17 @@ def test_a_checker_that_says_too_much_fails(tmp_path: Path, checkers: dict[str, 
     assert not outcome.passed
 
 
+@pytest.mark.nightly
+def test_a_late_start_is_injected_although_the_first_record_is_redelivered(tmp_path: Path) -> None:
+    offsets = [0, 1, 2, *range(20)]
+    polls = [poll(9, op, Rec(50, n, n, partition=1)) for op, n in enumerate(offsets)]
+    path = Folder([*filler(20), *polls], whole=True).write(tmp_path / "run")
+
+    outcome = inject_into(path, "readers-read (the beginning)")
+
+    assert named(outcome)["readers-read (the beginning)"].outcome == "found"
+
+
 def test_a_run_without_a_history_is_refused(tmp_path: Path) -> None:
     with pytest.raises(UsageError, match="has no send in its history"):
         inject_into(Folder([]).write(tmp_path / "run"))

@@ -108,8 +108,10 @@ def consumers_stop_early(copy: RunCopy) -> InjectedChange:
 @injection(rule="readers-read", kind="the beginning")
 def consumers_begin_late(copy: RunCopy) -> InjectedChange:
     times = _poll_times(copy.contents)
-    copy.drop("poll", times < _end_of_first_tenth_ns(times))
-    return injected("consumers received nothing in the first tenth of the time")
+    early = copy.contents.rows("poll").numbers("value")[times < _end_of_first_tenth_ns(times)]
+    # A share group, or a consumer that goes back, receives some of these records again later.
+    copy.drop("poll", copy.contents.of_value("poll", early.tolist()))
+    return injected("consumers never received the records of the first tenth of the time")
 
 
 @injection(rule="checkers-ran", kind="samples")
