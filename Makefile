@@ -20,7 +20,6 @@ LIMIT := $(shell command -v timeout >/dev/null 2>&1 && echo timeout 1800)
 export PYTHONDONTWRITEBYTECODE :=
 
 .PHONY: run test quick night-test night-spark night-suites drawn mutants lint images unit clients spark stories suites benches pages contracts gallery doctor clean ready
-.PHONY: foreground-images foreground-clients-suites background-lint-unit background-spark
 .DELETE_ON_ERROR:
 
 run: ready
@@ -29,23 +28,16 @@ run: ready
 # Set-up and the tests that start clients or clusters mostly wait, so the tests that do not depend on
 # timing run beside them, at low priority.
 test: $(INSTALLED)
-	@$(MAKE) --no-print-directory --jobs=2 --output-sync=target foreground-images background-lint-unit
-	@$(MAKE) --no-print-directory --jobs=2 --output-sync=target foreground-clients-suites background-spark
+	@$(MAKE) --no-print-directory --jobs=2 --output-sync=target foreground-images background-lint
+	@$(MAKE) --no-print-directory --jobs=2 --output-sync=target foreground-clients background-unit
+	@$(MAKE) --no-print-directory --jobs=2 --output-sync=target foreground-suites background-spark SPARK_WORKERS=0
 
 # The output of a foreground target is shown at once, and that of a background target when it ends.
-foreground-images:
-	@$(MAKE) --no-print-directory --output-sync=none images
+foreground-%:
+	@$(MAKE) --no-print-directory --output-sync=none $*
 
-foreground-clients-suites:
-	@$(MAKE) --no-print-directory --output-sync=none clients
-	@$(MAKE) --no-print-directory --output-sync=none suites
-
-background-lint-unit:
-	@nice $(MAKE) --no-print-directory lint
-	@nice $(MAKE) --no-print-directory unit
-
-background-spark:
-	@nice $(MAKE) --no-print-directory SPARK_WORKERS=0 spark
+background-%:
+	@nice $(MAKE) --no-print-directory $*
 
 # For development: no Docker, and one Spark job that covers every checker.
 quick: $(INSTALLED)

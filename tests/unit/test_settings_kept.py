@@ -1,6 +1,7 @@
 """Run folders hold every setting of their run: `run --again` makes the same experiment of them."""
 
 import json
+import shutil
 from itertools import islice
 from pathlib import Path
 
@@ -92,6 +93,7 @@ def test_a_run_from_before_clients_could_be_chosen_is_repeated(tmp_path: Path) -
     assert repeated(run_dir)[0].client is None
 
 
+@pytest.mark.skipif(not shutil.which("docker"), reason="needs docker compose")
 def test_a_run_of_a_compose_file_is_repeated_with_that_file(tmp_path: Path) -> None:
     compose = tmp_path / "compose.yaml"
     compose.write_text(Path("examples/compose.yaml").read_text(encoding="utf-8"), encoding="utf-8")
