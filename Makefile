@@ -83,11 +83,6 @@ stories: $(INSTALLED)
 	@echo "== every checker on every test case"
 	@$(BIN)/pytest --quiet tests/spark/test_stories.py
 
-# Like `ready`, and also builds the image of the old Kafka version that the suites use.
-images: $(INSTALLED)
-	@echo "== checking requirements: engine, images, agent, Java, Spark"
-	@$(BIN)/kafka-chaos doctor --fix --quick --kafka $(OLD_KAFKA)
-
 suites: $(INSTALLED)
 	@echo "== suites: real clusters, real faults"
 	@$(BIN)/pytest --durations=12 --chaos-seed=$(SEED) tests/suites examples/test_orders_survive.py
@@ -130,9 +125,11 @@ endef
 doctor: $(INSTALLED)
 	@$(BIN)/kafka-chaos doctor --fix $(ARGS)
 
-ready: $(INSTALLED)
+# `images` also builds the image of the old Kafka version that the suites use.
+images: DOCTOR_FLAGS := --kafka $(OLD_KAFKA)
+ready images: $(INSTALLED)
 	@echo "== checking requirements: engine, images, agent, Java, Spark"
-	@$(BIN)/kafka-chaos doctor --fix --quick
+	@$(BIN)/kafka-chaos doctor --fix --quick $(DOCTOR_FLAGS)
 
 # Removes leftover containers and tool caches. Run folders and the environment are kept.
 clean:
