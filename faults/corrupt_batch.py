@@ -30,7 +30,8 @@ class CorruptBatch:
     entry. After healing, a new process responds and the corruption is gone.
 
     Limits: a running broker serves batches without checking them, so with `live` only a consumer
-    with `check.crcs` notices, and only if it reads that offset while the fault is active.
+    with `check.crcs` notices, and only if it reads that offset while the fault is active. With
+    `file=segment`, injection fails if every matching active segment is empty.
 
     Attributes:
         file: `segment` or `index`.
