@@ -154,9 +154,9 @@ $(BIN)/python:
 	@rm -rf $(VENV)
 	@$(PYTHON) -m venv $(VENV)
 
-# Dependency groups need pip 25.1.
+# Dependency groups need pip 25.1. Most installed modules are never imported, so pip compiles none.
 $(INSTALLED): pyproject.toml | $(BIN)/python
 	@echo "== Python packages (a minute the first time)"
 	@$(LIMIT) $(BIN)/python -m pip install --quiet --upgrade 'pip>=25.1'
-	@$(LIMIT) $(BIN)/python -m pip install --quiet --editable . --group dev
+	@$(LIMIT) $(BIN)/python -m pip install --quiet --no-compile --editable . --group dev
 	@touch $@

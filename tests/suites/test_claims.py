@@ -75,14 +75,8 @@ def tried_on(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFa
     return cache(lambda kafka: run_claims(asked[kafka], kafka, store / kafka))
 
 
-@pytest.mark.parametrize(
-    "kafka",
-    [
-        OLDEST,
-        pytest.param(FIRST_WITH_EPOCHS, marks=pytest.mark.nightly),
-        pytest.param(NEWEST, marks=pytest.mark.nightly),
-    ],
-)
+@pytest.mark.nightly
+@pytest.mark.parametrize("kafka", [OLDEST, FIRST_WITH_EPOCHS, NEWEST])
 @pytest.mark.parametrize("claim", [HIGH_WATERMARK])
 def test_a_stale_high_watermark_costs_the_batch_up_to_0_10_2(
     tried_on: TriedOn, claim: str, kafka: str
