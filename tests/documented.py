@@ -1,20 +1,23 @@
-"""The commands that README and docs show, and those of them that no test runs as they stand."""
+"""The commands in the README and docs, their input files, and the commands that no test runs."""
 
 import re
+import shutil
 from collections.abc import Iterator, Mapping
 from pathlib import Path
+
+from tests import tool_logs
 
 ROOT = Path(__file__).resolve().parents[1]
 DOCUMENTS = (ROOT / "README.md", ROOT / "CONTRIBUTING.md", *sorted((ROOT / "docs").glob("*.md")))
 
-HOURS = "takes hours, or a good part of one; tests/suites make the same in less time"
-THEIRS = "is about something of the reader's own; tests/suites have some of it"
+HOURS = "takes too long; tests/suites has a shorter version"
+THEIRS = "needs the reader's cluster or build; tests/suites has a substitute"
 FOUND = "needs a run that has found something"
-UNTIL_CTRL_C = "goes on until Ctrl-C: tests/suites/test_up.py"
+UNTIL_CTRL_C = "runs until Ctrl-C: tests/suites/test_up.py"
 STORAGE = "needs HDFS, YARN or S3: tests/suites/test_hdfs.py, test_yarn.py and test_s3.py"
 GATE = "is the gate, or a part of it"
-ELSEWHERE = "is run by a suite of its own: tests/suites/test_claims.py, test_compose.py"
-FINDING = "repeats a finding, on the version and by the seed that had it"
+ELSEWHERE = "has its own suite: tests/suites/test_claims.py, test_compose.py"
+FINDING = "reproduces a finding with its version and seed"
 
 NOT_RUN: Mapping[str, str] = {
     r"make \w.*": GATE,
@@ -38,13 +41,13 @@ NOT_RUN: Mapping[str, str] = {
     r"kafka-chaos run search --delivery-timeout .*": FINDING,
     r"kafka-chaos search .* --seed .*": FINDING,
     r"kafka-chaos claims run .*--step.*": "waits for a key before each step",
-    r"kafka-chaos claims (run|show) orderly-handover": "is of the claim that the tutorial writes",
+    r"kafka-chaos claims (run|show) orderly-handover": "needs the claim that the tutorial writes",
     r"kafka-chaos .*(hdfs://|s3://|yarn).*": STORAGE,
     r"kafka-chaos run .*(kip101|points)\.yaml.*": "tests/suites/test_failpoint_runs.py runs it",
     r"kafka-chaos heal": "would heal what other tests break",
     r"kafka-chaos clean": "would remove what other tests use",
 }
-"""Why a command is not run, by what all of it looks like."""
+"""Why a command is not run, by a pattern that matches the whole command."""
 
 
 def shown() -> Iterator[str]:
@@ -60,7 +63,7 @@ def shown() -> Iterator[str]:
 
 
 def why_not_run(command: str) -> str | None:
-    """Return why no test runs a command as it stands; None: one does."""
+    """Return why no test runs a command unchanged, or None if one does."""
     for pattern, why in NOT_RUN.items():
         if re.fullmatch(pattern, command):
             return why
@@ -68,5 +71,19 @@ def why_not_run(command: str) -> str | None:
 
 
 def run() -> list[str]:
-    """Return the commands that are run, as they follow each other in the documents."""
+    """Return the commands that are run, in the order of the documents."""
     return [command for command in shown() if why_not_run(command) is None]
+
+
+def write_inputs(folder):
+    """Give a folder the files that the commands read, and the checkout's `examples` and `tests`."""
+    for name in ("examples", "tests"):
+        (folder / name).symlink_to(ROOT / name)
+    history = min((ROOT / "tests" / "spark" / "histories").glob("*.jsonl"))
+    for name in ("history", "a", "b"):
+        shutil.copyfile(history, folder / f"{name}.jsonl")
+    produced = tool_logs.whole(*tool_logs.same(tool_logs.acked, 0, 1, 2))
+    consumed = tool_logs.whole(*tool_logs.same(tool_logs.read, 0, 1, 2))
+    logs = {"producer-1": produced, "consumer-1": consumed, "both": produced + consumed}
+    for name, lines in logs.items():
+        (folder / f"{name}.log").write_text("".join(f"{line}\n" for line in lines))

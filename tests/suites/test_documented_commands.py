@@ -15,18 +15,12 @@ pytestmark = [pytest.mark.docker, pytest.mark.nightly]
 
 JUDGED = {0, 1, 3}
 """VALID, INVALID and UNKNOWN: short runs, and those of findings, end in any of them."""
-HISTORIES = documented.ROOT / "tests" / "spark" / "histories"
 
 
 @pytest.fixture(scope="module")
 def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """A folder with what the documents speak of, and `examples` and `tests` of the checkout."""
     folder = tmp_path_factory.mktemp("reader")
-    for name in ("examples", "tests"):
-        (folder / name).symlink_to(documented.ROOT / name)
-    history = min(HISTORIES.glob("*.jsonl"))
-    for name in ("history", "a", "b"):
-        shutil.copyfile(history, folder / f"{name}.jsonl")
+    documented.write_inputs(folder)
     return folder
 
 

@@ -13,7 +13,7 @@ import kafka_chaos
 from harness.cli.main import app
 from harness.core.cluster import Lease
 from harness.core.fault import FAULTS
-from tests.documented import DOCUMENTS, NOT_RUN, ROOT, shown, why_not_run
+from tests.documented import DOCUMENTS, NOT_RUN, ROOT, run, shown, why_not_run, write_inputs
 from tests.unit.fake_cluster import FakeCluster
 
 FOLDERS = "kafka_chaos|harness|faults|workloads|verifiers|compose|docs|examples|tests|\\.github"
@@ -100,6 +100,16 @@ def test_a_command_is_run_by_a_test_or_something_says_why_not() -> None:
     assert {command.split()[1] for command in shown() if why_not_run(command) is None} == {
         "run", "plan", "verify", "report", "matrix", "claims", "doctor", "list", "prune",
     }  # fmt: skip
+
+
+def test_every_file_that_a_tested_command_reads_is_provided(tmp_path):
+    write_inputs(tmp_path)
+    commands = "\n".join(run())
+    named = set(re.findall(r"\S+\.(?:jsonl?|log|edn|ya?ml|properties)\b", commands))
+    written = set(re.findall(r"> (\S+)", commands))
+
+    assert "both.log" in named
+    assert [name for name in named - written if not any(tmp_path.glob(name))] == []
 
 
 @each_document
