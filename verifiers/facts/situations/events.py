@@ -21,8 +21,8 @@ from harness.core.grouping import by_key
 from harness.core.run_dir import RunDir
 from verifiers.facts.replicas.truncations import Truncation
 from verifiers.facts.scanning.sends import Sends, SendsWanted
-from verifiers.facts.timeline.metadata_log import NodeChange
-from verifiers.facts.timeline.partition_states import CommittedState, Timeline
+from verifiers.facts.timeline.metadata_log import MetadataLog, NodeChange
+from verifiers.facts.timeline.partition_states import CommittedState, Timeline, clock_of_log
 from verifiers.run_folder.broker_logs import broker_logs, logged_ms, utc_offset_of
 from verifiers.run_folder.folder import RunInput, TopicPartition, partition_name
 from verifiers.run_folder.journal import RecordedFault
@@ -202,7 +202,7 @@ class RunEvents:
 
     def _timed(self, changes: Iterable[NodeChange]) -> list[tuple[int, NodeChange]]:
         log = self.timeline.log
-        latest_ns = self.timeline.clock.of_nodes(log.writers if log else ()).latest_ns
+        latest_ns = clock_of_log(log or MetadataLog(), self.timeline.clock).latest_ns
         timed = ((latest_ns(change.at_ms), change) for change in changes)
         return [(at_ns, change) for at_ns, change in timed if at_ns is not None]
 

@@ -75,15 +75,20 @@ class NodeChange:
 class MetadataLog:
     """The contents of one copy of the metadata log, in log order.
 
-    `last_ms` is the time of its last record. `end` is the epoch and offset of its last batch; the
-    copy with the highest `end` has everything that was committed.
+    `times_ms` has the timestamp of every record. `end` is the epoch and offset of its last batch;
+    the copy with the highest `end` has everything that was committed.
     """
 
     changes: list[PartitionChange] = field(default_factory=list)
     controllers: list[NodeChange] = field(default_factory=list)
     registrations: list[NodeChange] = field(default_factory=list)
-    last_ms: int = 0
+    times_ms: list[int] = field(default_factory=list)
     end: tuple[int, int] = (-1, -1)
+
+    @property
+    def last_ms(self) -> int:
+        """The time of its last record."""
+        return self.times_ms[-1] if self.times_ms else 0
 
     @property
     def writers(self) -> set[int]:
@@ -117,7 +122,7 @@ def _read(home: Path) -> MetadataLog | None:
         for row, records in read_v2_batches(segments):
             epoch = row["leader_epoch"]
             for record in records:
-                log.last_ms = record.timestamp_ms
+                log.times_ms.append(record.timestamp_ms)
                 if row["is_control"]:
                     log.controllers += _elected(record, epoch)
                 else:

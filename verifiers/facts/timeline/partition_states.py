@@ -83,8 +83,13 @@ def read_timeline(path: Path) -> Timeline:
     if log is None:
         states = _by_versions([*lines, *folder.lines(INTERNAL_TIMELINE)])
     else:
-        states = _by_log(log, clock.of_nodes(log.writers))
+        states = _by_log(log, clock_of_log(log, clock))
     return Timeline(states=states, samples=samples, lines=lines, log=log, clock=clock, logs=logs)
+
+
+def clock_of_log(log: MetadataLog, clock: BrokerClock) -> BrokerClock:
+    """Return the clock for the timestamps of a metadata log."""
+    return clock.of_nodes(log.writers).in_order(log.times_ms)
 
 
 def write_states(timeline: Timeline, topics: Sequence[str], path: Path) -> None:
