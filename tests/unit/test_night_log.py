@@ -55,6 +55,7 @@ def test_each_run_of_a_night_has_a_line_that_tells_all_that_tools_need(
     assert (second["workload"], second["contract"]["acks"]) == ("send_poll", "all")
     assert second["anomalies"] == {
         "duplicate": {"count": 3, "permitted": False, "undecided": False}
+        | {"forbidden_count": 3, "undecided_count": 0}
     }
     assert second["measured"]["faults"] == {"power_loss": {"planned": 1, "proven": 1, "felt": 0}}
     (found,) = second["fingerprints"]

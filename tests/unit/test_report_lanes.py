@@ -147,7 +147,7 @@ def test_a_lost_stretch_is_marked_on_every_replica_as_there_or_not() -> None:
 
 
 def test_stretches_that_differ_without_a_gap_between_are_one_frame() -> None:
-    place = {"topic": "orders", "partition": 1, "brokers": [1, 2]}
+    place = {"topic": "orders", "partition": 1, "brokers": [1, 2], "ruling": "forbidden"}
     ranges = [(0, 0), (1, 3), (4, 9), (20, 21)]
 
     drawn = picture(*({**place, "first": first, "last": last} for first, last in ranges))

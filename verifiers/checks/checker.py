@@ -33,7 +33,7 @@ therefore grows with the number of suspect records, not with the size of the his
 
 import inspect
 from collections.abc import Callable, Collection, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from enum import IntEnum
 
 from pyspark.sql import Column, DataFrame
@@ -107,6 +107,7 @@ class Checker:
     one: str
     many: str
     chapter: RuleSet
+    kind_phrases: Mapping[str | None, tuple[str, str]] = field(default_factory=dict, hash=False)
 
     @property
     def __wrapped__(self) -> Find:
@@ -116,9 +117,12 @@ class Checker:
     def __call__(self, **frames: DataFrame) -> DataFrame:
         return self.find(**frames)
 
-    def phrase(self, count: int) -> str:
-        """Return the text that follows `count` in a summary; empty if the checker has none."""
-        return self.one if count == 1 else self.many
+    def phrase(self, count: int, kinds: Collection[str | None] = ()) -> str:
+        """Return the text that follows `count` violations of these kinds; it may be empty."""
+        general = self.one, self.many
+        phrases = {self.kind_phrases.get(kind, general) for kind in kinds}
+        one, many = phrases.pop() if len(phrases) == 1 else general
+        return one if count == 1 else many
 
 
 CHECKERS: Registry[Checker] = Registry(
@@ -133,6 +137,7 @@ def checker(
     one: str = "",
     many: str = "",
     chapter: RuleSet | None = None,
+    kind_phrases: Mapping[str | None, tuple[str, str]] | None = None,
 ) -> Callable[[Find], Find]:
     """Return a decorator that registers a checker under the name of the anomaly that it finds.
 
@@ -144,6 +149,8 @@ def checker(
         many: the plural of `one`.
         chapter: the rule set that decides which contracts permit the anomaly. The default is the
             built-in rule set of that name. If there is none, the anomaly is always forbidden.
+        kind_phrases: by kind, a more exact `one` and `many`. They are used if they fit all the
+            violations that are counted.
 
     Raises:
         ValueError: the rule set belongs to another anomaly.
@@ -159,6 +166,7 @@ def checker(
                 one=one,
                 many=many,
                 chapter=chapter or rules_for(anomaly),
+                kind_phrases=kind_phrases or {},
             )
         )
         return find
@@ -216,16 +224,14 @@ def offences(
     Raises:
         ValueError: a keyword is not one of these columns.
     """
-    names = [field.name for field in ANOMALY_SCHEMA.fields if field.name != "detail"]
+    names = [name for name in ANOMALY_SCHEMA.names if name != "detail"]
     unknown = set(columns) - set(names)
     if unknown:
         raise ValueError(f"An anomaly has no column {sorted(unknown)}: choose from {names}.")
     frame_columns = set(frame.columns)
     chosen = [
-        converted(
-            columns.get(field.name, field.name if field.name in frame_columns else None), field
-        )
-        for field in ANOMALY_SCHEMA.fields[:-1]
+        converted(columns.get(name, name if name in frame_columns else None), ANOMALY_SCHEMA[name])
+        for name in names
     ]
     facts = [part for name, fact in detail.items() for part in (F.lit(name), fact.cast("string"))]
     all_facts = F.col("facts") if "facts" in frame_columns else F.create_map(*facts)

@@ -29,8 +29,7 @@ _MEMBERS_SCHEMA = StructType([*FOUND_SCHEMA.fields, StructField(MEMBER, IntegerT
 FOUND = "found"
 """The folder, under the scratch folder, to which `run_checkers` writes violations."""
 
-_NUMBERS = ("partition", "offset", "value", "time_ns", "process")
-_SORT_COLUMNS = ("topic", *_NUMBERS, "kind")
+_SORT_COLUMNS = ("topic", "partition", "offset", "value", "time_ns", "process", "kind")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -42,6 +41,7 @@ class CheckResults:
         examples: by anomaly, at most MAX_EXAMPLES per kind, ordered by topic, partition and offset.
         checkers: "ran" or "crashed", by name.
         times: the times of the first and last violation in ns, by anomaly, where known.
+        kind_times: the same by anomaly and kind.
     """
 
     counts: Mapping[tuple[str, str | None], int]
@@ -49,6 +49,7 @@ class CheckResults:
     checkers: Mapping[str, str] = field(default_factory=dict)
     crashes: tuple[str, ...] = ()
     times: Mapping[str, tuple[int, int]] = field(default_factory=dict)
+    kind_times: Mapping[tuple[str, str | None], tuple[int, int]] = field(default_factory=dict)
 
 
 def run_checkers(
@@ -180,18 +181,17 @@ def _summarise(found: DataFrame) -> dict[int, CheckResults]:
 def _summary(rows: Sequence[Row]) -> CheckResults:
     counts: dict[tuple[str, str | None], int] = {}
     times: dict[str, tuple[int, int]] = {}
+    kind_times: dict[tuple[str, str | None], tuple[int, int]] = {}
     examples: dict[str, tuple[ViolationExample, ...]] = {}
-    for row in sorted(rows, key=_sort_key):
+    for row in sorted(rows, key=lambda row: _example(row).position):
         counts[row["anomaly"], row["kind"]] = row["count"]
         if row["from_ns"] is not None:
+            kind_times[row["anomaly"], row["kind"]] = (row["from_ns"], row["to_ns"])
             since, until = times.get(row["anomaly"], (row["from_ns"], row["to_ns"]))
             times[row["anomaly"]] = (min(since, row["from_ns"]), max(until, row["to_ns"]))
-        columns = {name: row[name] for name in ANOMALY_SCHEMA.names}
-        examples[row["anomaly"]] = (*examples.get(row["anomaly"], ()), ViolationExample(**columns))
-    return CheckResults(counts=counts, examples=examples, times=times)
+        examples[row["anomaly"]] = (*examples.get(row["anomaly"], ()), _example(row))
+    return CheckResults(counts=counts, examples=examples, times=times, kind_times=kind_times)
 
 
-def _sort_key(row: Row) -> tuple[object, ...]:
-    # Violations without a known position come last.
-    numbers = tuple((row[column] is None, row[column] or 0) for column in _NUMBERS)
-    return row["topic"] or "", numbers, row["kind"] or ""
+def _example(row: Row) -> ViolationExample:
+    return ViolationExample(**{name: row[name] for name in ANOMALY_SCHEMA.names})

@@ -9,6 +9,7 @@ from harness.core.text import visible
 from verifiers.report import sentences
 from verifiers.report.model import FaultRecord, RunRecord
 from verifiers.run_folder.result import AnomalyFinding, ViolationExample
+from verifiers.verdict.findings import other_counts
 
 _LONGEST = 600
 _EXAMPLES, _FAULTS = 3, 3
@@ -71,10 +72,10 @@ def _versions(record: RunRecord) -> dict[str, Any]:
 
 
 def _violation(record: RunRecord, name: str, finding: AnomalyFinding) -> Iterator[str]:
-    text = f"{sentences.finding(name, finding)}. {finding.means} {finding.why}"
+    others = other_counts(record.report.anomalies[name])
+    text = f"{sentences.finding(name, finding)}{others}. {finding.means} {finding.why}"
     yield f"**{escape(name, 80)}:** {escape(without_secrets(text), 2 * _LONGEST)}"
-    examples = [e for kind in finding.kinds_forbidden for e in finding.examples_of(kind)]
-    yield "\n".join(f"- {_example(record, example)}" for example in examples[:_EXAMPLES])
+    yield "\n".join(f"- {_example(record, example)}" for example in finding.examples[:_EXAMPLES])
 
 
 def _example(record: RunRecord, example: ViolationExample) -> str:

@@ -302,7 +302,7 @@ def group_lane(group: tuple[GroupState, ...], axis: TimeAxis) -> Drawing:
 def anomaly_lane(
     record: RunRecord, name: str, anomaly: AnomalyFinding, axis: TimeAxis
 ) -> Drawing | None:
-    """Return marks for an anomaly's examples, linked to its card; None if no example has a time.
+    """Return marks for the examples of one ruling, linked to their card; None without times.
 
     Only a few examples are kept, so a line also spans the first to the last occurrence.
     """
@@ -338,7 +338,7 @@ def anomaly_lane(
                 '<a href="#anomaly-{}"><g class="mark {}" data-a="{}" transform="translate({} 0)">'
                 '<path d="M-6 7h12l-6 12z"/><text class="{}" x="{}" y="17">{}</text></g></a>'
             ).format(
-                anchor(name),
+                card_anchor(record, name, anomaly),
                 state,
                 num(group[0]),
                 num(group[0]),
@@ -348,6 +348,12 @@ def anomaly_lane(
             )
         )
     return lane
+
+
+def card_anchor(record: RunRecord, name: str, part: AnomalyFinding) -> str:
+    """Return the URL fragment of a card. The card of an anomaly's worst ruling has no suffix."""
+    is_worst = record.report.anomalies[name].ruling == part.ruling
+    return anchor(name if is_worst else f"{name}--{part.ruling}")
 
 
 def anchor(name: str) -> str:

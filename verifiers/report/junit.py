@@ -9,6 +9,12 @@ from verifiers.report import sentences, units
 from verifiers.report.model import FaultRecord, RunRecord
 from verifiers.run_folder.result import AnomalyFinding
 
+_RULING_LABELS = {
+    "forbidden": "Forbidden by the contract",
+    "unknown": "Not known whether the contract permits it",
+    "permitted": "Permitted by the contract",
+}
+
 
 def write_junit(record: RunRecord, path: Path) -> None:
     """Write a test case for each checker, for each fault's evidence, and for the verdict.
@@ -46,6 +52,7 @@ def _verdict_case(record: RunRecord) -> TestCase:
     lines = [
         sentences.headline(record),
         *sentences.reasons(record),
+        *sentences.known_defects(record),
         *sentences.missing_evidence(record),
     ]
     headline, *more = [units.visible(line, 4000) for line in lines]
@@ -61,13 +68,17 @@ def _verdict_case(record: RunRecord) -> TestCase:
 def _checker_case(name: str, state: str, anomaly: AnomalyFinding | None) -> TestCase:
     case = TestCase(name, "kafka-chaos.checker")
     if anomaly is not None:
-        text = units.visible(f"{sentences.finding(name, anomaly)}. {anomaly.why}", 4000)
-        if anomaly.permitted:
-            case.system_out = f"Permitted by the contract: {text}"
-        elif anomaly.undecided:
-            case.result = [Error(f"Not known whether the contract permits it: {text}", "UNKNOWN")]
-        else:
-            case.result = [Failure(f"Forbidden by the contract: {text}", "forbidden")]
+        texts = [
+            f"{_RULING_LABELS[part.ruling]}: "
+            + units.visible(f"{sentences.finding(name, part)}. {part.why}", 4000)
+            for part in anomaly.by_ruling()
+        ]
+        if anomaly.undecided:
+            case.result = [Error(texts.pop(0), "UNKNOWN")]
+        elif anomaly.forbidden:
+            case.result = [Failure(texts.pop(0), "forbidden")]
+        if texts:
+            case.system_out = "\n".join(texts)
     elif state == "crashed":
         case.result = [Error(f"The checker {name} {state}.", "crashed")]
     elif state != "ran":

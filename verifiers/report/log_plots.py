@@ -93,8 +93,8 @@ def _truncation_mark(
 def on_disk(replicas: Json, divergences: Sequence[Mapping[str, Any]]) -> list[Markup]:
     """Plot the logs of the partitions that have lost records or divergent replicas.
 
-    `replicas` is as in verdict.json. Each divergence has `topic`, `partition`, `first`, `last` and
-    `brokers`.
+    `replicas` is as in verdict.json. Each divergence has `topic`, `partition`, `first`, `last`,
+    `brokers` and `ruling`.
     """
     lost = fields.mappings(fields.mapping(replicas, "located"), "stretches")
     places = dict.fromkeys(
@@ -124,10 +124,11 @@ def _is_at(entry: Mapping[str, Any], topic: str, partition: int) -> bool:
 
 
 def _joined(divergent: Sequence[Mapping[str, Any]]) -> list[dict[str, Any]]:
-    """Merge adjacent offset ranges that concern the same brokers."""
+    """Merge adjacent offset ranges that have the same brokers and ruling."""
     joined: list[dict[str, Any]] = []
-    for entry in sorted(divergent, key=itemgetter("brokers", "first")):
-        before = joined[-1] if joined and joined[-1]["brokers"] == entry["brokers"] else None
+    group = itemgetter("brokers", "ruling")
+    for entry in sorted(divergent, key=itemgetter("brokers", "ruling", "first")):
+        before = joined[-1] if joined and group(joined[-1]) == group(entry) else None
         if before is not None and entry["first"] <= before["last"] + 1:
             before["last"] = max(before["last"], entry["last"])
         else:
@@ -174,7 +175,8 @@ def _partition_plot(
         for entry in divergent:
             if broker in entry["brokers"]:
                 title = f"offsets {entry['first']:,} to {entry['last']:,} differ between replicas"
-                shape = _strip("differs", x(entry["first"]), x(entry["last"] + 1), y, title)
+                kind = "differs" if entry["ruling"] == "forbidden" else f"differs {entry['ruling']}"
+                shape = _strip(kind, x(entry["first"]), x(entry["last"] + 1), y, title)
                 parts.append(shape)
     height = 20 + _ROW * len(logs) + 14
     for offset in {begin, end}:
@@ -215,7 +217,7 @@ def _bar(broker: int, log: Json, x: Any, y: float) -> list[Markup]:  # noqa: ANN
 
 
 def _strip(kind: str, x0: float, x1: float, y: float, title: str) -> Markup:
-    if kind == "differs":
+    if kind.startswith("differs"):
         shape = f"M{num(x0)} {num(y - 1.5)}H{num(max(x1, x0 + 1.5))}v{num(_BAR + 3)}H{num(x0)}z"
     else:
         shape = f"M{num(x0)} {num(y + _BAR + 2)}H{num(max(x1, x0 + 1.5))}v5H{num(x0)}z"

@@ -11,7 +11,7 @@ from typing import Any, Literal
 
 from harness.core.hit import Hit
 from verifiers.report import fields, units
-from verifiers.run_folder.result import AnomalyFinding, Report, VerifiedFault
+from verifiers.run_folder.result import RULINGS, AnomalyFinding, Report, VerifiedFault
 
 Partition = tuple[str, int]
 """Topic and partition number."""
@@ -271,8 +271,19 @@ class RunRecord:
         return tuple(sorted(ids))
 
     def ruled(self, ruling: str) -> list[tuple[str, AnomalyFinding]]:
-        """Return the named anomalies with a ruling: permitted, forbidden or unknown."""
-        return [named for named in self.report.anomalies.items() if named[1].ruling == ruling]
+        """Return each anomaly's violations that have a ruling: permitted, forbidden or unknown."""
+        parts = [
+            (name, part)
+            for name, anomaly in self.report.anomalies.items()
+            for part in anomaly.by_ruling()
+            if part.ruling == ruling
+        ]
+        return sorted(parts, key=lambda named: (named[1].severity, named[0]))
+
+    @property
+    def findings(self) -> list[tuple[str, AnomalyFinding]]:
+        """The named anomalies, split by ruling: forbidden, then unknown, then permitted."""
+        return [named for ruling in RULINGS for named in self.ruled(ruling)]
 
     def at_s(self, time_ns: int | None) -> float | None:
         """Convert a monotonic time to seconds since the start of the load."""

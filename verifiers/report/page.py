@@ -26,7 +26,7 @@ from verifiers.report.model import Partition, RunRecord
 from verifiers.report.record_history import MAX_ROWS, record_history
 from verifiers.report.svg import LEFT, RIGHT, TimeAxis
 from verifiers.report.templates import LONGEST_TEXT, page_template
-from verifiers.run_folder.result import AnomalyFinding
+from verifiers.run_folder.result import RULINGS, AnomalyFinding
 from verifiers.verdict.adequacy.rule import RULES
 
 _HERE = Path(__file__).parent
@@ -42,7 +42,6 @@ def render(record: RunRecord) -> str:
         _HERE / "page.html.j2",
         instant=units.instant,
         span=units.span,
-        anchor=interval_lanes.anchor,
         evidence=sentences.fault_evidence,
         key_values=sentences.key_values,
         called=sentences.called,
@@ -54,7 +53,7 @@ def render(record: RunRecord) -> str:
     lanes = _lanes(record, axis, partitions)
     cards = {
         ruling: [_card(record, name, anomaly) for name, anomaly in record.ruled(ruling)]
-        for ruling in ("forbidden", "unknown", "permitted")
+        for ruling in RULINGS
     }
     missing_evidence = sentences.missing_evidence(record)
     configuration = record.effective or record.given
@@ -170,7 +169,7 @@ def _lanes(record: RunRecord, axis: TimeAxis, order: list[Partition]) -> dict[st
             below.append(interval_lanes.gaps_lane(record.lanes.gaps, axis))
     marks = [
         interval_lanes.anomaly_lane(record, name, anomaly, axis)
-        for name, anomaly in record.report.anomalies.items()
+        for name, anomaly in record.findings
     ]
     return {
         "scale": quantity_lanes.scale(axis),
@@ -193,14 +192,14 @@ def _partition_lanes(record: RunRecord, key: Partition, axis: TimeAxis) -> Marku
 
 
 def by_impact(record: RunRecord, axis: TimeAxis) -> list[Partition]:
-    """Sort partitions by having anomalies, then time without a leader, then with a shrunken ISR."""
-    with_anomalies = {
-        (example.topic, example.partition)
-        for anomaly in record.report.anomalies.values()
+    """Sort partitions by worst ruling, then time without a leader, then with a shrunken ISR."""
+    worst = {
+        (example.topic, example.partition): RULINGS.index(anomaly.ruling)
+        for _, anomaly in reversed(record.findings)
         for example in anomaly.examples
     }
 
-    def impact(key: Partition) -> tuple[bool, float, float, Partition]:
+    def impact(key: Partition) -> tuple[int, float, float, Partition]:
         spans = record.timeline[key]
         most = max((len(span.isr) for span in spans), default=0)
         lengths = [
@@ -208,15 +207,13 @@ def by_impact(record: RunRecord, axis: TimeAxis) -> list[Partition]:
         ]
         leaderless = sum(length for s, length in lengths if s.leader is None)
         shrunk = sum(length * (most - len(s.isr)) for s, length in lengths)
-        return (key not in with_anomalies, -leaderless, -shrunk, key)
+        return (worst.get(key, len(RULINGS)), -leaderless, -shrunk, key)
 
     return sorted(record.timeline, key=impact)
 
 
 def _divergent_ranges(record: RunRecord) -> list[dict[str, Any]]:
     """Return the offset ranges of the replica-divergence examples."""
-    divergence = record.report.anomalies.get(_DIVERGENCE)
-    examples = divergence.examples if divergence else ()
     return [
         {
             "topic": e.topic,
@@ -224,8 +221,11 @@ def _divergent_ranges(record: RunRecord) -> list[dict[str, Any]]:
             "first": e.offset,
             "last": int(e.detail.get("last_offset") or e.offset),
             "brokers": [int(e.detail[name]) for name in ("broker", "other_broker")],
+            "ruling": part.ruling,
         }
-        for e in examples
+        for name, part in record.findings
+        if name == _DIVERGENCE
+        for e in part.examples
         if e.offset is not None and {"broker", "other_broker"} <= e.detail.keys()
     ]
 
@@ -243,7 +243,8 @@ def _card(record: RunRecord, name: str, anomaly: AnomalyFinding) -> dict[str, An
     defects = {each.id: each for each in record.report.known_defects if each.anomaly == name}
     return {
         "name": name, "anomaly": anomaly, "summary": summary, "first": first, "rest": rest,
-        "defects": list(defects.values()),
+        "anchor": interval_lanes.card_anchor(record, name, anomaly),
+        "defects": list(defects.values()) if anomaly.forbidden else [],
         "history": history[:MAX_ROWS], "omitted": len(history[MAX_ROWS:]),
     }  # fmt: skip
 

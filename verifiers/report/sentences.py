@@ -47,12 +47,13 @@ def headline(record: RunRecord) -> str:
     if report.verdict is Verdict.INVALID:
         if not forbidden:
             return "Something that the contract forbids was found."
-        return f"{finding(*forbidden[0])}, which the contract forbids.{_also(forbidden[1:])}"
+        text = f"{finding(*forbidden[0])}, which the contract forbids."
+        return text + _other_rulings(record, forbidden[0][0]) + _also(forbidden[1:])
     if not record.verified:
         return "This run has no verdict yet."
     if undecided:
         text = f"{finding(*undecided[0])}; it is not known whether the contract permits this."
-        return text + _also(undecided[1:])
+        return text + _other_rulings(record, undecided[0][0]) + _also(undecided[1:])
     if permitted:
         name, first = permitted[0]
         text = f"{finding(name, first)}, as {first.permits or 'the contract'} permits."
@@ -97,6 +98,15 @@ def fault_summary(record: RunRecord) -> str:
 
 def _confirmed_count(record: RunRecord) -> str:
     return units.counted(sum(fault.result.proven for fault in record.faults), "confirmed fault")
+
+
+def _other_rulings(record: RunRecord, name: str) -> str:
+    """Count an anomaly's violations of lesser rulings: Another 422 are permitted by acks=1."""
+    return "".join(
+        f" Another {units.count(part.count)} {'is' if part.count == 1 else 'are'} "
+        + (f"permitted by {part.permits or 'the contract'}." if part.permitted else "undecided.")
+        for part in record.report.anomalies[name].by_ruling()[1:]
+    )
 
 
 def _also(anomalies: Sequence[tuple[str, AnomalyFinding]]) -> str:
@@ -150,7 +160,8 @@ def known_defects(record: RunRecord) -> list[str]:
     for matches in by_key(record.report.known_defects, lambda match: match.id).values():
         anomalies = ", ".join(dict.fromkeys(match.anomaly for match in matches))
         defect = matches[0]
-        lines.append(f"matches {defect.id} ({anomalies}): {defect.title}. {defect.link}".rstrip())
+        text = f"matches {defect.id} ({anomalies}): {defect.title}. {defect.advice} {defect.link}"
+        lines.append(text.rstrip())
     return lines
 
 

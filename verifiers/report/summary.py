@@ -32,7 +32,7 @@ def console_lines(record: RunRecord) -> list[str]:
     anomalies = [
         f"  {name} ×{units.count(a.count)}  {a.ruling if a.permitted else a.ruling.upper()}: "
         f"{sentences.finding(name, a)}{_first_place(a)}{_first_hit(record, a)}"
-        for name, a in report.anomalies.items()
+        for name, a in record.findings
     ]
     lines += _truncated(anomalies or [_nothing_found(record)], 4, "anomalies")
     lines += _truncated([f"  {line}" for line in sentences.known_defects(record)], 2, "defects")
@@ -46,8 +46,10 @@ def console_lines(record: RunRecord) -> list[str]:
 
 
 def _limit(line: str, *, first: bool) -> int:
-    # A truncated command or path is useless.
-    return 4000 if line.startswith(("  again:", "  report:")) else 400 if first else 200
+    # A truncated command, path or link is useless.
+    if line.startswith(("  again:", "  report:")):
+        return 4000
+    return 400 if first or line.startswith("  matches ") else 200
 
 
 def markdown(record: RunRecord) -> str:
@@ -57,7 +59,7 @@ def markdown(record: RunRecord) -> str:
     what, *items = _about(record)
     if report.verdict is not Verdict.VALID:
         items += _truncated(list(sentences.reasons(record)), 3, "reasons", "")
-    anomalies = sentences.anomaly_list(list(report.anomalies.items()), limit=8)
+    anomalies = sentences.anomaly_list(record.findings, limit=8)
     items.append(f"anomalies: {anomalies}" if anomalies else _nothing_found(record).strip())
     if defects := sentences.known_defects(record):
         items.append("; ".join(defects))
@@ -120,9 +122,7 @@ def _effect(faults: list[FaultRecord]) -> str:
 
 
 def _first_example(anomaly: AnomalyFinding) -> ViolationExample | None:
-    """Return the first example of a forbidden kind, or else of any kind."""
-    forbidden = [e for e in anomaly.examples if (e.kind or "") in anomaly.forbidden_kinds]
-    return next(iter(forbidden or anomaly.examples), None)
+    return next(iter(anomaly.examples), None)
 
 
 def _first_place(anomaly: AnomalyFinding) -> str:

@@ -14,6 +14,8 @@ from verifiers.run_folder.old_sentences import old_loss_causes, old_reasons
 from verifiers.run_folder.run_info import SkippedStep
 
 VERDICT = "verdict.json"
+RULINGS = ("forbidden", "unknown", "permitted")
+"""The rulings on a violation, the worst first."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -35,22 +37,43 @@ class ViolationExample:
     kind: str | None = None
     detail: Mapping[str, str] = field(default_factory=dict)
 
+    @property
+    def position(self) -> tuple[object, ...]:
+        """A sort key: by topic, partition and offset, with unknown positions last."""
+        numbers = (self.partition, self.offset, self.value, self.time_ns, self.process)
+        return self.topic or "", tuple((n is None, n or 0) for n in numbers), self.kind or ""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class FindingPart:
+    """The kinds of an anomaly that share one of RULINGS. The fields are as in AnomalyFinding."""
+
+    ruling: str
+    kinds: tuple[str, ...]
+    why: str = ""
+    permits: str = ""
+    phrase: str = ""
+    first_ns: int | None = None
+    last_ns: int | None = None
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AnomalyFinding:
     """All violations of one anomaly.
 
     Attributes:
+        count: of all rulings; see `forbidden_count`.
         permitted: whether the contract permits all of them.
-        why: the explanation of the ruling.
+        why: the explanation of the worst ruling.
         kinds: counts by kind; "" means no kind.
         severity: 1 is the worst.
         phrase: follows the count, as in "acknowledged records were lost".
         means: the definition of the anomaly; empty if its checker gives none.
         permits: the setting that permits it, such as "acks=1"; empty if it is forbidden.
         undecided: neither permitted nor forbidden, which makes the verdict UNKNOWN.
-        examples: at most 32, lowest positions first.
+        examples: at most 32 of each kind; the worst ruling first, then the lowest position.
         first_ns: the first violation, on the harness's monotonic clock; None if unknown.
+        parts: one for each ruling, the worst first; empty if all violations have the same ruling.
     """
 
     count: int
@@ -66,6 +89,7 @@ class AnomalyFinding:
     last_ns: int | None = None
     undecided: bool = False
     forbidden_kinds: tuple[str, ...] = ()
+    parts: tuple[FindingPart, ...] = ()
 
     @property
     def ruling(self) -> str:
@@ -82,8 +106,68 @@ class AnomalyFinding:
         """The kinds that the contract forbids, also in old verdicts; "" means no kind."""
         return (self.forbidden_kinds or tuple(self.kinds) or ("",)) if self.forbidden else ()
 
+    @property
+    def forbidden_count(self) -> int:
+        """The number of violations that the contract forbids."""
+        return self._count_of("forbidden")
+
+    @property
+    def undecided_count(self) -> int:
+        """The number of violations that are neither permitted nor forbidden."""
+        return self._count_of("unknown")
+
+    @property
+    def permitted_count(self) -> int:
+        """The number of violations that the contract permits."""
+        return self._count_of("permitted")
+
     def examples_of(self, kind: str) -> list[ViolationExample]:
         return [example for example in self.examples if (example.kind or "") == kind]
+
+    def by_ruling(self) -> tuple["AnomalyFinding", ...]:
+        """Split this into findings whose violations all have one ruling, the worst first."""
+        return tuple(map(self._only, self.parts or self._parts_of_old_verdict())) or (self,)
+
+    def _count_of(self, ruling: str) -> int:
+        return sum(part.count for part in self.by_ruling() if part.ruling == ruling)
+
+    def _only(self, part: FindingPart) -> "AnomalyFinding":
+        kinds = {kind: count for kind, count in self.kinds.items() if kind in part.kinds}
+        return replace(
+            self,
+            count=sum(kinds.values()),
+            kinds=kinds,
+            permitted=part.ruling == "permitted",
+            undecided=part.ruling == "unknown",
+            forbidden_kinds=part.kinds if part.ruling == "forbidden" else (),
+            examples=tuple(each for each in self.examples if (each.kind or "") in kinds),
+            why=part.why,
+            permits=part.permits,
+            phrase=part.phrase,
+            first_ns=part.first_ns,
+            last_ns=part.last_ns,
+            parts=(),
+        )
+
+    def _parts_of_old_verdict(self) -> tuple[FindingPart, ...]:
+        """Earlier releases stored which kinds are forbidden, but no ruling for the others."""
+        others = tuple(kind for kind in self.kinds if kind not in self.kinds_forbidden)
+        if not self.forbidden or len(others) in (0, len(self.kinds)):
+            return ()
+
+        def part(ruling: str, kinds: tuple[str, ...], why: str) -> FindingPart:
+            is_plural = sum(self.kinds.get(kind, 0) for kind in kinds) > 1
+            phrase = self.phrase if is_plural else ""
+            return FindingPart(ruling=ruling, kinds=kinds, why=why, phrase=phrase)
+
+        not_stored = (
+            "The stored verdict says only that these are not forbidden: `kafka-chaos verify` "
+            "gives the reason."
+        )
+        return (
+            part("forbidden", self.kinds_forbidden, self.why),
+            part("permitted", others, not_stored),
+        )
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -205,6 +289,12 @@ class Report:
     def to_json(self) -> dict[str, Any]:
         """Return the document of verdict.json (docs/run-folder.md)."""
         document = {"schema": SCHEMA, **asdict(self), "verdict": self.verdict.name}
+        for name, finding in self.anomalies.items():
+            document["anomalies"][name] |= {
+                "forbidden_count": finding.forbidden_count,
+                "undecided_count": finding.undecided_count,
+                "permitted_count": finding.permitted_count,
+            }
         if not self.group:
             del document["group"]
         return document

@@ -16,10 +16,8 @@ from verifiers.run_folder.folder import RunInput
 from verifiers.run_folder.result import AnomalyFinding, VerifiedFault
 from verifiers.verdict.adequacy.rule import RuleResult, reasons_of
 from verifiers.verdict.fault_evidence import evidence_summary
+from verifiers.verdict.findings import finding_of, other_counts
 from verifiers.verdict.rulings import rule_at_the_time
-
-_MAX_CAUSES_LISTED = 3
-_RULINGS_FROM_BEST = ("permitted", "UNKNOWN", "forbidden")
 
 
 def evaluate_findings(
@@ -53,44 +51,13 @@ def evaluate_findings(
     findings: dict[str, AnomalyFinding] = {}
     names = {anomaly for anomaly, _ in found.counts}
     for name in sorted(names, key=lambda name: (CHECKERS[name].severity, name)):
-        checker = CHECKERS[name]
-        kinds = {kind: n for (anomaly, kind), n in found.counts.items() if anomaly == name}
-        rulings = {
-            kind: rule_at_the_time(checker.chapter, kind, circumstances, run, found)
-            for kind in sorted(kinds, key=str)
+        kinds = sorted((kind for anomaly, kind in found.counts if anomaly == name), key=str)
+        rules = {
+            kind: rule_at_the_time(CHECKERS[name].chapter, kind, circumstances, run, found)
+            for kind in kinds
         }
-        # Only the worst kinds are explained: those that are forbidden, else the undecided ones.
-        worst = max((row.ruling for row in rulings.values()), key=_RULINGS_FROM_BEST.index)
-        worst_rows = [row for row in rulings.values() if row.ruling == worst]
-        explanations = list(dict.fromkeys(str(row.why) for row in worst_rows))
-        if name == "lost-write":
-            explanations += _loss_sentences(loss_causes)
-        permits = dict.fromkeys(row.permits for row in worst_rows if row.permits)
-        count = sum(kinds.values())
-        findings[name] = AnomalyFinding(
-            count=count,
-            permitted=worst_rows[0].permitted,
-            undecided=worst_rows[0].undecided,
-            why=" ".join(explanations),
-            permits=" and ".join(permits),
-            kinds={kind or "": kinds[kind] for kind in rulings},
-            examples=found.examples.get(name, ()),
-            severity=checker.severity.value,
-            phrase=checker.phrase(count),
-            means=checker.chapter.means,
-            first_ns=found.times.get(name, (None, None))[0],
-            last_ns=found.times.get(name, (None, None))[1],
-            forbidden_kinds=tuple(
-                kind or "" for kind, row in rulings.items() if row.ruling == "forbidden"
-            ),
-        )
+        findings[name] = finding_of(name, rules, found, loss_causes if name == "lost-write" else ())
     return findings
-
-
-def _loss_sentences(causes: Sequence[LossCause]) -> list[str]:
-    sentences = [cause.summary for cause in causes[:_MAX_CAUSES_LISTED]]
-    more = sum(cause.count for cause in causes[_MAX_CAUSES_LISTED:])
-    return [*sentences, f"{more:,} more lost to other causes."] if more else sentences
 
 
 def verdict_of(findings: Mapping[str, AnomalyFinding], reasons: Sequence[object]) -> Verdict:
@@ -146,16 +113,18 @@ def _reasons(code: ReasonCode, texts: Sequence[str]) -> list[VerdictReason]:
 def _anomaly_reasons(run: RunInput, findings: Mapping[str, AnomalyFinding]) -> list[VerdictReason]:
     forbidden, undecided = [], []
     for name, finding in findings.items():
-        first_ns, count = finding.first_ns, finding.count
-        at_s = None if first_ns is None else round((first_ns - run.origin_ns) / 1e9, 3)
-        if finding.forbidden:
-            code = ReasonCode.FORBIDDEN_ANOMALY
-            text = f"{name} was found {count:,} time{'s' * (count != 1)}: {finding.why}"
-            forbidden.append(VerdictReason(code=code, text=text, anomaly=name, at_s=at_s))
-        elif finding.undecided:
-            code = ReasonCode.UNDECIDED_ANOMALY
-            text = f"{name}: {count:,} {finding.phrase}. {finding.why}"
-            undecided.append(VerdictReason(code=code, text=text, anomaly=name, at_s=at_s))
+        for part in finding.by_ruling():
+            first_ns, count = part.first_ns, part.count
+            at_s = None if first_ns is None else round((first_ns - run.origin_ns) / 1e9, 3)
+            others = other_counts(finding) if part.ruling == finding.ruling else ""
+            if part.forbidden:
+                code = ReasonCode.FORBIDDEN_ANOMALY
+                text = f"{name} was found {count:,} time{'s' * (count != 1)}{others}: {part.why}"
+                forbidden.append(VerdictReason(code=code, text=text, anomaly=name, at_s=at_s))
+            elif part.undecided:
+                code = ReasonCode.UNDECIDED_ANOMALY
+                text = f"{name}: {count:,} {part.phrase}{others}. {part.why}"
+                undecided.append(VerdictReason(code=code, text=text, anomaly=name, at_s=at_s))
     return forbidden + undecided
 
 

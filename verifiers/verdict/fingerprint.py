@@ -7,7 +7,8 @@ look like English because released versions displayed them. Reword the labels, n
 import hashlib
 import re
 from collections import Counter
-from dataclasses import asdict, dataclass, field, replace
+from dataclasses import asdict, dataclass, field
+from operator import attrgetter
 from typing import Any
 
 from harness.core.contract import Contract
@@ -20,6 +21,7 @@ from verifiers.run_folder.result import AnomalyFinding, Report, VerifiedFault, V
 
 _HASHED_EXAMPLES = 32
 """Released ids were computed from this many examples of an anomaly, whatever their kinds."""
+_POSITION = attrgetter("position")
 
 CONTROL_PREFIX = "control-"
 """Starts the id of a finding in a control run. Such an id cannot be listed as known."""
@@ -212,7 +214,9 @@ def _cause_keys(
 ) -> list[str]:
     if kind == "unexplained":
         return [_UNEXPLAINED]
-    examples = replace(finding, examples=finding.examples[:_HASHED_EXAMPLES]).examples_of(kind)
+    # Released ids took the examples by position, without putting forbidden ones first.
+    ordered = sorted(finding.examples, key=_POSITION) if finding.parts else finding.examples
+    examples = [each for each in ordered[:_HASHED_EXAMPLES] if (each.kind or "") == kind]
     if keys := {_loss_key(cause) for cause in map(report.loss_cause_of, examples) if cause}:
         return sorted(keys)
     # A violation can coincide with a fault by chance, so use the fault that most of them met.

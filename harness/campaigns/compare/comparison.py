@@ -403,7 +403,7 @@ def _permitted(
     showing: dict[tuple[str, str], list[ScenarioResult]] = {}
     for run in (*a.conclusive, *b.conclusive):
         for name, anomaly in run.anomalies.items():
-            if anomaly.count and anomaly.permitted and group_of(run) in shared:
+            if "permitted" in anomaly.by_ruling and group_of(run) in shared:
                 showing.setdefault((name, group_of(run)), []).append(run)
     rows = []
     for (name, kind), runs in sorted(showing.items()):

@@ -23,18 +23,10 @@ def invalid_runs(results: Sequence[ScenarioResult]) -> list[ScenarioResult]:
     return [result for result in firsts(results) if result.verdict is Verdict.INVALID]
 
 
-def _forbidden(result: ScenarioResult) -> dict[str, int]:
-    return {
-        name: each.count
-        for name, each in result.anomalies.items()
-        if each.count and not each.permitted and not each.undecided
-    }
-
-
 def shown_by(result: ScenarioResult) -> frozenset[str]:
     """Return a run's forbidden anomalies, both as `lost-write` and as `lost-write(explained)`."""
     kinds = {f"{each.anomaly}({each.kind})" for each in result.fingerprints if each.kind}
-    return frozenset(kinds.union(_forbidden(result)))
+    return frozenset(kinds.union(result.forbidden_counts))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -101,7 +93,7 @@ class SearchSummary:
                     "number": result.settings["number"],
                     "seed": result.settings["seed"],
                     "flags": result.settings["flags"],
-                    "forbidden": _forbidden(result),
+                    "forbidden": result.forbidden_counts,
                     "shown": sorted(shown_by(result)),
                     "fingerprints": [each.id for each in result.fingerprints],
                     "matches": result.defects,

@@ -32,6 +32,7 @@ from verifiers.verdict.fingerprint import Fingerprint, fingerprints
 
 HEADLINES = {"lost": "lost-write", "duplicated": "duplicate", "reordered": "nonmonotonic-send"}
 """The anomaly that each column of the contract matrix counts."""
+_NOT_GIVEN = -1
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -39,21 +40,41 @@ class AnomalyCount:
     """How often an anomaly was found, and whether the contract permits every occurrence.
 
     If the count is 0, `permitted` is whether the contract would permit any occurrence.
+    `forbidden_count` and `undecided_count` are parts of `count`. Earlier releases did not store
+    them, so by default every occurrence has the worst ruling.
     """
 
     count: int
     permitted: bool
     undecided: bool = False
+    forbidden_count: int = _NOT_GIVEN
+    undecided_count: int = _NOT_GIVEN
+
+    def __post_init__(self) -> None:
+        if self.forbidden_count == _NOT_GIVEN:
+            is_forbidden = not (self.permitted or self.undecided)
+            object.__setattr__(self, "forbidden_count", self.count if is_forbidden else 0)
+        if self.undecided_count == _NOT_GIVEN:
+            object.__setattr__(self, "undecided_count", self.count if self.undecided else 0)
+
+    @property
+    def by_ruling(self) -> dict[str, int]:
+        """The counts that are not 0, by "forbidden", "undecided" and "permitted", in that order."""
+        counts = {"forbidden": self.forbidden_count, "undecided": self.undecided_count}
+        counts["permitted"] = self.count - sum(counts.values())
+        return {ruling: count for ruling, count in counts.items() if count}
 
     def describe(self, name: str) -> str:
-        """Return a text such as "lost-write ×4,817 (permitted)"."""
-        ruling = "permitted" if self.permitted else "undecided" if self.undecided else "forbidden"
-        return f"{name} ×{self.count:,} ({ruling})"
+        """Return a text such as "G1a ×69 (forbidden) and ×422 (permitted)"."""
+        counts = [f"×{count:,} ({ruling})" for ruling, count in self.by_ruling.items()]
+        return f"{name} {' and '.join(counts) or '×0'}"
 
     def __str__(self) -> str:
         if self.count:
-            otherwise = "undecided" if self.undecided else "FORBIDDEN"
-            return f"{self.count:,} {'permitted' if self.permitted else otherwise}"
+            return ", ".join(
+                f"{count:,} {ruling.upper() if ruling == 'forbidden' else ruling}"
+                for ruling, count in self.by_ruling.items()
+            )
         return "0, permitted" if self.permitted else "0"
 
 
@@ -148,6 +169,11 @@ class ScenarioResult:
         """Each anomaly with its count and ruling."""
         return [anomaly.describe(name) for name, anomaly in self.anomalies.items()]
 
+    @property
+    def forbidden_counts(self) -> dict[str, int]:
+        """The number of forbidden violations of each anomaly that has any."""
+        return {name: n for name, each in self.anomalies.items() if (n := each.forbidden_count)}
+
     def document(self) -> dict[str, Any]:
         """Return the result as a JSON object."""
         return {
@@ -169,6 +195,7 @@ class ScenarioResult:
                 for name, each in self.anomalies.items()
                 if not (each.permitted or each.undecided)
             ],
+            "forbidden_counts": self.forbidden_counts,
             "control": self.control,
             "faults": self.faults,
             "proven": self.proven,
@@ -280,7 +307,11 @@ def _result_of_run(
     report, info = result.report, read_info(result.run_dir)
     anomalies = {
         name: AnomalyCount(
-            count=finding.count, permitted=finding.permitted, undecided=finding.undecided
+            count=finding.count,
+            permitted=finding.permitted,
+            undecided=finding.undecided,
+            forbidden_count=finding.forbidden_count,
+            undecided_count=finding.undecided_count,
         )
         for name, finding in report.anomalies.items()
     }

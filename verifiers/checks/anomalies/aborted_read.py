@@ -7,12 +7,23 @@ from verifiers.checks.checker import Severity, checker, offences
 from verifiers.checks.details import columns, read_details
 from verifiers.facts.history.losses import damage_to
 
+_FAILED = (
+    "record was read although its send had failed",
+    "records were read although their sends had failed",
+)
+_ABORTED = (
+    "record of an aborted transaction was read",
+    "records of aborted transactions were read",
+)
+_TRANSACTIONAL_KINDS = ("read_committed", "destroyed", "partly-destroyed", "read_uncommitted")
+
 
 @checker(
     "G1a",
     severity=Severity.TOO_EARLY,
-    one="record was read although its send had failed",
-    many="records were read although their sends had failed",
+    one="record of a failed send or an aborted transaction was read",
+    many="records of failed sends or aborted transactions were read",
+    kind_phrases={None: _FAILED, **dict.fromkeys(_TRANSACTIONAL_KINDS, _ABORTED)},
 )
 def aborted_read(
     values: DataFrame, transactors: DataFrame, aborted_reads: DataFrame, loss_causes: DataFrame
