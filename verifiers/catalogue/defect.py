@@ -4,18 +4,15 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 
 from harness.core.version import Versions
-from verifiers.catalogue.evidence import RunEvidence
+from verifiers.catalogue.evidence import Event, RunEvidence
 from verifiers.run_folder.result import ViolationExample
 
-Sign = Callable[[RunEvidence, ViolationExample], object]
-"""Returns a true value if the evidence attributes one violation to the defect."""
+Sign = Callable[[RunEvidence, ViolationExample], Event | None]
+"""Returns the event of this run by which a defect caused one violation; None without evidence."""
 
 JIRA = "https://issues.apache.org/jira/browse/"
 KIPS = "https://cwiki.apache.org/confluence/display/KAFKA/Kafka+Improvement+Proposals"
 LIBRDKAFKA = "https://github.com/confluentinc/librdkafka/issues/"
-
-TRACES_OF_LOSS = ("dirty-read", "inconsistent-offsets", "hw-regression", "nonmonotonic-send")
-"""Anomalies that follow in a partition once acknowledged records were lost from it."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -26,6 +23,7 @@ class Defect:
         id: the upstream id or, without one, `finding-N` after its number in docs/findings.md.
         finding: that number; 0 for a row of the table of old versions.
         versions: the broker versions on which it can match.
+        of_protocol: an upgrade changes this behaviour only once it is finalized.
         link: the upstream report; empty if none is known.
         signs: by anomaly, as `name` for any kind or as `name(kind)`. Empty if the defect causes no
             violation that the evidence could attribute to it.
@@ -36,6 +34,7 @@ class Defect:
     finding: int = 0
     title: str
     versions: Versions = field(default_factory=Versions)
+    of_protocol: bool = False
     link: str = ""
     advice: str
     signs: Mapping[str, Sign] = field(default_factory=dict)
@@ -43,3 +42,7 @@ class Defect:
 
     def sign_of(self, anomaly: str, kind: str) -> Sign | None:
         return self.signs.get(f"{anomaly}({kind})") or self.signs.get(anomaly)
+
+    def affects(self, kafka: str) -> bool:
+        """Return whether a version has the defect. An unknown one ("") has it only if all do."""
+        return kafka in self.versions if kafka else self.versions == Versions()

@@ -1,27 +1,28 @@
 """Attribute the violations of a run to the defects of the catalogue."""
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping
 
 from verifiers.catalogue.current_defects import CURRENT_DEFECTS
-from verifiers.catalogue.defect import Defect
-from verifiers.catalogue.evidence import RunEvidence
+from verifiers.catalogue.defect import Defect, Sign
+from verifiers.catalogue.evidence import Event, RunEvidence
 from verifiers.catalogue.fixed_defects import FIXED_DEFECTS
 from verifiers.catalogue.tiered_defects import TIERED_DEFECTS
-from verifiers.run_folder.folder import RunInput
+from verifiers.facts.situations.events import RunEvents
 from verifiers.run_folder.result import DefectMatch, Report, ViolationExample
+from verifiers.run_folder.versions import VersionHistory
 
 DEFECTS: Mapping[str, Defect] = {
     each.id: each for each in (*CURRENT_DEFECTS, *TIERED_DEFECTS, *FIXED_DEFECTS)
 }
 
 
-def match_defects(report: Report, run: RunInput) -> tuple[DefectMatch, ...]:
+def match_defects(report: Report, events: RunEvents) -> tuple[DefectMatch, ...]:
     """Return the defects that explain forbidden kinds of anomalies.
 
-    A kind is explained only if every one of its examples in the report is, so a single violation
+    A kind is explained only if every one of its violations in `anomalies/` is, so a single one
     without the evidence keeps the finding new. Several defects may share a kind.
     """
-    evidence = RunEvidence(run, report)
+    evidence = RunEvidence(events, report)
     return tuple(
         DefectMatch(
             id=defect.id, title=defect.title, link=defect.link, advice=defect.advice,
@@ -29,22 +30,49 @@ def match_defects(report: Report, run: RunInput) -> tuple[DefectMatch, ...]:
         )
         for name, finding in report.anomalies.items()
         for kind in finding.kinds_forbidden
-        for defect in _explaining(evidence, name, kind, finding.examples_of(kind))
+        for defect in _explaining(evidence, name, kind)
     )  # fmt: skip
 
 
-def _explaining(
-    evidence: RunEvidence, anomaly: str, kind: str, examples: Sequence[ViolationExample]
-) -> Iterator[Defect]:
-    kafka = evidence.run.kafka
-    signs = {
-        defect.id: sign
+def _explaining(evidence: RunEvidence, anomaly: str, kind: str) -> list[Defect]:
+    versions = evidence.versions
+    candidates = [
+        (defect, sign)
         for defect in DEFECTS.values()
-        if kafka in defect.versions and (sign := defect.sign_of(anomaly, kind))
-    }
-    causes = [
-        next((name for name, sign in signs.items() if sign(evidence, example)), None)
-        for example in examples
+        if (sign := defect.sign_of(anomaly, kind))
+        and (defect.affects(versions.old) or defect.affects(versions.new))
     ]
-    if all(causes):
-        yield from (defect for defect in DEFECTS.values() if defect.id in causes)
+    matched, count = set(), 0
+    for violation in evidence.violations(anomaly, kind) if candidates else ():
+        defect = _cause_of(evidence, violation, candidates)
+        if defect is None:
+            return []
+        matched.add(defect.id)
+        count += 1
+    # A violation that the folder lacks has not been examined.
+    is_complete = count == evidence.report.anomalies[anomaly].kinds.get(kind)
+    return [defect for defect, _ in candidates if defect.id in matched and is_complete]
+
+
+def _cause_of(
+    evidence: RunEvidence, violation: ViolationExample, candidates: list[tuple[Defect, Sign]]
+) -> Defect | None:
+    versions = evidence.versions
+    for defect, sign in candidates:
+        event = sign(evidence, violation)
+        if event and (not versions.restarts or _was_in_force(defect, event, versions)):
+            return defect
+    return None
+
+
+def _was_in_force(defect: Defect, event: Event, versions: VersionHistory) -> bool:
+    """Return whether an affected version was running at an event, in a run with an upgrade."""
+    if defect.of_protocol:
+        running = [versions.protocol(event.at_ns)]
+    elif event.node is not None:
+        running = [versions.of_node(event.node, event.at_ns)]
+    else:
+        # While the brokers restart one by one, a record passes through both versions.
+        nodes = (versions.of_node(node, event.at_ns) for node in versions.restarts)
+        running = [versions.oldest(event.at_ns), *nodes]
+    return any(map(defect.affects, running))

@@ -373,7 +373,7 @@ class Verification:
         return replace(
             report,
             fingerprints=fingerprint_ids(report, run),
-            known_defects=match_defects(report, run),
+            known_defects=match_defects(report, events),
         )
 
 

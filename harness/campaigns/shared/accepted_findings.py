@@ -126,5 +126,5 @@ def _from_catalogue(fingerprint: Fingerprint) -> Known | None:
     defects = [DEFECTS[name] for name in fingerprint.defects if name in DEFECTS]
     if not defects:
         return None
-    why = " ".join(f"Matches {defect.id}: {defect.title}." for defect in defects)
+    why = " ".join(f"Matches {each.id}: {each.title}. {each.advice}" for each in defects)
     return Known(fingerprint=fingerprint.id, why=why, link=defects[0].link)

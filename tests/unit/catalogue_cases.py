@@ -1,0 +1,422 @@
+"""For each defect of the catalogue, runs that match it, each with changes that must not."""
+
+from dataclasses import replace
+
+from tests.unit.catalogue_fixture import (
+    HEALTHY,
+    TRANSACTIONS,
+    Case,
+    batch,
+    fault,
+    ns,
+    power_loss,
+    violation,
+)
+
+
+def one(*arguments, **detail):
+    return (violation(*arguments, **detail),)
+
+
+def line(at_s, text, broker=1):
+    return ((at_s, broker, text),)
+
+
+SENT = {"invoke_ns": ns(79.5)}
+OFFSETS, TXN_STATE = ("__consumer_offsets", 0), ("__transaction_state", 0)
+
+# -- transactions ----------------------------------------------------------------------------------
+
+MARKER = "Couldn't find leader endpoint for partitions Set({}) while sending for a-transactor-{}, x"
+SKIPPED = MARKER.format("orders-1", 2)
+WRONG_END = "a-transactor-{}'s state is X, but received transaction marker result to send"
+LATE = (("EndTxn", 2, 5.5, 79.7),)
+G1A = Case("G1a(read_committed)", one(**SENT), held=LATE)
+ABORTED = {"lost-write(aborted)": one(**SENT)}
+STALL = (fault(60, 67, 1, cuts_clients=True),)
+HANGING = one(at_s=None, broker=1, transactional_id="a-transactor-2", producer_id=5)
+
+TRANSACTION_CASES = [
+    ("KAFKA-20734", Case("G1a(read_committed)", one(**SENT), logged=line(80.1, SKIPPED)),
+     [{"logged": line(80.1, MARKER.format("orders-10", 2))},
+      {"logged": line(80.1, MARKER.format("orders-1", 20))},
+      {"logged": line(80.1, MARKER.format("big-orders-1", 2))},
+      {"logged": line(6.1, SKIPPED)}, {"logged": line(91, SKIPPED)}, {"kafka": "4.2.0"},
+      {"transactions": ()}]),
+    ("KAFKA-20734",
+     Case("hanging-transaction(ended)", HANGING, batches=(batch(10),), logged=line(80, SKIPPED)),
+     [{"logged": line(70, SKIPPED)}, {"logged": line(80, MARKER.format("orders-1", "2-7"))},
+      {"batches": ()}]),
+    ("KAFKA-17754", G1A,
+     [{"held": (("Produce", 2, 5.5, 79.7),)}, {"held": (("EndTxn", 3, 5.5, 79.7),)},
+      # A record of 5 s and a request that was held at 80 s; a request that arrived between
+      # transactions; the transaction's own request.
+      {"violations": one(at_s=6, invoke_ns=ns(5)), "held": (("EndTxn", 2, 80, 81.5),)},
+      {"held": (("EndTxn", 2, 5.5, 50),)}, {"held": (("EndTxn", 2, 79.8, 79.9),)},
+      {"client": "java:4.3.1"}, {"anomaly": "lost-write(explained)"},
+      {"client": "java:4.3.1", "kafka": "3.9.1", "upgrade": ("4.4.0", 10)}]),
+    ("KAFKA-17754", replace(G1A, client="java:4.3.1", kafka="3.9.1", upgrade=("4.4.0", 72)),
+     [{"upgrade": ("4.4.0", 68)}]),
+    ("KAFKA-17754", replace(G1A, held=(), faults=STALL, logged=line(80.1, WRONG_END.format(2))),
+     [{"faults": ()}, {"logged": line(80.1, WRONG_END.format(3))},
+      {"logged": line(68, WRONG_END.format(2))}, {"logged": line(90, WRONG_END.format(2))}]),
+    ("KAFKA-17754", Case("dirty-read", one(at_s=95, **SENT), held=LATE, others=ABORTED),
+     [{"others": {}}, {"others": {"lost-write(explained)": one(**SENT)}}, {"held": ()},
+      {"others": {"lost-write(aborted)": one(11, **SENT)}}]),
+    ("KAFKA-17754", Case("client-gave-up(state)", one(error="INVALID_TXN_STATE"), held=LATE),
+     [{"violations": one(error="_FENCED")},
+      {"violations": one(at_s=91, error="INVALID_TXN_STATE")}]),
+    ("KAFKA-17754", Case("torn-transaction(decided)", one(txn=1), held=LATE),
+     [{"violations": one(txn=2)}, {"violations": one(txn=9)}]),
+    ("KAFKA-17754", Case("precommitted-read(read_committed)", one(txn=1), held=LATE),
+     [{"violations": one(txn=0)}]),
+    ("KAFKA-17754", Case("G1c", one(cycle="3/1 > 2/1"), held=LATE),
+     [{"violations": one(cycle="3/1 > 2/2")}]),
+    ("KAFKA-12671",
+     Case("hanging-transaction(ended)", HANGING, kafka="3.5.2",
+          batches=(batch(9, at_s=80, is_control=True), batch(10))),
+     [{"batches": (batch(9, at_s=70, is_control=True), batch(10))}, {"batches": (batch(10),)},
+      {"batches": (batch(9, producer=6, at_s=80, is_control=True), batch(10))},
+      {"kafka": "4.0.0"}, {"anomaly": "hanging-transaction(overdue)"}]),
+]  # fmt: skip
+
+# -- producers -------------------------------------------------------------------------------------
+
+
+def rejection(ending, *, at_s=79.9, producer=5, log="orders-1", sequence=7, offset=11, broker=1):
+    text = (
+        f"Error processing append operation on partition {log}\n"
+        f"OutOfOrderSequenceException: Out of order sequence number for producer {producer} at "
+        f"offset {offset} in partition {log}: {sequence} (incoming seq. number), {ending}"
+    )
+    return line(at_s, text, broker)
+
+
+def other_rejections(ending):
+    """Of another producer, partition or batch, long before, and in an earlier run."""
+    changes = ({"producer": 50}, {"log": "run-1-4"}, {"sequence": 70}, {"at_s": 10})
+    return [
+        *({"logged": DELETED + rejection(ending, **change)} for change in changes),
+        {"logged": DELETED + rejection(ending, at_s=2), "violations": one(at_s=20, words=WORDS)},
+    ]
+
+
+WORDS = "ProduceRequest for orders [1] with 3 message(s) failed (PID{Id:5,Epoch:6}, base seq 7, 0 r"
+FATAL = Case("client-gave-up(sequence)", one(words=WORDS))
+STALE, BEHIND = "3 (earliest seen sequence)", "9 (current end sequence number)"
+AHEAD, NO_SEQUENCE = "3 (current end sequence number)", "-1 (current end sequence number)"
+DELETED = line(4, "[UnifiedLog partition=orders-1, dir=/d] Incremented log start offset to 5")
+FORGOTTEN = (
+    "Error processing append operation on partition orders-1\n"
+    "UnknownProducerIdException: Found no record of producerId={} on the broker."
+)
+KILLED = (fault(70, 75, 1, by="crash", stops_process=True),)
+DUPLICATE = Case(
+    "duplicate(log)", one(last_offset=11, **SENT), batches=(batch(10), batch(11, epoch=1))
+)
+EXPIRED = ((2, 0, 60, 79.8, "_MSG_TIMED_OUT"),)
+NOT_REBUILT = one(words="Unable to reconstruct MessageSet")
+REUSED = Case(
+    "lost-write(unexplained)", one(at_s=82, invoke_ns=ns(81.5)), batches=(batch(10),),
+    failed=((2, 1, 79.5, 80, "_PURGE_QUEUE"),),
+)  # fmt: skip
+
+PRODUCER_CASES = [
+    ("finding-3", replace(FATAL, logged=rejection(STALE)),
+     [*other_rejections(STALE), {"logged": rejection(AHEAD)}, {"kafka": "3.5.2"},
+      {"violations": one(words="Broker: Invalid message")},
+      {"kafka": "3.5.2", "upgrade": ("4.4.0", 85)}, {"kafka": ""}]),
+    ("finding-3", replace(FATAL, logged=rejection(STALE), kafka="3.5.2", upgrade=("4.4.0", 79)),
+     [{"logged": rejection(STALE, broker=3)}]),
+    ("finding-5", replace(FATAL, logged=rejection(BEHIND), faults=KILLED),
+     [*other_rejections(BEHIND), {"logged": rejection(AHEAD)}, {"faults": ()},
+      {"logged": rejection(BEHIND, broker=2)}, {"faults": (*KILLED, power_loss(50, 1))},
+      {"faults": (fault(90, 95, 1, by="crash", stops_process=True),)}]),
+    ("finding-22", replace(FATAL, logged=DELETED + rejection(NO_SEQUENCE)),
+     [*other_rejections(NO_SEQUENCE), {"logged": rejection(NO_SEQUENCE)},
+      {"logged": DELETED + rejection(AHEAD)},
+      {"logged": rejection(NO_SEQUENCE) + line(90, DELETED[0][2])}]),
+    ("KIP-360", replace(FATAL, kafka="2.4.1", logged=DELETED + line(79.9, FORGOTTEN.format(5))),
+     [{"logged": DELETED + line(79.9, FORGOTTEN.format(50))}, {"kafka": "2.5.0"},
+      {"logged": line(79.9, FORGOTTEN.format(5))}, {"faults": (power_loss(50, 1),)}]),
+    ("KAFKA-5494", replace(FATAL, kafka="0.11.0.3", logged=rejection(BEHIND)),
+     [*other_rejections(BEHIND), {"in_flight": 1}, {"logged": rejection(AHEAD)},
+      {"kafka": "1.0.0"}]),
+    ("KAFKA-5494",
+     replace(DUPLICATE, kafka="0.11.0.3", logged=rejection(BEHIND),
+             batches=(batch(10), batch(11, producer=6))),
+     [{"logged": rejection(BEHIND, producer=7)}, {"logged": rejection(BEHIND, at_s=90)},
+      {"in_flight": 1}]),
+    ("finding-8", replace(DUPLICATE, logged=rejection(AHEAD, log="orders-0")),
+     [{"batches": (batch(10), batch(11))}, {"batches": (batch(10), batch(11, 6, 1))},
+      {"logged": ()}, {"logged": rejection(AHEAD, producer=50)}, {"client": "java:4.3.1"},
+      {"logged": rejection(AHEAD, at_s=10)}, {"logged": rejection(AHEAD, at_s=90)}]),
+    ("finding-8",
+     replace(DUPLICATE, logged=rejection(AHEAD), batches=(batch(9), batch(11, epoch=1))),
+     [{"batches": (batch(9, epoch=1), batch(11, epoch=1))}, {"batches": (batch(11),)}]),
+    ("finding-8", replace(DUPLICATE, logged=rejection(AHEAD), batches=(batch(30),)),
+     [{"logged": rejection(AHEAD, offset=10)}, {"logged": rejection(AHEAD, offset=12)},
+      {"logged": rejection(AHEAD, log="orders-0")}, {"logged": rejection(AHEAD, at_s=10)},
+      {"batches": ()}]),
+    ("librdkafka-4953", replace(DUPLICATE, failed=EXPIRED),
+     [{"batches": (batch(10), batch(11))}, {"failed": ()}, {"batches": ()},
+      {"failed": ((3, 0, 60, 79.8, "_MSG_TIMED_OUT"),)},
+      {"failed": ((2, 0, 60, 90, "_MSG_TIMED_OUT"),)},
+      {"failed": ((2, 0, 4, 10, "_MSG_TIMED_OUT"),)}]),
+    ("finding-10", REUSED,
+     [{"batches": (batch(10, at_s=81.5),)}, {"batches": (batch(10, at_s=5),)}, {"batches": ()},
+      {"failed": ((3, 1, 79.5, 80, "_PURGE_QUEUE"),)},
+      {"failed": ((2, 0, 79.5, 80, "_PURGE_QUEUE"),)},
+      {"failed": ((2, 1, 79.5, 80, "_MSG_TIMED_OUT"),)}]),
+    ("finding-10",
+     replace(REUSED, anomaly="poll-skip(assign)", violations=one(12, after_offset=9, skipped=1),
+             others={REUSED.anomaly: REUSED.violations}),
+     [{"violations": one(12, after_offset=9, skipped=2)}, {"failed": ()},
+      {"violations": one(12, after_offset=10, skipped=1)}]),
+    ("finding-11", Case("client-gave-up(sequence)", NOT_REBUILT, failed=EXPIRED),
+     [{"violations": one(words="Broker: Invalid message")}, {"failed": ()},
+      {"failed": ((3, 0, 60, 79.8, "_MSG_TIMED_OUT"),)}]),
+]  # fmt: skip
+
+# -- destroyed data and replication ----------------------------------------------------------------
+
+EARLY = {"invoke_ns": ns(40)}
+LAST_KNOWN = (*HEALTHY, (51, None, ()), (56, 1, (1,)), (60, 1, (1, 2, 3)))
+ALONE = (*HEALTHY, (45, 1, (1,)), (60, 1, (1, 2, 3)))
+FINDING_1 = Case(
+    "lost-write(last-known)", one(at_s=41, **EARLY), faults=(power_loss(50, 1),), states=LAST_KNOWN
+)
+KIP_966 = replace(FINDING_1, anomaly="lost-write(partly-destroyed)", states=ALONE, kafka="3.9.1")
+OTHER_LOSSES = [
+    {"faults": ()}, {"faults": (power_loss(50, 2),)}, {"states": HEALTHY},
+    {"faults": (power_loss(50, 1, log="orders-0"),)}, {"faults": (power_loss(50, 1, to=11),)},
+    {"faults": (power_loss(50, 1, end=10),)}, {"faults": (power_loss(95, 1),)},
+]  # fmt: skip
+COMMIT = one(group="g", committed_ns=ns(40))
+ERASED = (
+    "[LeaderEpochCache {}] New epoch entry EpochEntry(epoch={}, startOffset={}) caused truncation "
+    "of conflicting entries"
+)
+DIVERGED = one(at_s=None, last_offset=10, broker=1, other_broker=2)
+TRUNCATED = "Truncating log orders-{} to offset {}."
+UNCLEAN = ((0, 1, (1,)), (50, 2, (2,)))
+STUCK = one(None, leader=1, missing=2, bound_s=30)
+CACHED = "Partition [orders,{}] on broker 1: Cached zkVersion [3] not equal to that in zookeeper"
+UNKNOWN_EPOCH = "leader replied with epoch 1 unknown to the replica for orders-{}. Will truncate"
+SHRINK = "[Partition orders-1 broker=1] Shrinking ISR from 1,2 to 1."
+REFUSAL = "Exiting because log truncation is not allowed for partition orders-1, current leader"
+
+REPLICA_CASES = [
+    ("finding-1", FINDING_1,
+     [*OTHER_LOSSES, {"kafka": "3.9.1"}, {"violations": one(invoke_ns=ns(70))},
+      {"faults": (power_loss(10, 1),), "violations": one(invoke_ns=ns(5)),
+       "states": (*HEALTHY, (11, 2, (2, 3)), (20, 1, (1, 2, 3)), *LAST_KNOWN[1:])}]),
+    ("finding-1",
+     replace(FINDING_1, anomaly="inconsistent-offsets(reads)", violations=one(at_s=None)),
+     OTHER_LOSSES),
+    ("finding-1", replace(FINDING_1, anomaly="hw-regression", violations=one(5, was=15)),
+     [{"violations": one(5, at_s=30, was=15)}, {"violations": one(25, was=30)},
+      {"violations": one(3, was=15)}]),
+    ("KIP-966", KIP_966,
+     [*OTHER_LOSSES, {"kafka": "4.1.0"}, {"upgrade": ("4.4.0", 10)}, {"kafka": ""}]),
+    # The record was acknowledged under the old version, which decides nothing.
+    ("KIP-966", replace(KIP_966, violations=one(at_s=5, invoke_ns=ns(4)), upgrade=("4.4.0", 70)),
+     [{"upgrade": ("4.4.0", 10)}]),
+    ("KIP-966",
+     Case("lost-commit(partly-destroyed)", COMMIT, kafka="3.9.1", internal={OFFSETS: ALONE},
+          faults=(power_loss(50, 1, log="__consumer_offsets-0"),)),
+     [{"internal": {OFFSETS: HEALTHY}}, {"violations": one(group="g", committed_ns=ns(70))},
+      {"faults": (power_loss(50, 1),)}]),
+    ("KIP-966",
+     Case("G1a(partly-destroyed)", one(invoke_ns=ns(48)), kafka="3.9.1",
+          internal={TXN_STATE: ALONE}, transactions=((47, 70, "fail"), *TRANSACTIONS[2:]),
+          faults=(power_loss(50, 1, log="__transaction_state-0"),)),
+     [{"internal": {TXN_STATE: HEALTHY}}, {"violations": one(invoke_ns=ns(81.5))}]),
+    ("KIP-966",
+     replace(KIP_966, anomaly="hanging-transaction(ended)", violations=HANGING,
+             faults=(power_loss(50, 1, to=11),), batches=(batch(10, at_s=49),)),
+     [{"batches": (batch(10, at_s=70),)}, {"faults": (power_loss(50, 1, to=9),)}]),
+    ("finding-6",
+     Case("epoch-disorder(checkpoint)", one(at_s=None, broker=1, epoch=3),
+          logged=line(50, ERASED.format("orders-1", 3, 20))),
+     [{"logged": line(50, ERASED.format("orders-2", 3, 20))}, {"kafka": "2.0.0"},
+      {"logged": line(50, ERASED.format("orders-1", 4, 20))},
+      {"logged": line(50, ERASED.format("orders-1", 3, 10))},
+      {"logged": line(50, ERASED.format("orders-1", 3, 20), broker=2)},
+      {"logged": line(2, ERASED.format("orders-1", 3, 20))}]),
+    ("finding-7",
+     Case("replica-divergence(in-sync)", DIVERGED, kafka="2.8.2", faults=(power_loss(50, 1),),
+          others={"epoch-disorder(ambiguous)": DIVERGED}),
+     [{"faults": ()}, {"others": {}}, {"kafka": "3.0.0"}, {"violations": one(90, last_offset=95)},
+      {"others": {"epoch-disorder(ambiguous)": one(90)}}, {"upgrade": ("3.9.1", 10)}]),
+    ("KIP-101",
+     Case("lost-write(explained)", one(**EARLY), kafka="0.10.2.2", lost=True,
+          logged=line(50, TRUNCATED.format(1, 5))),
+     [{"logged": line(50, TRUNCATED.format(0, 5))}, {"logged": line(50, TRUNCATED.format(1, 11))},
+      {"logged": line(30, TRUNCATED.format(1, 5))}, {"lost": False}, {"kafka": "0.11.0.0"}]),
+    ("KIP-101",
+     Case("replica-divergence(in-sync)", DIVERGED, kafka="0.10.2.2",
+          logged=line(50, TRUNCATED.format(1, 15))),
+     [{"logged": line(50, TRUNCATED.format(1, 15), broker=3)},
+      {"logged": line(2, TRUNCATED.format(1, 0))}]),
+    ("KIP-279", Case("replica-divergence(in-sync)", DIVERGED, kafka="1.1.1", states=UNCLEAN),
+     [{"states": HEALTHY, "internal": {("orders", 0): UNCLEAN}}, {"kafka": "2.0.0"},
+      {"faults": (power_loss(40, 1),)}]),
+    ("KAFKA-2729",
+     Case("isr-not-whole(caught-up)", STUCK, kafka="0.11.0.3", logged=line(70, CACHED.format(1))),
+     [{"logged": line(70, CACHED.format(10))}, {"logged": line(20, CACHED.format(1))},
+      {"kafka": "1.1.0"}]),
+    ("KAFKA-10706",
+     Case("isr-not-whole(truncating)", STUCK, kafka="2.6.0",
+          logged=line(70, UNKNOWN_EPOCH.format(1), broker=2)),
+     [{"logged": line(70, UNKNOWN_EPOCH.format(0), broker=2)}, {"kafka": "2.6.1"},
+      {"logged": line(70, UNKNOWN_EPOCH.format(1), broker=3)},
+      {"logged": line(20, UNKNOWN_EPOCH.format(1), broker=2)}]),
+    ("KAFKA-12686", Case("isr-not-whole(caught-up)", STUCK, kafka="2.8.2", logged=line(20, SHRINK)),
+     [{"logged": line(20, SHRINK) + line(21, "[Partition orders-1 broker=1] ISR updated to 1")},
+      {"logged": line(20, SHRINK.replace("orders-1", "orders-2"))}, {"logged": line(2, SHRINK)},
+      {"logged": line(20, SHRINK, broker=2)}, {"kafka": "3.0.0"}, {"kafka": "2.6.0"}]),
+    ("KAFKA-7414", Case("broker-ended(exited)", one(node=1, said=REFUSAL), kafka="2.0.1"),
+     [{"violations": one(node=1, said="Fatal error during startup")}, {"kafka": "2.1.0"},
+      {"upgrade": ("2.8.2", 10)}]),
+]  # fmt: skip
+
+# -- compaction ------------------------------------------------------------------------------------
+
+
+def away(from_s, to_s):
+    return (*HEALTHY, (from_s, 1, (1, 2)), (to_s, 1, (1, 2, 3)))
+
+
+RETURNED = Case(
+    "deleted-key-returned(after-outage)", one(brokers=3), states=away(75, 85), transactions=()
+)
+OTHER_OUTAGES = [
+    {"states": HEALTHY}, {"states": away(5, 8)}, {"states": away(93, 99)},
+    {"delete_retention_ms": 60_000},
+    {"states": (*HEALTHY, (75, 1, (1, 3)), (85, 1, (1, 2, 3)))},
+]  # fmt: skip
+WRONG_MARKER = replace(
+    RETURNED, anomaly="wrong-transaction-marker(after-outage)", transactions=TRANSACTIONS
+)
+
+COMPACTION_CASES = [
+    ("finding-16", RETURNED,
+     [*OTHER_OUTAGES, {"anomaly": "deleted-key-returned(some-replicas)"},
+      {"violations": one(brokers="2,3")}, {"violations": one()},
+      # A replica that returns still fetches a key's last value.
+      {"anomaly": "lost-last-value(after-outage)"}]),
+    # A killed broker stays in the ISR until its session expires.
+    ("finding-16", replace(RETURNED, states=away(88, 95), faults=(fault(78, 94, 3),)),
+     [{"faults": ()}, {"faults": (fault(78, 94, 2),)}]),
+    ("finding-16", WRONG_MARKER, OTHER_OUTAGES),
+    ("finding-16", replace(WRONG_MARKER, anomaly="lost-last-value(after-outage)"),
+     [*OTHER_OUTAGES, {"violations": one(brokers=2), "states": away(5, 8)}]),
+    ("finding-16",
+     replace(RETURNED, anomaly="lost-last-value(after-outage)", batches=(batch(12),),
+             violations=one(at_s=20, brokers=3, found_offset=12)),
+     [{"batches": (batch(12, at_s=90),)}, {"violations": one(13, 20, brokers=3, found_offset=12)}]),
+    ("finding-16",
+     replace(RETURNED, anomaly="stuck-last-stable-offset(after-outage)",
+             violations=one(at_s=None, brokers=3),
+             batches=(batch(10, at_s=74), batch(12, at_s=76, is_control=True))),
+     [*OTHER_OUTAGES, {"batches": ()}]),
+    ("finding-16",
+     replace(WRONG_MARKER, anomaly="G1a(read_committed)",
+             others={WRONG_MARKER.anomaly: WRONG_MARKER.violations}),
+     [{"others": {"wrong-transaction-marker(some-replicas)": one(brokers=3)}}, {"others": {}},
+      {"others": {WRONG_MARKER.anomaly: one(11, brokers=3)}}, {"states": away(5, 8)}]),
+]  # fmt: skip
+
+# -- groups ----------------------------------------------------------------------------------------
+
+RESET = (
+    "OFFSET|member-2#consumer-1| [thrd:main]: orders [{}]: offset reset (at offset {} "
+    "(leader epoch {}), broker 1): Offset out of range"
+)
+DEPOSED = (*HEALTHY, (65, 2, (2, 3)))
+CONVERSION = "Operation failed\n\tat ConsumerGroup.lambda$fromClassicGroup$1"
+SESSION_OVER = "SESSTMOUT|member-2#consumer-1| Consumer group session timed out"
+INSTANCE_FENCED = (
+    "given member.id {} is identified as a known static member member-{}, but not matching",
+    "Request memberId={} for static member with groupInstanceId=member-{} is fenced by",
+)
+
+GROUP_CASES = [
+    ("finding-13",
+     Case("consume-repeat(committed)", one(after_ns=ns(40)), states=DEPOSED,
+          client_logged=((70, RESET.format(1, 50, -1)),),
+          faults=(fault(60, 75, 1),)),
+     [{"client_logged": ((70, RESET.format(1, 50, 4)),)},
+      {"client_logged": ((70, RESET.format(2, 50, -1)),)},
+      {"client_logged": ((70, RESET.format(1, 10, -1)),)}, {"states": HEALTHY},
+      {"violations": one(at_s=50, after_ns=ns(40))}, {"violations": one(after_ns=ns(75))},
+      {"faults": (fault(60, 75, 1, by="crash", stops_process=True),)}]),
+    ("finding-19", Case("client-gave-up(fatal)", one(error="UNKNOWN"), logged=line(79, CONVERSION)),
+     [{"logged": ()}, {"logged": line(10, CONVERSION)}, {"logged": line(90, CONVERSION)},
+      {"violations": one(error="UNKNOWN_PRODUCER_ID")},
+      {"violations": one(process=3, error="UNKNOWN")}]),
+    *(("librdkafka-3437",
+       Case("static-reassignment(fenced)", client_logged=((78, SESSION_OVER),),
+            logged=line(79, text.format("", 2))),
+       [{"client_logged": ()}, {"client_logged": ((10, SESSION_OVER),)},
+        {"logged": line(79, text.format("member-2-a", 2))},
+        {"logged": line(79, text.format("", 20))}, {"logged": line(70, text.format("", 2))}])
+      for text in INSTANCE_FENCED),
+    ("KAFKA-5600",
+     Case("lost-commit(in-sync)", COMMIT, kafka="0.11.0.0", internal={OFFSETS: DEPOSED}),
+     [{"internal": {OFFSETS: HEALTHY}}, {"kafka": "0.11.0.1"},
+      {"violations": one(group="g", committed_ns=ns(70))},
+      # The group g belongs to the second of two partitions.
+      {"internal": {OFFSETS: DEPOSED, ("__consumer_offsets", 1): HEALTHY}}]),
+]  # fmt: skip
+
+# -- tiered storage --------------------------------------------------------------------------------
+
+
+def copied(at_s, base):
+    return line(at_s, f"id:orders-1] Copied 0{base}.log to remote storage with segment-id")
+
+
+def sized(base, size):
+    return line(90, f"[partition=orders-1] Deleting LogSegment(baseOffset={base}, size={size})")
+
+
+ABOUT = "[partition=id:orders-1] About to delete remote log segment x due to "
+BY_SIZE = line(70, f"{ABOUT}retention size 666 breach. Log size after deletion will be 830.")
+BY_TIME = line(70, f"{ABOUT}retention time 8000ms breach")
+BY_OFFSET = f"{ABOUT}log-start-offset 3 breach"
+NEW_START = line(70.1, "orders-1] Incremented log start offset to 5 due to segment deletion")
+PASS = BY_SIZE + NEW_START
+DELETION = Case("unjustified-deletion(leader)", one(4, log_start=5, later_bytes=500))
+TWICE = copied(50, 5) + copied(60, 5)
+DURING_PASS = copied(69.9, 5) + PASS + sized(5, 400)
+OTHER_DELETION = {"violations": one(8, log_start=9, later_bytes=500)}
+
+TIERED_CASES = [
+    ("finding-20", replace(DELETION, logged=TWICE + PASS + sized(5, 400)),
+     [{"logged": copied(50, 5) + copied(60, 9) + PASS + sized(5, 400)}, OTHER_DELETION,
+      {"logged": TWICE + BY_TIME + NEW_START + sized(5, 400)},
+      # The duplicate is too small, was uploaded later, or had been deleted long before.
+      {"logged": TWICE + PASS + sized(5, 200)},
+      {"logged": copied(50, 5) + PASS + copied(80, 5) + sized(5, 400)},
+      {"logged": copied(10, 0) + copied(20, 0) + copied(30, 3) + PASS + sized(0, 400)},
+      {"anomaly": "unjustified-deletion(not-uploaded)"}]),
+    ("finding-23", replace(DELETION, logged=line(69.9, BY_OFFSET) + PASS),
+     [OTHER_DELETION, {"logged": PASS}, {"logged": line(69.9, BY_OFFSET) + BY_TIME + NEW_START},
+      {"logged": line(20, BY_OFFSET) + PASS}, {"logged": line(69.9, BY_OFFSET, broker=2) + PASS}]),
+    ("finding-25", replace(DELETION, logged=DURING_PASS),
+     [{"logged": copied(69, 5) + PASS + sized(5, 400)}, OTHER_DELETION,
+      {"logged": copied(69.9, 5) + PASS + sized(5, 200)},
+      {"logged": copied(69.9, 5) + PASS + sized(9, 400)}, {"violations": one(4, log_start=5)}]),
+    ("finding-25",
+     Case("wrong-offset-reset(earliest)", one(5), logged=DURING_PASS,
+          others={DELETION.anomaly: DELETION.violations}),
+     [{"violations": one(9)}, {"others": {}}, {"logged": ()},
+      {"anomaly": "wrong-offset-reset(in-range)"}]),
+]  # fmt: skip
+
+CASES = [
+    *TRANSACTION_CASES, *PRODUCER_CASES, *REPLICA_CASES, *COMPACTION_CASES, *GROUP_CASES,
+    *TIERED_CASES,
+]  # fmt: skip

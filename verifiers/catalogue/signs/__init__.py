@@ -1,0 +1,1 @@
+"""The evidence that attributes a single violation to a defect, by subject."""

@@ -1,0 +1,115 @@
+"""Consumer groups that lost their position, and members that their coordinator rejected."""
+
+import re
+
+from harness.core.coordinators import OFFSETS_TOPIC, coordinating_partition
+from verifiers.catalogue.evidence import (
+    SECOND_NS,
+    Event,
+    Place,
+    RunEvidence,
+    between,
+    first,
+    in_order,
+    number,
+    once,
+    place_of,
+    shortly_before,
+)
+from verifiers.catalogue.logs import clients_logged, logged
+from verifiers.run_folder.result import ViolationExample
+
+_STEP_DOWN_NS = 10 * SECOND_NS
+"""How long after a heal a broker may still take itself for the leader."""
+_RESET_OFFSET = re.compile(r"offset reset \(at offset (\d+) \(leader epoch -1\)")
+_TIMED_OUT_CLIENT = re.compile(r"\|SESSTMOUT\|([^#|]+)#")
+_HEARTBEAT_WITHOUT_MEMBER_ID = (
+    "given member.id  is identified as a known static member {},",
+    "Request memberId= for static member with groupInstanceId={} is fenced",
+)
+"""The coordinator's message in 2.8, and in later versions."""
+
+
+def commit_interval(violation: ViolationExample) -> tuple[int, int]:
+    """Return the interval in which a group's committed offset went back; empty if it is unknown."""
+    from_ns = number(violation, "committed_ns") or number(violation, "after_ns")
+    return (1, 0) if from_ns is None or violation.time_ns is None else (from_ns, violation.time_ns)
+
+
+def offsets_partition(evidence: RunEvidence, violation: ViolationExample) -> Place:
+    """Return the partition that stores the offsets of a violation's group."""
+    return _offsets_partition(evidence, violation.detail.get("group"))
+
+
+@once
+def _offsets_partition(evidence: RunEvidence, group: str | None) -> Place:
+    count = sum(topic == OFFSETS_TOPIC for topic, _ in evidence.events.timeline.states)
+    return OFFSETS_TOPIC, coordinating_partition(group, count) if group and count else None
+
+
+def offsets_were_reloaded(evidence: RunEvidence, violation: ViolationExample) -> Event | None:
+    """The group got a new coordinator between the commit and its loss."""
+    changes = _coordinator_changes(evidence, offsets_partition(evidence, violation))
+    return first(between(changes, *commit_interval(violation)))
+
+
+@once
+def _coordinator_changes(evidence: RunEvidence, place: Place) -> list[Event]:
+    return in_order(
+        Event(at_ns=change.at_ns, margin_ns=max(0, change.at_ns - change.after_ns))
+        for change in evidence.events.leader_changes
+        if change.partition == place
+    )
+
+
+def reset_without_epoch(evidence: RunEvidence, violation: ViolationExample) -> Event | None:
+    """A member reset from above this offset since the record was first processed."""
+    resets = between(_resets(evidence, place_of(violation)), *commit_interval(violation))
+    return first(
+        line
+        for line in resets
+        for position in _RESET_OFFSET.findall(line.text)
+        if violation.offset is not None and violation.offset < int(position)
+    )
+
+
+@once
+def _resets(evidence: RunEvidence, place: Place) -> list[Event]:
+    """A commit beyond the log's end causes the same reset, but needs no deposed leader."""
+    events = evidence.events
+    deposing = [
+        fault
+        for change in events.leader_changes
+        if change.partition == place
+        and (fault := events.cause_of(change))
+        and fault.traits.deposes_silently
+    ]
+    return [
+        line
+        for line in clients_logged(evidence, f" {place[0]} [{place[1]}]: offset reset", None)
+        if "Offset out of range" in line.text
+        and any(each.decided_ns <= line.at_ns <= each.end_ns + _STEP_DOWN_NS for each in deposing)
+    ]
+
+
+def conversion_failed(evidence: RunEvidence, violation: ViolationExample) -> Event | None:
+    """A member got UNKNOWN_SERVER_ERROR just after the coordinator failed to convert a group."""
+    if violation.detail.get("error") not in ("UNKNOWN", "UNKNOWN_SERVER_ERROR"):
+        return None
+    if violation.process not in evidence.run.subscribed:
+        return None
+    lines = logged(evidence, "ConsumerGroup.lambda$fromClassicGroup")
+    return first(shortly_before(lines, violation))
+
+
+def fenced_after_own_timeout(evidence: RunEvidence, violation: ViolationExample) -> Event | None:
+    """A static member's client id is its instance id."""
+    timeouts = clients_logged(evidence, "SESSTMOUT", violation.process)
+    return first(
+        rejection
+        for timeout in shortly_before(timeouts, violation)
+        for instance in _TIMED_OUT_CLIENT.findall(timeout.text)
+        for message in _HEARTBEAT_WITHOUT_MEMBER_ID
+        for rejection in shortly_before(logged(evidence, message.format(instance)), violation)
+        if rejection.at_ns >= timeout.at_ns - timeout.margin_ns
+    )

@@ -1,0 +1,250 @@
+"""Idempotent producers whose batches were rejected, written twice or taken for retries."""
+
+import re
+from bisect import bisect_right
+from collections.abc import Iterator
+
+from harness.core.grouping import by_key
+from verifiers.catalogue.batches import Batch, leader_log, written_ns
+from verifiers.catalogue.evidence import (
+    RESPONSE_NS,
+    SECOND_NS,
+    Event,
+    Place,
+    RunEvidence,
+    between,
+    first,
+    number,
+    once,
+    place_of,
+    sender,
+    shortly_before,
+)
+from verifiers.catalogue.history import failed_sends, transaction_of
+from verifiers.catalogue.logs import logged, logged_about
+from verifiers.catalogue.signs.destroyed_data import destroyed_copies
+from verifiers.run_folder.result import ViolationExample
+
+_OUT_OF_ORDER = "OutOfOrderSequenceException"
+_FATAL_BATCH = re.compile(
+    r"ProduceRequest for (?P<topic>\S+) \[(?P<partition>\d+)\] .*?"
+    r"PID\{Id:(?P<producer>\d+),Epoch:\d+\}, base seq (?P<sequence>\d+)"
+)
+"""How librdkafka describes the batch that caused a fatal error."""
+_PRODUCER = re.compile(r"producer(?:Id)?[ =](\d+)")
+_END_SEQUENCE = re.compile(
+    r"(\d+) \(incoming seq\. number\), (-?\d+) \(current end sequence number\)"
+)
+_CLOCK_MARGIN_NS = SECOND_NS // 20
+
+
+@once
+def _by_producer(evidence: RunEvidence, text: str, place: Place | None) -> dict[int, list[Event]]:
+    lines = logged(evidence, text) if place is None else logged_about(evidence, text, place)
+    return by_key(lines, lambda line: int(m[1]) if (m := _PRODUCER.search(line.text)) else -1)
+
+
+def _fatal_rejections(
+    evidence: RunEvidence, violation: ViolationExample, exception: str = _OUT_OF_ORDER
+) -> Iterator[tuple[Place, Event]]:
+    """Yield the leader's rejections of the very batch that made a producer fail."""
+    batch = _FATAL_BATCH.search(violation.detail.get("words", ""))
+    if batch is None:
+        return
+    place = batch["topic"], int(batch["partition"])
+    lines = _by_producer(evidence, exception, place).get(int(batch["producer"]), [])
+    for line in shortly_before(lines, violation):
+        incoming = re.search(r"(\d+) \(incoming seq", line.text)
+        if incoming is None or incoming[1] == batch["sequence"]:
+            yield place, line
+
+
+def _is_retry(rejection: Event) -> bool:
+    """Return whether the log already had the rejected batch."""
+    sequences = _END_SEQUENCE.search(rejection.text)
+    return sequences is not None and int(sequences[1]) <= int(sequences[2])
+
+
+def _is_intact(evidence: RunEvidence, place: Place, until_ns: int) -> bool:
+    return all(at_ns > until_ns for at_ns, _ in destroyed_copies(evidence, place))
+
+
+def _has_deleted(evidence: RunEvidence, place: Place, rejection: Event) -> bool:
+    """Return whether the rejecting broker had advanced the partition's log start offset."""
+    lines = between(logged_about(evidence, " log start offset ", place), 0, rejection.at_ns)
+    return any(line.node == rejection.node and "Increment" in line.text for line in lines)
+
+
+def verification_kept_old_sequence(
+    evidence: RunEvidence, violation: ViolationExample
+) -> Event | None:
+    lines = (line for _, line in _fatal_rejections(evidence, violation))
+    return first(line for line in lines if "(earliest seen sequence)" in line.text)
+
+
+def retry_was_forgotten(evidence: RunEvidence, violation: ViolationExample) -> Event | None:
+    """The log has the rejected batch, and that broker restarted while the batch was in flight."""
+    in_flight_ns = evidence.run.contract.delivery_timeout_ms * 1_000_000
+    restarts = [fault for fault in evidence.run.decided_faults if fault.traits.stops_process]
+    return first(
+        line
+        for place, line in _fatal_rejections(evidence, violation)
+        if _is_retry(line) and _is_intact(evidence, place, line.at_ns)
+        for fault in restarts
+        if line.node in fault.victims
+        and fault.decided_ns <= line.at_ns <= fault.end_ns + in_flight_ns
+    )
+
+
+def only_marker_was_left(evidence: RunEvidence, violation: ViolationExample) -> Event | None:
+    """A leader knew no sequence of this producer, in a partition that had deleted records."""
+    return first(
+        line
+        for place, line in _fatal_rejections(evidence, violation)
+        if " -1 (current end sequence number)" in line.text and _has_deleted(evidence, place, line)
+    )
+
+
+def producer_was_forgotten(evidence: RunEvidence, violation: ViolationExample) -> Event | None:
+    """A leader did not know this producer, in a partition that had deleted records."""
+    return first(
+        line
+        for place, line in _fatal_rejections(evidence, violation, "UnknownProducerIdException")
+        if _has_deleted(evidence, place, line) and _is_intact(evidence, place, line.at_ns)
+    )
+
+
+def earlier_batch_was_fatal(evidence: RunEvidence, violation: ViolationExample) -> Event | None:
+    """The rejected batch was a retry of one of several that were in flight."""
+    if evidence.run.contract.max_in_flight == 1:
+        return None
+    return first(line for _, line in _fatal_rejections(evidence, violation) if _is_retry(line))
+
+
+def earlier_batch_was_resent(evidence: RunEvidence, violation: ViolationExample) -> Event | None:
+    """Such a retry of the record's producer was rejected while the record was in flight."""
+    log = leader_log(evidence, place_of(violation))
+    if log is None or evidence.run.contract.max_in_flight == 1:
+        return None
+    # The producer has a new id afterwards, and either record of a reordered pair may be older.
+    batches = map(log.batch_at, (violation.offset, number(violation, "after_offset")))
+    return first(
+        line
+        for batch in filter(None, batches)
+        for line in _rejections_in_flight(evidence, violation, batch)
+        if _is_retry(line)
+    )
+
+
+def batch_was_not_rebuilt(evidence: RunEvidence, violation: ViolationExample) -> Event | None:
+    if "Unable to reconstruct MessageSet" not in violation.detail.get("words", ""):
+        return None
+    return first(shortly_before(_expired(evidence, violation), violation))
+
+
+def _expired(evidence: RunEvidence, violation: ViolationExample) -> list[Event]:
+    return failed_sends(evidence, sender(violation), "_TIMED_OUT")
+
+
+def _in_flight(evidence: RunEvidence, violation: ViolationExample) -> tuple[int, int]:
+    """Return when an event can have made the producer send a record again.
+
+    The producer learns of a rejection only with the response, and keeps sending until then.
+    """
+    to_ns = violation.time_ns or 0
+    longest_ns = evidence.run.contract.delivery_timeout_ms * 1_000_000
+    return (number(violation, "invoke_ns") or to_ns - longest_ns) - RESPONSE_NS, to_ns + SECOND_NS
+
+
+def _rejections_in_flight(
+    evidence: RunEvidence, violation: ViolationExample, batch: Batch
+) -> Iterator[Event]:
+    lines = _by_producer(evidence, _OUT_OF_ORDER, None).get(batch.producer_id, [])
+    return between(lines, *_in_flight(evidence, violation))
+
+
+def _copy_after_bump(evidence: RunEvidence, violation: ViolationExample) -> Batch | None:
+    """Return a record's second copy if it is from a later epoch of the same producer id."""
+    log = leader_log(evidence, place_of(violation))
+    last = log.batch_at(number(violation, "last_offset")) if log else None
+    if log is None or last is None or violation.offset is None:
+        return None
+    if earlier := log.batch_at(violation.offset):
+        is_bumped = (
+            earlier.producer_id == last.producer_id and earlier.producer_epoch < last.producer_epoch
+        )
+    else:
+        # The cleaner has removed the first copy, which is superseded by the second.
+        begins = log.epoch_starts[last.producer_id, last.producer_epoch]
+        is_bumped = last.producer_epoch > 0 and begins >= violation.offset
+    return last if is_bumped else None
+
+
+def bumped_after_timeout(evidence: RunEvidence, violation: ViolationExample) -> Event | None:
+    """A send of the same producer expired while this record was in flight."""
+    from_ns, to_ns = _in_flight(evidence, violation)
+    expired = first(between(_expired(evidence, violation), from_ns, to_ns))
+    is_in_time = expired is not None and expired.at_ns <= to_ns
+    return expired if is_in_time and _copy_after_bump(evidence, violation) else None
+
+
+def bumped_after_rejection(evidence: RunEvidence, violation: ViolationExample) -> Event | None:
+    """A batch of the same producer id was rejected while this record was in flight."""
+    if evidence.client != "librdkafka" or bumped_after_timeout(evidence, violation):
+        return None
+    if last := _copy_after_bump(evidence, violation):
+        return first(_rejections_in_flight(evidence, violation, last))
+    return _rejected_between_copies(evidence, violation)
+
+
+def _rejected_between_copies(evidence: RunEvidence, violation: ViolationExample) -> Event | None:
+    """The producer is unknown, because the second copy is gone. A batch was rejected before it."""
+    place, last = place_of(violation), number(violation, "last_offset")
+    log = leader_log(evidence, place)
+    if violation.offset is None or last is None or log is None or log.batch_at(last):
+        return None
+    lines = logged_about(evidence, _OUT_OF_ORDER, place)
+    return first(
+        line
+        for line in between(lines, *_in_flight(evidence, violation))
+        for end in re.findall(r"at offset (\d+) in", line.text)
+        if violation.offset < int(end) <= last
+    )
+
+
+def sequence_was_reused(evidence: RunEvidence, violation: ViolationExample) -> Event | None:
+    """The acknowledged offset holds a batch of an earlier transaction, whose send was purged."""
+    txn, log = transaction_of(evidence, violation), leader_log(evidence, place_of(violation))
+    if txn is None or log is None:
+        return None
+    created_ns = written_ns(evidence, log.batch_at(violation.offset))
+    if created_ns is None or created_ns >= txn.from_ns:
+        return None
+    purged = failed_sends(evidence, txn.process, "_PURGE_QUEUE")
+    return first(
+        send
+        for send in between(purged, created_ns - _CLOCK_MARGIN_NS, txn.from_ns)
+        if send.text in ("", f"{violation.topic}-{violation.partition}")
+        and send.at_ns - send.margin_ns <= created_ns + _CLOCK_MARGIN_NS
+    )
+
+
+def skipped_reused_offsets(evidence: RunEvidence, violation: ViolationExample) -> Event | None:
+    """Every record that a consumer skipped was acknowledged at such an offset."""
+    after, skipped = number(violation, "after_offset"), number(violation, "skipped")
+    if after is None or not skipped or violation.offset is None:
+        return None
+    offsets, causes = _reused_offsets(evidence, place_of(violation))
+    begin, end = (bisect_right(offsets, offset) for offset in (after, violation.offset - 1))
+    return causes[begin] if end - begin == skipped else None
+
+
+@once
+def _reused_offsets(evidence: RunEvidence, place: Place) -> tuple[list[int], list[Event]]:
+    causes = {
+        lost.offset: cause
+        for lost in evidence.violations("lost-write")
+        if place_of(lost) == place and lost.offset is not None
+        if (cause := sequence_was_reused(evidence, lost))
+    }
+    return sorted(causes), [causes[offset] for offset in sorted(causes)]

@@ -1,0 +1,125 @@
+"""Followers that truncated wrongly, and leaders that failed to maintain the ISR."""
+
+import re
+
+from verifiers.catalogue.evidence import (
+    SECOND_NS,
+    Event,
+    Place,
+    RunEvidence,
+    between,
+    first,
+    in_order,
+    number,
+    once,
+    place_of,
+    shortly_before,
+)
+from verifiers.catalogue.logs import logged_about
+from verifiers.catalogue.signs.destroyed_data import destroyed_copies
+from verifiers.facts.situations.situation import SITUATIONS
+from verifiers.run_folder.journal import FOR_EVER_NS
+from verifiers.run_folder.result import ViolationExample
+
+_NEW_ENTRY = re.compile(r"New epoch entry EpochEntry\(epoch=(\d+), startOffset=(\d+)\)")
+_SKIPPING_EPOCHS = ("two-leader-changes-before-catch-up", "unclean-election")
+
+
+def epoch_entry_was_erased(evidence: RunEvidence, violation: ViolationExample) -> Event | None:
+    """This broker moved the start of this batch's epoch to a higher offset."""
+    lines = logged_about(evidence, "caused truncation of conflicting entries", place_of(violation))
+    return first(
+        line
+        for line in lines
+        if line.node == number(violation, "broker")
+        for epoch, start in _NEW_ENTRY.findall(line.text)
+        if int(epoch) == number(violation, "epoch") and (violation.offset or 0) < int(start)
+    )
+
+
+@once
+def _truncations(evidence: RunEvidence, place: Place) -> list[tuple[Event, int]]:
+    """Return a partition's truncations during the load, which are to a high watermark."""
+    return [
+        (line, int(offset))
+        for line in logged_about(evidence, "Truncating log", place)
+        if line.at_ns >= evidence.run.origin_ns
+        for offset in re.findall(r"to offset (\d+)", line.text)
+    ]
+
+
+def diverged_by_truncation(evidence: RunEvidence, violation: ViolationExample) -> Event | None:
+    """One of the two replicas truncated without comparing epochs."""
+    brokers = number(violation, "broker"), number(violation, "other_broker")
+    truncations = _truncations(evidence, place_of(violation))
+    return first(line for line, _ in truncations if line.node in brokers)
+
+
+def lost_by_truncation(evidence: RunEvidence, violation: ViolationExample) -> Event | None:
+    """A broker truncated to this offset or below, after the record was sent."""
+    place, sent_ns = place_of(violation), number(violation, "invoke_ns") or 0
+    if violation.offset is None or place not in _partitions_with_losses(evidence):
+        return None
+    truncations = _truncations(evidence, place)
+    return first(
+        line for line, to in truncations if to <= violation.offset and sent_ns <= line.at_ns
+    )
+
+
+@once
+def _partitions_with_losses(evidence: RunEvidence) -> set[Place]:
+    return {(cause.topic, cause.partition) for cause in evidence.report.loss_causes if cause.count}
+
+
+def epochs_were_skipped(evidence: RunEvidence, violation: ViolationExample) -> Event | None:
+    """A follower missed a whole leader epoch, which the leader then could not answer for."""
+    place = place_of(violation)
+    if destroyed_copies(evidence, place):
+        return None
+    return first(_skipped_epochs(evidence, place))
+
+
+@once
+def _skipped_epochs(evidence: RunEvidence, place: Place) -> list[Event]:
+    return in_order(
+        Event(at_ns=occurrence.at_ns)
+        for name in _SKIPPING_EPOCHS
+        for occurrence in SITUATIONS[name](evidence.events)
+        if occurrence.where == f"{place[0]}-{place[1]}"
+    )
+
+
+def _during_recovery(evidence: RunEvidence, violation: ViolationExample, text: str) -> list[Event]:
+    """Return the lines about a partition from the wait for recovery, which ended in vain."""
+    waited_ns = round(float(violation.detail.get("bound_s", 0)) * SECOND_NS)
+    lines = logged_about(evidence, text, place_of(violation))
+    return list(shortly_before(lines, violation, waited_ns))
+
+
+def has_stale_znode_version(evidence: RunEvidence, violation: ViolationExample) -> Event | None:
+    return first(_during_recovery(evidence, violation, "Cached zkVersion"))
+
+
+def has_unknown_epoch(evidence: RunEvidence, violation: ViolationExample) -> Event | None:
+    lines = _during_recovery(evidence, violation, "unknown to the replica")
+    return first(line for line in lines if line.node == number(violation, "missing"))
+
+
+def isr_update_never_completed(evidence: RunEvidence, violation: ViolationExample) -> Event | None:
+    """The leader's last log line about the partition's ISR proposes a shrink."""
+    lines = logged_about(evidence, "ISR", place_of(violation))
+    changes = [
+        line
+        for line in between(lines, 0, violation.time_ns or FOR_EVER_NS)
+        if line.node == number(violation, "leader")
+        and ("Shrinking ISR" in line.text or "ISR updated" in line.text)
+    ]
+    return changes[-1] if changes and "Shrinking ISR" in changes[-1].text else None
+
+
+def refused_to_truncate(_: RunEvidence, violation: ViolationExample) -> Event | None:
+    """This process logged the refusal as it exited."""
+    is_refusal = "because log truncation is not allowed" in violation.detail.get("said", "")
+    if not is_refusal or violation.time_ns is None:
+        return None
+    return Event(at_ns=violation.time_ns, node=number(violation, "node"))

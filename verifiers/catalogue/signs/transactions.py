@@ -1,0 +1,161 @@
+"""Transactions that ended with the wrong outcome, or never."""
+
+import re
+
+from harness.core.version import numbers
+from verifiers.catalogue.batches import leader_log, replica_log, written_ns
+from verifiers.catalogue.defect import Sign
+from verifiers.catalogue.evidence import (
+    RESPONSE_NS,
+    SECOND_NS,
+    Event,
+    Place,
+    RunEvidence,
+    between,
+    first,
+    in_order,
+    number,
+    once,
+    place_of,
+)
+from verifiers.catalogue.history import (
+    Transaction,
+    numbered_transaction,
+    transaction_of,
+)
+from verifiers.catalogue.logs import logged, logged_about
+from verifiers.facts.timeline.late_requests import delivered_late, sender_of, stalls
+from verifiers.run_folder.journal import FOR_EVER_NS
+from verifiers.run_folder.result import ViolationExample
+
+_FIRST_TRANSACTION_VERSION_2 = (4, 0)
+_SKIPPED_MARKER = "Couldn't find leader endpoint for partitions"
+_REJECTED_END = "but received transaction marker result to send"
+_RETRANSMISSION_NS = 120 * SECOND_NS
+"""The longest interval between two retransmissions of TCP."""
+_UNANSWERED_NS = 30 * SECOND_NS
+"""How long a broker may take for a request whose response the proxy did not see."""
+
+
+def broken_transaction(sign: Sign) -> dict[str, Sign]:
+    """Return the signs of a transaction that ended wrongly, including reads before its abort."""
+
+    def was_aborted(evidence: RunEvidence, violation: ViolationExample) -> Event | None:
+        log = leader_log(evidence, place_of(violation))
+        # An acknowledged record that was aborted is a lost write. Any other is still on disk.
+        is_aborted = (violation.topic, violation.value) in _aborted(evidence) or (
+            violation.detail.get("send_type") == "info" and log and log.batch_at(violation.offset)
+        )
+        return sign(evidence, violation) if is_aborted else None
+
+    return {
+        **dict.fromkeys(("G1a", "lost-write(aborted)", "torn-transaction(decided)"), sign),
+        "dirty-read": was_aborted,
+    }
+
+
+@once
+def _aborted(evidence: RunEvidence) -> set[tuple[str | None, int | None]]:
+    return {(each.topic, each.value) for each in evidence.violations("lost-write", "aborted")}
+
+
+def marker_was_skipped(evidence: RunEvidence, violation: ViolationExample) -> Event | None:
+    """The coordinator skipped this partition when it ended this transaction."""
+    txn = transaction_of(evidence, violation)
+    if txn is None:
+        return None
+    lines = _about_transactor(evidence, _SKIPPED_MARKER, place_of(violation), txn.process)
+    return first(between(lines, txn.from_ns, txn.settled_ns))
+
+
+def last_marker_was_skipped(evidence: RunEvidence, violation: ViolationExample) -> Event | None:
+    """It skipped this partition for this transactional id after the open batch was written."""
+    name, place = violation.detail.get("transactional_id"), place_of(violation)
+    log = replica_log(evidence, place, number(violation, "broker"))
+    opened_ns = written_ns(evidence, log.batch_at(violation.offset) if log else None)
+    if name is None or opened_ns is None:
+        return None
+    lines = between(logged_about(evidence, _SKIPPED_MARKER, place), opened_ns, FOR_EVER_NS)
+    return first(line for line in lines if re.search(rf" {re.escape(name)}(?![\w-])", line.text))
+
+
+def end_txn_was_late(evidence: RunEvidence, violation: ViolationExample) -> Event | None:
+    txn = transaction_of(evidence, violation)
+    return None if txn is None else _late_end_txn(evidence, txn)
+
+
+def end_txn_failed_after_late_one(
+    evidence: RunEvidence, violation: ViolationExample
+) -> Event | None:
+    is_wrong_state = violation.detail.get("error") == "INVALID_TXN_STATE"
+    return end_txn_was_late(evidence, violation) if is_wrong_state else None
+
+
+def end_txn_was_late_in_cycle(evidence: RunEvidence, violation: ViolationExample) -> Event | None:
+    """One transaction of the cycle was committed before it had read."""
+    members = re.findall(r"(\d+)/(\d+)", violation.detail.get("cycle", ""))
+    transactions = (numbered_transaction(evidence, int(p), int(txn)) for p, txn in members)
+    return first(_late_end_txn(evidence, txn) for txn in transactions if txn)
+
+
+@once
+def _late_end_txn(evidence: RunEvidence, txn: Transaction) -> Event | None:
+    """Return an EndTxn request of an earlier transaction that arrived during this one."""
+    late = first(
+        Event(at_ns=max(txn.from_ns, delivered_ns))
+        for held_ns, delivered_ns, answered_ns in _held_end_txns(evidence, txn.process)
+        if held_ns < txn.from_ns <= answered_ns and delivered_ns <= txn.to_ns
+    ) or _rejected_after_stall(evidence, txn)
+    if late is None or not evidence.run.clients_renew_epochs:
+        return late
+    is_fenced = numbers(evidence.versions.protocol(late.at_ns)) >= _FIRST_TRANSACTION_VERSION_2
+    return None if is_fenced else late
+
+
+@once
+def _held_end_txns(evidence: RunEvidence, process: int) -> list[tuple[int, int, int]]:
+    """Return when each of a client's held requests was held, delivered and answered."""
+    return [
+        (
+            hit.details["hit_ns"],
+            hit.at_ns,
+            hit.details.get("answered_ns", hit.at_ns + _UNANSWERED_NS),
+        )
+        for fault in evidence.run.journal
+        for hit in delivered_late(fault)
+        if hit.details.get("api") == "EndTxn" and sender_of(hit) in (None, process)
+    ]
+
+
+def _rejected_after_stall(evidence: RunEvidence, txn: Transaction) -> Event | None:
+    """Without a held request, only the rejection of the producer's own EndTxn shows a late one."""
+    was_stalled = any(
+        from_ns < txn.from_ns <= to_ns + _RETRANSMISSION_NS
+        for from_ns, to_ns in zip(*stalls(evidence.run.decided_faults).values(), strict=True)
+    )
+    lines = _about_transactor(evidence, _REJECTED_END, None, txn.process) if was_stalled else []
+    # The client aborts a transaction after it has recorded the failure.
+    return first(between(lines, txn.from_ns, min(txn.settled_ns, txn.to_ns + RESPONSE_NS)))
+
+
+@once
+def _about_transactor(
+    evidence: RunEvidence, text: str, place: Place | None, process: int
+) -> list[Event]:
+    lines = logged(evidence, text) if place is None else logged_about(evidence, text, place)
+    name = re.compile(rf"-transactor-{process}(?!\d)")
+    return in_order(line for line in lines if name.search(line.text))
+
+
+def produce_was_late(evidence: RunEvidence, violation: ViolationExample) -> Event | None:
+    """The open batch follows a marker of its producer and epoch, but was created before it."""
+    log = replica_log(evidence, place_of(violation), number(violation, "broker"))
+    batch = log.batch_at(violation.offset) if log else None
+    if log is None or batch is None:
+        return None
+    marker, _ = log.markers_around(batch)
+    if marker is None or marker.producer_epoch != batch.producer_epoch:
+        return None
+    at_ns = written_ns(evidence, marker)
+    is_late = 0 <= batch.max_timestamp_ms < marker.max_timestamp_ms
+    return Event(at_ns=at_ns) if is_late and at_ns is not None else None
