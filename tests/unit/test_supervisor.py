@@ -131,3 +131,20 @@ def test_a_stop_reaches_even_a_frozen_program(supervised: Supervised) -> None:
 
     assert supervised.process.wait(timeout=120) == 0
     assert supervised.exits() == [143]
+
+
+def test_a_program_is_reaped_although_sigchld_is_blocked(tmp_path: Path) -> None:
+    # A `read` that times out before it starts to wait leaves SIGCHLD blocked in Bash 5.2.
+    text = (compose_folder() / "broker" / "supervisor").read_text()
+    loop = "while [[ -z $leaving ]]; do\n"
+    assert loop in text
+    (tmp_path / "supervisor").write_text(text.replace(loop, f"read -t 0.000001 _ <&3\n{loop}"))
+    program = ["bash", str(tmp_path / "supervisor"), "sh", "-c", "sleep 0.5; exit 3"]
+    environment = os.environ | {"KC_RUN_FOLDER": str(tmp_path)}
+
+    with subprocess.Popen(program, env=environment, stdout=subprocess.DEVNULL) as process:
+        running = Supervised(process, tmp_path)
+        try:
+            assert wait_until(running.exits, timeout_s=20, what="the exit") == [3]
+        finally:
+            process.kill()
