@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from typing import Any, ClassVar
 
 from harness.core.cluster import Broker, ClusterSpec, Nodes
@@ -38,8 +38,7 @@ class CpuLimit:
     process table stays within the limit. After healing, a second passes without throttling.
 
     Limits: a broker that needs less than the limit is not throttled, and the fault is not
-    confirmed. With `--compose`, it fails on a host with AppArmor, and a service with its own CPU
-    limit may stay throttled.
+    confirmed. With `--compose`, a service with its own CPU limit may stay throttled.
 
     Attributes:
         percent: of one core, 1 to 1,600.
@@ -65,7 +64,8 @@ class CpuLimit:
             raise UsageError(f"percent={self.percent:g} is invalid: choose 1 to {_MAX_PERCENT:,}.")
 
     def adapt_cluster(self, cluster: ClusterSpec) -> ClusterSpec:
-        return replace(cluster, cgroup_access=True)
+        """Return the cluster as it is: the fault works on any."""
+        return cluster
 
     def inject(self, cluster: Nodes, victims: Sequence[Broker]) -> Evidence:
         for victim in victims:

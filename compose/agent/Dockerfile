@@ -18,8 +18,9 @@ RUN apt-get update -q && apt-get install -y -q --no-install-recommends openjdk-1
 WORKDIR /build
 COPY gcstorm/ gcstorm/
 COPY mbeans/ mbeans/
+COPY scratch/ scratch/
 # For Java 8, so that they can be loaded into any broker's JVM.
-RUN for agent in gcstorm mbeans; do \
+RUN for agent in gcstorm mbeans scratch; do \
         javac -Xlint:-options --release 8 -d $agent/classes $agent/*.java \
      && jar --create --file $agent.jar --manifest $agent/manifest.txt -C $agent/classes . || exit 1; \
     done
@@ -35,7 +36,7 @@ RUN apt-get update -q && apt-get install -y -q --no-install-recommends python3 i
 RUN apt-get update -q && apt-get install -y -q --no-install-recommends libfaketime && rm -rf /var/lib/apt/lists/* \
  && install -D -t /opt/kafka-chaos/faketime /usr/lib/*/faketime/libfaketimeMT.so.1
 COPY faketime/java /opt/kafka-chaos/faketime/
-COPY --from=storm /build/gcstorm.jar /build/mbeans.jar /build/failpoints.jar /build/byteman.jar /opt/kafka-chaos/
+COPY --from=storm /build/gcstorm.jar /build/mbeans.jar /build/scratch.jar /build/failpoints.jar /build/byteman.jar /opt/kafka-chaos/
 COPY agent.py /opt/kafka-chaos/
 COPY fault_agent/ /opt/kafka-chaos/fault_agent/
 RUN python3 -m compileall -q /opt/kafka-chaos/fault_agent \

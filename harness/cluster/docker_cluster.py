@@ -87,8 +87,8 @@ class DockerCluster(KafkaCluster):
         self._containers = {
             node.node_id: NodeContainer.of(project.find(node.container)) for node in topology.nodes
         }
-        self._start_priority = StartPriority()
         self.agent = Agent(project.find(topology.agent))
+        self._start_priority = StartPriority(self.agent)
         self.logs = ClusterLogs(self.agent, {n: c.pid for n, c in self._containers.items()})
 
     # -- nodes -------------------------------------------------------------------------------------
@@ -337,7 +337,7 @@ class DockerCluster(KafkaCluster):
 
     def start(self, broker: Broker) -> None:
         if self.spec.is_ours:
-            self._start_priority.raise_for_start(self._containers[broker.node_id].container)
+            self._start_priority.raise_for_start(self.pid(broker))
         self.agent.ask("wish", lease=self._lease, container_pid=self.pid(broker), wish="up")
 
     def hold_down(self, broker: Broker) -> None:

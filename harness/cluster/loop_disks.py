@@ -12,7 +12,7 @@ from harness.cluster.node_storage import LoopDisk
 from harness.core.cluster import ClusterSpec
 from harness.core.errors import ClusterBroken, EnvironmentBroken
 from harness.machine.engine import ENGINE_ERRORS
-from harness.machine.templates import disk_rights
+from harness.machine.templates import agent_rights
 
 DISKS_LABEL = "kafka-chaos.disks"
 """On every Docker object of such a cluster. Its value is the image of the cluster's agent."""
@@ -64,7 +64,7 @@ def release_disks(
     try:
         container = engine.containers.create(
             labels[DISKS_LABEL], ["disks_release", argument], network_mode="none",
-            labels=own_labels, **disk_rights(),
+            labels=own_labels, **agent_rights(has_disks=True),
         )  # fmt: skip
         try:
             container.start()

@@ -2,39 +2,45 @@
 
 A starting JVM needs several seconds of CPU time. On a saturated machine it otherwise gets the same
 share as each running broker, and the plan waits for it. Weights matter only under contention.
+
+The agent reads and writes the weight. Docker's API has only shares, which runtimes map to cgroup v2
+weights in different ways: runc 1.1 turns the default of 1,024 shares into 39 instead of 100.
 """
 
 import logging
 import threading
 
-from docker.models.containers import Container
-
-from harness.machine.engine import ENGINE_ERRORS
+from harness.cluster.agent import Agent
+from harness.core.errors import ClusterBroken
 
 log = logging.getLogger(__name__)
 
-_DEFAULT_SHARES, _START_SHARES = 1024, 8192
+_START_FACTOR = 8
 _START_S = 10.0
 
 
 class StartPriority:
     """Raises the weights of containers, and restores each after ten seconds."""
 
-    def __init__(self) -> None:
-        self._timers: dict[str, threading.Timer] = {}
+    def __init__(self, agent: Agent) -> None:
+        self._agent = agent
+        self._usual_weights: dict[int, int] = {}
+        self._timers: dict[int, threading.Timer] = {}
         self._lock = threading.Lock()
 
-    def raise_for_start(self, container: Container) -> None:
+    def raise_for_start(self, container_pid: int) -> None:
         """Raise a container's weight, unless it is raised already."""
-        timer = threading.Timer(_START_S, _set_shares, (container, _DEFAULT_SHARES))
-        timer.daemon = True
         with self._lock:
-            earlier = self._timers.get(str(container.id))
+            earlier = self._timers.get(container_pid)
             if earlier is not None and earlier.is_alive():
                 return
-            self._timers[str(container.id)] = timer
+            if (weight := self._usual_weight(container_pid)) is None:
+                return
+            self._set_weight(container_pid, weight * _START_FACTOR)
+            timer = threading.Timer(_START_S, self._set_weight, (container_pid, weight))
+            timer.daemon = True
+            self._timers[container_pid] = timer
             timer.start()
-        _set_shares(container, _START_SHARES)
 
     def close(self) -> None:
         """Cancel the timers, because the containers are about to be removed."""
@@ -42,10 +48,19 @@ class StartPriority:
             for timer in self._timers.values():
                 timer.cancel()
 
+    def _usual_weight(self, container_pid: int) -> int | None:
+        if container_pid not in self._usual_weights:
+            try:
+                response = self._agent.ask("cpu_weight", container_pid=container_pid)
+            except ClusterBroken as error:
+                # The kernel may lack the CPU controller. The start is then only slower.
+                log.debug("Cannot read the CPU weight of process %d: %s", container_pid, error)
+                return None
+            self._usual_weights[container_pid] = response["weight"]
+        return self._usual_weights[container_pid]
 
-def _set_shares(container: Container, shares: int) -> None:
-    try:
-        container.update(cpu_shares=shares)
-    except ENGINE_ERRORS as error:
-        # A rootless engine may lack the CPU controller. The start is then only slower.
-        log.debug("Cannot set the CPU weight of %s: %s", container.name, error)
+    def _set_weight(self, container_pid: int, weight: int) -> None:
+        try:
+            self._agent.ask("set_cpu_weight", container_pid=container_pid, weight=weight)
+        except ClusterBroken as error:
+            log.debug("Cannot set the CPU weight of process %d: %s", container_pid, error)

@@ -181,7 +181,7 @@ def render(
         "cluster.yaml.j2", project=project, image=image, agent=agent, agent_image=agent_image,
         nodes=nodes, has_zookeeper=spec.mode == "zookeeper", has_disks=bool(spec.disk_mib),
         labels=labels(run, owner) | disk_labels(spec, agent_image),
-        fake_clock=spec.fake_clock, cgroup_access=spec.cgroup_access,
+        fake_clock=spec.fake_clock,
         remote_storage=REMOTE_STORAGE if spec.tiered else None,
         tuned=spec.tuned, cluster_id=_cluster_id(),
         features=" ".join(f"{name}={level}" for name, level in spec.features),

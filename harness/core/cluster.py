@@ -117,7 +117,7 @@ class ClusterSpec:
             `client.rack` fetch from the replica in it (KIP-392). 0 means no racks.
         spare_brokers: further brokers whose JVMs start only when they join, for `broker_replace`.
         fake_clock: preload libfaketime into the JVMs, as `clock_jump` needs.
-        cgroup_access: let the fault agent mount the cgroups despite AppArmor, as `cpu_limit` needs.
+        cgroup_access: has no effect; the fault agent can always mount the cgroups.
         internal_tls: which of `replication` and `controller` use TLS; read from a Compose file.
     """
 

@@ -1,27 +1,37 @@
-"""Run the self-checks of the fault agent's modules against a scratch container."""
+"""Run the self-checks of the fault agent's modules against scratch containers."""
 
 import json
 from collections.abc import Callable, Collection
-from contextlib import ExitStack
+from contextlib import ExitStack, closing
 from functools import partial
 from typing import Any, cast
+from uuid import uuid4
 
 from docker.models.containers import Container
 
 from harness.core.errors import EnvironmentBroken
 from harness.core.progress import Say
 from harness.machine.engine import ENGINE_ERRORS, connect
-from harness.machine.images import base_image, ensure_agent_image
-from harness.machine.templates import disk_rights
+from harness.machine.images import ensure_agent_image
+from harness.machine.templates import agent_rights
+
+_LABELS = {"kafka-chaos": "1", "kafka-chaos.run": "doctor"}
+_CHECKS_S = 300
+_IDLE = "exec sleep 900"
+# As a broker's JVM is started in a cluster with `fake_clock`.
+_JVM = (
+    "mkdir -p /run/kafka-chaos; /opt/kafka-chaos/faketime/java -Xmx48m -XX:+UseSerialGC "
+    f"-XX:TieredStopAtLevel=1 -jar /opt/kafka-chaos/scratch.jar & {_IDLE}"
+)
 
 
-def try_agent(agent_image: str, victim_image: str) -> str:
-    """Return which mechanisms of the agent work; `victim_image` is any image with `sleep`.
+def try_agent(agent_image: str) -> str:
+    """Return which mechanisms of the agent work.
 
     Raises:
         EnvironmentBroken: a mechanism that every run needs does not work.
     """
-    return summarize_checks(_self_check(agent_image, victim_image))
+    return summarize_checks(_self_check(agent_image))
 
 
 def require_checks(names: Collection[str], *, say: Say) -> None:
@@ -36,32 +46,52 @@ def failed_checks(names: Collection[str], *, say: Say) -> dict[str, str]:
     """Return the error of each of these optional checks that fails. Other names are ignored."""
     if not names:
         return {}
-    output = _self_check(ensure_agent_image(say=say), base_image(), only=sorted(names))
+    output = _self_check(ensure_agent_image(say=say), only=sorted(names))
     return {check["name"]: check["error"] for check in _checks_in(output) if check["error"]}
 
 
-def _self_check(agent_image: str, victim_image: str, only: list[str] | None = None) -> bytes:
-    engine = connect()
-    labels = {"kafka-chaos": "1", "kafka-chaos.run": "doctor"}
+def _self_check(agent_image: str, only: list[str] | None = None) -> bytes:
+    """Run the checks on each kind of scratch container that they need, and merge the responses."""
+    first = _response_in(_check_scratch(agent_image, "plain", only))
+    checks = list(first["checks"])
+    for scratch in first["pending"]:
+        checks += _checks_in(_check_scratch(agent_image, scratch, only))
+    checks.sort(key=lambda check: check["name"].lower())
+    return json.dumps({"checks": checks}).encode()
+
+
+def _check_scratch(agent_image: str, scratch: str, only: list[str] | None) -> bytes:
+    """Start a scratch container and an agent with the rights that it has in a run."""
     try:
-        with ExitStack() as scratch:
+        with ExitStack() as undo:
+            engine = undo.enter_context(closing(connect(timeout_s=_CHECKS_S)))
             start = cast(
                 "Callable[..., Container]",
-                partial(engine.containers.run, detach=True, network_mode="none", labels=labels),
+                partial(engine.containers.run, agent_image, detach=True, labels=_LABELS),
             )
-            victim = start(victim_image, ["sleep", "300"])
-            scratch.callback(victim.remove, force=True, v=True)
-            agent = start(agent_image, pid_mode="host", **disk_rights())
-            scratch.callback(agent.remove, force=True, v=True)
+            network = "none"
+            if scratch == "plain":
+                network = f"kc-doctor-{uuid4().hex[:8]}"
+                undo.callback(engine.networks.create(network, internal=True, labels=_LABELS).remove)
+            command = _JVM if scratch == "jvm" else _IDLE
+            victim = start(entrypoint=["sh", "-c", command], network_mode=network)
+            undo.callback(victim.remove, force=True, v=True)
+            rights = agent_rights(has_disks=scratch == "disks")
+            agent = start(pid_mode="host", network_mode="none", **rights)
+            undo.callback(agent.remove, force=True, v=True)
             victim.reload()
-            argument = json.dumps({"container_pid": victim.attrs["State"]["Pid"], "only": only})
-            output = agent.exec_run(["agent.py", "self_check", argument]).output
-            return cast("bytes", output)
+            pid = victim.attrs["State"]["Pid"]
+            argument = json.dumps({"container_pid": pid, "only": only, "scratch": scratch})
+            return cast("bytes", agent.exec_run(["agent.py", "self_check", argument]).output)
     except ENGINE_ERRORS as error:
         raise EnvironmentBroken(f"Docker cannot run a scratch container: {error}") from error
 
 
 def _checks_in(output: bytes) -> list[dict[str, Any]]:
+    return list(_response_in(output)["checks"])
+
+
+def _response_in(output: bytes) -> dict[str, Any]:
     try:
         response: dict[str, Any] = json.loads(output)
     except ValueError as error:
@@ -69,7 +99,7 @@ def _checks_in(output: bytes) -> list[dict[str, Any]]:
         raise EnvironmentBroken(f"the agent did not respond: {reason}") from error
     if "error" in response:
         raise EnvironmentBroken(f"the agent could not check itself: {response['error']}")
-    return list(response["checks"])
+    return response
 
 
 def summarize_checks(output: bytes) -> str:

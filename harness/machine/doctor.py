@@ -125,7 +125,7 @@ def checks(versions: Sequence[str] = ()) -> tuple[Check, ...]:
             cost="no fault can be injected",
             remedy="an engine that grants NET_ADMIN, SYS_ADMIN and SYS_PTRACE and the host's pid "
             "namespace (not a rootless one), and a kernel with iptables' filter table",
-            attempt=lambda _: try_agent(images.agent_image(), images.base_image()),
+            attempt=lambda _: try_agent(images.agent_image()),
             needs=("images",),
         ),
         Check(

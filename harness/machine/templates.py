@@ -40,13 +40,13 @@ def agent_service(
     """Return the fault agent's Compose service definition."""
     text = rendered(
         "agent.yaml.j2", agent=container, agent_image=image, labels=dict(labels),
-        has_disks=has_disks, cgroup_access=False, fake_clock=False,
+        has_disks=has_disks, fake_clock=False,
     )  # fmt: skip
     service: dict[str, Any] = read_yaml(text)
     return service
 
 
-def disk_rights() -> dict[str, Any]:
-    """Return the rights of an agent with loop devices, as arguments of the Docker SDK."""
-    service = agent_service("agent", image="", labels={"kafka-chaos.run": ""}, has_disks=True)
-    return {name: service[name] for name in ("cap_add", "security_opt", "device_cgroup_rules")}
+def agent_rights(*, has_disks: bool) -> dict[str, Any]:
+    """Return the rights of a cluster's agent, as arguments of the Docker SDK."""
+    service = agent_service("agent", image="", labels={"kafka-chaos.run": ""}, has_disks=has_disks)
+    return {name: service.get(name) for name in ("cap_add", "security_opt", "device_cgroup_rules")}

@@ -7,7 +7,7 @@ import pytest
 
 from fault_agent import AgentError, actions, leases, packet_queue, queues
 from fault_agent.addresses import free_address, with_host
-from fault_agent.cgroups import membership
+from fault_agent.cgroups import membership, v2_options
 from fault_agent.packet_queue import DelayLine
 from fault_agent.processes import Process
 from fault_agent.traffic import Traffic
@@ -100,3 +100,20 @@ def test_a_host_has_one_entry():
 )
 def test_a_controller_is_found_in_either_cgroup_version(text, expected):
     assert membership(text, "cpu") == expected
+
+
+@pytest.mark.parametrize(
+    ("options", "expected"),
+    [
+        ("rw,nsdelegate,memory_recursiveprot", "nsdelegate,memory_recursiveprot"),
+        ("rw,seclabel,nsdelegate", "nsdelegate"),
+        ("rw", ""),
+    ],
+)
+def test_cgroup_v2_is_mounted_with_the_options_of_the_host(options, expected):
+    mountinfo = (
+        "22 27 0:21 / /sys rw,nosuid shared:7 - sysfs sysfs rw\n"
+        f"31 22 0:26 / /sys/fs/cgroup rw,nosuid,nodev shared:9 - cgroup2 cgroup2 {options}\n"
+    )
+
+    assert v2_options(mountinfo) == expected

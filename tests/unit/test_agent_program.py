@@ -573,11 +573,65 @@ def test_a_verb_leaves_its_lease_before_it_acts(
         return 0
 
     monkeypatch.setattr(*acts, act)
+    monkeypatch.setattr(attach, "prepare", lambda *_: None)
 
     answer = program.perform(verb, json.dumps({"container_pid": 10, "lease": LEASE} | arguments))
 
     assert "error" not in answer
     assert in_force == [[kind]]
+
+
+@pytest.mark.parametrize("can_undo", [True, False])
+def test_a_failed_command_is_unchanged_only_if_its_actions_were_undone(
+    broker, monkeypatch, can_undo
+):
+    def run_in_network(container_pid, argv, stdin=""):
+        if "10.0.0.9" in stdin or (argv[0] == "iptables-save" and not can_undo):
+            raise AgentError("iptables failed.")
+        return ""
+
+    monkeypatch.setattr(network, "run_in_network", run_in_network)
+    earlier = program.perform("cut", json.dumps({"lease": LEASE, "rules": [RULE]}))
+    rules = [RULE | {"peers": ["10.0.0.9"]}]
+
+    response = program.perform("cut", json.dumps({"lease": LEASE, "rules": rules}))
+
+    assert "unchanged" not in earlier
+    assert (response["error"], response.get("unchanged", False)) == ("iptables failed.", can_undo)
+    chains = [action.resource for action in broker.get("1").actions]
+    assert chains == (["KC-1-0"] if can_undo else ["KC-1-0", "KC-1-1"])
+
+
+def test_a_failed_signal_may_have_changed_something(broker, monkeypatch):
+    def send(*_):
+        raise AgentError("Waited 45 s for the end of process 11.")
+
+    monkeypatch.setattr(signals, "send", send)
+    given = {"container_pid": 10, "lease": LEASE}
+
+    response = program.perform("signal", json.dumps(given | {"signal": "SIGKILL"}))
+
+    assert "error" in response
+    assert "unchanged" not in response
+    assert program.perform("state", json.dumps(given))["unchanged"]
+
+
+def test_a_storm_in_a_jvm_that_cannot_be_attached_to_leaves_no_lease(broker):
+    given = {"container_pid": 10, "lease": LEASE, "duration_ms": 10}
+
+    response = program.perform("gc_storm", json.dumps(given))
+
+    assert "error" in response
+    assert response["unchanged"]
+    assert broker.all() == []
+
+
+def test_checks_that_need_another_scratch_container_are_left_pending():
+    argument = {"container_pid": 1, "only": ["disk_slow", "failpoints"]}
+
+    response = program.perform("self_check", json.dumps(argument))
+
+    assert (response["checks"], response["pending"]) == ([], ["disks", "jvm"])
 
 
 def test_healing_says_what_was_healed_and_what_could_not_be(
@@ -674,6 +728,7 @@ def test_a_storm_that_was_never_begun_is_ended_without_a_word_to_the_jvm(
         return ""
 
     monkeypatch.setattr(attach, "load", load)
+    monkeypatch.setattr(attach, "prepare", lambda *_: None)
     given = {"container_pid": 10, "lease": LEASE}
 
     before = program.perform("gc_stop", json.dumps(given))

@@ -23,6 +23,7 @@ from harness.core.cluster_needs import cluster_to_start, doctor_checks
 from harness.core.errors import ClusterBroken, EnvironmentBroken, UsageError
 from harness.core.fault import brief, describe
 from harness.machine import agent_check
+from harness.machine.templates import agent_rights
 from harness.run.overlaps import can_overlap
 from tests.unit.fake_cluster import FakeCluster
 from verifiers.run_folder.journal import parse_faults
@@ -283,8 +284,15 @@ def test_only_runs_with_these_faults_change_the_cluster_and_check_the_machine():
 
     assert (cluster_to_start(default), doctor_checks(default)) == (default.cluster, set())
     assert cluster_to_start(chosen).fake_clock
-    assert cluster_to_start(chosen).cgroup_access
     assert len(doctor_checks(chosen) & declarations().optional_checks) == len(names)
+
+
+@pytest.mark.parametrize("has_disks", [False, True])
+def test_every_agent_is_unconfined_and_only_one_with_disks_gets_loop_devices(has_disks):
+    rights = agent_rights(has_disks=has_disks)
+
+    assert "apparmor=unconfined" in rights["security_opt"]
+    assert bool(rights["device_cgroup_rules"]) is has_disks
 
 
 def test_a_machine_without_the_mechanism_is_rejected(monkeypatch):

@@ -28,10 +28,10 @@ def test_brokers_rotate_over_the_racks(kafka, has_selector):
         assert ("RackAwareReplicaSelector" in node.properties) is has_selector
 
 
-def test_a_default_cluster_has_no_rack_fake_clock_or_unconfined_agent():
+def test_a_default_cluster_has_no_rack_or_fake_clock():
     compose = rendered().compose
 
-    assert not any(word in compose for word in ("rack", "faketime", "apparmor"))
+    assert not any(word in compose for word in ("rack", "faketime"))
 
 
 def test_a_fake_clock_reaches_the_brokers_read_only():

@@ -182,19 +182,26 @@ def test_only_producers_are_slowed_when_the_time_at_full_speed_is_over():
     consumer.order.assert_not_called()
 
 
-def test_a_starting_container_gets_more_cpu_once_and_then_its_usual_share(monkeypatch):
-    timers = []
+@pytest.mark.parametrize("usual", [100, 1024])
+def test_a_starting_container_gets_more_cpu_once_and_then_the_weight_it_had(monkeypatch, usual):
+    timers, weights = [], [usual]
     monkeypatch.setattr(
         start_priority.threading, "Timer", lambda *args: timers.append(args) or Mock()
     )
-    container, priority = Mock(), start_priority.StartPriority()
 
-    priority.raise_for_start(container)
-    priority.raise_for_start(container)
-    _, restore, arguments = timers[0]
+    def ask(verb, container_pid, weight=None):
+        if verb == "set_cpu_weight":
+            weights.append(weight)
+        return {"weight": weights[-1]}
+
+    priority = start_priority.StartPriority(Mock(ask=ask))
+
+    priority.raise_for_start(10)
+    priority.raise_for_start(10)
+    ((_, restore, arguments),) = timers
     restore(*arguments)
 
-    assert [call.kwargs["cpu_shares"] for call in container.update.call_args_list] == [8192, 1024]
+    assert weights == [usual, 8 * usual, usual]
 
 
 def test_dense_faults_leave_the_other_steps_as_they_were():

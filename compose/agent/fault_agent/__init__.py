@@ -3,3 +3,7 @@
 
 class AgentError(Exception):
     """A command failed; the message is one sentence for the user."""
+
+
+class UnchangedError(AgentError):
+    """A command failed, and the nodes are as they were before it."""

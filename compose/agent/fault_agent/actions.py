@@ -1,12 +1,17 @@
 """Record an action on a lease before making a change, and undo it afterwards."""
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager
+from contextvars import ContextVar
 from typing import Any
 
-from fault_agent import AgentError
+from fault_agent import AgentError, UnchangedError
 from fault_agent.leases import Action, Leases, lease_id
 from fault_agent.processes import Process, is_living, require_container
 from fault_agent.registry import Response, declarations
+
+_ADDED: ContextVar[list[Action]] = ContextVar("added")
+"""The actions that the running command has added, if it is reversible."""
 
 
 def record(
@@ -32,7 +37,25 @@ def record(
         resource=resource,
         data=dict(data or {}),
     )
+    if action not in recorded(lease, kind):
+        _ADDED.get([]).append(action)
     Leases().add(lease, (action,))
+
+
+@contextmanager
+def undone_on_failure(lease: object) -> Iterator[None]:
+    """Undo the actions that a failing block has recorded; if that works, raise UnchangedError."""
+    added: list[Action] = []
+    token = _ADDED.set(added)
+    try:
+        yield
+    except (AgentError, OSError) as error:
+        results = Leases().undo(lease_id(lease), added.__contains__, undo)
+        if any(result.error for result in results):
+            raise
+        raise UnchangedError(str(error)) from error
+    finally:
+        _ADDED.reset(token)
 
 
 def recorded(lease: object, kind: str) -> list[Action]:

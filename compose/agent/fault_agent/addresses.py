@@ -92,17 +92,19 @@ def _silence(container_pid: int, address: str, client_ports: Collection[int]) ->
     run_in_network(container_pid, ["iptables-restore", "--noflush", "-w", "3"], text)
 
 
-def _resolve(container_pid: int, host: str, lookup: str = "ahostsv4") -> str | None:
+def _resolve(container_pid: int, host: str) -> str | None:
     inside = ["nsenter", f"--mount=/proc/{container_pid}/ns/mnt"]
     with suppress(AgentError):
-        return run_in_network(container_pid, [*inside, "getent", *lookup.split(), host]).split()[0]
+        return run_in_network(container_pid, [*inside, "getent", "ahostsv4", host]).split()[0]
     return None
 
 
 @doctor_check("address change", required=False)
-def _check_hosts_file(container_pid: int) -> None:
-    hosts, address = path_inside(container_pid, _HOSTS), "127.0.0.2"
-    hosts.write_text(with_host(hosts.read_text(), "doctor", address))
-    # ahostsv4 finds nothing in a scratch container, which has no network.
-    if _resolve(container_pid, "doctor", "--service=files hosts") != address:
+def _check_move(container_pid: int) -> None:
+    entries = [entry for each in interfaces(container_pid) for entry in each["addr_info"]]
+    addresses = [entry["local"] for entry in entries if entry["family"] == "inet"]
+    if not addresses:
+        raise AgentError("A container has no IPv4 address.")
+    moved = move_address(container_pid, addresses[0], (container_pid,), (9092,))
+    if resolve_host(moved["host"], (container_pid,))["addresses"] != [moved["address"]]:
         raise AgentError(f"A container does not resolve the names in its {_HOSTS}.")

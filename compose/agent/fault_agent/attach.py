@@ -14,6 +14,7 @@ from fault_agent import AgentError
 from fault_agent.processes import (
     PROC,
     Process,
+    jvm_of,
     open_files,
     path_inside,
     pid_inside,
@@ -46,6 +47,12 @@ def load(target: Process, jar: Path, argument: str) -> str:
     return output
 
 
+def prepare(target: Process, jar: Path) -> None:
+    """Do the steps of `load` that change nothing in the JVM, and raise if one fails."""
+    copy_jar(target.pid, jar)
+    _listening_socket(target)
+
+
 def await_initialised(target: Process) -> None:
     """Wait until a new JVM can load agents. Before that, the attach signal would kill it."""
     wait_for(
@@ -56,6 +63,14 @@ def await_initialised(target: Process) -> None:
         limit_s=COMMAND_S,
         what=f"the JVM {target.pid} to initialise",
     )
+
+
+def await_jvm(container_pid: int) -> Process:
+    """Return the JVM of a container that has just started, once it can load agents."""
+    wait_for(lambda: jvm_of(container_pid), limit_s=COMMAND_S, what="a JVM", interval_s=0.05)
+    target = require_jvm(container_pid)
+    await_initialised(target)
+    return target
 
 
 @query

@@ -45,6 +45,20 @@ def membership(text: str, controller: str) -> tuple[str, str]:
     raise AgentError(f"The kernel has no cgroup controller {controller}.")
 
 
+def v2_options(mountinfo: str) -> str:
+    """Return the options of the cgroup v2 hierarchy, from the host's /proc/PID/mountinfo.
+
+    A mount from the host's cgroup namespace sets them for the whole host, so it must repeat them.
+    """
+    for line in mountinfo.splitlines():
+        kind, _, options = line.partition(" - ")[2].split(" ")[:3]
+        if kind == "cgroup2":
+            # The others belong to every file system or to SELinux.
+            general = ("rw", "ro", "seclabel")
+            return ",".join(option for option in options.split(",") if option not in general)
+    return ""
+
+
 def _open_cgroup(container_pid: int, controller: str) -> tuple[int, bool]:
     processes.require_container(container_pid)
     libc, proc = ctypes.CDLL(None, use_errno=True), processes.PROC / str(container_pid)
@@ -52,10 +66,11 @@ def _open_cgroup(container_pid: int, controller: str) -> tuple[int, bool]:
         _check(libc.setns(namespace.fileno(), _CLONE_NEWCGROUP), "enter a cgroup namespace")
     controllers, path = membership((proc / "cgroup").read_text(), controller)
     kind = b"cgroup" if controllers else b"cgroup2"
+    options = controllers or v2_options((processes.PROC / "1/mountinfo").read_text())
     # Not TemporaryDirectory, whose cleanup is recursive.
     root = Path(tempfile.mkdtemp())
     try:
-        _check(libc.mount(kind, bytes(root), kind, 0, controllers.encode()), "mount the cgroups")
+        _check(libc.mount(kind, bytes(root), kind, 0, options.encode()), "mount the cgroups")
         try:
             descriptor = os.open(f"{root}{path}", os.O_RDONLY | os.O_DIRECTORY)
         finally:

@@ -1,4 +1,4 @@
-"""Commands that limit a container's CPU time with its cgroup's quota."""
+"""Commands that limit a container's CPU time with its cgroup's quota, and set its weight."""
 
 import os
 import time
@@ -7,14 +7,14 @@ from pathlib import Path
 from fault_agent import AgentError, actions, processes
 from fault_agent.cgroups import Cgroup, cgroup_of
 from fault_agent.leases import Action, Leases
-from fault_agent.registry import Response, command, doctor_check, query, undoes
+from fault_agent.registry import Response, command, doctor_check, query, reversible, undoes
 
 _KIND = "cpu_limit"
 _V1_PERIOD = "cpu.cfs_period_us"
 _MIN_QUOTA_US = 1000
 
 
-@command
+@reversible
 def cpu_limit(container_pid: int, percent: float, lease: object) -> Response:
     """Limit a container to `percent` of one core."""
     if Leases().actions_on(container_pid, _KIND):
@@ -48,6 +48,24 @@ def cpu_usage(container_pid: int) -> Response:
     }
 
 
+@query
+def cpu_weight(container_pid: int) -> Response:
+    """Return a container's CPU weight, in the unit of its cgroup version."""
+    with cgroup_of(container_pid, "cpu") as group:
+        return {"weight": int(_weight_file(group).read_text())}
+
+
+@command
+def set_cpu_weight(container_pid: int, weight: int) -> Response:
+    with cgroup_of(container_pid, "cpu") as group:
+        _weight_file(group).write_text(str(weight))
+    return {}
+
+
+def _weight_file(group: Cgroup) -> Path:
+    return group.path / ("cpu.weight" if group.is_v2 else "cpu.shares")
+
+
 def _cpu_s(pid: int) -> float:
     fields = (processes.PROC / str(pid) / "stat").read_text().rpartition(")")[2].split()
     user_ticks, system_ticks = fields[11:13]
@@ -64,7 +82,10 @@ def _quota_file(group: Cgroup) -> Path:
 @undoes(_KIND)
 def _restore_quota(action: Action) -> str | None:
     with cgroup_of(action.container_pid, "cpu") as group:
-        _quota_file(group).write_text(action.data["quota"])
+        file = _quota_file(group)
+        if file.read_text().strip() == action.data["quota"]:
+            return "the quota is unchanged"
+        file.write_text(action.data["quota"])
     return None
 
 
@@ -73,5 +94,6 @@ def _check_quota(container_pid: int) -> None:
     lease = {"id": "doctor-cpu", "limit_s": 30}
     try:
         cpu_limit(container_pid, 50, lease)
+        cpu_usage(container_pid)
     finally:
         cpu_unlimit(lease)

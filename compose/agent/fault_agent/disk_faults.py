@@ -10,13 +10,13 @@ from pathlib import Path
 
 from fault_agent import AgentError, actions, loop_devices
 from fault_agent.batches import batches
-from fault_agent.disks import Disk, disks_of
+from fault_agent.disks import Disk, disk_probe, disks_of, scratch_disk
 from fault_agent.ends import segment_end
 from fault_agent.leases import Action
 from fault_agent.loop_devices import Shutdown, file_system
 from fault_agent.parallel import in_parallel
 from fault_agent.processes import jvm_of, path_inside, require_no_jvm, send, start_jvm
-from fault_agent.registry import Response, command, undoes
+from fault_agent.registry import Response, command, doctor_check, reversible, undoes
 from fault_agent.tails import logs_in
 
 _BLOCK_BYTES = 4096
@@ -27,7 +27,7 @@ _Segments = Mapping[str, tuple[int, int]]
 """A log's segments, oldest first: the end offset and the size in bytes, by file name."""
 
 
-@command
+@reversible
 def disk_freeze(container_pid: int, lease: object) -> Response:
     for disk in disks_of(container_pid):
         actions.record(lease, "disk_thaw", container_pid, resource=disk.name)
@@ -210,3 +210,19 @@ def loss(before: _Segments, after: _Segments) -> dict[str, int] | None:
             end_before = max(end for end, _ in before.values())
             return {"end_before": end_before, "end_after": end_after, "bytes": sizes[0] - sizes[1]}
     return None
+
+
+@doctor_check("disk faults", required=False, scratch="disks")
+def _check_loop_devices(container_pid: int) -> None:
+    lease = {"id": "doctor-disk", "limit_s": 60}
+    with scratch_disk(container_pid) as disk:
+        try:
+            disk_freeze(container_pid, lease)
+        finally:
+            disk_thaw(container_pid, lease)
+        disk_crash(container_pid, None)
+        # Without a lease, whose repair would start a JVM.
+        disk_fill(container_pid, disk.folder, None)
+        disk_fail(container_pid, disk.folder, None)
+        if disk_probe(container_pid, 20_000)["writes"][disk.folder] != "I/O error":
+            raise AgentError("A file system was shut down, but writes to it do not fail.")

@@ -5,9 +5,10 @@ import subprocess
 
 from fault_agent import AgentError, actions, loop_devices
 from fault_agent.cgroups import cgroup_of
-from fault_agent.disks import disks_of
+from fault_agent.disks import disks_of, scratch_disk
 from fault_agent.leases import Action
-from fault_agent.registry import Response, command, doctor_check, undoes
+from fault_agent.processes import PROC
+from fault_agent.registry import Response, command, doctor_check, query, reversible, undoes
 
 _TIMED_WRITES = """
 echo $$ >"$0/cgroup.procs" || exit
@@ -21,14 +22,16 @@ exit $ended
 """
 
 
-@command
+@reversible
 def disk_limit(container_pid: int, bytes_per_s: int, iops: int, lease: object) -> Response:
     """Limit each disk; 0 is no limit.
 
     Writes become synchronous. Otherwise the page cache would absorb them, and cgroup v1 would not
     limit their writeback.
     """
-    for disk in disks_of(container_pid):
+    disks = disks_of(container_pid)
+    _require_limits(container_pid)
+    for disk in disks:
         actions.record(lease, "disk_unlimit", container_pid, resource=disk.name)
         # First, because it flushes.
         _set_synchronous(disk.name, is_on=True)
@@ -75,7 +78,7 @@ def limit_lines(device: str, bytes_per_s: int, iops: int, *, is_v2: bool) -> dic
     }
 
 
-@command
+@query
 def disk_speed(container_pid: int, writes: int, write_bytes: int, timeout_ms: int) -> Response:
     """Time direct writes to the node's first disk, by a process in the node's cgroup.
 
@@ -84,8 +87,11 @@ def disk_speed(container_pid: int, writes: int, write_bytes: int, timeout_ms: in
     target = disks_of(container_pid)[0].beside_folder(f"speed-{os.getpid()}")
     with cgroup_of(container_pid, "blkio") as group:
         arguments = [str(group.path), str(target), str(write_bytes), str(writes)]
+        # With the mount option nsdelegate, which systemd sets, a process can move only within its
+        # own cgroup namespace. The host's contains both the agent's cgroup and the node's.
+        enter = ["nsenter", f"--cgroup={PROC}/1/ns/cgroup"] if group.is_v2 else []
         writer = subprocess.Popen(
-            ["/bin/sh", "-c", _TIMED_WRITES, *arguments], pass_fds=[int(group.path.name)],
+            [*enter, "/bin/sh", "-c", _TIMED_WRITES, *arguments], pass_fds=[int(group.path.name)],
             stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True,
         )  # fmt: skip
     try:
@@ -97,10 +103,20 @@ def disk_speed(container_pid: int, writes: int, write_bytes: int, timeout_ms: in
     return {"seconds": int(elapsed_ns) / 1e9}
 
 
-@doctor_check("disk_slow", required=False)
-def _check_limits(container_pid: int) -> None:
+def _require_limits(container_pid: int) -> None:
     with cgroup_of(container_pid, "blkio") as group:
         if not all(
             (group.path / name).exists() for name in limit_lines("", 0, 0, is_v2=group.is_v2)
         ):
             raise AgentError("The containers' cgroups have no I/O limits.")
+
+
+@doctor_check("disk_slow", required=False, scratch="disks")
+def _check_limits(container_pid: int) -> None:
+    lease = {"id": "doctor-disk", "limit_s": 60}
+    with scratch_disk(container_pid):
+        try:
+            disk_limit(container_pid, 1024**2, 0, lease)
+            disk_speed(container_pid, 1, 4096, 20_000)
+        finally:
+            disk_unlimit(container_pid, lease)

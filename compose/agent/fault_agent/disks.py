@@ -5,8 +5,8 @@ import os
 import re
 import shutil
 import subprocess
-from collections.abc import Sequence
-from contextlib import suppress
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager, suppress
 from dataclasses import asdict, dataclass
 from functools import partial
 from pathlib import Path
@@ -15,7 +15,7 @@ from fault_agent import AgentError, leases, loop_devices
 from fault_agent.arguments import call
 from fault_agent.parallel import in_parallel
 from fault_agent.processes import path_inside, require_container, wait_for
-from fault_agent.registry import Response, command, doctor_check, query
+from fault_agent.registry import Response, command, query
 
 MIB = 1024**2
 HOST_RESERVE_BYTES = 2048 * MIB
@@ -166,18 +166,18 @@ def _is_of(project: str, image_name: str) -> bool:
     return image_name.startswith(f"{project}-") and image_name.endswith(".img")
 
 
-@doctor_check("disk faults", required=False)
-def _check_loop_devices(container_pid: int) -> None:
+@contextmanager
+def scratch_disk(container_pid: int) -> Iterator[Disk]:
+    """Give the scratch container of a `doctor_check` a small disk."""
     disk = Disk(
         container_pid=container_pid,
         image=f"/kafka-chaos-doctor-{container_pid}.img",
         folder="/mnt/disk/data",
         size_mib=16,
     )
-    disk.format()
     try:
-        disk.mount()
-        with loop_devices.file_system(disk.name) as root:
-            loop_devices.shut_down(root, loop_devices.Shutdown.UNFLUSHED)
+        disks_create((asdict(disk),))
+        yield disk
     finally:
         disk.unmount()
+        path_inside(container_pid, disk.image).unlink(missing_ok=True)

@@ -17,8 +17,9 @@ from fault_agent.processes import (
     require_jvm,
     send,
     start_jvm,
+    wait_for,
 )
-from fault_agent.registry import Response, command, doctor_check, query, undoes
+from fault_agent.registry import Response, command, doctor_check, query, reversible, undoes
 
 JAR = Path("/opt/kafka-chaos/failpoints.jar")
 BYTEMAN_JAR = Path("/opt/kafka-chaos/byteman.jar")
@@ -35,7 +36,7 @@ class _Hit:
     thread: str
 
 
-@command
+@reversible
 def failpoint_arm(  # noqa: PLR0913 (the fields of the command)
     container_pid: int,
     lease: object,
@@ -67,12 +68,13 @@ def failpoint_arm(  # noqa: PLR0913 (the fields of the command)
     (folder / "armed").chmod(0o644)
     try:
         attach.load(target, JAR, inside)
+        if error := _read_error(folder):
+            raise AgentError(f"{error}.")  # noqa: TRY301 (handled like a failure to load)
     except AgentError:
-        # A crash can come before the JVM has responded.
+        # A crash can come before the JVM has responded. No hit can follow the file.
+        _prevent_hit(folder)
         if _read_hit(folder) is None:
             raise
-    if error := _read_error(folder):
-        raise AgentError(f"{error}.")
     return {"process": process_fields(target)}
 
 
@@ -116,9 +118,13 @@ def stalled_frames(dump: str, name: str) -> list[str]:
 def _disarm(action: Action) -> None:
     # Only files are changed, so this also works while the JVM is frozen.
     folder = _folder_of(action)
+    _prevent_hit(folder)
+    (folder / "armed").unlink(missing_ok=True)
+
+
+def _prevent_hit(folder: Path) -> None:
     with suppress(FileExistsError, FileNotFoundError):
         (folder / "hit").touch(exist_ok=False)
-    (folder / "armed").unlink(missing_ok=True)
 
 
 @undoes("failpoint_restart", on_shutdown=False)
@@ -134,11 +140,20 @@ def _restart(action: Action) -> str | None:
     return None
 
 
-@doctor_check("failpoints", required=False)
-def _check_jars(_: int) -> None:
-    for jar in (JAR, BYTEMAN_JAR):
-        if not jar.is_file():
-            raise AgentError(f"The agent's image lacks {jar}.")
+@doctor_check("failpoints", required=False, scratch="jvm")
+def _check_pause(container_pid: int) -> None:
+    lease, site = {"id": "doctor-failpoint", "limit_s": 90}, {"class": "Scratch", "method": "tick"}
+    attach.await_jvm(container_pid)
+    try:
+        failpoint_arm(container_pid, lease, name="doctor", action="pause", sites=(site,))
+        wait_for(
+            lambda: failpoint_hit(container_pid, "doctor")["hit"],
+            limit_s=attach.COMMAND_S,
+            what="a failpoint to fire",
+            interval_s=0.05,
+        )
+    finally:
+        failpoint_disarm(container_pid, lease)
 
 
 def _started_jvm(container_pid: int) -> Process:

@@ -8,13 +8,13 @@ from fault_agent import AgentError, actions, attach
 from fault_agent.files import open_regular_file
 from fault_agent.leases import Action
 from fault_agent.processes import exact_process, process_fields, require_jvm
-from fault_agent.registry import Response, command, doctor_check, query, undoes
+from fault_agent.registry import Response, command, doctor_check, query, reversible, undoes
 
 _JAR = Path("/opt/kafka-chaos/gcstorm.jar")
 _PAUSE = re.compile(rb"\] *GC\(\d+\) Pause .*?(\d+\.\d+)ms")
 
 
-@command
+@reversible
 def gc_storm(
     container_pid: int,
     duration_ms: int,
@@ -29,6 +29,8 @@ def gc_storm(
             "collections."
         )
     target = require_jvm(container_pid)
+    # First, because the undo could not attach either.
+    attach.prepare(target, _JAR)
     actions.record(lease, "gc_stop", container_pid, jvm=target)
     output = attach.load(target, _JAR, f"{duration_ms}:{nodes}:{collecting_ms}")
     return {"process": process_fields(target), "said": output}
@@ -59,7 +61,11 @@ def _stop(action: Action) -> str | None:
     return None
 
 
-@doctor_check("GC pauses")
-def _check_jar(_: int) -> None:
-    if not _JAR.is_file():
-        raise AgentError(f"The agent's image lacks {_JAR}.")
+@doctor_check("GC pauses", required=False, scratch="jvm")
+def _check_storm(container_pid: int) -> None:
+    lease = {"id": "doctor-gc", "limit_s": 60}
+    attach.await_jvm(container_pid)
+    try:
+        gc_storm(container_pid, 10, nodes=1, lease=lease)
+    finally:
+        gc_stop(container_pid, lease)

@@ -13,7 +13,7 @@ from fault_agent.arguments import call
 from fault_agent.leases import Action, Leases, lease_id
 from fault_agent.parallel import in_parallel
 from fault_agent.processes import process, wait_for
-from fault_agent.registry import Response, command, doctor_check, query, undoes
+from fault_agent.registry import Response, command, doctor_check, query, reversible, undoes
 
 FILTER_S = 20
 PROXY_ROUTE = "proxy_route"
@@ -73,7 +73,7 @@ class DropRule:
         return _HOOKS[self.direction]
 
 
-@command
+@reversible
 def cut(lease: object, rules: tuple[object, ...]) -> Response:
     """Add one chain per `DropRule`."""
     name = lease_id(lease)

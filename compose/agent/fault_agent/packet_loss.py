@@ -3,7 +3,7 @@
 from fault_agent import AgentError, actions
 from fault_agent.arguments import call
 from fault_agent.leases import lease_id
-from fault_agent.registry import Response, command, doctor_check, undoes
+from fault_agent.registry import Response, command, doctor_check, reversible, undoes
 from fault_agent.traffic import Traffic, divert, remove_diversion
 
 _KIND = "loss"
@@ -11,7 +11,7 @@ _KIND = "loss"
 undoes(_KIND)(remove_diversion)
 
 
-@command
+@reversible
 def lose_packets(container_pid: int, traffic: object, percent: float, lease: object) -> Response:
     """Drop incoming packets. TCP would notice an outgoing drop, and not count it as a loss."""
     if not 0 < percent <= 100:

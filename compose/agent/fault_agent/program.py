@@ -3,10 +3,11 @@
 import json
 import sys
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
+from contextlib import nullcontext
 from dataclasses import asdict
 
-from fault_agent import AgentError, watch
+from fault_agent import AgentError, UnchangedError, actions, watch
 from fault_agent.arguments import call
 from fault_agent.leases import Leases, lease_id
 from fault_agent.registry import Response, command, declarations, query
@@ -50,11 +51,19 @@ def heal(lease: object = None) -> Response:
 
 
 @command
-def self_check(container_pid: int, only: tuple[str, ...] | None = None) -> Response:
-    """Run every module's `doctor_check`, or `only` some, against a scratch container."""
-    declared, results = declarations(), []
+def self_check(
+    container_pid: int, only: tuple[str, ...] | None = None, scratch: str = "plain"
+) -> Response:
+    """Run the `doctor_check`s for one kind of scratch container: all, or `only` some.
+
+    `pending` lists the other kinds that the selected checks need.
+    """
+    declared, results, pending = declarations(), [], set()
     for name, check in sorted(declared.checks.items(), key=lambda entry: entry[0].lower()):
         if only is not None and name not in only:
+            continue
+        if declared.scratch_by_check[name] != scratch:
+            pending.add(declared.scratch_by_check[name])
             continue
         error = None
         try:
@@ -63,41 +72,53 @@ def self_check(container_pid: int, only: tuple[str, ...] | None = None) -> Respo
             error = str(failure)
         required = name not in declared.optional_checks
         results.append({"name": name, "required": required, "error": error})
-    return {"checks": results}
+    return {"checks": results, "pending": sorted(pending)}
 
 
 def perform(name: str, argument: str) -> Response:
-    """Run a command with its JSON argument. The response has `at_ns`, and `error` on failure."""
+    """Run a command with its JSON argument.
+
+    The response has `at_ns`, `error` on failure, and `unchanged` if it is certain that the command
+    changed nothing.
+    """
     declared = declarations()
     try:
         if name in declared.read_only:
             response = call(declared.handlers[name], json.loads(argument))
         elif name in declared.handlers:
-            return _run_once(declared.handlers[name], json.loads(argument))
+            return _run_once(name, json.loads(argument))
         else:
             names = ", ".join(sorted((*declared.handlers, "serve", "watch")))
             response = {"error": f"There is no command {name!r}; the commands are {names}."}
     except json.JSONDecodeError as error:
         response = {"error": f"The argument is not JSON: {error}."}
-    except AgentError as error:
-        response = {"error": str(error)}
-    except OSError as error:
-        response = {"error": f"The kernel refused {name}: {error}."}
+    except UnchangedError as error:
+        response = {"error": _message(name, error.__cause__ or error), "unchanged": True}
+    except (AgentError, OSError) as error:
+        response = {"error": _message(name, error)}
+    if name in declared.read_only:
+        response["unchanged"] = True
     return {"at_ns": time.monotonic_ns()} | response
 
 
-def _run_once(handler: Callable[..., Response], document: object) -> Response:
+def _message(name: str, error: BaseException) -> str:
+    return f"The kernel refused {name}: {error}." if isinstance(error, OSError) else str(error)
+
+
+def _run_once(name: str, document: object) -> Response:
     """Run a command, or return the stored response if its request id has been seen before."""
+    declared = declarations()
     fields = document if isinstance(document, dict) else {}
     request, lease = fields.get("request"), fields.get("lease")
-    if request is None or lease is None:
-        return {"at_ns": time.monotonic_ns()} | call(handler, document)
-    store, name = Leases(), lease_id(lease)
-    if (stored := store.stored_response(name, request)) is not None:
+    is_repeatable = request is not None and lease is not None
+    if is_repeatable and (stored := Leases().stored_response(lease_id(lease), request)) is not None:
         return stored
-    response = call(handler, document)
+    is_reversible = name in declared.reversible and lease is not None
+    with actions.undone_on_failure(lease) if is_reversible else nullcontext():
+        response = call(declared.handlers[name], document)
     response = {"at_ns": time.monotonic_ns()} | response
-    store.store_response(name, request, response)
+    if is_repeatable:
+        Leases().store_response(lease_id(lease), request, response)
     return response
 
 

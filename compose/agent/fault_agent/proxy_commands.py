@@ -14,7 +14,7 @@ from fault_agent import AgentError, actions, leases
 from fault_agent.leases import Action, Leases, lease_id
 from fault_agent.network import PROXY_ROUTE, run_in_network
 from fault_agent.processes import wait_for
-from fault_agent.registry import Response, command, doctor_check, query, undoes
+from fault_agent.registry import Response, command, doctor_check, query, reversible, undoes
 
 _START_S = 15.0
 _REPLY_S = 15.0
@@ -24,7 +24,7 @@ _HOOKS = {"nat": "PREROUTING", "filter": "INPUT"}
 _RESTORE = ("iptables-restore", "--noflush", "-w", "3")
 
 
-@command
+@reversible
 def proxy_route(
     container_pid: int, port: int, lease: object, *, reset_direct: bool = False
 ) -> Response:

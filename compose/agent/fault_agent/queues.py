@@ -11,7 +11,7 @@ from fault_agent import AgentError, actions, packet_queue
 from fault_agent.arguments import call
 from fault_agent.leases import Action, Leases
 from fault_agent.network import run_in_network
-from fault_agent.registry import Response, command, doctor_check, undoes
+from fault_agent.registry import Response, command, doctor_check, reversible, undoes
 from fault_agent.traffic import Traffic, divert, interfaces, remove_diversion
 
 _KERNEL_QUEUE = "tc_queue"
@@ -24,7 +24,7 @@ _MAX_WAIT_MS = 200
 undoes(packet_queue.KIND)(remove_diversion)
 
 
-@command
+@reversible
 def delay_packets(
     container_pid: int, traffic: object, ms: int, lease: object, jitter_ms: int = 0
 ) -> Response:
@@ -50,7 +50,7 @@ def delay_packets(
     return {"method": "netem"}
 
 
-@command
+@reversible
 def limit_rate(container_pid: int, traffic: object, kbit: int, lease: object) -> Response:
     """Limit each direction to `kbit` kilobits per second, with a token bucket."""
     selected = call(Traffic, traffic)
@@ -125,9 +125,6 @@ def _check_delay(container_pid: int) -> None:
 def _check_rate(container_pid: int) -> None:
     lease = {"id": "doctor-rate", "limit_s": 30}
     try:
-        # The scratch container has no interface to attach filters to.
-        run_in_network(container_pid, ["ip", "link", "add", "kc-doctor", "up", "type", "ifb"])
         limit_rate(container_pid, {"ports": [9092]}, 1000, lease)
     finally:
         remove_queues(lease)
-    run_in_network(container_pid, ["ip", "link", "del", "kc-doctor"])

@@ -8,7 +8,7 @@ import pkgutil
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from functools import cache
-from typing import Any, TypeVar
+from typing import Any, Literal, TypeVar
 
 import fault_agent
 from fault_agent.leases import Action
@@ -17,6 +17,9 @@ Response = dict[str, Any]
 _Handler = TypeVar("_Handler", bound=Callable[..., Response])
 _Undo = Callable[[Action], str | None]
 _Check = Callable[[int], None]
+Scratch = Literal["plain", "jvm", "disks"]
+"""What a check runs against: a container without a JVM, one with a JVM, or one without a JVM whose
+agent may use loop devices."""
 
 
 @dataclass(slots=True)
@@ -25,11 +28,13 @@ class Declarations:
 
     handlers: dict[str, Callable[..., Response]] = field(default_factory=dict)
     read_only: set[str] = field(default_factory=set)
+    reversible: set[str] = field(default_factory=set)
     undos: dict[str, _Undo] = field(default_factory=dict)
     kept_on_shutdown: set[str] = field(default_factory=set)
     outliving: set[str] = field(default_factory=set)
     checks: dict[str, _Check] = field(default_factory=dict)
     optional_checks: set[str] = field(default_factory=set)
+    scratch_by_check: dict[str, Scratch] = field(default_factory=dict)
 
 
 _DECLARED = Declarations()
@@ -47,6 +52,12 @@ def command(handler: _Handler) -> _Handler:
 def query(handler: _Handler) -> _Handler:
     """Declare a command that changes nothing, so its responses are not stored."""
     _DECLARED.read_only.add(handler.__name__)
+    return command(handler)
+
+
+def reversible(handler: _Handler) -> _Handler:
+    """Declare a command that leaves no trace if it fails and its lease's new actions are undone."""
+    _DECLARED.reversible.add(handler.__name__)
     return command(handler)
 
 
@@ -71,14 +82,18 @@ def undoes(
     return register
 
 
-def doctor_check(name: str, *, required: bool = True) -> Callable[[_Check], _Check]:
+def doctor_check(
+    name: str, *, required: bool = True, scratch: Scratch = "plain"
+) -> Callable[[_Check], _Check]:
     """Declare a check for `kafka-chaos doctor`, which only notes the failure of an optional one.
 
-    The function gets the pid of a scratch container without a JVM, and raises AgentError.
+    The function gets the pid of a scratch container, runs the commands that a fault would run, and
+    raises AgentError.
     """
 
     def register(check: _Check) -> _Check:
         _add(_DECLARED.checks, name, check)
+        _DECLARED.scratch_by_check[name] = scratch
         if not required:
             _DECLARED.optional_checks.add(name)
         return check

@@ -1,6 +1,6 @@
 """Commands that inspect, signal and restart a broker's JVM."""
 
-from fault_agent import AgentError, actions
+from fault_agent import AgentError, actions, attach
 from fault_agent.leases import Action
 from fault_agent.processes import (
     command_line,
@@ -109,3 +109,10 @@ def _check_pid_namespace(container_pid: int) -> None:
             "The agent cannot see the processes of other containers: they are in another pid "
             "namespace (is Docker rootless?)."
         )
+
+
+@doctor_check("signals", scratch="jvm")
+def _check_signals(container_pid: int) -> None:
+    attach.await_jvm(container_pid)
+    signal(container_pid, "SIGSTOP")
+    signal(container_pid, "SIGCONT")

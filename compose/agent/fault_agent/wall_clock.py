@@ -2,19 +2,18 @@
 
 import time
 from datetime import datetime
-from pathlib import Path
 
 from fault_agent import AgentError, actions, attach
 from fault_agent.leases import Action, Leases
-from fault_agent.processes import path_inside, require_jvm
-from fault_agent.registry import Response, command, doctor_check, query, undoes
+from fault_agent.processes import path_inside, require_jvm, wait_for
+from fault_agent.registry import Response, command, doctor_check, query, reversible, undoes
 
 _KIND = "clock_shift"
 _OFFSET_FILE = "/run/kafka-chaos/clock-offset"
-_LIBRARY = Path("/opt/kafka-chaos/faketime/libfaketimeMT.so.1")
+_DOCTOR_SHIFT_S = 3600
 
 
-@command
+@reversible
 def shift_clock(container_pid: int, by_s: int, lease: object) -> Response:
     """Set the offset of a container's JVMs from the real time. It takes effect within 2 s."""
     if not path_inside(container_pid, _OFFSET_FILE).exists():
@@ -56,7 +55,17 @@ def _write_offset(container_pid: int, by_s: int) -> None:
     temporary.rename(path)
 
 
-@doctor_check("clock shift", required=False)
-def _check_library(_: int) -> None:
-    if not _LIBRARY.is_file():
-        raise AgentError(f"The agent's image lacks {_LIBRARY}.")
+@doctor_check("clock shift", required=False, scratch="jvm")
+def _check_shift(container_pid: int) -> None:
+    lease = {"id": "doctor-clock", "limit_s": 60}
+    attach.await_jvm(container_pid)
+    try:
+        shift_clock(container_pid, _DOCTOR_SHIFT_S, lease)
+        wait_for(
+            lambda: clock_offset(container_pid)["max_s"] > _DOCTOR_SHIFT_S / 2,
+            limit_s=attach.COMMAND_S,
+            what="the clock of a JVM to move",
+            interval_s=0.1,
+        )
+    finally:
+        restore_clock(lease)
