@@ -19,7 +19,7 @@ LIMIT := $(shell command -v timeout >/dev/null 2>&1 && echo timeout 1800)
 # Tests start hundreds of processes; without cached bytecode, each would compile its imports.
 export PYTHONDONTWRITEBYTECODE :=
 
-.PHONY: run test quick night-test night-spark night-suites drawn mutants lint images unit clients spark stories suites benches pages contracts gallery doctor clean ready
+.PHONY: run test quick night-test night-spark night-suites guest-test drawn mutants lint images unit clients spark stories suites benches pages contracts gallery doctor clean ready
 .DELETE_ON_ERROR:
 
 run: ready
@@ -54,6 +54,11 @@ night-spark: $(INSTALLED)
 night-suites: $(INSTALLED)
 	@echo "== nightly: suites"
 	@$(BIN)/pytest -m nightly --durations=12 tests/suites
+
+# In neither tier: it needs root and apt, and emulates a whole machine.
+guest-test: ready
+	@echo "== the fault agent on a QEMU guest with systemd, cgroup v2 and AppArmor"
+	@$(BIN)/pytest --capture=no --verbose --durations=12 tests/guest
 
 drawn: $(INSTALLED)
 	@echo "== 5,000 random histories"
