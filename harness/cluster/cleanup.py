@@ -11,6 +11,7 @@ from typing import Any
 import docker.errors
 from docker.models.containers import Container
 
+from harness.cluster import private_folder
 from harness.cluster.agent import Agent
 from harness.cluster.containers import PROJECT_LABEL
 from harness.cluster.loop_disks import DISKS_LABEL, release_disks
@@ -99,6 +100,7 @@ def _heal_cluster(containers: list[Container]) -> list[str]:
 def clean(*, everything: bool = False, owner: str | None = None, say: Say) -> Removed:
     """Remove the containers, networks, volumes and loop devices of runs whose process has exited.
 
+    Their temporary Compose files are removed too.
     `everything` includes active runs; `owner` limits the removal to one process's runs. Faults end
     with their containers, except a frozen file system. Raises HealFailed if an object remains.
     """
@@ -135,11 +137,26 @@ def clean(*, everything: bool = False, owner: str | None = None, say: Say) -> Re
         counts[f"{kind}s"] += 1
         say(f"removed {kind} {entry.name}")
     failures += _release(engine, with_disks, await_detached=True)
+    _remove_private_folders(selected, everything=everything, owner=owner, say=say)
     for run in sorted(active_runs):
         say(f"skipped: run {run} is still running (--all removes it too)")
     if failures:
         raise HealFailed(f"Not everything could be removed: {'; '.join(dict.fromkeys(failures))}")
     return Removed(**counts)
+
+
+def _remove_private_folders(
+    removed: list[_Object], *, everything: bool, owner: str | None, say: Say
+) -> None:
+    started_from = [private_folder.folder_of(_labels_of(entry)) for _, entry, _ in removed]
+    abandoned = [
+        folder
+        for folder, made_by in private_folder.folders_with_owners()
+        if owner in (None, made_by) and (everything or not is_running(made_by))
+    ]
+    for folder in dict.fromkeys(filter(None, (*started_from, *abandoned))):
+        if private_folder.remove_folder(folder):
+            say(f"removed folder {folder}")
 
 
 def _release(

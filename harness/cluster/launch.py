@@ -1,13 +1,13 @@
 """Start a cluster from a `ClusterSpec` and wait until it is ready."""
 
 import logging
-import tempfile
 import time
 from collections.abc import Callable, Mapping
 from contextlib import ExitStack
 from dataclasses import replace
 from pathlib import Path
 
+from harness.cluster import private_folder
 from harness.cluster.cleanup import owner
 from harness.cluster.compose_files.adapt import (
     adapt_compose_file,
@@ -111,7 +111,7 @@ def _write_compose_file(topology: Topology, folder: Path) -> Path:
     path = folder / "compose.yaml"
     path.write_text(topology.shown or topology.compose, encoding="utf-8")
     if topology.shown:
-        path = Path(tempfile.mkdtemp(prefix="kafka-chaos-compose-")) / "compose.yaml"
+        path = private_folder.create_folder(owner()) / private_folder.FILE
         path.write_text(topology.compose, encoding="utf-8")
     return path
 

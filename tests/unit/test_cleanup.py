@@ -1,12 +1,13 @@
 """What is healed and removed by label, and what is left alone: on an engine in memory."""
 
 import subprocess
+import tempfile
 from collections.abc import Callable
 from typing import Any
 
 import pytest
 
-from harness.cluster import cleanup
+from harness.cluster import cleanup, private_folder
 from harness.core.errors import HealFailed
 from tests.unit.fake_engine import PROJECT, FakeEngine, FakeObject
 
@@ -18,8 +19,9 @@ Use = Callable[[FakeEngine], None]
 
 
 @pytest.fixture
-def use(monkeypatch: pytest.MonkeyPatch) -> Use:
+def use(monkeypatch: pytest.MonkeyPatch, tmp_path) -> Use:
     """Return a function that lets an engine be the one that is asked."""
+    monkeypatch.setattr(tempfile, "tempdir", str(tmp_path))
 
     def use_engine(engine: FakeEngine) -> None:
         monkeypatch.setattr(cleanup, "connect", lambda **_: engine)
@@ -171,3 +173,45 @@ def test_an_owner_is_one_process_and_not_whoever_has_its_number_later() -> None:
     assert not cleanup.is_running(f"{own_pid}@1")
     assert not cleanup.is_running(f"{ended.stdout.strip()}@")
     assert not cleanup.is_running("")
+
+
+def with_compose_file(folder):
+    folder.mkdir(parents=True, exist_ok=True)
+    (folder / "compose.yaml").write_text("password: secret")
+    return folder
+
+
+def test_the_compose_file_of_a_killed_run_is_removed_and_nothing_else(use, tmp_path):
+    use(FakeEngine())
+    killed = with_compose_file(private_folder.create_folder("1@1234567890"))
+    users = with_compose_file(tmp_path / "project")
+    kept = [
+        users,
+        with_compose_file(private_folder.create_folder(cleanup.owner())),
+        with_compose_file(tmp_path / "kafka-chaos-compose-notes"),
+        with_compose_file(private_folder.create_folder("2@1234567890")),
+    ]
+    (kept[-1] / "notes.txt").touch()
+    (tmp_path / "kafka-chaos-compose-3@1234567890-link").symlink_to(users)
+    said = []
+
+    cleanup.clean(owner="7@7", say=said.append)
+    assert killed.exists()
+    cleanup.clean(say=said.append)
+
+    assert said == [f"removed folder {killed}"]
+    assert not killed.exists()
+    assert all((folder / "compose.yaml").exists() for folder in kept)
+
+
+def test_a_compose_file_in_another_temporary_directory_is_found_by_its_containers(use, tmp_path):
+    names = ("kafka-chaos-compose-abcd1234", "kafka-chaos-compose-active", "run-folder")
+    folders = [with_compose_file(tmp_path / "elsewhere" / name) for name in names]
+    containers = [made("a"), made("b", owner=cleanup.owner()), made("c")]
+    for container, folder in zip(containers, folders, strict=True):
+        container.labels["com.docker.compose.project.working_dir"] = str(folder)
+    use(FakeEngine(*containers))
+
+    cleanup.clean(say=lambda _: None)
+
+    assert [folder.exists() for folder in folders] == [False, True, True]
