@@ -41,6 +41,24 @@ def renamed_field(old: str, new: str) -> Callable[[T], T]:
     return decorate
 
 
+def renamed_members(**new_by_old: str) -> Callable[[T], T]:
+    """Return a decorator that lets methods and properties be read under their old names."""
+
+    def alias(owner: str, old: str, new: str) -> property:
+        def read(self: object) -> object:
+            warn(f"{owner}.{old}", new)
+            return getattr(self, new)
+
+        return property(read)
+
+    def decorate(cls: T) -> T:
+        for old, new in new_by_old.items():
+            setattr(cls, old, alias(cls.__name__, old, new))
+        return cls
+
+    return decorate
+
+
 class ClusterAliases:
     """Deprecated methods of a running cluster."""
 

@@ -65,7 +65,35 @@ REMOVED_NAMES: Mapping[str, Mapping[str, str]] = {
     | _moved(
         "harness.deprecated.functions", "passed_over", unprepared="unexcused", untouched="unexcused"
     ),
-}
+    "verifiers.checking.contracts": _moved(
+        "verifiers.checks.contracts", chapters="rule_sets", in_a_line="one_line_summary"
+    ),
+    "verifiers.cycles.stretches": _moved(
+        "verifiers.facts.cycles.intervals",
+        stretches="cycle_intervals",
+        search_stretches="search_intervals",
+    ),
+    "verifiers.ops.frames": _moved("verifiers.op_history.conversion", MOST_SKIPPED="MAX_SKIPPED"),
+    "verifiers.planting.plant": _moved(
+        "verifiers.self_test.injection",
+        PLANTS="INJECTIONS", Plant="Injection", Planted="InjectedChange", offence_at="violation_at",
+        offence_of="violation_of", plant="injection", planted="injected",
+    ),
+    "verifiers.planting.plants.evidence": _moved(
+        "verifiers.self_test.injections.evidence",
+        a_loss_that_no_damage_explains="a_loss_that_no_fault_explains",
+        consumers_are_given_nothing="consumers_receive_nothing",
+        nobody_watched_a_partition="a_partition_has_no_timeline",
+        nothing_is_acknowledged_at_last="nothing_is_acknowledged_after_healing",
+        nothing_was_read_at_last="no_final_read",
+    ),
+    "verifiers.planting.run_contents": _moved(
+        "verifiers.self_test.run_contents",
+        NothingToPlant="NotInjectable", OFFENCE_COLUMNS="VIOLATION_COLUMNS", Offence="AnomalyRow",
+        read_found="read_violations",
+    ),
+    "verifiers.timeline.clock": _moved("verifiers.facts.timeline.clock", Clock="BrokerClock"),
+}  # fmt: skip
 """Renamed names. A module that kept its path sets `__getattr__` to `aliases(__name__)`."""
 
 

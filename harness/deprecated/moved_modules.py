@@ -1,12 +1,15 @@
-"""Moved modules that a custom fault, checker or claim had to import."""
+"""Moved modules that a custom fault, checker or claim had to import, or that the docs named."""
 
 MOVED_MODULES = {
     "faults.witness": "faults.checks",
     "harness.core.limits": "harness.core.time_limits",
     "verifiers.checking": "verifiers.checks",
     "verifiers.checking.checker": "verifiers.checks.checker",
+    "verifiers.checking.contracts": "verifiers.checks.contracts",
     "verifiers.checking.details": "verifiers.checks.details",
     "verifiers.checking.polling": "verifiers.checks.polling",
+    "verifiers.cycles": "verifiers.facts.cycles",
+    "verifiers.cycles.stretches": "verifiers.facts.cycles.intervals",
     "verifiers.frames": "verifiers.facts.history",
     "verifiers.frames.answers": "verifiers.facts.history.error_responses",
     "verifiers.frames.consumption": "verifiers.facts.history.consumption",
@@ -14,4 +17,14 @@ MOVED_MODULES = {
     "verifiers.frames.losses": "verifiers.facts.history.losses",
     "verifiers.frames.records": "verifiers.facts.history.records",
     "verifiers.frames.shared": "verifiers.facts.history.shared",
+    "verifiers.ops.first_look": "verifiers.op_history.screening",
+    "verifiers.ops.frames": "verifiers.op_history.conversion",
+    "verifiers.planting": "verifiers.self_test",
+    "verifiers.planting.plant": "verifiers.self_test.injection",
+    "verifiers.planting.plants": "verifiers.self_test.injections",
+    "verifiers.planting.plants.evidence": "verifiers.self_test.injections.evidence",
+    "verifiers.planting.run_contents": "verifiers.self_test.run_contents",
+    "verifiers.planting.run_copy": "verifiers.self_test.run_copy",
+    "verifiers.timeline": "verifiers.facts.timeline",
+    "verifiers.timeline.clock": "verifiers.facts.timeline.clock",
 }

@@ -154,3 +154,12 @@ def test_it(pytestconfig):
 
     assert "1 passed" in output
     assert "deprecated" not in output
+
+
+def test_a_renamed_member_of_the_self_test_is_read_under_its_old_name():
+    with pytest.warns(DeprecationWarning, match="self_test.run_copy.RunCopy"):
+        copy_class = importlib.import_module("verifiers.planting.run_copy").RunCopy
+    copy = object.__new__(copy_class)
+
+    with pytest.warns(DeprecationWarning, match="remove_last_row"):
+        assert copy.cut_last_row == copy.remove_last_row

@@ -19,6 +19,7 @@ from pyspark.sql.pandas.types import to_arrow_schema
 
 from harness.core.op import producer_of
 from harness.core.run_dir import RunDir
+from harness.deprecated.members import renamed_members
 from verifiers.facts.replicas.copied import Replica, read_copied
 from verifiers.facts.replicas.truncations import Truncation, truncations_by_faults
 from verifiers.facts.timeline.builder import read_rows
@@ -106,6 +107,7 @@ class Record:
         return f"{partition_name(self.topic_partition)} @{self.offset}"
 
 
+@renamed_members(in_words="description")
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AnomalyRow:
     """An actual or expected row of `anomalies/`. Equality ignores `detail` and `because`.
@@ -144,6 +146,12 @@ def read_violations(anomalies: Path) -> list[AnomalyRow]:
     return [AnomalyRow(**{**row, "detail": dict(row["detail"])}) for row in rows]
 
 
+@renamed_members(
+    cuts_by_faults="truncations_by_faults",
+    demand_transactions="require_transactions",
+    plain="clean",
+    some_plain="some_clean",
+)
 class RunContents:
     """A sealed run that injections choose from. `found` holds the run's own violations."""
 

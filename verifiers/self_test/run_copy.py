@@ -15,6 +15,7 @@ import pyarrow.compute as pc
 import pyarrow.parquet as pq
 
 from harness.core.grouping import by_key
+from harness.deprecated.members import renamed_members
 from harness.history.seal import INVENTORY
 from verifiers.facts.replicas.segments import read_headers
 from verifiers.self_test.run_contents import Flags, NotInjectable, RunContents
@@ -47,6 +48,7 @@ def copy_run(source: Path, target: Path, *, raw: bool) -> None:
                 (target / below / name).symlink_to((here / name).resolve())
 
 
+@renamed_members(cut_last_row="remove_last_row")
 class RunCopy:
     """One copy of a run. Changes to its history are written by `finish`."""
 
