@@ -53,8 +53,12 @@ class Registry(Generic[T], Mapping[str, T]):
 
         return decorate
 
+    def is_built_in(self, entry: object) -> bool:
+        """Return whether an entry, or the class of an instance, is defined in `package`."""
+        return _origin(entry).startswith(f"{self._package}.")
+
     def _custom_one(self, name: str, earlier: T, entry: T) -> T:
-        custom = [e for e in (earlier, entry) if not _origin(e).startswith(f"{self._package}.")]
+        custom = [e for e in (earlier, entry) if not self.is_built_in(e)]
         if len(custom) != 1 or not self._is_replaceable:
             raise ValueError(
                 f"The {self._kind} name {name!r} is taken by {_origin(earlier)}; "
@@ -105,7 +109,9 @@ class Registry(Generic[T], Mapping[str, T]):
         if self._is_replaceable:
             self._load_extensions()
         self._load_module(name)
-        if name not in self._entries:
+        is_missing = name not in self._entries
+        # Loading warns if a custom entry replaces a built-in one.
+        if is_missing or (self._is_replaceable and not self.is_built_in(self._entries[name])):
             self.load()
         if name not in self._entries:
             similar = difflib.get_close_matches(name, self._entries, n=1)

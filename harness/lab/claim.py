@@ -1,5 +1,6 @@
 """Claims: statements about Kafka, each with the experiment that tests it."""
 
+import logging
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Literal, get_args
@@ -13,6 +14,8 @@ from harness.lab.finding import Test
 from harness.lab.lab import Lab
 from harness.lab.variation import Variation
 from workloads.client_config import Isolation
+
+log = logging.getLogger(__name__)
 
 Subject = Literal[
     "leader epochs",
@@ -129,11 +132,20 @@ def claims_by_subject() -> dict[str, dict[str, Claim]]:
 
 
 def find_claim(word: str) -> tuple[str, Claim]:
-    """Look up a claim by name or number; raise UsageError if there is none."""
+    """Look up a claim by name or number; raise UsageError if there is none.
+
+    A custom claim keeps its number if a built-in one has the same, with a warning.
+    """
     if word.isdigit():
-        for name, make in CLAIMS.items():
-            if (candidate := make()).number == int(word):
-                return name, candidate
+        names = [name for name, make in CLAIMS.items() if make().number == int(word)]
+        names.sort(key=lambda name: CLAIMS.is_built_in(CLAIMS[name]))
+        if len(names) > 1:
+            log.warning(
+                "The claims %s have the number %s, which selects %s. Select the others by name.",
+                " and ".join(names), word, names[0],
+            )  # fmt: skip
+        if names:
+            return names[0], CLAIMS[names[0]]()
         known = ", ".join(str(n) for n in sorted(make().number for make in CLAIMS.values()))
         raise UsageError(f"There is no claim number {word}. There are: {known}.")
     return word, CLAIMS[word]()

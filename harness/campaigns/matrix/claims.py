@@ -67,9 +67,11 @@ class ClaimMatrix:
     @property
     def rows(self) -> list[Row]:
         """The rows in catalogue order."""
-        rows: dict[int, Row] = {}
+        # A custom claim may have the number of a built-in one.
+        rows: dict[tuple[int, str], Row] = {}
         for result in sorted(self.results, key=lambda result: result.started_utc):
-            rows.setdefault(result.number, {}).setdefault(_column(result), []).append(result)
+            row = rows.setdefault((result.number, result.claim), {})
+            row.setdefault(_column(result), []).append(result)
         versions = self.versions
         return [
             {version: row[version] for version in versions if version in row}
