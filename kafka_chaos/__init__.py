@@ -132,6 +132,7 @@ if TYPE_CHECKING:
     from harness.core.errors import HealFailed as HealFailed
     from harness.core.errors import HistoryUnreadable as HistoryUnreadable
     from harness.core.errors import KafkaChaosError as KafkaChaosError
+    from harness.core.errors import NotInjected as NotInjected
     from harness.core.errors import PreconditionUnmet as PreconditionUnmet
     from harness.core.errors import UsageError as UsageError
     from harness.core.errors import WaitTimeout as WaitTimeout

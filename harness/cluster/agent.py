@@ -3,6 +3,7 @@
 import base64
 import json
 import logging
+from collections import defaultdict
 from collections.abc import Collection, Iterator, Sequence
 from contextlib import closing
 from dataclasses import dataclass
@@ -44,6 +45,8 @@ class Agent:
         self._container = container
         self._engine = container.client.api  # type: ignore[union-attr]  # set for listed containers
         self._channel = AgentChannel(self._engine, str(container.id))
+        # By fault id, the requests that may have changed something.
+        self._changes: defaultdict[str, set[str]] = defaultdict(set)
 
     @property
     def name(self) -> str:
@@ -82,6 +85,14 @@ class Agent:
         healed = self.ask("heal")["healed"]
         return [f"lease {e['lease']}: {e['action']} {e['note'] or ''}".strip() for e in healed]
 
+    def has_changed_nothing(self, lease: Lease) -> bool:
+        """Return whether the agent has confirmed that for every command under a lease."""
+        return not self._changes[lease.fault_id]
+
+    def forget_changes(self) -> None:
+        """Let fault ids be used again."""
+        self._changes.clear()
+
     def ask(
         self,
         verb: str,
@@ -101,12 +112,15 @@ class Agent:
         if lease is not None:
             arguments["lease"] = {"id": lease.fault_id, "limit_s": lease.limit_s}
             arguments["request"] = uuid4().hex
+            self._changes[lease.fault_id].add(arguments["request"])
         try:
             response = self._send(verb, json.dumps(arguments))
         except (*ENGINE_ERRORS, OSError) as error:
             raise ClusterBroken(
                 f"The fault agent {self.name} does not respond ({error})."
             ) from error
+        if response.pop("unchanged", False) and lease is not None:
+            self._changes[lease.fault_id].discard(arguments["request"])
         if "error" in response:
             raise ClusterBroken(f"The fault agent could not {verb}: {response['error']}")
         log.debug("agent %s %s → %s", verb, arguments, response)

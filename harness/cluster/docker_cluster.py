@@ -332,6 +332,10 @@ class DockerCluster(KafkaCluster):
     def ask_agent(self, broker: Broker, verb: str, **arguments: Any) -> Mapping[str, Any]:  # noqa: ANN401
         return self.agent.ask(verb, lease=self.lease, container_pid=self.pid(broker), **arguments)
 
+    def has_changed_nothing(self) -> bool:
+        """Return whether it is certain that no command under this lease has changed a node."""
+        return self.agent.has_changed_nothing(self.lease)
+
     def signal(self, broker: Broker, signal: str) -> None:
         self.ask_agent(broker, "signal", signal=signal)
 
@@ -386,6 +390,7 @@ class DockerCluster(KafkaCluster):
         for broker in self.brokers:
             self.keep_settings(broker, self._settings[broker.node_id])
         self._fault_states.clear()  # the next run's fault ids start again
+        self.agent.forget_changes()
         self.timing_s = {}
 
     def save_logs(self) -> None:

@@ -5,6 +5,7 @@ KafkaChaosError            70   any other harness error
 ├── HistoryUnreadable       3   a recorded history is corrupt
 ├── EnvironmentBroken       4   the machine lacks something that a run needs
 │   └── ClusterBroken       4   the cluster did not start or did not apply its configuration
+├── NotInjected             4   a fault cannot be injected, and has changed nothing
 ├── WaitTimeout             4   a wait timed out
 ├── PreconditionUnmet       3   an experiment's precondition was not observed
 └── HealFailed              5   a fault could not be healed and may still be active
@@ -43,6 +44,12 @@ class ClusterBroken(EnvironmentBroken):
 
 class SparkEnded(EnvironmentBroken):
     """The JVM of a local Spark session exited. The process cannot start another."""
+
+
+class NotInjected(KafkaChaosError):
+    """A fault's `inject` failed before it changed anything. The fault is skipped, not healed."""
+
+    exit_code = 4
 
 
 class WaitTimeout(KafkaChaosError):

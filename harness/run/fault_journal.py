@@ -12,7 +12,7 @@ from harness.core.hit import without_hits
 from harness.core.run_dir import Journal
 
 COLUMNS = ("utc", "id", "event", "fault", "target", "victims", "hold_s", "observed", "details")
-"""The columns of faults.csv. `event` is decided, injected, healed or failed; `victims` is
+"""The columns of faults.csv. `event` is decided, injected, healed, skipped or failed; `victims` is
 space-separated node ids; `details` is the evidence or the error."""
 
 

@@ -10,12 +10,13 @@ from concurrent.futures import Executor, ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import asdict, dataclass, field
 from functools import partial
-from typing import Any
+from typing import Any, Protocol, runtime_checkable
 
 from harness.core.cluster import LEASE_MARGIN_S, Broker, Cluster, Lease
-from harness.core.errors import HealFailed, KafkaChaosError, UsageError
+from harness.core.errors import HealFailed, KafkaChaosError, NotInjected, UsageError
 from harness.core.evidence import format_details, sources_of
 from harness.core.fault import (
+    FAULTS,
     Evidence,
     Fault,
     FaultTraits,
@@ -110,7 +111,9 @@ class Injector:
         self.report(f"fault {header.fault_id}: {header.name} not injected: {error}")
 
     def inject(self, header: "Header", victims: Sequence[Broker]) -> Active | None:
-        """Inject a fault. Returns None if it was rejected, or failed and was healed at once.
+        """Inject a fault. Returns None if it was rejected, skipped, or failed and healed at once.
+
+        It is skipped if the injection failed and is known to have changed nothing.
 
         Raises:
             HealFailed: the injection failed, and so did the heal.
@@ -143,6 +146,9 @@ class Injector:
         try:
             evidence = header.fault.inject(cluster, victims)
         except KafkaChaosError as error:
+            if isinstance(error, NotInjected) or _has_changed_nothing(header.fault, cluster):
+                self._skip(entry, error)
+                return None
             # The fault may be partly active, so heal it now.
             self._note({"id": header.fault_id, "event": "failed", "error": f"inject: {error}"})
             self.report(f"fault {header.fault_id}: {header.name} failed: {error}")
@@ -157,6 +163,12 @@ class Injector:
             summary = _summary(header.fault, evidence)
             self.report(f"fault {header.fault_id}: {header.name} not confirmed: {summary}")
         return entry
+
+    def _skip(self, entry: Active, error: Exception) -> None:
+        fault_id = entry.header.fault_id
+        self.active.remove(entry)
+        self._note({"id": fault_id, "event": "skipped", "error": str(error)})
+        self.report(f"fault {fault_id}: {entry.header.name} skipped, nothing changed: {error}")
 
     def heal(self, entry: Active) -> Evidence:
         """Heal a fault. It stops counting as active even if this raises HealFailed."""
@@ -280,6 +292,22 @@ class Header:
             **({} if self.after is None else {"after": dict(self.after)}),
             **({} if self.parent is None else {"parent": self.parent}),
         }
+
+
+@runtime_checkable
+class _TracksChanges(Protocol):
+    """A leased cluster that knows what its agent has done under the lease."""
+
+    def has_changed_nothing(self) -> bool: ...
+
+
+def _has_changed_nothing(fault: Fault, cluster: Cluster) -> bool:
+    """Return whether a fault acts only through the agent, and the agent has changed nothing."""
+    traits = fault_traits(fault)
+    uses_only_agent = FAULTS.is_built_in(fault) and traits.needs_container
+    if traits.is_operation or not uses_only_agent:
+        return False
+    return isinstance(cluster, _TracksChanges) and cluster.has_changed_nothing()
 
 
 def who(brokers: Sequence[Broker]) -> str:

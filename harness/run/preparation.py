@@ -1,6 +1,8 @@
 """Let the faults of a plan prepare the cluster before the clients start."""
 
 from harness.core.cluster import Lease
+from harness.core.errors import ClusterBroken
+from harness.core.fault import FAULTS, brief
 from harness.core.scenario import Scenario
 from harness.run.context import RunContext
 from harness.run.nemesis import plan
@@ -22,5 +24,11 @@ def prepare_faults(scenario: Scenario, context: RunContext) -> None:
     for fault in faults:
         prepare = getattr(fault, "prepare", None)
         if prepare is not None and fault not in prepared:
-            prepare(context.cluster.leased(lease))
             prepared.append(fault)
+            try:
+                prepare(context.cluster.leased(lease))
+            except ClusterBroken as error:
+                if not FAULTS.is_built_in(fault):
+                    raise
+                # Its injection does the same again, and is skipped if that fails too.
+                context.progress.say(f"{brief(fault)} could not be prepared: {error}")

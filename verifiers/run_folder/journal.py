@@ -1,7 +1,7 @@
 """The fault journal, faults.jsonl, as one typed record per fault."""
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from operator import attrgetter
 from pathlib import Path
 from typing import Any
@@ -52,10 +52,12 @@ class RecordedFault:
     Attributes:
         ordered_victims: node ids, in the order in which the target chose them.
         parent: the id of the operation that injected it, if any.
-        is_decided: false if the fault failed before its victims were chosen.
+        is_decided: false if the fault failed before its victims were chosen, or was skipped.
         decided_ns: when the victims were chosen, before anything was broken; 0 if they never were.
         end_ns: `healed_ns`, or FOR_EVER_NS if the fault was never healed.
         evidence: what the independent checks observed, by phase ("inject" or "heal").
+        skip_reason: why it could not be injected, if it changed nothing. Such a fault has no
+            victims, traits or interval, so it explains nothing.
     """
 
     id: str
@@ -72,6 +74,7 @@ class RecordedFault:
     evidence: Mapping[str, Line]
     error: str | None
     parent: str | None = None
+    skip_reason: str | None = None
 
     @property
     def victims(self) -> frozenset[int]:
@@ -158,7 +161,7 @@ def _fault(fault_id: str, events: Mapping[str, _Event]) -> RecordedFault:
     decided = events.get("decided") or _Event(id=fault_id, event="decided", time_ns=0)
     phases = {"inject": events.get("injected"), "heal": events.get("healed")}
     injected_ns, healed_ns = (event.time_ns if event else None for event in phases.values())
-    return RecordedFault(
+    fault = RecordedFault(
         id=fault_id,
         name=decided.fault,
         target=decided.target,
@@ -174,6 +177,13 @@ def _fault(fault_id: str, events: Mapping[str, _Event]) -> RecordedFault:
         evidence={phase: event.evidence for phase, event in phases.items() if event},
         error=events["failed"].error if "failed" in events else None,
     )
+    if "skipped" not in events:
+        return fault
+    reason = events["skipped"].error
+    return replace(
+        fault, ordered_victims=(), traits=FaultTraits(), is_decided=False, decided_ns=0, end_ns=0,
+        error=f"it changed nothing and was skipped. {reason}", skip_reason=reason,
+    )  # fmt: skip
 
 
 def by_decision(faults: Iterable[RecordedFault]) -> list[RecordedFault]:

@@ -10,6 +10,7 @@ from typing import Any
 
 from harness.campaigns.search.run_choice import Choice, NextRun, SearchSpace
 from harness.campaigns.search.sampled_settings import Flags
+from harness.campaigns.search.skipped_faults import skipped_faults, without_faults
 from harness.campaigns.search.summary import SearchSummary, invalid_runs, shown_by
 from harness.campaigns.shared.accepted_findings import AcceptedFindings
 from harness.campaigns.shared.campaign import (
@@ -129,19 +130,21 @@ class Search:
         )
 
     def _choose(self, number: int) -> Choice:
-        space = SearchSpace(
-            make=self.make, flags=self.flags, kafka=self.kafka, seed=self.seed, shard=self.shard,
-            draws=self.draws, swarms=self.swarms, workloads=self.workloads,
-            failed_checks=self.failed_checks, jobs=self.jobs,
-        )  # fmt: skip
-        if number in self.stored:
-            return space.stored(self.stored[number])
         # Each job has a run in progress, and one that waits to be verified.
         verified = {
             int(result.settings["number"]): result
             for result in firsts(self.results)
             if int(result.settings["number"]) <= number - 2 * self.jobs and not result.stopped
         }
+        impossible = {each.name for each in skipped_faults(self.results) if each.never_injected}
+        space = SearchSpace(
+            make=self.make, flags=without_faults(self.flags, impossible), kafka=self.kafka,
+            seed=self.seed, shard=self.shard, draws=self.draws, swarms=self.swarms,
+            workloads=self.workloads, failed_checks=self.failed_checks, jobs=self.jobs,
+            impossible=impossible,
+        )  # fmt: skip
+        if number in self.stored:
+            return space.stored(self.stored[number])
         return NextRun(
             space=space,
             number=number,

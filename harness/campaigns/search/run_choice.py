@@ -8,6 +8,7 @@ from random import Random
 from typing import Any
 
 from harness.campaigns.search.sampled_settings import Flags, pair_probabilities, sample_flags
+from harness.campaigns.search.skipped_faults import fault_names
 from harness.campaigns.search.steering import CASCADES, FULL_SPEED, RECIPES, Recipe
 from harness.campaigns.search.swarm import OUTAGES, Swarm
 from harness.campaigns.shared.campaign import RUNS_PER_CLUSTER
@@ -41,7 +42,10 @@ class Choice:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SearchSpace:
-    """What a search chooses from; see `Search`. `swarms` means that it also chooses the faults."""
+    """What a search chooses from; see `Search`. `swarms` means that it also chooses the faults.
+
+    `impossible` names the faults that earlier runs could not inject.
+    """
 
     make: Callable[[Flags, str], Scenario]
     flags: Flags
@@ -53,6 +57,7 @@ class SearchSpace:
     workloads: Sequence[str]
     failed_checks: Collection[str]
     jobs: int
+    impossible: Collection[str] = ()
 
     def stored(self, settings: Mapping[str, Any]) -> Choice:
         """Return the choice that a stored run was made with, possibly by an earlier release."""
@@ -152,7 +157,12 @@ class NextRun:
         before = {name for n, names in self.reached.items() if n < number for name in names}
         # Early runs are always the first to reach something.
         is_new = number > _FIRST_TO_VARY and not before.issuperset(self.reached.get(number, ()))
-        return self.chosen[number] if is_new else None
+        if not is_new:
+            return None
+        choice = self.chosen[number]
+        # Its fault flags are copied, so they must not have a fault that cannot be injected.
+        is_possible = fault_names(choice.flags).isdisjoint(self.space.impossible)
+        return choice if is_possible else None
 
     @cached_property
     def _fixed(self) -> Flags:
@@ -215,6 +225,7 @@ class NextRun:
             index=self.number - 1,
             uses=self._uses,
             failed_checks=self.space.failed_checks,
+            impossible=self.space.impossible,
             avoided=self.avoided,
         )
         if not all(map(swarm.can_inject, (*recipe.faults, *recipe.dense_faults))):

@@ -6,6 +6,7 @@ from dataclasses import asdict, dataclass, field
 from pathlib import Path
 from typing import Any
 
+from harness.campaigns.search.skipped_faults import SkippedFault, skipped_faults
 from harness.campaigns.shared.accepted_findings import AcceptedFindings
 from harness.campaigns.shared.campaign_state import CampaignState
 from harness.campaigns.shared.outcomes import Outcomes
@@ -105,6 +106,10 @@ class SearchSummary:
         return entries
 
     @property
+    def skipped(self) -> list[SkippedFault]:
+        return skipped_faults(self.results)
+
+    @property
     def time_spent(self) -> TimeSpent:
         return TimeSpent.of(self.results, self.elapsed_s, earlier=self.earlier)
 
@@ -136,6 +141,7 @@ class SearchSummary:
                 f"  {forbidden or 'forbidden anomaly'}: run {entry['number']}, "
                 f"seed {entry['seed']}, {self.again(entry)}: {entry['run']}"
             )
+        lines += [f"  {fault}" for fault in self.skipped]
         missed = [name for name, runs in self.situations.items() if not runs]
         lines.append(f"  situations never reached: {', '.join(missed) or 'none'}")
         return lines
@@ -164,6 +170,7 @@ class SearchSummary:
             "outcomes": asdict(self.outcomes),
             **self.time_spent.document(),
             "found": self.found,
+            "skipped": [asdict(fault) for fault in self.skipped],
             "situations": self.situations,
             "patterns": self.patterns,
             "runs": [result.in_summary() for result in self.results],

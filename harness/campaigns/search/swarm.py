@@ -12,10 +12,11 @@ from itertools import chain
 from random import Random
 
 from faults.failpoints.catalog import built_in_failpoints
+from faults.gc_pause import GcPause
 from faults.request_selection import busy_apis
 from harness.configuration.descriptions import call, parse_fault
 from harness.core.access import has_client_tls
-from harness.core.fault import Fault, describe, fault_traits, unmet_requirement
+from harness.core.fault import FAULTS, Fault, describe, fault_traits, unmet_requirement
 from harness.core.rotation import cycled
 from harness.core.scenario import Scenario
 from harness.core.schedule import Mix
@@ -65,6 +66,7 @@ class Swarm:
             which a comparison of candidates would rank by the number of their steps.
         uses: by the text of a dense fault, the number of earlier runs that had it.
         failed_checks: the `doctor` checks that this machine does not pass.
+        impossible: the names of the faults that earlier runs could not inject.
         avoided: the dense faults that would only reproduce a known defect of transactions.
     """
 
@@ -74,6 +76,7 @@ class Swarm:
     index: int
     uses: Mapping[str, int]
     failed_checks: Collection[str] = ()
+    impossible: Collection[str] = ()
     avoided: Collection[str] = ()
 
     def faults(self, *, is_destructive: bool, required: Sequence[str] = ()) -> list[str]:
@@ -142,7 +145,9 @@ class Swarm:
         return [*names, "alone"]
 
     def can_inject(self, text: str) -> bool:
-        """Return whether the run's cluster and this machine support a fault."""
+        """Return whether a fault is built in, and the run's cluster and this machine support it."""
+        if not _is_built_in(text) or _name_in(text) in self.impossible:
+            return False
         fault, cluster = parse_fault(text), self.scenario.cluster
         if fault_traits(fault).reads_requests and has_client_tls(cluster):
             return False
@@ -155,8 +160,17 @@ class Swarm:
 
 def checks_of_swarm(scenario: Scenario) -> set[str]:
     """Return the `doctor` checks that decide which faults a search of this scenario can use."""
-    texts = (*chain(*FAMILIES), *DESTRUCTIVE, *_EFFECTS)
+    texts = filter(_is_built_in, (*chain(*FAMILIES), *DESTRUCTIVE, *_EFFECTS))
     return {name for text in texts for name in _checks_for(parse_fault(text), scenario)}
+
+
+def _name_in(text: str) -> str:
+    return text.partition("(")[0]
+
+
+def _is_built_in(text: str) -> bool:
+    """Return false if a custom fault has taken the name; only the user may choose that one."""
+    return FAULTS.is_built_in(FAULTS[_name_in(text)])
 
 
 def _checks_for(fault: Fault, scenario: Scenario) -> set[str]:
@@ -167,6 +181,7 @@ def _checks_for(fault: Fault, scenario: Scenario) -> set[str]:
         "disk faults": adapted.disk_mib,
         "request proxy": traits.hits_requests,
         "failpoints": traits.hits_code,
+        "GC pauses": isinstance(fault, GcPause),
     }
     used = {name for name, is_used in mechanisms.items() if is_used}
     return {describe(fault)["name"], traits.doctor_check, *used} - {""}

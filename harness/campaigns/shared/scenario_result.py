@@ -24,6 +24,7 @@ from verifiers.oracle.circumstances import Circumstances
 from verifiers.oracle.table import may_occur
 from verifiers.run_folder.causes import ReasonCode
 from verifiers.run_folder.first_layout import requested_contract
+from verifiers.run_folder.journal import read_faults
 from verifiers.run_folder.old_sentences import old_reasons
 from verifiers.run_folder.plan import patterns_by_fault
 from verifiers.run_folder.result import Report, read_verdict
@@ -91,6 +92,7 @@ class ScenarioResult:
         proven: the number of confirmed faults.
         felt: the number of confirmed faults that had a visible effect.
         faults: the number of planned faults.
+        skipped: by name, why a fault could not be injected.
         situations: occurrences by name, including zeros.
         reached_under: by situation, the names of the faults during which it occurred.
         reached_by: by situation, the names of those faults' patterns.
@@ -113,6 +115,7 @@ class ScenarioResult:
     proven: int = 0
     felt: int = 0
     faults: int = 0
+    skipped: Mapping[str, str] = field(default_factory=dict)
     situations: Mapping[str, int] = field(default_factory=dict)
     reached_under: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     reached_by: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
@@ -129,7 +132,8 @@ class ScenarioResult:
 
     def __str__(self) -> str:
         matches = f" · matches {', '.join(self.defects)}" if self.defects else ""
-        return f"{self.ended}: {self.found}{matches}"
+        skipped = f" · skipped {', '.join(self.skipped)}" if self.skipped else ""
+        return f"{self.ended}: {self.found}{matches}{skipped}"
 
     @property
     def defects(self) -> list[str]:
@@ -200,6 +204,7 @@ class ScenarioResult:
             "faults": self.faults,
             "proven": self.proven,
             "felt": self.felt,
+            "skipped": dict(self.skipped),
             "fingerprints": [each.id for each in self.fingerprints],
             "run": self.run or None,
             "by_machine": self.by_machine,
@@ -330,6 +335,7 @@ def _result_of_run(
         proven=sum(fault.proven for fault in report.faults),
         felt=sum(fault.felt == "felt" for fault in report.faults),
         faults=len(report.faults),
+        skipped=_skipped(result.run_dir),
         situations={name: entry["count"] for name, entry in report.situations.items()},
         reached_under=_names_by_situation(
             report, {fault.id: fault.name for fault in report.faults}
@@ -360,6 +366,15 @@ def _names_by_situation(report: Report, names: Mapping[str, str]) -> dict[str, t
         for name, entry in report.situations.items()
         if entry["count"]
     }
+
+
+def _skipped(run_dir: RunDir) -> dict[str, str]:
+    """Return why each kind of fault was skipped. The report flags an unreadable journal."""
+    try:
+        faults = read_faults(run_dir.path)
+    except HistoryUnreadable:
+        return {}
+    return {fault.name: fault.skip_reason for fault in faults if fault.skip_reason is not None}
 
 
 def _patterns(run_dir: RunDir) -> dict[str, str]:
