@@ -127,6 +127,8 @@ def _remove(remove: Callable[[], None]) -> None:
 def _await_ready(cluster: DockerCluster, started_at: float, say: Say) -> None:
     cluster.timing_s["containers"] = time.monotonic() - started_at
     _await_registered(cluster)
+    # Before the first write, in case these brokers belong to another cluster.
+    _reject_unknown_brokers(cluster)
     cluster.timing_s["registered"] = time.monotonic() - started_at
     if cluster.security:
         cluster.security.make_user(cluster.topology.admin_access)
@@ -137,8 +139,7 @@ def _await_ready(cluster: DockerCluster, started_at: float, say: Say) -> None:
         TopicSpec(name=PROBE_TOPIC, partitions=1, replication_factor=replication_factor)
     )
     cluster.await_full_isr([PROBE_TOPIC], timeout_s=_READY_S)
-    for node_id in sorted(cluster.registered() - {node.node_id for node in cluster.nodes}):
-        raise ClusterBroken(unknown_node(node_id))
+    _reject_unknown_brokers(cluster)
     cluster.timing_s["ready"] = time.monotonic() - started_at
     settings = {broker.node_id: _broker_config(cluster, broker) for broker in cluster.brokers}
     for broker in cluster.brokers:
@@ -147,6 +148,11 @@ def _await_ready(cluster: DockerCluster, started_at: float, say: Say) -> None:
         reject_ignored_config(f"Broker {broker.node_id}", dict(cluster.spec.config), effective)
     if cluster.spec.compose:
         _complete_topology(cluster, settings, say)
+
+
+def _reject_unknown_brokers(cluster: DockerCluster) -> None:
+    for node_id in sorted(cluster.registered() - {node.node_id for node in cluster.nodes}):
+        raise ClusterBroken(unknown_node(node_id))
 
 
 def _await_registered(cluster: DockerCluster) -> None:

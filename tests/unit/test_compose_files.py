@@ -188,3 +188,36 @@ def test_truncated_or_arbitrary_input_gives_a_result_or_a_usage_error(tmp_path):
             results += bool(find_nodes(document))
 
     assert 0 < results < 300
+
+
+@pytest.mark.parametrize(
+    ("name", "message"),
+    [
+        ("host-network", "n1 shares a network namespace .network_mode: host."),
+        ("profile", "names zk, which Compose starts only with the profile legacy"),
+        ("voters", "names k2, k3, .* profile ha.* add --compose-service k2,"),
+        ("unset", "'apache/kafka:', is incomplete.* not set: FIELD_UNSET_VALUE"),
+    ],
+)
+def test_a_refusal_names_its_cause(name, message):
+    with pytest.raises(UsageError, match=message):
+        read_compose_file(INPUTS / f"compose-{name}.yaml")
+
+
+def test_one_service_of_a_profile_brings_the_other_voters():
+    assert read_compose_file(INPUTS / "compose-voters.yaml", extra_services=["k2"]).brokers == 3
+
+
+def test_an_unset_variable_is_named_if_the_file_is_usable(tmp_path):
+    file = read(tmp_path, {"log": broker(KAFKA_BROKER_RACK="${NO_SUCH_RACK}"), **ZOOKEEPER})
+
+    assert any("NO_SUCH_RACK is not set" in change for change in planned_changes(file))
+
+
+def test_custom_images_are_read_by_their_variables(tmp_path):
+    own = read_compose_file(INPUTS / "compose-own-image.yaml")
+    hidden = read(tmp_path, {"kafka-1": {"image": "mine", "ports": ["21091:9092"]}, **ZOOKEEPER})
+
+    assert [(n.node_id, n.port) for n in own.nodes] == [(1, 21091), (2, 21092), (201, None)]
+    assert hidden.has_zookeeper
+    assert read_compose_file(INPUTS / "compose-id-is-set.yaml").nodes[0].node_id == 1

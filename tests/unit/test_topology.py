@@ -222,8 +222,11 @@ def test_an_ensemble_is_asked_by_the_ports_that_it_publishes() -> None:
         kafka_1=old(1), zoo1={"image": "zk", "ports": ports}, zk_2=keeper(),
         one=keeper(labels={"kafka-chaos.zookeeper": "", "kafka-chaos.client-port": "2190"}),
     )  # fmt: skip
+    environment = found["services"]["kafka-1"]["environment"]
+    environment["KAFKA_ZOOKEEPER_CONNECT"] = "one:2190"
     labelled = find_nodes(found)
     del found["services"]["one"]
+    environment["KAFKA_ZOOKEEPER_CONNECT"] = "host.docker.internal:12181"
 
     named = find_nodes(found)
 
@@ -358,7 +361,7 @@ def test_the_project_never_shares_anything_with_the_users_own() -> None:
         f"{done.project}-kafka-2",
     ]
     assert all(s["labels"].items() >= LABELS.items() for s in changed["services"].values())
-    assert len(notes) == 5
+    assert len(notes) == 7
 
 
 def test_what_a_node_does_not_say_is_learned_from_the_running_broker() -> None:

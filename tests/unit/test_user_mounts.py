@@ -104,7 +104,7 @@ def test_named_volumes_lose_their_names_and_drivers(tmp_path):
     document, copied, lines = isolated(file)
 
     assert document["volumes"] == {name: {"labels": LABELS} for name in volumes}
-    assert (copied, len(lines)) == ([], 3)
+    assert (copied, len(lines)) == ([], 5)
 
 
 def test_sockets_devices_and_privileges_are_removed(tmp_path, monkeypatch):
@@ -126,7 +126,7 @@ def test_sockets_devices_and_privileges_are_removed(tmp_path, monkeypatch):
 
     left = {key: value for key, value in document["services"]["monitor"].items() if key in monitor}
     assert left == {"image": "monitor", "volumes": [], "cap_add": ["NET_ADMIN"]}
-    assert (copied, len(lines)) == ([], 9)
+    assert (copied, len(lines)) == ([], 11)
 
 
 def test_a_secret_stays_only_if_it_is_a_regular_file(tmp_path):

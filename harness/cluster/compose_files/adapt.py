@@ -17,7 +17,9 @@ import yaml
 
 from harness.cluster.agent import Jvm
 from harness.cluster.compose_files.broker_config import PROPERTIES_CONFIG, write_properties
+from harness.cluster.compose_files.metadata_addresses import reject_outside_addresses
 from harness.cluster.compose_files.mounts import MakeCopies, escape, isolate_storage
+from harness.cluster.compose_files.networks import isolate_networks
 from harness.cluster.compose_files.nodes import ServiceNode
 from harness.cluster.compose_files.properties import (
     controller_port,
@@ -26,7 +28,7 @@ from harness.cluster.compose_files.properties import (
     replication_port,
 )
 from harness.cluster.compose_files.read import ComposeFile, compose_command
-from harness.cluster.compose_files.roles import chroot_of
+from harness.cluster.compose_files.roles import chroot_of, looks_like_zookeeper
 from harness.cluster.compose_files.services import Service
 from harness.cluster.topology import Node, Topology, free_ports
 from harness.core.cache import cache_folder
@@ -108,6 +110,8 @@ def adapt_compose_file(
     say(_describe_additions(file.nodes))
     if file.skipped:
         say(f"Not started: {', '.join(file.skipped)}. --compose-service NAME starts one.")
+    for variable in file.unset_variables:
+        say(f"The variable {variable} is not set, so Compose substitutes an empty string.")
     for scaled in sorted(set(file.origins.values())):
         say(f"Each replica of {scaled} becomes a service of its own.")
     ports = free_ports(len(file.nodes))
@@ -115,12 +119,19 @@ def adapt_compose_file(
         _connect(node, document, port, say) for node, port in zip(file.nodes, ports, strict=True)
     ]
     nodes, chroot = [], ""
-    _isolate_networks(document, labels, say)
+    environments = {
+        name: dict(entry.partition("=")[::2] for entry in image.get("Env") or [])
+        for name, image in images.items()
+    }
+    names = [node.service for node in connected]
+    unverified = _unverified(
+        connected, document, reject_outside_addresses(document, names, environments)
+    )
+    isolate_networks(document, nodes=names, unverified=unverified, labels=labels, say=say)
     isolate_storage(document, make_copies=make_copies, labels=labels, say=say)
     for node in connected:
         service = document["services"][node.service]
-        image = images[node.service]
-        environment = dict(entry.partition("=")[::2] for entry in image.get("Env") or [])
+        image, environment = images[node.service], environments[node.service]
         service.setdefault("image", f"{file.document['name']}-{node.service}")
         service["container_name"] = service.get("container_name") or f"{project}-{node.service}"
         properties = properties_of(environment) | dict(node.properties)
@@ -137,8 +148,8 @@ def adapt_compose_file(
         agent, image=agent_image, labels=labels
     )
     document["name"] = project
-    names = " + ".join(path.name for path in file.paths)
-    header = f"# {names}, as kafka-chaos changed and started it.\n"
+    files = " + ".join(path.name for path in file.paths)
+    header = f"# {files}, as kafka-chaos changed and started it.\n"
 
     def to_yaml(document: Mapping[str, Any]) -> str:
         return header + yaml.safe_dump(document, sort_keys=False, allow_unicode=True, width=100)
@@ -180,14 +191,22 @@ def _describe_additions(nodes: Sequence[ServiceNode]) -> str:
     )
 
 
-def _isolate_networks(document: dict[str, Any], labels: Mapping[str, str], say: Say) -> None:
-    """Replace named and external networks with new ones that belong to the run."""
-    for name, settings in (document.get("networks") or {}).items():
-        before = settings or {}
-        if before.get("external"):
-            say(f"The external network {name} is replaced by a new network of the run.")
-        kept = {k: v for k, v in before.items() if k not in ("name", "external", "labels")}
-        document["networks"][name] = {**kept, "labels": dict(labels)}
+def _unverified(
+    nodes: Sequence[ServiceNode], document: Mapping[str, Any], with_addresses: Sequence[str]
+) -> list[str]:
+    """Return the nodes whose image or script may hold the address of a real cluster."""
+
+    def is_shown(node: ServiceNode) -> bool:
+        if node.kind == "zookeeper":
+            # Anything else at ZooKeeper's address may be a proxy.
+            service = document["services"][node.service]
+            return looks_like_zookeeper("", service) or "ZOOKEEPER_CLIENT_PORT" in (
+                service.get("environment") or {}
+            )
+        keys = ("zookeeper.connect", "controller.quorum.voters")
+        return node.service in with_addresses or any(key in node.properties for key in keys)
+
+    return [node.service for node in nodes if not is_shown(node)]
 
 
 def _add_supervisor(service: Service, image: ImageConfig) -> None:

@@ -32,11 +32,18 @@ _FILE_NAMES = (
     "broker.properties",
     "controller.properties",
 )
-# Variables of Debezium's image that have no KAFKA_ prefix.
-_DEBEZIUM = {
+_ZOOKEEPER_FILE_NAMES = ("zoo.cfg", "zookeeper.properties")
+# Variables without the KAFKA_ prefix that mean the same in any image.
+_UNPREFIXED = {
     "BROKER_ID": "broker.id",
-    "NODE_ID": "node.id",
     "ZOOKEEPER_CONNECT": "zookeeper.connect",
+    "ZK_CONNECT": "zookeeper.connect",
+    "PROCESS_ROLES": "process.roles",
+    "CONTROLLER_QUORUM_VOTERS": "controller.quorum.voters",
+}
+_DEBEZIUM = {
+    **_UNPREFIXED,
+    "NODE_ID": "node.id",
     "ADVERTISED_HOST_NAME": "advertised.host.name",
     "ADVERTISED_PORT": "advertised.port",
     "NODE_ROLE": "process.roles",
@@ -66,18 +73,35 @@ def has_kafka_image(service: Service) -> bool:
     return _KAFKA_IMAGE.fullmatch(image_name(service)) is not None
 
 
+def has_default_listener(service: Service) -> bool:
+    """Whether the image listens on Kafka's default port, and takes listeners from `KAFKA_…`."""
+    environment = service.get("environment") or {}
+    is_unprefixed = environment.keys() & _UNPREFIXED and not properties_of(environment)
+    return has_kafka_image(service) and (not is_unprefixed or "debezium/" in image_name(service))
+
+
 def read_properties(service: Service, document: Document) -> dict[str, str]:
     """Merge a mounted properties file, the environment and `--override`, in rising precedence."""
     file = _mounted_file(service, document)
     arguments = _start_arguments(service)
-    overrides = dict(
-        value.partition("=")[::2] for flag, value in pairwise(arguments) if flag == "--override"
-    )
     # With the start script on a mounted file, nothing translates the environment.
     is_direct = file is not None and arguments[:1] == [file.target]
     from_environment = {} if is_direct else _from_environment(service)
-    given = (_parse(file.text) if file else {}) | from_environment | overrides
+    from_file = parse_properties(file.text) if file else {}
+    given = from_file | from_environment | start_overrides(service)
     return _image_defaults(service, given, has_file=file is not None) | given
+
+
+def start_overrides(service: Service) -> dict[str, str]:
+    """Return the properties that `--override` arguments of kafka-server-start set."""
+    arguments = pairwise(_start_arguments(service))
+    return dict(value.partition("=")[::2] for flag, value in arguments if flag == "--override")
+
+
+def with_variables(text: str, service: Service) -> str:
+    """Substitute the service's variables as a shell would. Unknown ones are left as they are."""
+    environment = service.get("environment") or {}
+    return _VARIABLE.sub(lambda match: str(environment.get(match[1] or match[2]) or match[0]), text)
 
 
 def _image_defaults(
@@ -107,9 +131,10 @@ def _uses_apache_defaults(service: Service) -> bool:
 
 def _from_environment(service: Service) -> dict[str, str]:
     environment, image = service.get("environment") or {}, image_name(service)
-    if "strimzi/" in image:
+    if "strimzi/" in image and _start_arguments(service):
         return {}  # only the command reads its variables
-    properties = properties_of(environment)
+    properties = {name: environment[k] for k, name in _UNPREFIXED.items() if environment.get(k)}
+    properties |= properties_of(environment)
     if "debezium/" in image:
         properties |= {
             name: environment[key].replace("combined", "broker,controller")
@@ -125,18 +150,13 @@ def _from_environment(service: Service) -> dict[str, str]:
 def _start_arguments(service: Service) -> list[str]:
     """Return the arguments of kafka-server-start, with the service's variables substituted."""
     command = [word.replace("$$", "$") for word in command_of(service)]
-    environment = service.get("environment") or {}
-
-    def value_of(variable: re.Match[str]) -> str:
-        return str(environment.get(variable[1] or variable[2]) or variable[0])
-
     for position, word in enumerate(command):
         if _is_start_script(word):
             return command[position + 1 :]
         if match := _START.search(word):
             with suppress(ValueError):
                 arguments = shlex.split(match["arguments"].replace("\\\n", " "))
-                return [_VARIABLE.sub(value_of, argument) for argument in arguments]
+                return [with_variables(argument, service) for argument in arguments]
     return []
 
 
@@ -145,8 +165,7 @@ def _is_start_script(word: str) -> bool:
 
 
 def _mounted_file(service: Service, document: Document) -> _MountedFile | None:
-    named = [word for word in _start_arguments(service)[:1] if word.endswith(".properties")]
-    for target, source in _mounted_properties(service, document, named):
+    for target, source in _mounted_properties(service, document, _named_file(service)):
         if isinstance(source, str):
             return _MountedFile(target, source)
         # The container's user may be able to read a file that this user cannot.
@@ -156,10 +175,32 @@ def _mounted_file(service: Service, document: Document) -> _MountedFile | None:
     return None
 
 
-def _mounted_properties(
-    service: Service, document: Document, named: list[str]
-) -> Iterator[tuple[str, Path | str]]:
-    """Yield the container path, and the host path or text, of each broker properties file."""
+def mounted_files(service: Service, document: Document) -> dict[str, str]:
+    """Return, by container path, the text of the mounted files that may configure a service.
+
+    These are the small files that are mounted on their own, and those with the usual names in
+    mounted directories.
+    """
+    sources = _mount_sources(service, document)
+    for names in (_named_file(service), list(_ZOOKEEPER_FILE_NAMES)):
+        sources.update(_mounted_properties(service, document, names))
+    texts = {}
+    for target, source in sources.items():
+        if isinstance(source, str):
+            texts[target] = source
+        elif is_regular_file(str(source)):
+            with suppress(OSError, UsageError):
+                content = read_limited(source, what="mounted file")
+                texts[target] = content.decode("utf-8-sig", errors="replace")
+    return texts
+
+
+def _named_file(service: Service) -> list[str]:
+    return [word for word in _start_arguments(service)[:1] if word.endswith(".properties")]
+
+
+def _mount_sources(service: Service, document: Document) -> dict[str, Path | str]:
+    """Return the host path or text of each bind mount and config, by container path."""
     sources: dict[str, Path | str] = {
         mount["target"]: Path(mount["source"].replace("$$", "$"))
         for mount in service.get("volumes") or []
@@ -169,8 +210,15 @@ def _mounted_properties(
         definition = (document.get("configs") or {}).get(config["source"]) or {}
         text = str(definition.get("content") or "").replace("$$", "$")
         sources[_config_target(config)] = Path(definition["file"]) if "file" in definition else text
+    return sources
+
+
+def _mounted_properties(
+    service: Service, document: Document, named: list[str]
+) -> Iterator[tuple[str, Path | str]]:
+    """Yield the container path, and the host path or text, of each broker properties file."""
     suffixes = [f"/{name.removeprefix('./').lstrip('/')}" for name in named or _FILE_NAMES]
-    for target, source in sources.items():
+    for target, source in _mount_sources(service, document).items():
         candidates = {target: source}
         if isinstance(source, Path):
             inner = [name.removeprefix(f"{target}/") for name in named or _FILE_NAMES]
@@ -186,7 +234,7 @@ def _config_target(config: Document) -> str:
     return "/" + str(config.get("target") or config["source"]).lstrip("/")
 
 
-def _parse(text: str) -> dict[str, str]:
+def parse_properties(text: str) -> dict[str, str]:
     import javaproperties
 
     try:
@@ -217,6 +265,11 @@ def write_properties(name: str, document: Document, changes: Mapping[str, str]) 
     for key, value in changes.items():
         environment.pop(variable_of(key, "KAFKA_"), None)
         environment[variable_of(key, prefix)] = escape(value)
+    environment |= {
+        k: escape(changes[key])
+        for k, key in _UNPREFIXED.items()
+        if k in environment and key in changes
+    }
     if "broker.id" in changes and "debezium/" in image_name(service):
         environment["BROKER_ID"] = environment["NODE_ID"] = changes["broker.id"]
     if "advertised.listeners" in changes:
@@ -255,7 +308,7 @@ def _replace_file(
     other_configs = [config for config in configs if _config_target(config) != file.target]
     if (other_mounts, other_configs) == (mounts, configs):
         return False
-    text = javaproperties.dumps(_parse(file.text) | dict(changes), timestamp=False)
+    text = javaproperties.dumps(parse_properties(file.text) | dict(changes), timestamp=False)
     config = f"{PROPERTIES_CONFIG}{name}"
     # Start scripts search the file with grep, so colons and equals signs stay unescaped.
     content = escape(re.sub(r"\\([\\:=])", lambda m: m[0] if m[1] == "\\" else m[1], text))

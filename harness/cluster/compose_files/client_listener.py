@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from itertools import count
 
-from harness.cluster.compose_files.broker_config import has_kafka_image
+from harness.cluster.compose_files.broker_config import has_default_listener
 from harness.cluster.compose_files.properties import split_list
 from harness.cluster.compose_files.services import (
     LOOPBACK,
@@ -75,7 +75,7 @@ def choose_listener(
     """
     published = host_ports(services[name])
     labelled = _labelled_port(name, services)
-    listeners = _listeners(properties, has_defaults=has_kafka_image(services[name]))
+    listeners = _listeners(properties, has_defaults=has_default_listener(services[name]))
     if labelled and (fixed := dict(published).get(labelled)):
         if not any(each.bind_port == labelled for each in listeners):
             return ClientListener(name=None, container_port=labelled, host_port=fixed)

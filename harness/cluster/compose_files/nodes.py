@@ -11,7 +11,9 @@ from harness.cluster.compose_files.client_listener import (
     ClientSecurity,
     choose_listener,
 )
+from harness.cluster.compose_files.metadata_addresses import OutsideAddress
 from harness.cluster.compose_files.mounts import Document
+from harness.cluster.compose_files.networks import reject_shared_namespace
 from harness.cluster.compose_files.roles import (
     BROKER_LABEL,
     CONTROLLER_LABEL,
@@ -38,6 +40,11 @@ from harness.core.errors import UsageError
 
 _ZOOKEEPER_PORTS = ("ZOOKEEPER_CLIENT_PORT", "ZOO_PORT_NUMBER")
 """The variables with which common images change ZooKeeper's client port."""
+_ID_VARIABLES = ("KAFKA_NODE_ID", "KAFKA_BROKER_ID", "NODE_ID", "BROKER_ID")
+"""Variables from which a custom start script is likely to take the node id."""
+_KRAFT_ONLY = ("process.roles", "controller.listener.names", "node.id")
+_DOCKER_HOST = re.compile(r"[\d.]*|localhost|(host|gateway)\.docker\.internal|docker\.for\.\S+")
+"""The ways in which files name the machine that runs the containers."""
 _ORDER: Sequence[NodeKind] = ("broker", "controller", "zookeeper")
 
 
@@ -71,7 +78,11 @@ def find_nodes(
     continues the file's name and a colon.
     """
     services: Services = document.get("services") or {}
-    kafka = _choose_cluster(kafka_services(document), services, cluster)
+    everything = kafka_services(document)
+    # Nodes in one namespace all name localhost, so they would be mistaken for several clusters.
+    for name in (name for name in everything if cluster in (None, name)):
+        reject_shared_namespace(name, services[name], is_node=True)
+    kafka = _choose_cluster(everything, services, cluster)
     brokers = [name for name in kafka if kafka[name].kind == "broker"]
     if len(brokers) > MAX_BROKERS:
         raise UsageError(f"it has {len(brokers)} brokers, but the limit is {MAX_BROKERS}.")
@@ -125,14 +136,17 @@ def _zookeepers(kafka: Mapping[str, KafkaService], services: Services) -> list[S
     }
     names = {name for name in services if label_of(services[name], ZOOKEEPER_LABEL) is not None}
     names = names or {name for each in settings for name in named_zookeepers(each, services)}
-    if addresses and not names:
-        # The brokers go through a host address.
+    is_kraft = any(quorum_hosts(each) or set(each) & set(_KRAFT_ONLY) for each in settings)
+    if not names and (addresses or not is_kraft):
+        # The brokers go through a host address, or their image holds the address.
         names = {name for name in services if looks_like_zookeeper(name, services[name])}
-    if (addresses and not names) or names & set(kafka):
-        raise UsageError(
-            f"zookeeper.connect names {', '.join(addresses)}, which is not a ZooKeeper service of "
-            "the file; add one, or pass the file that has it with another --compose."
-        )
+    published = {str(port) for name in names for _, port in host_ports(services[name])}
+    for name, each in kafka.items():
+        hosts = zookeeper_addresses(each.properties)
+        outside = [host for host in hosts if not set(services_at(host, services)) - set(kafka)]
+        if outside and not _is_docker_host(hosts, published):
+            raise OutsideAddress.not_in_file(name, "zookeeper.connect", outside)
+    names -= set(kafka)
     ports = {name: port for host, port in addresses.items() for name in services_at(host, services)}
     nodes = []
     for node_id, name in enumerate(sorted(names), start=FIRST_ZOOKEEPER):
@@ -153,12 +167,19 @@ def _zookeepers(kafka: Mapping[str, KafkaService], services: Services) -> list[S
     return nodes
 
 
+def _is_docker_host(ports_by_host: Mapping[str, str], published: set[str]) -> bool:
+    """Whether `zookeeper.connect` names only this machine, at a port that a service publishes.
+
+    The run replaces such an address by the names of the services.
+    """
+    return len(ports_by_host) == 1 and all(
+        _DOCKER_HOST.fullmatch(host) and (port or str(ZOOKEEPER_PORT)) in published
+        for host, port in ports_by_host.items()
+    )
+
+
 def _reject_unsupported_service(name: str, service: Service) -> None:
-    if str(service.get("network_mode")).partition(":")[0] in ("host", "container", "service"):
-        raise UsageError(
-            f"{name} shares a network namespace, so it cannot be partitioned; remove network_mode "
-            "and let the nodes address each other by service name."
-        )
+    reject_shared_namespace(name, service, is_node=True)
     if (copies := copies_of(service)) != 1:
         raise UsageError(
             f"{name} is scaled to {copies}, but each node needs its own id; "
@@ -190,11 +211,12 @@ def _node_ids(kafka: Mapping[str, KafkaService], services: Services) -> dict[str
 
 def _stated_id(name: str, kafka: Mapping[str, KafkaService], services: Services) -> int | None:
     properties = kafka[name].properties
-    voters = quorum_hosts(properties)
+    voters, environment = quorum_hosts(properties), services[name].get("environment") or {}
     candidates = [
         *(label_of(services[name], label) for label in (BROKER_LABEL, CONTROLLER_LABEL)),
         *(properties.get(key) for key in ("node.id", "broker.id")),
         *(voters[host] for host in voters if services_at(host, services) == [name]),
+        *(environment.get(variable) for variable in _ID_VARIABLES),
     ]
     # -1 is Kafka's value for a generated id.
     text = next((each.strip() for each in candidates if each and each.strip() != "-1"), None)

@@ -30,6 +30,12 @@ def listeners(text: str) -> dict[str, tuple[str, int]]:
     return {match[1]: (match[2], int(match[3])) for match in matches if match}
 
 
+def host_of(address: str) -> str:
+    """Return the host in `[id@][LISTENER://]host[:port[:directory id]]`, without brackets."""
+    text = address.strip(" \t\n\"'").rpartition("@")[2].rpartition("://")[2]
+    return text[1:].partition("]")[0] if text.startswith("[") else text.partition(":")[0]
+
+
 def replication_port(properties: Mapping[str, str]) -> int | None:
     """Return the inter-broker listener's port; None if the properties do not determine it."""
     ports = {name: port for name, (_, port) in listeners(properties.get("listeners", "")).items()}

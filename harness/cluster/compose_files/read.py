@@ -1,17 +1,25 @@
 """Read and merge a user's Compose files without starting anything."""
 
+import copy
 import json
+import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
+from harness.cluster.compose_files.broker_config import write_properties
 from harness.cluster.compose_files.client_listener import ClientSecurity, internal_tls
+from harness.cluster.compose_files.metadata_addresses import (
+    OutsideAddress,
+    reject_outside_addresses,
+)
 from harness.cluster.compose_files.mounts import Document
+from harness.cluster.compose_files.networks import drop_outside_addresses, reject_shared_namespace
 from harness.cluster.compose_files.nodes import ServiceNode, find_nodes
 from harness.cluster.compose_files.roles import kafka_services
 from harness.cluster.compose_files.selection import expand_replicas, keep_services, needed_services
-from harness.cluster.compose_files.services import with_dependencies
+from harness.cluster.compose_files.services import image_name, services_at, with_dependencies
 from harness.core.client_properties import summarize_client_properties
 from harness.core.cluster import ClusterSpec, NodeKind
 from harness.core.errors import EnvironmentBroken, UsageError
@@ -20,6 +28,8 @@ from harness.machine.programs import last_error_line, run
 from harness.machine.user_yaml import read_yaml_text
 
 _CONFIG_S = 60.0
+_UNSET_VARIABLE = re.compile(r'The \\?"?(\w+)\\?"? variable is not set')
+_IMAGE_WITH_GAP = re.compile(r"^[/:]|[/:@-]$|/[/:]|:[-.]")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -31,6 +41,7 @@ class ComposeFile:
             are substituted and paths are absolute, but dollar signs in values are still doubled.
         skipped: the services that are not started.
         origins: the scaled service behind each service that stands for one of its replicas.
+        unset_variables: those that the files use without a value or a default.
     """
 
     paths: tuple[Path, ...]
@@ -38,6 +49,7 @@ class ComposeFile:
     nodes: tuple[ServiceNode, ...]
     skipped: tuple[str, ...] = ()
     origins: Mapping[str, str] = field(default_factory=dict)
+    unset_variables: tuple[str, ...] = ()
 
     @property
     def brokers(self) -> int:
@@ -54,6 +66,12 @@ class ComposeFile:
     @property
     def internal_tls(self) -> tuple[str, ...]:
         return tuple(sorted({role for n in self.nodes for role in internal_tls(n.properties)}))
+
+    @property
+    def is_native(self) -> bool:
+        """Whether a node runs Kafka's GraalVM native image, which has no JVM."""
+        services = self.document["services"]
+        return any(image_name(services[n.service]).endswith("kafka-native") for n in self.nodes)
 
     def _count(self, kind: NodeKind) -> int:
         return sum(node.kind == kind for node in self.nodes)
@@ -81,36 +99,84 @@ def read_compose_file(
 ) -> ComposeFile:
     """Merge files as `docker compose -f a -f b` does. Raises UsageError if they are unusable."""
     where = " + ".join(map(str, paths))
-    document = _load(paths, where, [*extra_services, *([cluster] if cluster else [])])
+    document, unset = _load(paths, where, [*extra_services, *([cluster] if cluster else [])])
+    drop_outside_addresses(document)
+    services = document.get("services") or {}
     try:
         origins = expand_replicas(document)
-        services = document.get("services") or {}
         replica = next((name for name in origins if origins[name] == cluster), None)
         nodes = find_nodes(document, cluster=replica or cluster, client=client)
+        started = needed_services(services, nodes) | with_dependencies(extra_services, services)
+        keep_services(document, started)
+        _reject_incomplete_images(document)
+        _reject_outside_access(document, nodes)
     except UsageError as error:
-        raise UsageError(f"{where}: {error}") from error
-    started = needed_services(services, nodes) | with_dependencies(extra_services, services)
+        reason = _behind_profiles(error, paths, where, services) or error
+        raise UsageError(f"{where}: {reason}{_unset_hint(unset)}") from error
     skipped = tuple(sorted(set(services) - started))
     if unknown := [name for name in extra_services if name not in {*services, *origins.values()}]:
         raise UsageError(
             f"{where} has no service {unknown[0]}; --compose-service can start: "
             f"{', '.join(skipped) or 'nothing else'}."
         )
-    keep_services(document, started)
     _reject_unknown_storage(document, where)
     return ComposeFile(
-        paths=paths, document=document, nodes=nodes, skipped=skipped, origins=origins
+        paths=paths, document=document, nodes=nodes, skipped=skipped, origins=origins,
+        unset_variables=unset,
+    )  # fmt: skip
+
+
+def _reject_incomplete_images(document: Document) -> None:
+    for name, service in document["services"].items():
+        if service.get("image") and _IMAGE_WITH_GAP.search(service["image"]):
+            raise UsageError(f"the image of {name}, {service['image']!r}, is incomplete.")
+
+
+def _reject_outside_access(document: Document, nodes: Sequence[ServiceNode]) -> None:
+    """Reject a file whose copy, with the run's changes to the nodes, could reach a real cluster."""
+    for name, service in document["services"].items():
+        reject_shared_namespace(name, service, is_node=False)
+    changed = copy.deepcopy(document)
+    for node in nodes:
+        write_properties(node.service, changed, node.changes)
+    reject_outside_addresses(changed, [node.service for node in nodes])
+
+
+def _behind_profiles(
+    error: UsageError, paths: Sequence[Path], where: str, active: Mapping[str, Any]
+) -> str | None:
+    """Return a better message if the missing controllers or ZooKeeper are in inactive profiles."""
+    if not isinstance(error, OutsideAddress):
+        return None
+    services = _config([*compose_command(paths), "--profile", "*"], where)[0]["services"]
+    inactive = {n: s for n, s in services.items() if s.get("profiles") and n not in active}
+    targets = [services_at(host, inactive) for host in error.hosts]
+    if not all(targets):
+        return None
+    first_of_profile = {inactive[names[0]]["profiles"][0]: names[0] for names in reversed(targets)}
+    flags = " ".join(f"--compose-service {name}" for name in sorted(first_of_profile.values()))
+    return (
+        f"{error.subject}, which Compose starts only with the profile "
+        f"{' and '.join(sorted(first_of_profile))}. The cluster needs every one of its controllers "
+        f"and ZooKeeper servers: add {flags}, or set COMPOSE_PROFILES."
     )
+
+
+def _unset_hint(variables: Sequence[str]) -> str:
+    return f" These variables are not set: {', '.join(variables)}." if variables else ""
 
 
 def compose_command(paths: Sequence[Path]) -> list[str]:
     return ["docker", "compose", *(word for path in paths for word in ("-f", str(path)))]
 
 
-def _load(paths: Sequence[Path], where: str, requested: Sequence[str]) -> Document:
+def _load(
+    paths: Sequence[Path], where: str, requested: Sequence[str]
+) -> tuple[Document, tuple[str, ...]]:
     """Return the services of the active profiles and of the profiles of `requested` services.
 
-    If the active profiles have no Kafka service, all profiles count.
+    If the active profiles have no Kafka service, all profiles count. The second value is as
+    for `_config`.
     """
     for path in paths:
         if not path.is_file():
@@ -119,28 +185,31 @@ def _load(paths: Sequence[Path], where: str, requested: Sequence[str]) -> Docume
             )
         # Only checks the limits. One value may be long: an inline script or certificate chain.
         read_yaml_text(path, what="Compose file", max_value_chars=MAX_SETTINGS_FILE_BYTES)
-    active = _config(compose_command(paths), where)
+    active, unset = _config(compose_command(paths), where)
     if set(requested) <= set(active.get("services") or {}) and kafka_services(active):
-        return active
-    document = _config([*compose_command(paths), "--profile", "*"], where)
+        return active, unset
+    document, unset = _config([*compose_command(paths), "--profile", "*"], where)
     services = document.get("services") or {}
     profiles = {p for name in requested for p in services.get(name, {}).get("profiles") or []}
     enabled = [name for name in services if profiles & set(services[name].get("profiles") or [])]
     names = with_dependencies([*(active.get("services") or {}), *enabled], services)
     narrowed = {**document, "services": {n: s for n, s in services.items() if n in names}}
-    return narrowed if kafka_services(narrowed) else document
+    return narrowed if kafka_services(narrowed) else document, unset
 
 
-def _config(command: Sequence[str], where: str) -> Document:
+def _config(command: Sequence[str], where: str) -> tuple[Document, tuple[str, ...]]:
+    """Return the merged document, and the variables that it uses but that are not set."""
     result = run([*command, "config", "--format", "json"], timeout_s=_CONFIG_S)
+    unset = tuple(sorted(set(_UNSET_VARIABLE.findall(result.stderr))))
     if result.returncode != 0:
         if run(["docker", "compose", "version"], timeout_s=_CONFIG_S).returncode != 0:
             raise EnvironmentBroken(
                 "`docker compose` is not installed: `kafka-chaos doctor --fix` installs it."
             )
-        raise UsageError(f"{where} is not a valid Compose file: {last_error_line(result)}")
+        reason = last_error_line(result)
+        raise UsageError(f"{where} is not a valid Compose file: {reason}{_unset_hint(unset)}")
     document: Document = json.loads(result.stdout)
-    return document
+    return document, unset
 
 
 def _reject_unknown_storage(document: Mapping[str, Any], where: str) -> None:

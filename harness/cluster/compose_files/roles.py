@@ -6,7 +6,7 @@ from dataclasses import dataclass
 
 from harness.cluster.compose_files.broker_config import has_kafka_image, read_properties
 from harness.cluster.compose_files.mounts import Document
-from harness.cluster.compose_files.properties import split_list
+from harness.cluster.compose_files.properties import host_of, split_list
 from harness.cluster.compose_files.services import (
     Service,
     Services,
@@ -108,8 +108,7 @@ def quorum_hosts(properties: Mapping[str, str]) -> dict[str, str]:
     text = properties.get("controller.quorum.voters") or properties.get(
         "controller.quorum.bootstrap.servers", ""
     )
-    voters = (voter.rpartition("@") for voter in split_list(text))
-    return {address.rpartition(":")[0]: node_id for node_id, _, address in voters}
+    return {host_of(voter): voter.rpartition("@")[0] for voter in split_list(text)}
 
 
 def zookeeper_addresses(properties: Mapping[str, str]) -> dict[str, str]:

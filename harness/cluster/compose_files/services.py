@@ -25,23 +25,39 @@ def command_of(service: Service) -> list[str]:
     return [*(service.get("entrypoint") or []), *(service.get("command") or [])]
 
 
-def services_at(host: str, services: Services) -> list[str]:
-    """Return the services that a host name or address refers to inside the Compose networks."""
-    host = host.lower()
-    names = {name: _host_names(name, services) for name in services}
-    exact = [name for name in services if host in names[name]]
-    return exact or [name for name in services if host.partition(".")[0] in names[name]]
+def services_at(host: str, services: Services, *, seen_from: str | None = None) -> list[str]:
+    """Return the services that a host name or address refers to inside the Compose networks.
+
+    The alias of a link counts only for the service that has the link, if `seen_from` names one.
+    """
+    linking = [services[seen_from]] if seen_from else services.values()
+    links = [link.partition(":") for service in linking for link in service.get("links") or []]
+    linked = {target for target, _, alias in links if alias and alias.lower() == host.lower()}
+    return [n for n in services if n in linked or host.lower() in _host_names(n, services[n])]
 
 
-def _host_names(name: str, services: Services) -> set[str]:
-    service = services[name]
+def _host_names(name: str, service: Service) -> set[str]:
     names = [name, service.get("hostname"), service.get("container_name")]
-    for network in (service.get("networks") or {}).values():
-        names += [*((network or {}).get("aliases") or []), (network or {}).get("ipv4_address")]
-    for other in services.values():
-        links = (link.partition(":") for link in other.get("links") or [])
-        names += [alias for target, _, alias in links if target == name]
+    if service.get("hostname") and service.get("domainname"):
+        names.append(f"{service['hostname']}.{service['domainname']}")
+    for network in filter(None, (service.get("networks") or {}).values()):
+        names += network.get("aliases") or []
+        names += [network.get("ipv4_address"), network.get("ipv6_address")]
     return {each.lower() for each in names if each}
+
+
+def is_own_address(host: str) -> bool:
+    """Whether a host is the container itself."""
+    return host.lower() in (*LOOPBACK, "::1", "0.0.0.0")  # noqa: S104 (nothing is bound)
+
+
+def shares_network(first: str, second: str, services: Services) -> bool:
+    def networks(name: str) -> set[str]:
+        kind, _, owner = str(services[name].get("network_mode")).partition(":")
+        service = services.get(owner, {}) if kind == "service" else services[name]
+        return set(service.get("networks") or ["default"])
+
+    return bool(networks(first) & networks(second))
 
 
 def host_ports(service: Service) -> list[tuple[int, int]]:
