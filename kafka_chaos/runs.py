@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 from harness.campaigns.shared.single_run import RunResult, run_and_verify, verify_and_report
 from harness.campaigns.shared.stored_runs import history_or_run, kind_of, open_run, tool_logs
 from harness.configuration.overrides import Overrides, configure
+from harness.configuration.stated_contract import source_lines
 from harness.core.contract import Contract
 from harness.core.errors import UsageError
 from harness.core.progress import Progress, Say
@@ -48,7 +49,9 @@ def run(
         say: receives progress messages.
         overrides: changes to a registered scenario, as fields of
             `harness.configuration.overrides.Overrides`: cluster, contract, workload_name, workload,
-            faults, duration_s, max_at_once, available_within_s.
+            faults, duration_s, max_at_once, available_within_s. Unless `contract` sets them,
+            replication, minimum ISR and unclean election are those that the cluster's Compose file
+            or `config`, or `topic_config`, state.
 
     Returns:
         The run folder (`run_dir`), the `verdict` and the full `report`.
@@ -60,6 +63,8 @@ def run(
     """
     if isinstance(scenario, str):
         scenario = configure(scenario, Overrides(**overrides))
+        for line in source_lines(scenario):
+            say(line)
     elif overrides:
         raise UsageError(
             f"Only a registered scenario is changed by {', '.join(sorted(overrides))}: "

@@ -46,6 +46,7 @@ from harness.cli.shrink import shrink
 from harness.cli.sources import ConfiguredCommand, RunningCommand
 from harness.cli.up import up
 from harness.cli.validate import validate
+from harness.configuration.stated_contract import source_lines
 from harness.core.errors import KafkaChaosError, UsageError
 from harness.core.registry import Registry, first_sentence
 from harness.core.run_dir import REPLICA_LIMIT_BYTES, RunDir, canonical_json
@@ -106,7 +107,8 @@ def run(
         progress.say(
             f"scenario {scenario.name} · kafka {scenario.cluster.kafka}{client} · seed {seed}"
         )
-        progress.say(str(scenario.contract))
+        for line in (str(scenario.contract), *source_lines(scenario)):
+            progress.say(line)
         runner = Runner(
             run=ScenarioRun(scenario),
             seed=seed,
@@ -129,6 +131,7 @@ def plan(scenario: Scenario, seed: int, as_json: Json = False) -> None:
     from harness.run.nemesis import plan as steps_of
     from harness.run.nemesis import plan_json
 
+    console.print_lines(source_lines(scenario))
     if as_json:
         typer.echo(plan_json(scenario, seed), nl=False)
         return

@@ -1,6 +1,7 @@
 """The `matrix` command."""
 
 from collections.abc import Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
@@ -17,6 +18,7 @@ from harness.cli.options import (
 )
 from harness.cli.session import campaign_session, end
 from harness.cli.settings import BY_NAME, Flags, scenario_of
+from harness.core.errors import UsageError
 
 _SEED = 1
 """The default seed is fixed so that a matrix can be resumed."""
@@ -41,6 +43,7 @@ def matrix(
     from harness.campaigns.shared.campaign import Session, with_own_default_kafka
     from harness.campaigns.shared.resume import on_default_kafka
     from harness.configuration.overrides import DEFAULT_SCENARIO as DEFAULT_MIX
+    from harness.configuration.stated_contract import source_lines, stated_flags
     from harness.machine.versions import reject_unknown_versions
 
     seed = _SEED if given["seed"] is None else given["seed"]
@@ -50,6 +53,13 @@ def matrix(
         name: BY_NAME[name].split_values(given[name] or default) or [None]
         for name, default in MATRIX_DEFAULTS.items()
     }
+    # If this combination cannot be run, `combine` reports why.
+    with suppress(UsageError):
+        unvaried = scenario_of(
+            {**common, **dict.fromkeys(dimensions), "acks": "all", "kafka": dimensions["kafka"][0]}
+        )
+        stated = stated_flags(unvaried)
+        dimensions |= {name: [None] for name in stated if name in dimensions and not given[name]}
 
     def start(session: Session) -> tuple[Path, ContractMatrix]:
         make = on_default_kafka(scenario_of, session.default_kafka)
@@ -57,6 +67,8 @@ def matrix(
             dimensions, lambda choice: make({**common, **choice}, None), seed=seed
         )
         say = session.progress.say
+        for line in dict.fromkeys(line for each in scenarios for line in source_lines(each)):
+            say(line)
         for choice, why in left_out.items():
             say(f"left out: {choice}: {why}")
         for each in {each.cluster.kafka: each for each in scenarios}.values():

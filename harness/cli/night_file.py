@@ -3,6 +3,7 @@
 import math
 from collections.abc import Mapping
 from contextlib import suppress
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -10,6 +11,7 @@ from harness.campaigns.nightly.run_titles import flag_text
 from harness.campaigns.nightly.user_matrix import Choice, NightMatrix
 from harness.cli.scenario_file import is_scenario_file, read_scenario_file
 from harness.cli.settings import BY_NAME, Flags, as_given, scenario_of
+from harness.configuration.stated_contract import source_lines
 from harness.configuration.yaml_file import (
     Mistake,
     Place,
@@ -20,7 +22,7 @@ from harness.configuration.yaml_file import (
     reject,
 )
 from harness.core.errors import UsageError
-from harness.core.scenario import SCENARIOS
+from harness.core.scenario import SCENARIOS, Scenario
 
 TEMPLATE = Path(__file__).with_name("night.yaml")
 _EXCLUDE, _SCENARIO = "exclude", "scenario"
@@ -58,6 +60,19 @@ def read_night(path: Path, *, below: Flags, seed: int | None) -> NightMatrix:
         exclude=exclude,
         seed=seed,
     )
+
+
+def describe_night(night: NightMatrix) -> tuple[int, list[str]]:
+    """Return how many combinations can be run, and lines about skipped ones and stated settings."""
+    lines: dict[str, None] = {}
+
+    def make(flags: Flags, topic: str) -> Scenario:
+        scenario = night.make(flags, topic)
+        lines.update(dict.fromkeys(source_lines(scenario)))
+        return scenario
+
+    runnable, left_out = replace(night, make=make).combinations()
+    return len(runnable), [*(night.left_out_lines() if left_out else ()), *lines]
 
 
 def write_template(path: Path) -> None:

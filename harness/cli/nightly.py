@@ -167,12 +167,12 @@ def _campaign_from_file(
     file: Path, explicit: list[str], given: Flags, seed: int | None
 ) -> "NightMatrix":
     """Read a campaign file, which overrides pyproject.toml and conflicts with explicit flags."""
-    from harness.cli.night_file import read_night
+    from harness.cli.night_file import describe_night, read_night
 
     if explicit:
         raise UsageError(f"{file} defines the runs: leave out {', '.join(explicit)}.")
     below = {name: value for name, value in given.items() if value is not None}
     night = read_night(file, below=below, seed=seed)
-    for line in night.left_out_lines():
+    for line in describe_night(night)[1]:
         console.say(line)
     return night

@@ -21,6 +21,7 @@ from harness.cli.options import (
 )
 from harness.cli.session import campaign_session, end
 from harness.cli.settings import Flags, option, scenario_of
+from harness.configuration.stated_contract import source_lines, stated_flags
 from harness.core.errors import UsageError
 from harness.core.progress import Say
 from harness.core.scenario import Scenario
@@ -77,7 +78,7 @@ def search(
     from harness.campaigns.search.summary import SearchSummary
     from harness.campaigns.shared.accepted_findings import AcceptedFindings
     from harness.campaigns.shared.campaign import Session, with_own_default_kafka
-    from harness.campaigns.shared.resume import on_default_kafka
+    from harness.campaigns.shared.resume import NothingToResume, on_default_kafka
     from harness.cli.known_file import known_findings
     from harness.machine.versions import reject_unknown_versions
     from verifiers.checks.checker import CHECKERS
@@ -106,9 +107,13 @@ def search(
         workloads = _workloads(flags, make) if flags["workload"] == _ALL else []
         first = make({**flags, "workload": workloads[0]} if workloads else flags, None)
         reject_unknown_versions(first.cluster, first.client, say=session.progress.say)
+        given_flags = {name: value for name, value in flags.items() if name != "seed"}
+        stated = stated_flags(first)
+        for line in source_lines(first, sampled=settings == "drawn"):
+            session.progress.say(line)
         campaign = Search(
             make=make,
-            flags={name: value for name, value in flags.items() if name != "seed"},
+            flags=given_flags | stated,
             kafka=first.cluster.kafka,
             seed=seed,
             draws=settings == "drawn",
@@ -119,7 +124,14 @@ def search(
         )
         if campaign.swarms:
             campaign.failed_checks = _failed_checks(first, session.progress.say)
-        return run_search(campaign, session)
+        try:
+            return run_search(campaign, session)
+        except NothingToResume:
+            if not stated:
+                raise
+            # Earlier releases stored the search without the stated values, and sampled them.
+            campaign.flags = given_flags
+            return run_search(campaign, session)
 
     with campaign_session(
         store=store, resume=resume, master=master, keep_cluster=keep_cluster, budget=budget,

@@ -13,6 +13,7 @@ from harness.configuration.client_settings import acks_name, with_producer_keys
 from harness.configuration.descriptions import parse_fault, parse_pattern, parse_target, split_calls
 from harness.configuration.field_values import field_values
 from harness.configuration.overrides import DEFAULT_SCENARIO, Overrides, configure
+from harness.configuration.stated_contract import split_topic_config
 from harness.core.client_overrides import parse_overrides
 from harness.core.cluster import ClusterSpec
 from harness.core.contract import Contract
@@ -145,7 +146,7 @@ class Setting:
         if self.name == "consumer_config":
             parse_overrides("consumer", parsed)
         if self.name == "topic_config":
-            parse_topic_config(parsed)
+            parse_topic_config(split_topic_config(parsed)[1])
         field_values(self.owner, {self.field: parsed}, owner=f"The setting {self.flag}")
 
     def to_file_value(self, value: Any) -> Any:  # noqa: ANN401 (any field's value)
@@ -264,14 +265,19 @@ _GENERAL_SETTINGS: tuple[Setting, ...] = (
     *_settings(
         Contract,
         "Contract: topic and producer settings",
-        replication_factor="Number of replicas per partition.",
+        replication_factor=(
+            "Number of replicas per partition. Default: your brokers' default.replication.factor, "
+            "or 3."
+        ),
         acks="Acknowledgements that producers wait for: none, the leader's, or the full ISR's.",
-        min_isr="The topic's min.insync.replicas.",
+        min_isr="The topic's min.insync.replicas. Default: that of your brokers, or 2.",
         idempotence=(
             "The producers' enable.idempotence. Default: on, unless acks is not all, retries is 0 "
             "or --max-in-flight is above 5."
         ),
-        unclean_election="Allow a replica outside the ISR to become leader. Default: off.",
+        unclean_election=(
+            "Allow a replica outside the ISR to become leader. Default: as on your brokers, or off."
+        ),
         retries="The producers' retries. Default: unlimited.",
         max_in_flight="Maximum in-flight produce requests per connection.",
         linger_ms="Milliseconds that a producer waits to fill a batch.",

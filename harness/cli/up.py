@@ -8,6 +8,7 @@ from harness.cli import console
 from harness.cli.options import DEFAULT_STORE, Store, experiments, new_seed
 from harness.cli.process import stoppable
 from harness.cli.settings import Flags, scenario_of
+from harness.configuration.stated_contract import source_lines
 
 _SCENARIO = "up"
 
@@ -53,6 +54,8 @@ def up(
     message = "SIGNAL: healing all faults and removing the cluster. Send it again to heal only."
     with stoppable(message) as stop, console.live_progress() as progress:
         progress.say(f"scenario {scenario.name} · kafka {scenario.cluster.kafka} · seed {seed}")
+        for line in source_lines(scenario):
+            progress.say(line)
         run = OpenRun(scenario, ready)
         runner = Runner(run=run, seed=seed, store=store, progress=progress, stop=stop)
         run_dir = runner.execute()

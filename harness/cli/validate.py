@@ -10,6 +10,7 @@ from harness.cli import console
 from harness.cli.options import Json, experiment
 from harness.cluster.compose_files.nodes import ServiceNode
 from harness.cluster.compose_files.read import ComposeFile, read_compose_cluster
+from harness.configuration.stated_contract import source_lines
 from harness.core.client_properties import ClientConfigSummary, summarize_client_properties
 from harness.core.run_dir import canonical_json
 from harness.core.scenario import Scenario
@@ -25,13 +26,19 @@ def validate(scenario: Scenario, seed: int, as_json: Json = False) -> None:
     steps = len(plan(scenario, seed))
     document: dict[str, Any] = {
         "scenario": scenario.name, "steps": steps, "compose": None, "client_config": None,
+        "contract": {
+            each.field: {"value": each.value, "source": each.kind, "origin": each.origin}
+            for each in scenario.contract_sources
+        },
     }  # fmt: skip
     if spec.compose:
         file = read_compose_cluster(spec)
         changes = planned_changes(file)
         document["compose"] = _compose_json(file, changes)
         _print_compose(file, changes)
-        console.say(f"Contract: {scenario.contract}")
+    console.say(f"Contract: {scenario.contract}")
+    for line in source_lines(scenario):
+        console.say(f"- {line}")
     if spec.client_config:
         summary = summarize_client_properties(Path(spec.client_config))
         document["client_config"] = asdict(summary)

@@ -5,7 +5,7 @@ from dataclasses import dataclass, field, fields, is_dataclass, replace
 from pathlib import Path
 from typing import Any
 
-from harness.cluster.compose_files.read import read_compose_cluster
+from harness.cluster.compose_files.read import ComposeFile, read_compose_cluster
 from harness.configuration.client_settings import check_client_settings, with_producer_keys
 from harness.configuration.descriptions import parse_fault, parse_pattern, parse_step, parse_target
 from harness.configuration.fault_requirements import (
@@ -14,6 +14,11 @@ from harness.configuration.fault_requirements import (
     with_supported_faults,
 )
 from harness.configuration.field_values import field_values
+from harness.configuration.stated_contract import (
+    broker_statements,
+    resolve_contract,
+    split_topic_config,
+)
 from harness.core.access import has_client_tls
 from harness.core.client_library import ClientLibrary
 from harness.core.client_properties import read_client_properties
@@ -96,9 +101,18 @@ def configure(name: str, overrides: Overrides) -> Scenario:
         overrides = replace(
             overrides, workload={"topic": _SHARED_CLUSTER_TOPIC, **overrides.workload}
         )
-    contract = replace(
-        scenario.contract, **field_values(Contract, overrides.contract, owner="The contract")
-    )
+    changes = field_values(ClusterSpec, overrides.cluster, owner="The cluster")
+    cluster, compose_file = _cluster(scenario.cluster, changes)
+    of_topic, topic_config = split_topic_config(overrides.workload.get("topic_config", ()))
+    if of_topic:
+        overrides = replace(
+            overrides, workload={**overrides.workload, "topic_config": topic_config}
+        )
+    contract, contract_sources = resolve_contract(
+        scenario, overrides.contract, of_topic=of_topic,
+        of_brokers=broker_statements(changes.get("config", ()), compose_file),
+        brokers=cluster.brokers, is_compose=compose_file is not None,
+    )  # fmt: skip
     workload = _workload(scenario, overrides, contract)
     topics = [getattr(each, "topic", None) for each in (scenario.workload, workload)]
     schedule: Schedule = scenario.schedule
@@ -111,11 +125,6 @@ def configure(name: str, overrides: Overrides) -> Scenario:
     schedule = _with_workload_ids(
         schedule, workload, has_user_targets=overrides.targets is not None
     )
-    cluster = _cluster(
-        scenario.cluster, field_values(ClusterSpec, overrides.cluster, owner="The cluster")
-    )
-    if cluster.compose:
-        contract = _fit_replication(contract, cluster.brokers, overrides.contract)
     if cluster.is_ours:
         defaults = dict(scenario.broker_config(cluster))
         if isinstance(workload, Grouped):
@@ -140,6 +149,7 @@ def configure(name: str, overrides: Overrides) -> Scenario:
         scenario,
         cluster=cluster,
         contract=contract,
+        contract_sources=contract_sources,
         workload=workload,
         schedule=schedule,
         client=_client(overrides) or scenario.client,
@@ -364,10 +374,12 @@ _FIXED_BY_USER_CLUSTER = (
     "image", "brokers", "controllers", "metadata", "features", "heap_mib", "config", "security",
     "sasl", "racks", "log_dirs", "disk_mib",
 )  # fmt: skip
+_FLAGS = {"config": "broker-config", "features": "feature"}
+"""The flags whose names differ from their fields."""
 _UNKNOWN = "unknown"
 
 
-def _cluster(spec: ClusterSpec, changes: dict[str, Any]) -> ClusterSpec:
+def _cluster(spec: ClusterSpec, changes: dict[str, Any]) -> tuple[ClusterSpec, ComposeFile | None]:
     compose, bootstrap = changes.get("compose"), changes.get("bootstrap")
     if compose is None and bootstrap is None:
         if "kafka_dist" in changes:
@@ -375,12 +387,12 @@ def _cluster(spec: ClusterSpec, changes: dict[str, Any]) -> ClusterSpec:
             build = read_distribution(changes["kafka_dist"])
             build.require(changes.get("kafka"))
             changes = {**changes, "kafka": build.label, "kafka_dist_sha512": None}
-        return replace(spec, **changes)
+        return replace(spec, **changes), None
     if compose is not None and bootstrap is not None:
         raise UsageError("--compose and --bootstrap both choose the cluster: leave one out.")
     # The Kafka version can be detected only in a container, so --bootstrap accepts --kafka.
     fixed = _FIXED_BY_USER_CLUSTER if compose is None else ("kafka", *_FIXED_BY_USER_CLUSTER)
-    if conflicts := [name.replace("_", "-") for name in fixed if name in changes]:
+    if conflicts := [_FLAGS.get(name, name.replace("_", "-")) for name in fixed if name in changes]:
         flag = "--bootstrap" if compose is None else "--compose"
         raise UsageError(
             f"{flag} uses a cluster with its own settings: "
@@ -392,24 +404,17 @@ def _cluster(spec: ClusterSpec, changes: dict[str, Any]) -> ClusterSpec:
         read_client_properties(Path(properties))
     custom = ClusterSpec(**{"kafka": _UNKNOWN, **changes})
     if bootstrap is not None:
-        return custom
+        return custom, None
     file = read_compose_cluster(custom)
-    return replace(
+    described = replace(
         custom,
         brokers=file.brokers,
         controllers=file.controllers,
         internal_tls=file.internal_tls,
+        native=file.is_native,
         metadata="zookeeper" if file.has_zookeeper else None,
     )
-
-
-def _fit_replication(contract: Contract, brokers: int, requested: Mapping[str, Any]) -> Contract:
-    """Lower the scenario's replication factor and minimum ISR to the size of a Compose cluster."""
-    if requested.get("replication_factor") is not None or contract.replication_factor <= brokers:
-        return contract
-    is_requested = requested.get("min_isr") is not None
-    min_isr = contract.min_isr if is_requested else min(contract.min_isr, brokers)
-    return replace(contract, replication_factor=brokers, min_isr=min_isr)
+    return described, file
 
 
 def _workload(scenario: Scenario, overrides: Overrides, contract: Contract) -> Workload:

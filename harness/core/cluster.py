@@ -119,6 +119,7 @@ class ClusterSpec:
         fake_clock: preload libfaketime into the JVMs, as `clock_jump` needs.
         cgroup_access: has no effect; the fault agent can always mount the cgroups.
         internal_tls: which of `replication` and `controller` use TLS; read from a Compose file.
+        native: a node runs Kafka's native image, which has no JVM; read from a Compose file.
     """
 
     kafka: str = DEFAULT_KAFKA
@@ -148,6 +149,7 @@ class ClusterSpec:
     fake_clock: bool = False
     cgroup_access: bool = False
     internal_tls: tuple[str, ...] = ()
+    native: bool = False
 
     def __post_init__(self) -> None:
         if isinstance(self.compose, list | tuple):

@@ -157,3 +157,21 @@ class Contract:
             f"idempotence {'on' if self.idempotent else 'off'} · "
             f"unclean election {'on' if self.unclean_election else 'off'}"
         )
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ContractSource:
+    """Where the value of a field of a run's contract came from.
+
+    Attributes:
+        kind: the field's own `setting`; a Kafka property that the user has `stated`; the
+            `scenario`; or one of the last two, `fitted` to the cluster.
+        origin: the same for display.
+        is_stated: one of the user's Kafka properties concerns the field, whether or not it is used.
+    """
+
+    field: str
+    value: int
+    kind: Literal["setting", "stated", "scenario", "fitted"]
+    origin: str
+    is_stated: bool = False

@@ -7,7 +7,7 @@ from typing import Protocol
 
 from harness.core.client_library import ClientLibrary
 from harness.core.cluster import LEASE_MARGIN_S, ClusterSpec
-from harness.core.contract import Contract
+from harness.core.contract import Contract, ContractSource
 from harness.core.errors import UsageError
 from harness.core.event import Event
 from harness.core.fault import Fault, Lane, Target, brief, describe, fault_traits, lane_of, phrase
@@ -117,6 +117,8 @@ class Scenario:
             target, and slow the producers while a consumer group is far behind.
         broker_config: broker properties for a managed cluster. `cluster.config` overrides them.
         client: the library of the client processes; None for the harness's own.
+        contract_sources: where replication, minimum ISR and unclean election came from, if the
+            scenario was configured by name. Ignored by `==`.
     """
 
     name: str
@@ -134,6 +136,7 @@ class Scenario:
     broker_config: Callable[[ClusterSpec], Mapping[str, str]] = field(default=lambda _: {})
     client: ClientLibrary | None = None
     keeps_going: bool = False
+    contract_sources: tuple[ContractSource, ...] = field(default=(), compare=False, repr=False)
 
     def __post_init__(self) -> None:
         if self.contract.replication_factor > self.cluster.brokers:

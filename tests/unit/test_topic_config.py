@@ -65,7 +65,7 @@ def test_a_retention_that_the_run_cannot_reach_suits_any_workload(workload):
         (["cleanup.policy="], {}, "must be one of"),
         (["retension.ms=1"], {}, "did you mean retention.ms"),
         (["message.format.version=0.10.2"], {}, "does not support"),
-        (["min.insync.replicas=1"], {}, "use --min-isr"),
+        (["remote.storage.enable=true"], {}, "use --workload retention"),
         (["segment.ms=1", "segment.ms=2"], {}, "to both 1 and 2"),
         (["segment.bytes=1000"], {}, "at least 1048576"),
         (["max.message.bytes=5000"], {}, "would reject batches"),
