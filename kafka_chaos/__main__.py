@@ -1,5 +1,6 @@
 """The entry point of `kafka-chaos` and `python -m kafka_chaos`."""
 
+import json
 import sys
 from typing import NoReturn
 
@@ -12,6 +13,10 @@ def main() -> NoReturn:
         check_packages()
     except ImportError as error:
         sys.stderr.write(f"{error}\n")
+        if "--json" in sys.argv:
+            # The usual error document, whose module may be among the shadowed ones.
+            document = {"error": str(error), "error_type": "UsageError", "exit_code": 2}
+            sys.stdout.write(json.dumps({**document, "verdict": None}) + "\n")
         sys.exit(2)
     from harness.cli.main import main as run_command
 

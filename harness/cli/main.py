@@ -11,11 +11,11 @@ from pathlib import Path
 from typing import Annotated, Any, Literal, NoReturn
 
 import typer
-from typer.core import TyperCommand
 
 from harness.cli import console
 from harness.cli.bisect import bisect
 from harness.cli.claims import claims
+from harness.cli.commands import Command, with_flag_spellings
 from harness.cli.compare import compare
 from harness.cli.file_lists import Consumed, FileListCommand, Produced
 from harness.cli.index import index
@@ -38,15 +38,16 @@ from harness.cli.options import (
     WwDeps,
     experiment,
 )
-from harness.cli.process import INTERRUPTED, is_wrong_usage, stoppable
+from harness.cli.process import INTERRUPTED, error_document, is_wrong_usage, stoppable
 from harness.cli.prune import prune
 from harness.cli.report import report
 from harness.cli.search import search
 from harness.cli.shrink import shrink
 from harness.cli.sources import ConfiguredCommand, RunningCommand
 from harness.cli.up import up
-from harness.cli.validate import validate
+from harness.cli.validate import ValidateCommand, validate
 from harness.configuration.stated_contract import source_lines
+from harness.configuration.versions import reject_misspelt_versions
 from harness.core.errors import KafkaChaosError, UsageError
 from harness.core.registry import Registry, first_sentence
 from harness.core.run_dir import REPLICA_LIMIT_BYTES, RunDir, canonical_json
@@ -131,7 +132,7 @@ def plan(scenario: Scenario, seed: int, as_json: Json = False) -> None:
     from harness.run.nemesis import plan as steps_of
     from harness.run.nemesis import plan_json
 
-    console.print_lines(source_lines(scenario))
+    console.print_lines([*reject_misspelt_versions(scenario), *source_lines(scenario)])
     if as_json:
         typer.echo(plan_json(scenario, seed), nl=False)
         return
@@ -344,7 +345,7 @@ def bench(
     raise typer.Exit(import_module(f"tests.bench.{module}").main(context.args) or 0)
 
 
-def _add_commands(group: str, *commands: tuple[Callable[..., None], type[TyperCommand]]) -> None:
+def _add_commands(group: str, *commands: tuple[Callable[..., None], type[Command]]) -> None:
     for function, cls in commands:
         app.command(function.__name__.rstrip("_"), cls=cls, rich_help_panel=group)(function)
 
@@ -354,13 +355,13 @@ _add_commands(
     "Run one experiment",
     (run, RunningCommand),
     (plan, ConfiguredCommand),
-    (validate, ConfiguredCommand),
+    (validate, ValidateCommand),
     (up, ConfiguredCommand),
 )
 _add_commands(
     "Analyse results",
     (verify, FileListCommand),
-    (report, TyperCommand),
+    (report, Command),
     (compare, ConfiguredCommand),
     (shrink, ConfiguredCommand),
     (bisect, ConfiguredCommand),
@@ -370,19 +371,17 @@ _add_commands(
     (matrix, RunningCommand),
     (search, RunningCommand),
     (nightly, RunningCommand),
-    (init, TyperCommand),
+    (init, Command),
 )
 app.add_typer(claims, name="claims", rich_help_panel="Run many experiments")
 _add_commands(
     "Manage stored runs",
     (index, ConfiguredCommand),
     (prune, ConfiguredCommand),
-    (archive, TyperCommand),
+    (archive, Command),
 )
-_add_commands(
-    "Set up and clean up", (doctor, TyperCommand), (heal, TyperCommand), (clean, TyperCommand)
-)
-_add_commands("Explore the tool", (list_, TyperCommand))
+_add_commands("Set up and clean up", (doctor, Command), (heal, Command), (clean, Command))
+_add_commands("Explore the tool", (list_, Command))
 app.command(
     cls=_BenchCommand,
     hidden=not _BENCHMARKS.is_dir(),
@@ -392,25 +391,34 @@ app.command(
 
 
 def main() -> NoReturn:
-    """Run the command line and map errors to exit codes."""
+    """Run the command line and map errors to exit codes. With --json, an error is a document."""
+    args = with_flag_spellings(sys.argv[1:])
     try:
         console.configure_logging(os.environ.get("KAFKA_CHAOS_LOG") or "WARNING")
-        code = app(prog_name="kafka-chaos", standalone_mode=False) or 0
-    except KafkaChaosError as error:
-        console.say(f"{type(error).__name__}: {error}")
-        code = error.exit_code
+        code = app(args, prog_name="kafka-chaos", standalone_mode=False) or 0
     except typer.Exit as exit_:
         code = exit_.exit_code
-    except (typer.Abort, KeyboardInterrupt):
-        console.say("Interrupted.")
-        code = INTERRUPTED
-    except Exception as error:  # noqa: BLE001 (the outermost frame)
-        if is_wrong_usage(error):
-            sys.exit(2)
-        console.say(traceback.format_exc().rstrip())
-        console.say(f"Internal error in kafka-chaos ({type(error).__name__}): please report it.")
-        code = INTERNAL
+    except (Exception, KeyboardInterrupt) as error:  # noqa: BLE001 (the outermost frame)
+        code, kind, message = _report(error)
+        if "--json" in args:
+            typer.echo(canonical_json(error_document(kind, message, code)), nl=False)
     sys.exit(code)
+
+
+def _report(error: BaseException) -> tuple[int, str, str]:
+    """Print an error, and return its exit code, its kind and its message."""
+    if isinstance(error, KafkaChaosError):
+        console.say(f"{type(error).__name__}: {error}")
+        return error.exit_code, type(error).__name__, str(error)
+    if isinstance(error, typer.Abort | KeyboardInterrupt):
+        console.say("Interrupted.")
+        return INTERRUPTED, "Interrupted", "Interrupted."
+    if is_wrong_usage(error):
+        parser_error: Any = error
+        return UsageError.exit_code, UsageError.__name__, parser_error.format_message()
+    console.say("".join(traceback.format_exception(error)).rstrip())
+    console.say(f"Internal error in kafka-chaos ({type(error).__name__}): please report it.")
+    return INTERNAL, "InternalError", f"{type(error).__name__}: {error}"
 
 
 if __name__ == "__main__":

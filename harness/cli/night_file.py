@@ -9,9 +9,11 @@ from typing import Any
 
 from harness.campaigns.nightly.run_titles import flag_text
 from harness.campaigns.nightly.user_matrix import Choice, NightMatrix
+from harness.cli.file_kinds import reject_compose_file
 from harness.cli.scenario_file import is_scenario_file, read_scenario_file
 from harness.cli.settings import BY_NAME, Flags, as_given, scenario_of
 from harness.configuration.stated_contract import source_lines
+from harness.configuration.versions import reject_misspelt_versions
 from harness.configuration.yaml_file import (
     Mistake,
     Place,
@@ -23,6 +25,7 @@ from harness.configuration.yaml_file import (
 )
 from harness.core.errors import UsageError
 from harness.core.scenario import SCENARIOS, Scenario
+from harness.core.spellings import registered_spelling
 
 TEMPLATE = Path(__file__).with_name("night.yaml")
 _EXCLUDE, _SCENARIO = "exclude", "scenario"
@@ -30,6 +33,7 @@ _EXCLUDE, _SCENARIO = "exclude", "scenario"
 
 def read_night(path: Path, *, below: Flags, seed: int | None) -> NightMatrix:
     """Read a campaign file, with defaults from `below`; raise UsageError for mistakes."""
+    reject_compose_file(path, expected="night file", advice="name it there as `compose: FILE`")
     file = read_yaml(path, what="nightly campaign file")
     if not isinstance(file.document, dict):
         reject(path, [file.mistake((), "The file must be a mapping of settings.")])
@@ -63,16 +67,19 @@ def read_night(path: Path, *, below: Flags, seed: int | None) -> NightMatrix:
 
 
 def describe_night(night: NightMatrix) -> tuple[int, list[str]]:
-    """Return how many combinations can be run, and lines about skipped ones and stated settings."""
-    lines: dict[str, None] = {}
+    """Return how many combinations can be run, and lines about skipped ones and stated settings.
+
+    Raises UsageError for a misspelt version.
+    """
+    scenarios: list[Scenario] = []
 
     def make(flags: Flags, topic: str) -> Scenario:
-        scenario = night.make(flags, topic)
-        lines.update(dict.fromkeys(source_lines(scenario)))
-        return scenario
+        scenarios.append(night.make(flags, topic))
+        return scenarios[-1]
 
     runnable, left_out = replace(night, make=make).combinations()
-    return len(runnable), [*(night.left_out_lines() if left_out else ()), *lines]
+    lines = [line for s in scenarios for line in (*reject_misspelt_versions(s), *source_lines(s))]
+    return len(runnable), [*(night.left_out_lines() if left_out else ()), *dict.fromkeys(lines)]
 
 
 def write_template(path: Path) -> None:
@@ -137,7 +144,7 @@ def _check(name: str, given: Any) -> None:  # noqa: ANN401 (any flag's)
     if name == _SCENARIO:
         # A scenario file is checked when it is read.
         if not is_scenario_file(given):
-            SCENARIOS[given]
+            SCENARIOS[registered_spelling(given, SCENARIOS)]
         return
     BY_NAME[_identifier(name)].check(given)
 
@@ -219,7 +226,9 @@ def _given(name: str, value: Any) -> Any:  # noqa: ANN401 (what the file holds)
     if not all(isinstance(each, (str, bool, int, float)) for each in plain):
         raise UsageError(f"{value!r} must be a plain value.")
     is_one_file = name == "compose" and len(plain) == 1
-    return as_given(value, repeatable=_is_repeatable(name) and not is_one_file)
+    given = as_given(value, repeatable=_is_repeatable(name) and not is_one_file)
+    # The campaign compares workloads by name. Other values are stored as they were written.
+    return BY_NAME[name].spell(given) if name == "workload" else given
 
 
 def _is_known(name: object) -> bool:

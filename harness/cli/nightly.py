@@ -103,7 +103,7 @@ def nightly(
         "client": client,
         "duration": duration,
     }
-    explicit = _explicit_flags(context, given)
+    explicit = explicit_flags(context, given)
     if file is not None:
         night = _campaign_from_file(file, explicit, given, seed)
     elif resume and not explicit and (asked := last_nightly_settings(store)):
@@ -137,7 +137,7 @@ def nightly(
     end(session, summary.document(), summary.verdict.exit_code, as_json=as_json)
 
 
-def _explicit_flags(context: typer.Context, given: Flags) -> list[str]:
+def explicit_flags(context: typer.Context, given: Flags) -> list[str]:
     """Return the flags set on the command line or in the environment."""
     sources = {name: context.get_parameter_source(name) for name in given}
     return [

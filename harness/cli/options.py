@@ -54,7 +54,10 @@ PlanFile = Annotated[
 ]
 Kafka = Annotated[str | None, option("--kafka", help="Apache Kafka version.")]
 KafkaDist = BY_NAME["kafka_dist"].parameter
-KafkaList = Annotated[str | None, option("--kafka", help="Comma-separated Apache Kafka versions.")]
+KafkaList = Annotated[
+    str | None,
+    option("--kafka", metavar="VERSION,…", help="Comma-separated Apache Kafka versions."),
+]
 WorkloadName = Annotated[str | None, option("--workload", help=WORKLOAD_HELP)]
 Client = Annotated[str | None, option("--client", help=CLIENT_HELP)]
 Duration = Annotated[str | None, option("--duration", help=DURATION_HELP, metavar="DURATION")]

@@ -1,4 +1,4 @@
-"""Signal handling and parser errors of the command-line process."""
+"""Signal handling and errors of the command-line process."""
 
 import signal
 import threading
@@ -6,6 +6,8 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 from harness.cli import console
+from harness.core.run_dir import SCHEMA
+from harness.core.verdict import Verdict
 
 INTERRUPTED = 130
 
@@ -35,7 +37,19 @@ def stoppable(
             signal.signal(number, handler)
 
 
-def is_wrong_usage(error: Exception) -> bool:
+def error_document(kind: str, message: str, exit_code: int) -> dict[str, object]:
+    """Return what --json prints for a command that ends with an error instead of a result."""
+    is_unknown = exit_code == Verdict.UNKNOWN.exit_code
+    return {
+        "schema": SCHEMA,
+        "verdict": Verdict.UNKNOWN.name if is_unknown else None,
+        "error": message,
+        "error_type": kind,
+        "exit_code": exit_code,
+    }
+
+
+def is_wrong_usage(error: BaseException) -> bool:
     """If the error comes from the argument parser, print it and return True.
 
     Depending on its version, Typer bundles click or uses the installed one, so the exception

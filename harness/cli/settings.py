@@ -1,5 +1,6 @@
 """The settings of a run. Each is a flag that sets one dataclass field."""
 
+import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, fields
 from functools import cache
@@ -10,8 +11,14 @@ from typer.models import TyperPath
 
 import workloads
 from harness.configuration.client_settings import acks_name, with_producer_keys
-from harness.configuration.descriptions import parse_fault, parse_pattern, parse_target, split_calls
-from harness.configuration.field_values import field_values
+from harness.configuration.descriptions import (
+    means_none,
+    parse_fault,
+    parse_pattern,
+    parse_target,
+    split_calls,
+)
+from harness.configuration.field_values import choices_of, field_values
 from harness.configuration.overrides import DEFAULT_SCENARIO, Overrides, configure
 from harness.configuration.stated_contract import split_topic_config
 from harness.core.client_overrides import parse_overrides
@@ -20,6 +27,7 @@ from harness.core.contract import Contract
 from harness.core.duration import parse_duration_s, parse_range_s
 from harness.core.errors import UsageError
 from harness.core.scenario import Scenario
+from harness.core.spellings import matching_choice, registered_spelling
 from harness.core.topic_config import parse_topic_config
 from harness.core.workload import WORKLOADS, Workload
 from harness.core.workload_settings import Flag, declared_flags
@@ -88,6 +96,11 @@ class Setting:
         return self.syntax in ("pairs", "files", "names")
 
     @property
+    def is_list(self) -> bool:
+        """Whether one value is a comma-separated list, to which a repeated flag adds."""
+        return self.syntax == "calls" or self.name == "bootstrap"
+
+    @property
     def parameter(self) -> Any:  # noqa: ANN401 (an annotation)
         """The typer annotation of the flag."""
         types: dict[str, Any] = {
@@ -102,21 +115,30 @@ class Setting:
     @property
     def list_parameter(self) -> Any:  # noqa: ANN401 (an annotation)
         """The typer annotation of the flag when it takes a comma-separated list."""
-        return self._annotated(str, f"{self.help} Takes a comma-separated list.")
+        return self._annotated(str, f"{self.help} Takes a comma-separated list.", "VALUE,…")
 
-    def _annotated(self, kind: Any, help_: str) -> Any:  # noqa: ANN401 (a type, an annotation)
+    def _annotated(self, kind: Any, help_: str, metavar: str | None = None) -> Any:  # noqa: ANN401
         # Without a metavar, the help shows the type or its choices.
-        metavar = {
+        by_name = {"kafka_dist": "PATH", "bootstrap": "HOST:PORT,…"}
+        metavar = metavar or {
             "duration": "DURATION", "durations": "DURATION-DURATION", "pairs": "KEY=VALUE",
             "calls": f"{self.name.removeprefix('dense_').removesuffix('s').upper()},…",
             "files": "FILE", "names": "NAME",
-        }.get(self.syntax, "PATH" if self.name == "kafka_dist" else None)  # fmt: skip
+        }.get(self.syntax, by_name.get(self.name))  # fmt: skip
         # A path type splits an environment variable like PATH, instead of at spaces.
         more = {"click_type": TyperPath(readable=False)} if self.syntax == "files" else {}
         return Annotated[
             kind | None,
             option(self.flag, help=help_, metavar=metavar, rich_help_panel=self.panel, **more),
         ]
+
+    def spell(self, text: str) -> str:
+        """Return the usual spelling of one value, such as sasl_ssl for SASL_SSL."""
+        if self.name == "kafka":
+            return re.sub(r"^[vV](?=\d)", "", text.strip())
+        if self.name == "workload":
+            return "all" if text.lower() == "all" else registered_spelling(text, WORKLOADS)
+        return matching_choice(text, choices_of(self.type)) if self.syntax == "text" else text
 
     def parse(self, value: Any) -> Any:  # noqa: ANN401 (any flag's value)
         """Convert a flag's value for its field. Raises UsageError if the syntax is wrong."""
@@ -133,12 +155,13 @@ class Setting:
             case "files" | "names":
                 return tuple(map(str, value if isinstance(value, list | tuple) else [value]))
             case "text":
+                value = self.spell(value) if isinstance(value, str) else value
                 return acks_name(value) if self.name == "acks" else value
 
     def check(self, value: Any) -> None:  # noqa: ANN401 (any flag's value)
         """Raise UsageError unless the value is valid for the field."""
         parsed = self.parse(value)
-        if self.syntax == "calls":
+        if self.syntax == "calls" and not (self.name.endswith("faults") and means_none(parsed)):
             for text in parsed:
                 _CALL_PARSERS[self.field](text)
         if self.name == "producer_config":
@@ -167,7 +190,8 @@ class Setting:
 
     def split_values(self, text: str | None) -> list[str]:
         """Split a comma-separated list into distinct values. Raises UsageError for a bad one."""
-        values = dict.fromkeys(part.strip() for part in (text or "").split(",") if part.strip())
+        parts = (part.strip() for part in (text or "").split(","))
+        values = dict.fromkeys(map(self.spell, filter(None, parts)))
         for value in values:
             field_values(self.owner, {self.field: self.parse(value)}, owner="The matrix")
         return list(values)
@@ -293,7 +317,7 @@ _GENERAL_SETTINGS: tuple[Setting, ...] = (
         "Faults",
         faults=(
             "Faults to choose from, with optional parameters: "
-            "broker_kill,partition(listener=replication). See `list faults`."
+            "broker_kill,partition(listener=replication), or none. See `list faults`."
         ),
         dense_faults=(
             "Request faults to inject every 3 s, beside the other faults: "

@@ -11,14 +11,17 @@ from pathlib import Path
 from typing import Any
 
 import typer
-from typer.core import TyperCommand
 
+from harness.cli.commands import Command
+from harness.cli.file_kinds import kind_of_file, reject_compose_file
 from harness.cli.scenario_file import is_scenario_file, read_scenario_file
 from harness.cli.settings import BY_NAME, as_given
 from harness.configuration.overrides import SCHEDULE_FLAGS
 from harness.configuration.yaml_file import nearest
 from harness.core.errors import UsageError
 from harness.core.input_limits import read_limited
+from harness.core.scenario import SCENARIOS
+from harness.core.spellings import registered_spelling
 
 _PREFIX = "KAFKA_CHAOS_"
 STEPS = "kafka-chaos.steps"
@@ -34,7 +37,7 @@ _EPILOG = (
 _PYPROJECT = "[tool.kafka-chaos] in pyproject.toml"
 
 
-class ConfiguredCommand(TyperCommand):
+class ConfiguredCommand(Command):
     """A command that also reads its flags from the environment and ./pyproject.toml.
 
     It rejects settings that no command has, and ignores those of other commands.
@@ -64,9 +67,18 @@ class RunningCommand(ConfiguredCommand):
 def scenario_argument(context: typer.Context, value: str | None) -> str | None:
     """Apply a scenario file's settings below flags and the environment, above pyproject.toml."""
     if value is None or not is_scenario_file(value):
-        return value
+        return value and registered_spelling(value, SCENARIOS)
+    reject_compose_file(Path(value), expected="scenario file", advice=f"write --compose {value}")
     file = read_scenario_file(Path(value))
-    file.reject(_setting_validator(context))
+    try:
+        file.reject(_setting_validator(context))
+    except UsageError as error:
+        if kind_of_file(Path(value)) != "night":
+            raise
+        raise UsageError(
+            f"{error}\n{value} has several values for a setting, as a night file does: if it is "
+            f"one, use `kafka-chaos nightly {value}`."
+        ) from error
     settings = applicable_settings(context, file.settings, where=f"The scenario file {value}")
     if file.steps is not None:
         if "plan" not in {parameter.name for parameter in context.command.params}:

@@ -7,22 +7,73 @@ from typing import Any
 import typer
 
 from harness.cli import console
+from harness.cli.file_kinds import kind_of_file
+from harness.cli.nightly import explicit_flags
 from harness.cli.options import Json, experiment
+from harness.cli.scenario_file import is_scenario_file
+from harness.cli.sources import ConfiguredCommand
 from harness.cluster.compose_files.nodes import ServiceNode
 from harness.cluster.compose_files.read import ComposeFile, read_compose_cluster
 from harness.configuration.stated_contract import source_lines
+from harness.configuration.versions import reject_misspelt_versions
 from harness.core.client_properties import ClientConfigSummary, summarize_client_properties
+from harness.core.errors import UsageError
 from harness.core.run_dir import canonical_json
 from harness.core.scenario import Scenario
+
+_NIGHT_FILE = "kafka-chaos.night-file"
+"""The key of a night file's path in the command context's `meta`."""
+_NIGHTLY_SETTINGS = ("kafka", "kafka_dist", "workload", "client", "duration")
+"""The settings that `nightly` takes from pyproject.toml."""
+
+
+class ValidateCommand(ConfiguredCommand):
+    """Also takes Compose files or a night file in place of the scenario."""
+
+    def parse_args(self, ctx: Any, args: list[str]) -> list[str]:  # noqa: ANN401 (click's own)
+        words: list[str] = []
+        for argument in self.arguments(args):
+            word = argument.words[0]
+            is_file = argument.flag is None and is_scenario_file(word)
+            kind = kind_of_file(Path(word)) if is_file else None
+            if kind == "night" and _NIGHT_FILE not in ctx.meta:
+                ctx.meta[_NIGHT_FILE] = Path(word)
+            else:
+                words += ["--compose", word] if kind == "compose" else argument.words
+        return super().parse_args(ctx, words)
+
+    def invoke(self, ctx: Any) -> Any:  # noqa: ANN401 (click's own)
+        if _NIGHT_FILE not in ctx.meta:
+            return super().invoke(ctx)
+        return _validate_night(ctx.meta[_NIGHT_FILE], ctx)
+
+
+def _validate_night(path: Path, context: typer.Context) -> None:
+    from harness.cli.night_file import describe_night, read_night
+
+    settings = {name: v for name, v in context.params.items() if name not in ("as_json", "seed")}
+    if explicit := explicit_flags(context, settings):
+        raise UsageError(f"{path} defines the runs: leave out {', '.join(explicit)}.")
+    below = {name: settings[name] for name in _NIGHTLY_SETTINGS if settings[name] is not None}
+    night = read_night(path, below=below, seed=0)
+    count, lines = describe_night(night)
+    if not count:
+        night.reject()
+    console.print_lines(lines)
+    console.say(f"{path} is a valid night file: {count:,} combinations for `kafka-chaos nightly`.")
+    if context.params["as_json"]:
+        document = {"night_file": str(path), "combinations": count, "notes": lines}
+        typer.echo(canonical_json(document), nl=False)
 
 
 @experiment
 def validate(scenario: Scenario, seed: int, as_json: Json = False) -> None:
-    """Check a scenario file, Compose files and client settings without starting anything."""
+    """Check a scenario, night or Compose file and client settings without starting anything."""
     from harness.cluster.compose_files.preview import planned_changes
     from harness.run.nemesis import plan
 
     spec = scenario.cluster
+    console.print_lines(reject_misspelt_versions(scenario))
     steps = len(plan(scenario, seed))
     document: dict[str, Any] = {
         "scenario": scenario.name, "steps": steps, "compose": None, "client_config": None,

@@ -8,7 +8,7 @@ UsageError.
 
 import json
 import re
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import MISSING, fields
 from pathlib import Path
 from typing import Any, TypeVar
@@ -29,6 +29,7 @@ from harness.core.pattern import PATTERNS, Pattern
 from harness.core.registry import Registry
 from harness.core.run_dir import SCHEMA
 from harness.core.scenario import After, Step
+from harness.core.spellings import matching_choice, registered_spelling
 
 _Entry = TypeVar("_Entry")
 
@@ -41,6 +42,14 @@ def split_calls(text: str) -> tuple[str, ...]:
         )
     parts = re.split(r",(?![^()]*\))", text)
     return tuple(part.strip() for part in parts if part.strip())
+
+
+def means_none(calls: Sequence[object] | None) -> bool:
+    """Return whether a list of faults is the word `none`. Raises UsageError if it has more."""
+    nones = [call for call in calls or () if isinstance(call, str) and call.lower() == "none"]
+    if nones and len(nones) < len(calls or ()):
+        raise UsageError("`none` cannot be combined with a fault: leave one of them out.")
+    return bool(nones)
 
 
 def parse_fault(given: str | Mapping[str, Any]) -> Fault:
@@ -81,14 +90,14 @@ def _parse(
             f"{given!r} is not a valid {registry.kind}: write name, name(value) or "
             "name(parameter=value)."
         )
-    kind: Any = registry[match[1]]
+    entry = registered_spelling(match[1], registry)
+    kind: Any = registry[entry]
     known = [field.name for field in fields(kind)]
     unnamed = iter(known)
     parameters: dict[str, str] = {}
     for part in (part.strip() for part in (match[2] or "").split(",") if part.strip()):
         name, sign, value = (piece.strip() for piece in part.partition("="))
-        if not sign:
-            name, value = next(unnamed, ""), part
+        name, value = (matching_choice(name, known), value) if sign else (next(unnamed, ""), part)
         if not name or name in parameters:
             raise UsageError(
                 f"{part!r} in {given!r} is one value too many: the {registry.kind} {match[1]} has "
@@ -97,7 +106,7 @@ def _parse(
         parameters[name] = value
     if topic is not None and "topic" in known:
         parameters.setdefault("topic", topic)
-    return _instantiate(registry, match[1], parameters)
+    return _instantiate(registry, entry, parameters)
 
 
 def _is_description(given: object) -> bool:

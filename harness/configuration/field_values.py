@@ -4,10 +4,12 @@ import math
 from collections.abc import Mapping
 from dataclasses import fields
 from functools import cache
-from typing import Any, TypeVar, get_type_hints
+from types import UnionType
+from typing import Any, Literal, TypeVar, Union, get_args, get_origin, get_type_hints
 
 from harness.core.errors import HistoryUnreadable, UsageError
 from harness.core.input_limits import MAX_BY_FIELD, MAX_DURATION_S, MAX_INTEGER
+from harness.core.spellings import matching_choice
 
 T = TypeVar("T")
 
@@ -33,8 +35,9 @@ def field_values(kind: type, values: Mapping[str, Any], *, owner: str) -> dict[s
         )
     typed = {}
     for name, value in given.items():
+        spelt = matching_choice(value, choices_of(hints[name])) if isinstance(value, str) else value
         try:
-            typed[name] = _adapter(hints[name]).validate_python(value)
+            typed[name] = _adapter(hints[name]).validate_python(spelt)
         except ValidationError as error:
             reasons = dict.fromkeys(
                 entry["msg"].replace("Input should", "it should") for entry in error.errors()
@@ -42,6 +45,16 @@ def field_values(kind: type, values: Mapping[str, Any], *, owner: str) -> dict[s
             raise UsageError(f"{owner}: {name}={value!r}: {'; '.join(reasons)}.") from error
         _check_limit(name, typed[name], owner=owner)
     return typed
+
+
+def choices_of(hint: Any) -> list[str]:  # noqa: ANN401 (a type)
+    """Return the texts that a `Literal` or `bool` field accepts, whether or not it is optional."""
+    if get_origin(hint) in (Union, UnionType):
+        kinds = [kind for kind in get_args(hint) if kind is not type(None)]
+        return choices_of(kinds[0]) if len(kinds) == 1 else []
+    if get_origin(hint) is Literal:
+        return [value for value in get_args(hint) if isinstance(value, str)]
+    return ["on", "off"] if hint is bool else []
 
 
 def _check_limit(name: str, value: object, *, owner: str) -> None:

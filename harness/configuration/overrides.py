@@ -7,7 +7,13 @@ from typing import Any
 
 from harness.cluster.compose_files.read import ComposeFile, read_compose_cluster
 from harness.configuration.client_settings import check_client_settings, with_producer_keys
-from harness.configuration.descriptions import parse_fault, parse_pattern, parse_step, parse_target
+from harness.configuration.descriptions import (
+    means_none,
+    parse_fault,
+    parse_pattern,
+    parse_step,
+    parse_target,
+)
 from harness.configuration.fault_requirements import (
     with_extra_targets,
     with_request_target,
@@ -31,7 +37,9 @@ from harness.core.fault import Fault, Target, describe, fault_traits, target_tra
 from harness.core.run_dir import RunDir
 from harness.core.scenario import SCENARIOS, Scenario, Schedule
 from harness.core.schedule import Mix, Script, scheduled_faults
+from harness.core.spellings import registered_spelling
 from harness.core.time_limits import detection_timeouts_s
+from harness.core.version import numbers
 from harness.core.workload import (
     WORKLOADS,
     Demanding,
@@ -94,8 +102,8 @@ class Overrides:
 
 def configure(name: str, overrides: Overrides) -> Scenario:
     """Return a registered scenario with overrides, or raise UsageError if it cannot run."""
-    scenario = SCENARIOS[name]()
-    overrides = _with_client_settings(overrides)
+    scenario = SCENARIOS[registered_spelling(name, SCENARIOS)]()
+    overrides = _with_client_settings(_without_none(overrides))
     if overrides.cluster.get("bootstrap"):
         # The cluster is shared, so use a topic name that is clearly this tool's.
         overrides = replace(
@@ -158,6 +166,22 @@ def configure(name: str, overrides: Overrides) -> Scenario:
     check_client_settings(scenario)
     cluster_to_start(scenario)  # Fails if faults need clusters that exclude each other.
     return scenario
+
+
+def _without_none(overrides: Overrides) -> Overrides:
+    """Replace `none` in place of faults by an empty list or an empty schedule."""
+    if means_none(overrides.dense_faults):
+        overrides = replace(overrides, dense_faults=())
+    if not means_none(overrides.faults):
+        return overrides
+    if overrides.steps:
+        raise UsageError("The plan has fixed steps, which --faults cannot change: leave it out.")
+    if overrides.dense_faults:
+        raise UsageError("--dense-faults run beside other faults, so --faults cannot be none.")
+    return replace(
+        overrides, steps=(), faults=None, dense_faults=None, targets=None, patterns=None,
+        hold_s=None, gap_s=None,
+    )  # fmt: skip
 
 
 def _with_client_settings(overrides: Overrides) -> Overrides:
@@ -381,6 +405,10 @@ _UNKNOWN = "unknown"
 
 def _cluster(spec: ClusterSpec, changes: dict[str, Any]) -> tuple[ClusterSpec, ComposeFile | None]:
     compose, bootstrap = changes.get("compose"), changes.get("bootstrap")
+    label = changes.get("kafka", _UNKNOWN)
+    # Nothing else checks the version of an image or of running brokers, and the verdict uses it.
+    if (bootstrap or changes.get("image")) and label != _UNKNOWN and not numbers(label):
+        raise UsageError(f"{label!r} is not a Kafka version: write that of the brokers.")
     if compose is None and bootstrap is None:
         if "kafka_dist" in changes:
             # The build replaces the scenario's version, and must match one that the user gave.
@@ -419,7 +447,7 @@ def _cluster(spec: ClusterSpec, changes: dict[str, Any]) -> tuple[ClusterSpec, C
 
 def _workload(scenario: Scenario, overrides: Overrides, contract: Contract) -> Workload:
     workload: Any = scenario.workload
-    name = overrides.workload_name
+    name = overrides.workload_name and registered_spelling(overrides.workload_name, WORKLOADS)
     if name is not None and name != WORKLOADS.name_of(workload):
         # Targets and scripts refer to this topic's partitions.
         kept = {key: getattr(workload, key) for key in ("topic", "partitions")}

@@ -144,6 +144,8 @@ def _decoded(content: bytes) -> str:
 
 def _security(file: _File) -> Config:
     protocol = file.get("security.protocol")
+    if protocol is None:
+        _reject_other_format(file)
     protocol = "PLAINTEXT" if protocol is None else protocol.upper()
     if protocol not in _PROTOCOLS:
         raise file.error("security.protocol", _not_one_of(protocol, _PROTOCOLS))
@@ -153,6 +155,28 @@ def _security(file: _File) -> Config:
     if protocol.endswith("SSL"):
         config |= _trust(file) | _identity(file) | _verification(file)
     return config
+
+
+def _reject_other_format(file: _File) -> None:
+    """Reject a file without security.protocol, unless it is plainly a list of Kafka properties.
+
+    Any text is a valid properties file, so another format would silently mean PLAINTEXT.
+    """
+    if any("LoginModule" in name for name in file.values):
+        raise UsageError(
+            f"{file.path} is a JAAS file, not client properties: write its login module on one "
+            "line as sasl.jaas.config, beside security.protocol and sasl.mechanism."
+        )
+    for name, value in file.values.items():
+        names_protocol = re.search(r"(?i)security.?protocol", name) or (
+            value.strip(" \"',").upper() in _PROTOCOLS[1:]
+        )
+        if names_protocol or not _KEY_NAME.fullmatch(name):
+            raise UsageError(
+                f"{file.path} has no security.protocol, and is not in the format of Kafka's "
+                "client.properties: write one KEY=VALUE per line with Kafka's own names, such as "
+                "security.protocol=SASL_SSL."
+            )
 
 
 def _not_one_of(value: str, choices: tuple[str, ...]) -> str:

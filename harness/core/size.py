@@ -4,19 +4,20 @@ import re
 
 from harness.core.errors import UsageError
 from harness.core.input_limits import MAX_SIZE_BYTES
+from harness.core.spellings import matching_choice
 
 _UNIT_BYTES: dict[str, int] = {
     "B": 1,
     **{f"{prefix}B": 1000**n for n, prefix in enumerate("kMGT", start=1)},
     **{f"{prefix}iB": 1024**n for n, prefix in enumerate("KMGT", start=1)},
 }
-_FORM = re.compile(r"(\d+(?:\.\d+)?)\s*([kKMGT]?i?B)")
+_FORM = re.compile(r"(\d+(?:\.\d+)?)\s*([a-zA-Z]+)")
 
 
 def parse_size_bytes(text: str) -> int:
     """Parse a number with a unit (B, kB to TB, KiB to TiB), or raise UsageError."""
     match = _FORM.fullmatch(text.strip())
-    unit = match[2].replace("KB", "kB") if match else ""
+    unit = matching_choice(match[2], _UNIT_BYTES) if match else ""
     if match is None or unit not in _UNIT_BYTES:
         raise UsageError(f"{text!r} is not a size: write a number and a unit, as in 500MB or 20GB.")
     size_bytes = float(match[1]) * _UNIT_BYTES[unit]

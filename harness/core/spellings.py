@@ -32,3 +32,9 @@ def matching_choice(text: str, choices: Iterable[str]) -> str:
 
 def _letters(text: str) -> str:
     return re.sub(r"(?<=\w)[-_](?=\w)", "", text.strip().lower())
+
+
+def registered_spelling(name: str, registered: Iterable[str]) -> str:
+    """Return the registered name that `name` means, such as broker_kill for Broker-Kill."""
+    # Listing a registry imports all of its modules, which the usual spelling does not need.
+    return name if re.fullmatch(r"[a-z0-9_]+", name) else matching_choice(name, registered)

@@ -44,7 +44,7 @@ def invoke(invoke_raw: Invoke) -> Invoke:
         (("run", "--compression", "zip"), "is not one of 'none', 'gzip'"),
         (("run", "--seek-every", "soon"), "soon"),
         (("run", "--brokers", "12"), "choose 1 to 9"),
-        (("run", "--duration", "5 minutes"), "is not a duration"),
+        (("run", "--duration", "5 moments"), "is not a duration"),
         (("run", "--duration", "2s"), "too short"),
         (("run", "--faults", "broker_kil"), "Did you mean 'broker_kill'"),
         (("search", "--stop-at", "lost-writes"), "Did you mean 'lost-write'"),

@@ -130,7 +130,8 @@ def test_unusable_settings_are_named_without_secrets(tmp_path, text, sentence):
 
 
 def test_the_lines_of_a_broken_continuation_are_not_listed(tmp_path):
-    read(tmp_path, "ssl.keystore.key=-----BEGIN PRIVATE KEY-----", "MIGHAgEAMBMGByqGSM49")
+    broken = ("ssl.keystore.key=-----BEGIN PRIVATE KEY-----", "MIGHAgEAMBMGByqGSM49")
+    read(tmp_path, "security.protocol=PLAINTEXT", *broken)
 
     summary = summarize_client_properties(tmp_path / "client.properties")
 

@@ -25,7 +25,7 @@ def test_durations_are_read_as_people_write_them(text: str, seconds: float) -> N
     assert parse_duration_s(text) == seconds
 
 
-@pytest.mark.parametrize("text", ["", "30", "s", "-5s", "0s", "5 minutes", "1w", "1e3s", "5s5s"])
+@pytest.mark.parametrize("text", ["", "30", "s", "-5s", "0s", "5 moments", "1w", "1e3s", "5s5s"])
 def test_anything_else_is_no_duration(text: str) -> None:
     with pytest.raises(UsageError, match="is not a duration"):
         parse_duration_s(text)
@@ -38,7 +38,7 @@ def test_a_range_of_durations_is_read(text: str, range_s: tuple[float, float]) -
     assert parse_range_s(text) == range_s
 
 
-@pytest.mark.parametrize("text", ["20s-2s", "2-20s", "2s-", "-2s", "2s-3s-4s"])
+@pytest.mark.parametrize("text", ["20s-2s", "2-20", "2s-", "-2s", "2s-3s-4s"])
 def test_a_range_that_is_none_is_refused(text: str) -> None:
     with pytest.raises(UsageError, match="is not a"):
         parse_range_s(text)

@@ -129,7 +129,7 @@ def test_a_run_that_fails_ends_as_its_error(
     ended, out, err = invoke("run", "--json")
 
     assert ended == code, err
-    assert out == ""
+    assert json.loads(out)["exit_code"] == code
 
 
 def test_a_run_that_is_interrupted_is_verified_and_ends_with_130(
@@ -244,7 +244,7 @@ def test_what_ends_a_campaign_is_its_exit_code(
 
     ended, out, err = invoke(*words, "--json")
 
-    assert (ended, out) == (code, ""), err
+    assert (ended, json.loads(out)["exit_code"]) == (code, code), err
 
 
 @pytest.mark.usefixtures("any_version")

@@ -279,7 +279,7 @@ def test_sizes_are_written_with_their_unit(text: str, size_bytes: int) -> None:
     assert parse_size_bytes(text) == size_bytes
 
 
-@pytest.mark.parametrize("text", ["20", "GB", "-1GB", "1 giB", "20G"])
+@pytest.mark.parametrize("text", ["20", "GB", "-1GB", "1 GiX", "20G"])
 def test_what_is_no_size_is_refused(text: str) -> None:
     with pytest.raises(UsageError, match="is not a size"):
         parse_size_bytes(text)

@@ -257,11 +257,17 @@ def _usable(
         if labelled_port in (None, each.bind_port)
     ]
 
+    def mechanisms(listener: _Listener) -> list[str]:
+        settings = {**properties, **_own_settings(listener, properties)}
+        enabled = settings.get("sasl.enabled.mechanisms", "") if "SASL" in listener.protocol else ""
+        return split_list(enabled.upper())
+
     def has_mechanism(listener: _Listener) -> bool:
-        enabled = {**properties, **_own_settings(listener, properties)}.get(
-            "sasl.enabled.mechanisms"
-        )
-        return not (client.mechanism and enabled) or client.mechanism in split_list(enabled.upper())
+        enabled = mechanisms(listener)
+        return not (client.mechanism and enabled) or client.mechanism in enabled
+
+    def security(listener: _Listener) -> str:
+        return " with ".join(filter(None, (listener.protocol, " or ".join(mechanisms(listener)))))
 
     usable = [each for each in offered if each.protocol == client.protocol and has_mechanism(each)]
     denies_anonymous = (
@@ -272,7 +278,7 @@ def _usable(
     if usable or (client.protocol == "PLAINTEXT" and not denies_anonymous and not labelled_port):
         return usable
     wanted = f"{client.protocol} with {client.mechanism}" if client.mechanism else client.protocol
-    choices = ", ".join(f"{each.name} ({each.protocol})" for each in offered) or "none"
+    choices = ", ".join(f"{each.name} ({security(each)})" for each in offered) or "none"
     raise UsageError(
         f"the clients use {wanted}, and no listener of {name} does; pass --client-config with the "
         f"settings for one of its listeners: {choices}."

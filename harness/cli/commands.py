@@ -1,0 +1,93 @@
+"""The base class of all commands, which accepts other spellings and repeated list flags."""
+
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass
+from functools import partial
+from typing import Any
+
+import typer
+from typer.core import TyperCommand
+
+from harness.cli.settings import BY_NAME
+from harness.core.spellings import matching_choice
+
+LIST_MARK = ",…"
+"""A flag whose metavar ends in this takes a comma-separated list."""
+
+
+@dataclass(frozen=True, slots=True)
+class Argument:
+    """A flag with its value, or another word of the command line. `flag` is then None."""
+
+    words: tuple[str, ...]
+    flag: str | None = None
+    value: str | None = None
+
+
+class Command(TyperCommand):
+    """A command that converts values from any source to the spelling that its code expects."""
+
+    def __init__(self, *args: Any, **more: Any) -> None:  # noqa: ANN401 (typer's own)
+        super().__init__(*args, **more)
+        for parameter in self.params:
+            kind: Any = parameter.type
+            if choices := getattr(kind, "choices", None):
+                spell = partial(matching_choice, choices=list(map(str, choices)))
+                kind.convert = _after(spell, kind.convert)
+            elif parameter.name in ("kafka", "workload") and parameter.callback is None:
+                parameter.callback = partial(_spell_setting, parameter.name)
+
+    def parse_args(self, ctx: Any, args: list[str]) -> list[str]:  # noqa: ANN401 (click's own)
+        """Join the values of a list flag that is given several times, then parse the flags."""
+        lists = {f for p in self.params if (p.metavar or "").endswith(LIST_MARK) for f in p.opts}
+        arguments = list(self.arguments(args))
+        words: list[str] = []
+        for argument in arguments:
+            if argument.flag in lists and argument.value is not None:
+                values = (a.value for a in arguments if a.flag == argument.flag and a.value)
+                words.append(f"{argument.flag}={','.join(values)}")
+            else:
+                words += argument.words
+        return list(super().parse_args(ctx, words))
+
+    def invoke(self, ctx: Any) -> Any:  # noqa: ANN401 (click's own)
+        try:
+            return super().invoke(ctx)
+        except KeyboardInterrupt:
+            # Typer would turn it into an exit code, and `main` could not report it.
+            raise typer.Abort from None
+
+    def arguments(self, args: Sequence[str]) -> Iterator[Argument]:
+        """Group the words of a command line as the parser will."""
+        with_value = {
+            flag for p in self.params if not getattr(p, "is_flag", True) for flag in p.opts
+        }
+        words = iter(args)
+        for word in words:
+            flag, sign, value = word.partition("=")
+            if word == "--":
+                yield Argument((word, *words), word)
+            elif flag in with_value and not sign:
+                following = next(words, None)
+                yield Argument((word,) if following is None else (word, following), flag, following)
+            else:
+                yield Argument((word,), flag if word.startswith("-") else None, value)
+
+
+def _after(spell: Callable[[str], str], convert: Callable[..., Any]) -> Callable[..., Any]:
+    return lambda value, *rest: convert(spell(value) if isinstance(value, str) else value, *rest)
+
+
+def _spell_setting(name: str, _context: object, _parameter: object, value: str | None) -> object:
+    return value and ",".join(map(BY_NAME[name].spell, value.split(",")))
+
+
+def with_flag_spellings(args: Sequence[str]) -> list[str]:
+    """Rewrite `help [COMMAND]` and `version` as the flags that they mean."""
+    match args:
+        case ["help", *command]:
+            return [*command, "--help"]
+        case ["version" | "-V", *rest]:
+            return ["--version", *rest]
+        case _:
+            return list(args)

@@ -1,0 +1,51 @@
+"""Tell scenario files, night files and Compose files apart by their content."""
+
+from pathlib import Path
+from typing import Any, Literal
+
+from harness.cli.settings import BY_NAME
+from harness.core.errors import UsageError
+from harness.core.input_limits import MAX_SETTINGS_FILE_BYTES
+
+FileKind = Literal["scenario", "night", "compose"]
+
+
+def kind_of_file(path: Path) -> FileKind:
+    """Return a YAML file's kind. One that fits several kinds, or none, is a scenario file."""
+    import yaml
+
+    from harness.machine.user_yaml import read_yaml_text
+
+    try:
+        # Nodes are enough, and Compose has tags that PyYAML cannot construct.
+        text = read_yaml_text(path, what="file", max_value_chars=MAX_SETTINGS_FILE_BYTES)
+        root = yaml.compose(text, yaml.SafeLoader)
+    except (UsageError, yaml.YAMLError):
+        return "scenario"
+    if root is None or root.id != "mapping":
+        return "scenario"
+    values = {key.value: value for key, value in root.value if key.id == "scalar"}
+    if values.keys() & {"services", "include"}:
+        return "compose"
+    varies = "exclude" in values or any(_varies(name, value) for name, value in values.items())
+    return "night" if varies and "steps" not in values else "scenario"
+
+
+def _varies(name: str, node: Any) -> bool:  # noqa: ANN401 (PyYAML's node)
+    """Return whether a setting has several values in a form that only a night file has."""
+    setting = BY_NAME.get(name.replace("-", "_"))
+    if node.id == "scalar" or (setting is None and name != "scenario"):
+        return False
+    if node.id == "mapping":
+        is_pairs = setting is not None and setting.syntax == "pairs"
+        return not is_pairs or any("=" in str(key.value) for key, _ in node.value)
+    takes_list = setting is not None and (setting.is_repeatable or setting.is_list)
+    return any(item.id != "scalar" for item in node.value) or (
+        len(node.value) > 1 and not takes_list
+    )
+
+
+def reject_compose_file(path: Path, *, expected: str, advice: str) -> None:
+    """Raise UsageError if a Compose file was passed in place of another kind."""
+    if kind_of_file(path) == "compose":
+        raise UsageError(f"{path} is a Compose file, not a {expected}: {advice}.")
