@@ -13,10 +13,10 @@ import pytest
 
 from harness.core.version import DEFAULT_KAFKA
 from tests.suites.conftest import build_foreign_image
-from tests.suites.known_defects import assert_nothing_new
 from tests.suites.leftovers import left_behind
 from tests.suites.recorded import lost_records
 from tests.suites.user_data import compose_file_with_data, snapshot
+from tests.suites.verdicts import assert_nothing_new
 
 pytestmark = pytest.mark.docker
 

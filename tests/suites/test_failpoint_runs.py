@@ -19,6 +19,7 @@ def test_every_point_that_the_seed_chooses_is_confirmed(tmp_path):
     )
 
     assert result.verdict is Verdict.VALID, result.report.reasons
+    assert {fault.name for fault in result.report.faults} == {"crash_at", "pause_at"}
 
 
 def test_io_errors_a_power_loss_and_a_custom_point_leave_a_run_valid(tmp_path):
@@ -32,6 +33,7 @@ def test_io_errors_a_power_loss_and_a_custom_point_leave_a_run_valid(tmp_path):
     result = kafka_chaos.run(seed=1, store=tmp_path, faults=faults, duration_s=40, hold_s=(4, 5))
 
     assert result.verdict is Verdict.VALID, result.report.reasons
+    assert {fault.name for fault in result.report.faults} == {"io_error_at", "crash_at", "pause_at"}
 
 
 @pytest.mark.parametrize(("kafka", "loses"), [("0.10.2.2", True), ("0.11.0.3", False)])

@@ -37,3 +37,4 @@ def test_javas_kip_848_consumer_survives_the_loss_of_its_coordinator(run_scenari
     )
 
     assert result.verdict is Verdict.VALID, result.report.reasons
+    assert result.report.situations["group-coordinator-lost"]["count"]

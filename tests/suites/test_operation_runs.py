@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from tests.suites.known_defects import assert_nothing_new
+from tests.suites.verdicts import assert_nothing_new
 
 pytestmark = [pytest.mark.docker, pytest.mark.nightly]
 

@@ -77,6 +77,8 @@ def test_faults_by_commands_are_proven_and_felt(
 
     assert verdict["verdict"] == "UNKNOWN"
     assert any("replicas are not compared" in reason for reason in verdict["reasons"])
+    codes = {reason["code"] for reason in verdict["reason_details"]}
+    assert codes <= {"replicas-not-compared", "rule-broken"}, verdict["reasons"]
     assert verdict["counts"]["acked"] > 1000
     faults = verdict["faults"]
     assert faults

@@ -6,6 +6,7 @@ import shutil
 import pytest
 
 from harness.core.verdict import Verdict
+from tests.suites.verdicts import assert_nothing_new
 from verifiers.catalogue.tiered_defects import TIERED_DEFECTS
 from verifiers.verdict.job import verify
 
@@ -51,20 +52,16 @@ def test_kills_and_partitions_break_nothing(run_scenario, name, fields):
         hold_s=(8, 10), **SMALL,
     )  # fmt: skip
 
+    assert {fault.name for fault in result.report.faults} == {"broker_kill", "partition"}
     if fields.get("tiered"):
-        assert_only_known_tiered_findings(verdict_of(result))
+        # A deposed leader fails the fetches of remote segments that its successor has deleted.
+        assert_nothing_new(
+            result.run_dir.path,
+            defects={defect.id for defect in TIERED_DEFECTS},
+            undecided={("unexplained-answer", "server")},
+        )
     else:
         assert result.verdict is Verdict.VALID, verdict_of(result)["reasons"]
-
-
-def assert_only_known_tiered_findings(verdict):
-    """Accept the tiered findings, and errors of a deposed leader whose remote segments are gone."""
-    ids = {defect.id for defect in TIERED_DEFECTS}
-    known = {each["anomaly"] for each in verdict["known_defects"] if each["id"] in ids}
-    accepted = {("undecided-anomaly", "unexplained-answer")}
-    accepted |= {("forbidden-anomaly", anomaly) for anomaly in known}
-    reasons = {(each["code"], each["anomaly"]) for each in verdict["reason_details"]}
-    assert reasons <= accepted, verdict["reasons"]
 
 
 def test_a_follower_that_is_down_for_longer_than_tombstones_live_keeps_deleted_keys(run_scenario):
@@ -80,6 +77,7 @@ def test_a_follower_that_is_down_for_longer_than_tombstones_live_keeps_deleted_k
     assert forbidden_kinds(verdict) == {"after-outage"}
     examples = verdict["anomalies"]["deleted-key-returned"]["examples"]
     assert {example["detail"]["brokers"] for example in examples} == {"1"}
+    assert_nothing_new(result.run_dir.path, defects={"finding-16"})
 
 
 @pytest.mark.parametrize(

@@ -127,7 +127,7 @@ def test_each_fault_is_confirmed_on_each_listener(cluster, listener, api, kind, 
     assert healed.observed, healed.details
     assert healed.details[reaction] > 0
     assert "kafka-chaos" not in {hit["client_id"] for hit in healed.details["hits"]}
-    assert set(reports) <= {None}
+    assert set(reports) == {None}
     assert is_direct(cluster)
 
 
@@ -256,7 +256,7 @@ def assert_confirmed(cluster, fault):
         await_hits(fault, there, cluster.brokers, 2)
         healed = fault.heal(there, cluster.brokers)
     assert healed.observed, healed.details
-    assert set(reports) <= {None}
+    assert set(reports) == {None}
     return healed.details["hits"]
 
 

@@ -13,9 +13,8 @@ import pyarrow.dataset as ds
 import pytest
 
 from harness.campaigns.shared.single_run import RunResult
-from harness.core.verdict import Verdict
-from tests.suites.known_defects import assert_nothing_new, known_defects, unexplained_offences
 from tests.suites.recorded import lost_records
+from tests.suites.verdicts import assert_nothing_new
 
 pytestmark = [pytest.mark.docker, pytest.mark.nightly]
 
@@ -83,18 +82,17 @@ def test_transactions_are_whole_and_zombies_fenced(run_scenario: RunScenario) ->
     )
 
     path = outcome.run_dir.path
-    # What docs/findings.md knows of Kafka and its client is neither new nor a fault of the harness.
-    known = known_defects(path)
-    assert unexplained_offences(path, known) == [], summary(outcome)
-    if outcome.verdict is Verdict.INVALID:
-        assert known.verdict is Verdict.INVALID, summary(outcome)
-    assert set(lost_records(path)) <= known.values
-    assert torn_transactions(path) <= known.transactions
     # A coordinator that was replaced may know another state of a transaction than its client.
-    report = json.loads((path / "verdict.json").read_text())
-    if outcome.verdict is not Verdict.INVALID:
-        others = [why for why in report["reasons"] if not why.startswith("client-gave-up: ")]
-        assert others == [], summary(outcome)
+    assert_nothing_new(path, undecided={("client-gave-up", "own"), ("client-gave-up", "state")})
+    # Whatever a known defect has broken, the verifier has found all of it.
+    found = ds.dataset(path / "anomalies").to_table().to_pylist()
+    broken = [row for row in found if row["kind"] != "read_uncommitted"]
+    lost = {row["value"] for row in broken if row["anomaly"] == "lost-write"}
+    assert set(lost_records(path)) == lost, summary(outcome)
+    values = {row["value"] for row in broken}
+    sends = ds.dataset(path / "history" / "send").to_table().to_pylist()
+    reported = {(send["process"], send["txn"]) for send in sends if send["value"] in values}
+    assert torn_transactions(path) <= reported, summary(outcome)
     events = ds.dataset(path / "history" / "event").to_table().to_pylist()
     taken = {(row["process"], row["op"]) for row in events if row["f"] == "takeover"}
     fenced = {(row["process"], row["op"]) for row in events if row["f"] == "fenced"}

@@ -14,7 +14,7 @@ from harness.core.verdict import Verdict
 from harness.core.version import DEFAULT_KAFKA
 from harness.core.wait import wait_until
 from tests.key_stores import KEY_PASSWORD, STORE_PASSWORD, write_stores
-from tests.suites.known_defects import assert_nothing_new
+from tests.suites.verdicts import assert_nothing_new
 
 EXAMPLE = Path(__file__).resolve().parents[2] / "examples" / "compose.yaml"
 

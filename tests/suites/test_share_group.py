@@ -38,6 +38,7 @@ def test_kills_and_partitions_of_leader_and_share_coordinator_break_no_promise(r
     )
 
     assert result.verdict is Verdict.VALID, result.report.reasons
+    assert {fault.name for fault in result.report.faults} == {"broker_kill", "partition"}
 
 
 def test_a_group_whose_settings_change_unnoticed_is_invalid(run_scenario, monkeypatch):

@@ -1,0 +1,41 @@
+"""Assertions on the verdict of a real run, which may meet a defect of docs/findings.md."""
+
+from harness.core.run_dir import RunDir
+from harness.core.verdict import Verdict
+from verifiers.run_folder.causes import ReasonCode
+from verifiers.run_folder.result import read_verdict
+
+
+def kinds_ruled(report, ruling):
+    """Return the (anomaly, kind) pairs that are "forbidden", "unknown" or "permitted"."""
+    return {
+        (name, kind)
+        for name, finding in report.anomalies.items()
+        for part in finding.by_ruling()
+        if part.ruling == ruling
+        for kind in part.kinds
+    }
+
+
+def assert_nothing_new(run_dir, *, defects=None, undecided=()):
+    """Fail unless a run is VALID but for matches of the catalogue, and return its verdict.
+
+    `defects` limits the accepted ids. `undecided` lists the accepted (anomaly, kind) pairs that
+    make a run UNKNOWN.
+    """
+    report = read_verdict(RunDir(run_dir))
+    matched = {(each.anomaly, each.kind) for each in report.known_defects}
+    others = {each.id for each in report.known_defects if defects and each.id not in defects}
+    doubts = [
+        reason.text
+        for reason in report.reason_details
+        if reason.code not in (ReasonCode.FORBIDDEN_ANOMALY, ReasonCode.UNDECIDED_ANOMALY)
+        # The timeline has no cause for this loss, but the catalogue has.
+        and not (reason.rule == "losses-explained" and ("lost-write", "unexplained") in matched)
+    ]
+    assert kinds_ruled(report, "forbidden") == matched, report.reasons
+    assert not others, report.reasons
+    assert kinds_ruled(report, "unknown") <= set(undecided), report.reasons
+    assert not doubts, doubts
+    assert (report.verdict is Verdict.VALID) == (not report.reasons)
+    return report.verdict
