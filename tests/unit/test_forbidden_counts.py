@@ -21,7 +21,13 @@ from verifiers.report.bug_report import bug_report
 from verifiers.report.record_reading import read_record
 from verifiers.run_folder.causes import LossCause, LossCode
 from verifiers.run_folder.folder import RunInput
-from verifiers.run_folder.result import Report, VerifiedFault, ViolationExample
+from verifiers.run_folder.result import (
+    AnomalyFinding,
+    DefectMatch,
+    Report,
+    VerifiedFault,
+    ViolationExample,
+)
 from verifiers.run_folder.run_info import RunInfo
 from verifiers.verdict.decision import _anomaly_reasons, evaluate_findings
 from verifiers.verdict.findings import finding_of
@@ -106,15 +112,38 @@ def test_the_summaries_keep_the_rulings_apart(folder):
         "69 records of aborted transactions were read, which the contract forbids. "
         "Another 422 are permitted by read_uncommitted."
     ) in lines[0]
-    counted = [line.strip() for line in lines if line.startswith("  G1a ×")]
-    heads = [line.partition(":")[0] for line in counted]
-    assert heads == ["G1a ×69  FORBIDDEN", "G1a ×422  permitted"]
-    assert "offset 900" in counted[0]
+    assert (
+        "  G1a ×69  FORBIDDEN: 69 records of aborted transactions were read (not counting 422 "
+        "permitted), first at orders/0 offset 900"
+    ) in lines
     markdown = (folder / "summary.md").read_text().replace("\\", "")
     assert "G1a ×69 (forbidden), G1a ×422 (permitted)" in markdown
     draft = bug_report(read_record(folder), scenario="", is_shrunk=True)
     assert draft.startswith("# 69 records of aborted transactions were read")
     assert "491" not in "".join([*lines, markdown, draft]).replace(str(folder), "")
+
+
+def test_the_console_names_every_matched_defect_and_gives_advice(report, tmp_path):
+    matches = tuple(
+        DefectMatch(id=name, title="It breaks", link="", advice="Upgrade.", anomaly="G1a", kind="")
+        for name in ("KAFKA-1", "KAFKA-2", "KAFKA-3")
+    )
+    verdict = json.loads(canonical_json(replace(report, known_defects=matches).to_json()))
+
+    lines = write_report(fixture.build(tmp_path / "run", verdict=verdict))
+
+    assert "  matches KAFKA-1 (G1a): It breaks. Upgrade." in lines
+    assert "  also matches KAFKA-2, KAFKA-3; the report has the advice" in lines
+
+
+def test_a_match_of_one_kind_does_not_pass_for_the_whole_anomaly(report, tmp_path):
+    finding = AnomalyFinding(count=2, kinds={"old": 1, "new": 1}, forbidden_kinds=("old", "new"))
+    match = DefectMatch(id="KAFKA-1", title="T", link="", advice="", anomaly="G1a", kind="old")
+    verdict = replace(report, anomalies={"G1a": finding}, known_defects=(match,)).to_json()
+    folder = fixture.build(tmp_path / "run", verdict=json.loads(canonical_json(verdict)))
+
+    assert "  matches KAFKA-1 (G1a, only kind old): T." in write_report(folder)
+    assert "explains the violations of kind new." in (folder / "report.html").read_text()
 
 
 def test_junit_fails_with_the_forbidden_count_and_logs_the_permitted_one(folder):

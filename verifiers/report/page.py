@@ -245,6 +245,7 @@ def _card(record: RunRecord, name: str, anomaly: AnomalyFinding) -> dict[str, An
         "name": name, "anomaly": anomaly, "summary": summary, "first": first, "rest": rest,
         "anchor": interval_lanes.card_anchor(record, name, anomaly),
         "defects": list(defects.values()) if anomaly.forbidden else [],
+        "unmatched": sentences.unmatched_kinds(record, name),
         "history": history[:MAX_ROWS], "omitted": len(history[MAX_ROWS:]),
     }  # fmt: skip
 

@@ -12,7 +12,7 @@ from verifiers.facts.situations.situation import situations_summary
 from verifiers.report import fields, units
 from verifiers.report.hits import preceding_hit
 from verifiers.report.model import FaultRecord, Gap, RunRecord
-from verifiers.run_folder.result import AnomalyFinding, ViolationExample
+from verifiers.run_folder.result import AnomalyFinding, DefectMatch, ViolationExample
 from verifiers.verdict.fault_evidence import evidence_sources, evidence_summary
 
 _SHORTEST_GAP_S = 0.5
@@ -158,11 +158,23 @@ def known_defects(record: RunRecord) -> list[str]:
     """Return a line such as "matches KAFKA-17754 (G1a): …" for each defect of the catalogue."""
     lines = []
     for matches in by_key(record.report.known_defects, lambda match: match.id).values():
-        anomalies = ", ".join(dict.fromkeys(match.anomaly for match in matches))
+        anomalies = ", ".join(dict.fromkeys(_matched_part(record, match) for match in matches))
         defect = matches[0]
         text = f"matches {defect.id} ({anomalies}): {defect.title}. {defect.advice} {defect.link}"
         lines.append(text.rstrip())
     return lines
+
+
+def unmatched_kinds(record: RunRecord, name: str) -> list[str]:
+    """Return the forbidden kinds of an anomaly that no defect of the catalogue explains."""
+    matched = {match.kind for match in record.report.known_defects if match.anomaly == name}
+    anomaly = record.report.anomalies.get(name)
+    return [kind for kind in anomaly.kinds_forbidden if kind not in matched] if anomaly else []
+
+
+def _matched_part(record: RunRecord, match: DefectMatch) -> str:
+    is_partial = match.kind and unmatched_kinds(record, match.anomaly)
+    return f"{match.anomaly}, only kind {match.kind}" if is_partial else match.anomaly
 
 
 def loss_causes(record: RunRecord) -> tuple[str, ...]:

@@ -11,6 +11,7 @@ from verifiers.report.model import FaultRecord, RunRecord
 from verifiers.run_folder.large_files import LargeFiles
 from verifiers.run_folder.result import AnomalyFinding, ViolationExample
 from verifiers.spark import storage
+from verifiers.verdict.findings import other_counts
 
 _MIN_PHASE_S = 1.0
 _LONGEST_LINE = 400
@@ -29,13 +30,9 @@ def console_lines(record: RunRecord) -> list[str]:
     lines += _truncated(
         [f"  {line}" for line in _fault_lines(record)], 4 if report.known_defects else 6, "faults"
     )
-    anomalies = [
-        f"  {name} ×{units.count(a.count)}  {a.ruling if a.permitted else a.ruling.upper()}: "
-        f"{sentences.finding(name, a)}{_first_place(a)}{_first_hit(record, a)}"
-        for name, a in record.findings
-    ]
+    anomalies = [_anomaly_line(record, *named) for named in report.anomalies.items()]
     lines += _truncated(anomalies or [_nothing_found(record)], 4, "anomalies")
-    lines += _truncated([f"  {line}" for line in sentences.known_defects(record)], 2, "defects")
+    lines += _defect_lines(record)
     lines += _truncated([f"    {cause}" for cause in sentences.loss_causes(record)], 2, "causes")
     lines += [f"  {line}" for line in (_unavailable(record), _timing(record)) if line]
     home = LargeFiles.of(record.folder).home
@@ -43,6 +40,24 @@ def console_lines(record: RunRecord) -> list[str]:
     if report.verdict is not Verdict.VALID and record.command:
         lines.append(f"  again: {record.command}")
     return [units.visible(line, _limit(line, first=not n)) for n, line in enumerate(lines)]
+
+
+def _anomaly_line(record: RunRecord, name: str, anomaly: AnomalyFinding) -> str:
+    """Describe the violations of an anomaly's worst ruling, and count the others."""
+    worst = anomaly.by_ruling()[0]
+    ruling = worst.ruling if worst.permitted else worst.ruling.upper()
+    return (
+        f"  {name} ×{units.count(worst.count)}  {ruling}: {sentences.finding(name, worst)}"
+        f"{other_counts(anomaly)}{_first_place(worst)}{_first_hit(record, worst)}"
+    )
+
+
+def _defect_lines(record: RunRecord) -> list[str]:
+    lines = [f"  {line}" for line in sentences.known_defects(record)]
+    if len(lines) <= 2:
+        return lines
+    _, *others = dict.fromkeys(match.id for match in record.report.known_defects)
+    return [lines[0], f"  also matches {', '.join(others)}; the report has the advice"]
 
 
 def _limit(line: str, *, first: bool) -> int:
