@@ -12,7 +12,7 @@ pytestmark = [pytest.mark.spark, pytest.mark.usefixtures("spark")]
 
 @pytest.mark.nightly
 def test_a_run_that_fails_a_shared_job_does_not_take_the_other_verdicts_with_it(tmp_path):
-    damaged, intact, unwritable = (unpack(name, tmp_path) for name in NAMES)
+    damaged, intact, unwritable = (unpack(name, tmp_path) for name in NAMES[:3])
     segment = damaged / "cluster/broker-1/data/orders-0/00000000000000000000.log"
     for file in (segment, unwritable / "lanes.json"):
         file.unlink()

@@ -37,7 +37,7 @@ def test_stored_runs_keep_their_verdicts_next_to_an_unreadable_one(tmp_path):
         [*folders, broken], subscribe=False, ww_deps=False, master=None
     )
 
-    assert [verdict["verdict"] for verdict in stored] == ["VALID", "VALID", "INVALID"]
+    assert [verdict["verdict"] for verdict in stored] == ["VALID", "VALID", "INVALID", "VALID"]
     assert [_outcome(result.document) for result in results] == [*map(_outcome, stored)]
     assert [set(result.document["fingerprints"]) for result in results] == [
         FINGERPRINTS[name] for name in NAMES
@@ -47,8 +47,9 @@ def test_stored_runs_keep_their_verdicts_next_to_an_unreadable_one(tmp_path):
     assert {reason["code"] for reason in results[2].document["reason_details"]} == {
         "forbidden-anomaly"
     }
-    for verdict, result in zip(stored[:2], results, strict=False):
-        assert _keys(verdict) <= _keys(json.loads(json.dumps(result.document)))
+    for verdict, result in zip(stored, results, strict=True):
+        if verdict["verdict"] == "VALID":
+            assert _keys(verdict) <= _keys(json.loads(json.dumps(result.document)))
     skipped = results[0].document["adequacy"]["checkers-ran"]["figures"]["skipped"]
     assert skipped["broker-ended"].startswith("not checked")
     assert unreadable.document["verdict"] == "UNKNOWN"
@@ -61,7 +62,7 @@ def test_report_and_compare_open_the_stored_runs(tmp_path):
     reports = [CliRunner().invoke(app, ["report", folder]) for folder in folders]
     comparisons = [CliRunner().invoke(app, ["compare", folders[0], new]) for new in folders[1:]]
 
-    for report, verdict in zip(reports, ["✓ VALID", "✓ VALID", "INVALID"], strict=True):
+    for report, verdict in zip(reports, ["✓ VALID", "✓ VALID", "INVALID", "✓ VALID"], strict=True):
         assert verdict in report.output
     for comparison in comparisons:
         assert "1 VALID" in comparison.output

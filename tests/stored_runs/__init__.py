@@ -6,7 +6,7 @@ Each archive is named after the commit that made the run and the verdict that it
 import tarfile
 from pathlib import Path
 
-NAMES = ("e9631b5-valid", "85ad0a0-valid", "85ad0a0-invalid")
+NAMES = ("e9631b5-valid", "85ad0a0-valid", "85ad0a0-invalid", "fc66309e-valid")
 FINGERPRINTS = {
     "e9631b5-valid": set(),
     "85ad0a0-valid": set(),
@@ -16,6 +16,7 @@ FINGERPRINTS = {
         "lost-write-3d82120f",
         "nonmonotonic-send-51bfc191",
     },
+    "fc66309e-valid": set(),
 }
 
 

@@ -130,7 +130,7 @@ def test_evidence_lost_from_a_folder_without_a_manifest_is_named(
     assert _contents(folder) == before
 
 
-@pytest.mark.parametrize("stored", NAMES)
+@pytest.mark.parametrize("stored", NAMES[:3])
 def test_a_folder_without_a_manifest_may_lack_what_can_be_rebuilt_or_is_not_needed(
     tmp_path, stored
 ):

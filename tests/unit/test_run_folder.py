@@ -73,13 +73,13 @@ def test_index_opens_the_stored_runs(tmp_path):
 
     assert result.exit_code == 0, result.output
     page = (tmp_path / "index.html").read_text()
-    assert all(f"2026120{night}T000000" in page for night in (1, 2, 3))
+    assert all(f"2026120{night}T000000" in page for night in range(1, len(NAMES) + 1))
     assert "lost-write" in page
     assert f"{folders[2].name}/report.html" in page
 
 
 def test_an_unwritable_result_does_not_abort_the_batch(tmp_path, monkeypatch):
-    runs = [RunDir.open(unpack(name, tmp_path)) for name in NAMES]
+    runs = [RunDir.open(unpack(name, tmp_path)) for name in NAMES[:3]]
     verdicts = [read_verdict(run) for run in runs]
     monkeypatch.setattr(single_run, "verify_all", lambda *_, **__: verdicts)
     for run, name in ((runs[0], "verdict.json"), (runs[2], "report.html")):
