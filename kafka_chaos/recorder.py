@@ -2,6 +2,7 @@
 
 import logging
 import secrets
+import time
 from collections.abc import Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar, cast
@@ -16,6 +17,7 @@ from harness.core.progress import Say
 from harness.core.wait import wait_until
 from harness.history.op_history import OpHistoryFile, names_in, producers_in
 from harness.history.op_history import merge as merge
+from workloads.absent_offsets import PartitionRead, absent_ranges
 from workloads.librdkafka import settings_of
 from workloads.recorded_clients import (
     Delivery,
@@ -31,6 +33,7 @@ if TYPE_CHECKING:
 _LOG = logging.getLogger(__name__)
 _PROCESSES = 1 << 22
 _POLL_S = 0.2
+_REQUEST_S = 10.0
 
 P = TypeVar("P", bound=Producer)
 C = TypeVar("C", bound=Consumer)
@@ -118,6 +121,9 @@ class Recorder:
     def read_all(self, config: Mapping[str, Any], *topics: str, timeout_s: float = 120.0) -> None:
         """Record a full read of the topics by a new consumer that connects with `config`.
 
+        It also records where each partition ends, so that a record that another consumer has read
+        is lost if this read lacks it.
+
         Raises:
             WaitTimeout: the end of a partition was not reached within `timeout_s`.
             UsageError: a topic does not exist.
@@ -130,28 +136,46 @@ class Recorder:
             "enable.partition.eof": True,
             "auto.offset.reset": "earliest",
         }
-        consumer = self.consumer(Consumer({**config, **overrides}))
+        config, since_ns = {**config, **overrides}, time.monotonic_ns()
+        consumer = self.consumer(Consumer(config))
         try:
             partitions = [
                 TopicPartition(topic, partition, 0)
                 for topic in topics
                 for partition in self._partitions(consumer, topic, timeout_s)
             ]
-            unfinished = {(tp.topic, tp.partition) for tp in partitions}
+            reads = {(tp.topic, tp.partition): PartitionRead() for tp in partitions}
             consumer.assign(partitions)
 
             def is_read() -> bool:
                 for message in consumer.consume(1000, _POLL_S):
-                    error = message.error()
-                    if error is not None and error.code() == KafkaError._PARTITION_EOF:
-                        unfinished.discard((message.topic() or "", message.partition() or 0))
-                return not unfinished
+                    error, offset = message.error(), message.offset() or 0
+                    place = (message.topic() or "", message.partition() or 0)
+                    if error is None:
+                        reads[place].add(offset, has_key=message.key() is not None)
+                    elif error.code() == KafkaError._PARTITION_EOF:
+                        reads[place].end = offset
+                return all(read.end is not None for read in reads.values())
 
             wait_until(
                 is_read, timeout_s=timeout_s, what="the end of every partition", interval_s=0
             )
         finally:
             consumer.close()
+
+        def has_noted_ends() -> bool:
+            try:
+                ranges = absent_ranges(config, reads, min(timeout_s, _REQUEST_S))
+            except KafkaException as error:
+                # For example, a new leader does not report its offsets yet.
+                _LOG.info("cannot get the offsets of %s: %s", ", ".join(topics), error)
+                return False
+            self._history.note_absent(ranges, since_ns)
+            return True
+
+        wait_until(
+            has_noted_ends, timeout_s=timeout_s, interval_s=1, what="each partition's offsets"
+        )
 
     def close(self) -> None:
         """End the recording. In-flight sends get an unknown outcome, and clients stay open.

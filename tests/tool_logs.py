@@ -40,3 +40,7 @@ def whole(*lines):
 def same(line_of, *numbers):
     """Return the lines of records whose value is their offset."""
     return [line_of(number, number) for number in numbers]
+
+
+def reached_end(offset, *, exits=True):
+    return f"% Reached end of topic orders [0] at offset {offset}{': exiting' * exits}"

@@ -25,6 +25,8 @@ UNKNOWN_PARTITION = "?"
 """Replaces the partition number in a key if the recorder could not determine it."""
 NAMES = "names"
 """The invocation field that maps each value, in decimal, to the user's name for the record."""
+ABSENT = "absent"
+"""The `f` of an event that lists ranges of offsets in which a later read found no record."""
 _MARK = "recorder"
 _MARK_BYTES = 4096
 _PRODUCER_SETTINGS = "producer-settings"
@@ -73,6 +75,14 @@ class OpHistoryFile:
     def note_producer(self, settings: ProducerGuarantees | None) -> None:
         """Record the settings of a producer; None if they could not be read."""
         self._mark(**{_PRODUCER_SETTINGS: None if settings is None else asdict(settings)})
+
+    def note_absent(self, ranges: Sequence[tuple[str, int, int | None]], since_ns: int) -> None:
+        """Record that at some time after `since_ns`, each key had no record in a range of offsets.
+
+        A range excludes its end, which is None for the end of the log.
+        """
+        head = {"process": "nemesis", "type": "info", "f": ABSENT}
+        self.write({**head, "time": since_ns, "value": ranges})
 
     def write(self, *events: Event) -> None:
         """Append events atomically, timed now by default. Raises UsageError after `close`."""
@@ -227,7 +237,7 @@ class _Recorded:
             try:
                 event = orjson.loads(line)
                 process, time_ns = event["process"], int(event["time"])
-                if event["f"] == _MARK:
+                if event["f"] in (_MARK, ABSENT):
                     recorded.marks.append((time_ns, event))
                 elif event["type"] == "invoke":
                     in_flight[process] = op = _RecordedOp(event)

@@ -427,3 +427,38 @@ def test_reading_a_topic_that_is_not_there_is_refused(kafka: MockKafka, recorder
     config = {"bootstrap.servers": kafka.bootstrap, "log_level": 0}
     with pytest.raises(UsageError, match="no topic nowhere"):
         recorder.read_all({**config, "allow.auto.create.topics": False}, "nowhere", timeout_s=20)
+
+
+def absent_in(path):
+    lines = map(json.loads, path.read_text().splitlines())
+    (line,) = (line for line in lines if line["f"] == "absent")
+    return line["index"], [entry for entry in line["value"] if entry[0] == f"{TOPIC}-0"]
+
+
+@pytest.mark.parametrize(
+    ("missing", "key", "expected"),
+    [((), None, []), ((0, 3), None, [[0, 1], [3, 4]]), ((0, 3), b"key", [])],
+    ids=["complete", "both ends missing", "may be compacted"],
+)
+def test_read_all_records_the_offsets_that_it_found_empty(
+    kafka, recorder, monkeypatch, missing, key, expected
+):
+    class Lossy(Consumer):
+        def consume(self, *arguments):
+            messages = super().consume(*arguments)
+            return [each for each in messages if each.error() or each.offset() not in missing]
+
+    producer = producer_of(kafka, recorder)
+    for _ in range(4):
+        producer.produce(TOPIC, b"payload", key=key, partition=0)
+    assert producer.flush(120) == 0
+    monkeypatch.setattr("kafka_chaos.recorder.Consumer", Lossy)
+
+    # The mock cluster does not describe topics.
+    recorder.read_all({"bootstrap.servers": kafka.bootstrap, "log_level": 0}, TOPIC, timeout_s=20)
+    recorder.close()
+
+    index, ranges = absent_in(recorder.path)
+    assert [entry[1:] for entry in ranges] == [[4, None], *expected]
+    sends, polls = (lines_of(recorder.path, f) for f in ("send", "poll"))
+    assert sends[-1]["index"] < index < polls[0]["index"]

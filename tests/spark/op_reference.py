@@ -34,6 +34,8 @@ def ops_of(events: Iterable[dict[str, Any]]) -> list[Done]:
     done = []
     open_: dict[int, dict[str, Any]] = {}
     for event in events:
+        if event["process"] == "nemesis":
+            continue
         if event["type"] == "invoke":
             open_[event["process"]] = event
             continue
@@ -66,7 +68,14 @@ class Reference:
     """All anomalies of one history but cycles."""
 
     def __init__(self, events: Iterable[dict[str, Any]]) -> None:
+        events = list(events)
         self.ops = ops_of(events)
+        self.absent = [
+            (event["index"], str(key), first, end)
+            for event in events
+            if event["f"] == "absent"
+            for key, first, end in event["value"]
+        ]
         self.found: dict[str, list[Offence]] = defaultdict(list)
         self.read_ok = {
             (k, v): op.op for op in reversed(self.ops) if op.type == "ok" for k, _, v in op.polls
@@ -118,17 +127,56 @@ class Reference:
             bound = max(
                 (self.places[key, w][0] for key, w in self.read_ok if key == k), default=None
             )
-            if (
-                bound is not None
-                and places[-1] <= bound
-                and (k, v) not in self.read_ok
-                and writer is not None
-                and self.committed(writer)
-            ):
+            is_below = bound is not None and places[-1] <= bound and (k, v) not in self.read_ok
+            is_gone = all(self._is_gone(k, *self.log[k][index], v) for index in places)
+            if writer is not None and self.committed(writer) and (is_below or is_gone):
                 self.found["lost-write"].append((k, v, writer.op))
         acked = {(k, v) for op in self.ops if op.type == "ok" for k, _, v in op.sends}
         for k, v in acked - set(self.read_ok):
             self.found["unseen"].append((k, v, self.writer[k, v].op))
+
+    def _is_gone(self, k: str, offset: int, rivals: list[int], v: int) -> bool:
+        """Whether later evidence shows that a value is no longer at an offset."""
+
+        def last_read(w: int) -> int:
+            ops = (op.op for op in self.ops if op.type == "ok" and (k, offset, w) in op.polls)
+            return max(ops, default=-1)
+
+        def acked(w: int) -> int:
+            writer = self.writer.get((k, w))
+            return writer.op if writer and writer.type == "ok" else -1
+
+        if v != max(rivals, key=lambda w: (last_read(w), acked(w), w)):
+            return True
+        if (read := last_read(v)) < 0:
+            return False
+        is_acked = acked(v) >= 0
+        is_absent = any(
+            key == k and since > read and first <= offset
+            and (end is None or (is_acked and offset < end))
+            for since, key, first, end in self.absent
+        )  # fmt: skip
+        gaps = self._gaps(k) if is_acked else []
+        return is_absent or any(op > read and low < offset < high for op, low, high in gaps)
+
+    def _gaps(self, k: str) -> list[tuple[int, int, int]]:
+        """The op and both offsets of each step of a consumer that nothing can have moved."""
+        steps = []
+        position: dict[int, int] = {}
+        is_assigned: dict[int, bool] = defaultdict(bool)
+        for op in sorted(self.ops, key=lambda op: op.op):
+            if op.f in ("assign", "subscribe"):
+                is_assigned[op.process] = op.f == "assign" and op.type == "ok"
+            if op.f in ("assign", "subscribe", "crash") or op.type != "ok" or op.rebalanced:
+                position.pop(op.process, None)
+            offsets = [o for key, o, _ in op.polls if key == k and op.type == "ok"]
+            if offsets and is_assigned[op.process] and op.process in position:
+                steps.append((op.op, position[op.process], offsets[0]))
+            if k not in op.rebalanced:
+                steps += [(op.op, *pair) for pair in pairwise(offsets)]
+            if offsets:
+                position[op.process] = offsets[-1]
+        return steps
 
     def _reads(self) -> None:
         for op in self.ops:
@@ -203,6 +251,10 @@ def random_history(seed: int) -> list[dict[str, Any]]:
     return _Draw(random.Random(seed)).history()
 
 
+def random_history_with_final_read(seed: int) -> list[dict[str, Any]]:
+    return _Draw(random.Random(seed)).with_final_read()
+
+
 class _Draw:
     def __init__(self, draw: random.Random) -> None:
         self.draw = draw
@@ -235,6 +287,23 @@ class _Draw:
             if self.draw.random() < 0.8:
                 tell(self.completion(open_.pop(process)))
         return events
+
+    def with_final_read(self) -> list[dict[str, Any]]:
+        """Return a history that ends with a read of key 0, which may lack some records."""
+        events = self.history()
+        process, kept = 9, [pair for pair in self.logs[0] if self.draw.random() < 0.75]
+        first = self.draw.randint(0, 3)
+        ranges = [[0, first, self.draw.choice([None, first + 1, first + 2])]]
+        ops = [(self.draw.choice(["assign", "assign", "subscribe"]), [0])]
+        ops += [("poll", [["poll", {"0": [list(pair)]}]]) for pair in kept]
+        added = [
+            {"process": process, "type": kind, "f": f, "value": value}
+            for f, value in ops
+            for kind in ("invoke", "ok")
+        ]
+        if self.draw.random() < 0.5:
+            added.insert(0, {"process": "nemesis", "type": "info", "f": "absent", "value": ranges})
+        return events + [{"index": n, **event} for n, event in enumerate(added, len(events))]
 
     def invocation(self, process: int) -> dict[str, Any]:
         f = self.draw.choice(["txn", "txn", "txn", "send", "poll", "assign", "subscribe", "crash"])

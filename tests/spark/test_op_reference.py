@@ -8,7 +8,12 @@ from typing import Any
 import pytest
 from pyspark.sql import SparkSession
 
-from tests.spark.op_reference import Offence, Reference, random_history
+from tests.spark.op_reference import (
+    Offence,
+    Reference,
+    random_history,
+    random_history_with_final_read,
+)
 from verifiers.checks.checker import checkers_of_ops
 from verifiers.op_history import splits
 from verifiers.op_history.checking import HistoryResults, check_histories
@@ -24,7 +29,10 @@ DIVIDED = 15
 
 def drawn(count: int) -> list[list[dict[str, Any]]]:
     """Return histories, of seeds one after the other."""
-    return [random_history(seed) for seed in range(FIRST_SEED, FIRST_SEED + count)]
+    seeds = range(FIRST_SEED, FIRST_SEED + count)
+    return [
+        (random_history if seed % 3 else random_history_with_final_read)(seed) for seed in seeds
+    ]
 
 
 def told(found: HistoryResults) -> dict[str, list[Offence]]:

@@ -26,6 +26,7 @@ from verifiers.op_history.order_steps import suspicious_steps
 from verifiers.op_history.reading import OpHistories
 from verifiers.op_history.schema import NAMED_ANOMALY_SCHEMA
 from verifiers.op_history.suspect_keys import known_suspects, screen_keys, suspect_frame, suspects
+from verifiers.op_history.vanished import absent_ranges, keys_in_absent_ranges
 from verifiers.op_history.version_order import versions_of
 from verifiers.spark.columns import in_columns
 from verifiers.spark.errors import SPARK_ERRORS
@@ -111,7 +112,8 @@ def check_histories(
     history = {"ops": histories.ops, "mops": histories.mops, "lags": histories.lags}
     known = known_suspects(histories.described, ww_deps=ww_deps)
     # With `ww_deps`, fully concurrent histories are suspect too, and finding them needs Spark.
-    is_clear = not (known or histories.divided or ww_deps)
+    has_absent = any(described.absent for described in histories.described)
+    is_clear = not (known or histories.divided or has_absent or ww_deps)
     if can_skip_checkers and is_clear and not exact:
         return _run(history, {}, ww_deps=ww_deps)
     with FrameCache() as kept:
@@ -138,6 +140,10 @@ def _suspects(
     """Return run and key of the suspect keys; None if screening failed."""
     mops = histories.mops
     found = suspect_frame(known, mops)
+    if any(described.absent for described in histories.described):
+        absent = absent_ranges(mops.sparkSession, histories.described)
+        contradicted = keys_in_absent_ranges(mops, absent).distinct()
+        found = found.unionByName(kept.keep(contradicted), allowMissingColumns=True)
     if divided := histories.divided:
         screened = screen_keys(mops.where(F.col("run").isin(divided)), ww_deps=ww_deps)
         found = found.unionByName(kept.keep(screened))

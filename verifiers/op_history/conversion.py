@@ -7,6 +7,7 @@ indices, so empty offsets leave no gaps. The differences from a run folder are:
 - An op of unknown outcome took effect if an OK op read one of its values. Its sends count as ok.
 - A key was read up to the highest value that OK ops read, taking each value at its lowest index. An
   unread value below that is lost. Every unread value is unseen, whether lost or not.
+- A value is also lost if later evidence shows that it is gone, even if it was read (vanished.py).
 - A process's steps start from its last OK op (for sends, also an INFO op), unless it released the
   key in between. Within an op, the keys in its rebalance-log are exempt.
 
@@ -31,6 +32,7 @@ from verifiers.op_history.frame_cache import FrameCache
 from verifiers.op_history.order_steps import while_assigned
 from verifiers.op_history.reading import OpHistories
 from verifiers.op_history.schema import NAMED_ANOMALY_SCHEMA
+from verifiers.op_history.vanished import absent_ranges, vanished
 from verifiers.op_history.version_order import VersionFrames
 from verifiers.run_folder.schema import ABORTED_READS_SCHEMA
 from verifiers.spark.arrow import frame_of
@@ -91,7 +93,8 @@ def frames_of(
     """
     ops, spark = histories.ops, histories.ops.sparkSession
     tool_logs = [run for run, file in enumerate(histories.described) if file.origin.is_tool_logs]
-    values = kept.keep(values_of_topics(shared.values, shared.committed, tool_logs))
+    gone = kept.keep(vanished(shared, ops, absent_ranges(spark, histories.described)))
+    values = kept.keep(values_of_topics(shared.values, shared.committed, gone, tool_logs))
     steps = while_assigned(suspicious.where(F.col("delta") != 1), ops)
     checker_steps = kept.keep(_as_checker_steps(_without_rebalanced(steps, ops), shared.log))
     is_back, is_send = F.col("delta") < 1, F.col("step") == "send"
@@ -153,11 +156,12 @@ def _facts(**facts: Column | str) -> Column:
 
 
 def values_of_topics(
-    values: DataFrame, committed: DataFrame, tool_logs: Collection[int] = ()
+    values: DataFrame, committed: DataFrame, gone: DataFrame, tool_logs: Collection[int] = ()
 ) -> DataFrame:
     """Convert the `values` and `committed` of VersionFrames to a run's `values` DataFrame.
 
-    In the runs listed in `tool_logs`, a lost value is not unseen too.
+    `gone` is the result of `vanished`. In the runs listed in `tool_logs`, the converter has
+    decided: an unread value is lost if it has an offset, and unseen otherwise.
     """
     read = values.where(F.col("reader").isNotNull() & F.col("first").isNotNull())
     bounds = read.groupBy("run", "key").agg(
@@ -166,10 +170,16 @@ def values_of_topics(
     )
     confirmed = committed.select("run", F.col("op").alias("writer"), F.lit(True).alias("proven"))
     known = values.join(bounds, ["run", "key"], "left").join(confirmed, ["run", "writer"], "left")
+    known = known.join(gone.withColumn("gone", F.lit(True)), ["run", "key", "value"], "left")
+    is_converted = F.col("run").isin(*tool_logs)
     outcome = F.col("writer_type")
     happened = (outcome == "ok") | ((outcome == "info") & F.col("proven"))
     unread = F.col("reader").isNull()
     is_below = F.coalesce(F.col("latest") <= F.col("bound"), F.lit(False))
+    is_gone = happened & F.when(is_converted, unread & F.col("latest").isNotNull()).otherwise(
+        F.col("gone")
+    )
+    is_gone = F.coalesce(is_gone, F.lit(False))
     several = F.col("places") > 1
     # For a value from a failed op, the violation is attributed to its reader.
     shown_by = F.when(outcome == "fail", F.coalesce("reader", "writer"))
@@ -189,11 +199,11 @@ def values_of_topics(
         **columns(final_first="first", final_last="latest"),
         "topic": topic_of_key(),
         "type": F.when(happened, "ok").otherwise(outcome),
-        "finals": F.when(unread, 0).otherwise(1),
+        "finals": F.when(unread | is_gone, 0).otherwise(1),
         "partitions": F.lit(1),
-        "searched": is_below,
+        "searched": is_below | is_gone,
         "deleted": F.lit(False),
-        "unsought": F.col("acked") & unread & ~(is_below & F.col("run").isin(*tool_logs)),
+        "unsought": F.col("acked") & unread & ~(is_gone & is_converted),
         "facts": facts,
     }
     return in_columns(known, _VALUES, given)

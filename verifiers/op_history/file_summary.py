@@ -43,6 +43,7 @@ class FileSummary:
         suspects: keys that screening did not clear, each with a flag that is true if the key is
             suspect only under `ww_deps`. A key of None means all keys. None if the file has several
             splits and so was not screened during parsing.
+        absent: the index, key, first offset and end offset of each range of an `absent` event.
     """
 
     path: PurePath
@@ -53,6 +54,7 @@ class FileSummary:
     open: int = 0
     pending: int = 0
     suspects: tuple[tuple[str | None, bool], ...] | None = None
+    absent: tuple[tuple[int, str, int, int | None], ...] = ()
     origin: Origin = field(default_factory=Origin)
 
     @property
@@ -101,6 +103,7 @@ def describe(path: PurePath, rows: Sequence[Any], origin: Origin | None = None) 
         open=counts.pop(("open", "info"), 0),
         pending=counts.pop(("pending", "info"), 0),
         counts=counts,
+        absent=tuple(tuple(entry) for split in splits for entry in split.get("absent", ())),
         suspects=tuple((key, by_order_only) for key, by_order_only in splits[0].get("suspects", ()))
         if len(splits) == 1
         else None,

@@ -10,6 +10,7 @@ import orjson
 
 from harness.core.input_limits import MAX_OP_KEY_CHARS, MAX_OP_LINE_BYTES, MIB
 from harness.core.text import visible
+from harness.history.op_history import ABSENT
 from verifiers.op_history import schema
 
 COMPLETIONS = ("ok", "fail", "info")
@@ -86,6 +87,7 @@ class Parser:
         self._keys: dict[str, str] = {}
         self._integers: dict[int, str] = {}
         self._key_lines: dict[str, int] = {}
+        self._absent: list[tuple[int, str, int, int | None]] = []
         self._counts: Counter[tuple[str, str]] = Counter()
 
     def feed(self, lines: list[bytes]) -> None:
@@ -133,6 +135,7 @@ class Parser:
             keys: the first line with an integer key (int), and with a string key (str).
             counts: (category, type, number) triples. The categories are completed ops (op), their
                 values (send, poll), ops that never complete (open) and their sends (pending).
+            absent: (index, key, first offset, end offset or None) of each absent range.
         """
         return {
             "lines": self._line,
@@ -141,6 +144,7 @@ class Parser:
             "problems": self._problem_messages,
             "problem_count": self.problems,
             "keys": self._key_lines,
+            "absent": self._absent,
             "counts": [(*counted, number) for counted, number in self._counts.items()],
         }
 
@@ -157,6 +161,8 @@ class Parser:
         if index is not None or not is_ignored:
             self._check_index(index)
         if is_ignored:
+            if f == ABSENT:
+                self._check_absent(index, event.get("value"))
             return
         if type(process) is not int or not -_LIMIT <= process < _LIMIT:
             raise Malformed(f"needs an integer process, but has {_json(process)}")
@@ -181,6 +187,14 @@ class Parser:
         if self._first_index is None:
             self._first_index = index
         self._last = index
+
+    def _check_absent(self, index: int | None, value: object) -> None:
+        if index is None or not isinstance(value, list) or not all(map(_is_range, value)):
+            raise Malformed(
+                f"needs an index and a list of [key, first offset, end offset or null] for "
+                f"{ABSENT}, but has {_json(value)}"
+            )
+        self._absent += [(index, self._key(key), first, end) for key, first, end in value]
 
     def _invoke(self, event: Mapping[str, Any], time: int | None) -> None:
         index, process, f = event["index"], event["process"], event["f"]
@@ -297,6 +311,13 @@ class Parser:
             )
         keys = {key for entry in log for key in self._assigned(entry.get("keys"))}
         return sorted(keys)
+
+
+def _is_range(entry: object) -> bool:
+    if not isinstance(entry, list) or len(entry) != 3:
+        return False
+    offsets = entry[1:2] if entry[2] is None else entry[1:]
+    return all(type(offset) is int and 0 <= offset < _LIMIT for offset in offsets)
 
 
 def _polled(name: str, pairs: Any) -> tuple[Sequence[int], Sequence[int]]:  # noqa: ANN401  (JSON)

@@ -25,6 +25,18 @@ FILES = {
     "json array": (json.dumps(OPS, indent=2).encode(), "VALID", {}),
     "no index": ("\n".join(map(json.dumps, OPS)).encode(), "VALID", {}),
     "bad edn": (b";\n\n\n{:type :ok,\n :process 7, :f :poll, :value []}", "UNKNOWN", {}),
+} | {
+    f"log {name}": ((HERE / f"log-{name}.txt").read_bytes(), verdict, anomalies)
+    for name, verdict, anomalies in (
+        ("vanished", "INVALID", {"lost-write": 1}),
+        ("rerun", "INVALID", {"lost-write": 5, "inconsistent-offsets": 5}),
+        ("tail", "INVALID", {"lost-write": 2}),
+        ("one-offset", "INVALID", {"lost-write": 1, "unseen": 1}),
+        ("lines-missing", "UNKNOWN", {}),
+        ("null-key", "VALID", {}),
+        ("share", "VALID", {}),
+        ("prefixed", "VALID", {}),
+    )
 }
 
 FOUR = whole(*same(acked, 0, 1, 2, 3))
@@ -75,6 +87,12 @@ LOGS = {
         [[read(0, 0), read(4, 1), read(5, 2)]],
         "INVALID",
         {"lost-write": 2, "inconsistent-offsets": 2, "unseen": 1},
+    ),
+    "overwritten after a read": (
+        [whole(*same(acked, 0, 1, 2), acked(3, 2))],
+        [whole(*ALL_READ[:3]), [*same(kcat, 0, 1), kcat(3, 2)]],
+        "INVALID",
+        {"lost-write": 1, "inconsistent-offsets": 1},
     ),
     "written twice": ([FOUR], [[*ALL_READ, read(1, 4)]], "INVALID", {"duplicate": 1}),
     "never sent": ([FOUR], [[*ALL_READ, read(99, 4)]], "INVALID", {"phantom": 1}),

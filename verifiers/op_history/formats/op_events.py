@@ -8,6 +8,7 @@ from typing import IO, Any
 import orjson
 
 from harness.core.input_limits import MAX_OP_LINE_BYTES, MIB
+from harness.history.op_history import ABSENT
 from verifiers.op_history.formats.edn import read_edn
 from verifiers.op_history.formats.json_stream import read_json
 from verifiers.op_history.formats.origin import Origin
@@ -76,7 +77,7 @@ def _json_lines(text: IO[str]) -> Iterator[tuple[int, Any]]:
 
 def _essential(event: dict[str, Any]) -> dict[str, Any]:
     """Drop what the parser ignores, such as stack traces and the values of nemesis ops."""
-    if event.get("process") == "nemesis":
+    if event.get("process") == "nemesis" and event.get("f") != ABSENT:
         return {"index": event.get("index"), "process": "nemesis"}
     return {name: event[name] for name in _FIELDS if name in event}
 

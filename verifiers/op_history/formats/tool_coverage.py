@@ -1,31 +1,94 @@
 """Finds the acknowledged offsets that the consumers' logs are evidence about."""
 
+from dataclasses import dataclass
+
 import numpy as np
-import numpy.typing as npt
 
 from verifiers.facts.cycles.arrays import Longs, changes
 from verifiers.op_history.formats.tool_matching import Matching
-from verifiers.op_history.formats.tool_records import NONE, Columns, Numbering, ToolRecords
+from verifiers.op_history.formats.tool_records import (
+    NONE,
+    Columns,
+    Flags,
+    Gaps,
+    Numbering,
+    ToolRecords,
+)
+from verifiers.op_history.formats.tool_vanished import absence, all_but_last
 
-Flags = npt.NDArray[np.bool_]
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Coverage:
+    """What the logs show about records that a consumer did not find.
 
-def coverage(records: ToolRecords, matching: Matching, is_read: Flags) -> tuple[Flags, Flags]:
-    """Return two flags per send, both False unless it was acknowledged and never read.
-
-    The first: a consumer read another record at its offset, or passed over the offset. The second:
-    a consumer passed over it, but compaction can explain that, so the first is False.
+    Attributes:
+        is_lost: for each send, whether it was acknowledged and is no longer in the log. It may have
+            been read before.
+        compacted: the number of sends that a consumer passed over, which compaction can explain.
+        undecided: the rows of `Matching.reads` that another read lacks, without proof of a loss.
     """
+
+    is_lost: Flags
+    compacted: int
+    undecided: Longs
+
+
+def coverage(records: ToolRecords, matching: Matching) -> Coverage:
+    sends, absent = matching.sends, absence(records, matching)
+
+    def of_any_read(flags: Flags) -> Flags:
+        found = np.zeros(len(sends.offset), np.bool_)
+        found[matching.send_of[flags & (matching.send_of != NONE)]] = True
+        return found
+
+    is_acked = sends.offset != NONE
+    is_read = of_any_read(np.ones(len(matching.send_of), np.bool_))
+    is_gone, is_skipped = _unread(records, matching, is_acked & ~is_read)
+    # A duplicate is lost only if all its copies are.
+    is_missed = is_acked & is_read & ~of_any_read(~(absent.is_gone | absent.is_skipped))
+    is_gone |= is_missed & of_any_read(absent.is_gone)
+    is_skipped = (is_skipped | is_missed) & ~is_gone
+
+    gaps = Gaps.of(records.gaps)
+    read_from = np.zeros(len(records.partitions), np.int64)
+    np.maximum.at(read_from, gaps.partition, gaps.pass_first)
+    is_present = is_read & ~is_missed & (sends.offset >= read_from[sends.partition])
+    is_compacted = _compacted(records, sends, is_present, is_skipped)
+    is_lost = is_gone | (is_skipped & ~is_compacted)
+    # The appended flag is that of the reads without a send.
+    is_decided = np.append(is_lost | is_compacted, False)[matching.send_of]
+    is_lacking = absent.is_gone | absent.is_skipped | absent.is_doubtful
+    return Coverage(
+        is_lost=is_lost,
+        compacted=int(is_compacted.sum()),
+        undecided=np.flatnonzero(is_lacking & ~is_decided),
+    )
+
+
+def _unread(records: ToolRecords, matching: Matching, is_unread: Flags) -> tuple[Flags, Flags]:
+    """Return the unread sends that are certainly gone, and those that a consumer passed over."""
     sends, reads = matching.sends, matching.reads
-    rows = np.flatnonzero(~is_read & (sends.offset != NONE))
-    is_replaced, is_skipped = np.zeros((2, len(is_read)), np.bool_)
-    if len(rows):
-        unread = sends.take(rows)
-        is_replaced[rows] = _within(unread, reads.partition, reads.offset, reads.offset)
-        gaps = np.frombuffer(records.gaps, np.int64).reshape(-1, 3).T
-        is_skipped[rows] = _within(unread, *gaps) & ~is_replaced[rows]
-    is_compacted = _compacted(records, sends, is_read, is_skipped)
-    return is_replaced | (is_skipped & ~is_compacted), is_compacted
+    is_gone, is_skipped = np.zeros((2, len(is_unread)), np.bool_)
+    rows = np.flatnonzero(is_unread)
+    if not len(rows):
+        return is_gone, is_skipped
+    unread, gaps = sends.take(rows), Gaps.of(records.gaps)
+    # The end of a partition is evidence only about producers that had finished.
+    finished = np.zeros(len(records.producers), np.int64)
+    np.maximum.at(finished, sends.client, sends.where)
+    end_offset, began = np.full((2, len(records.partitions)), NONE, np.int64)
+    for end in records.last_ends():
+        end_offset[end.partition], began[end.partition] = end.offset, end.began
+    is_beyond = (unread.offset >= end_offset[unread.partition]) & (
+        finished[unread.client] < began[unread.partition]
+    )
+    is_gone[rows] = (
+        is_beyond
+        | _within(unread, reads.partition, reads.offset, reads.offset)
+        | all_but_last(unread.partition, unread.offset, unread.where)
+    )
+    is_skipped[rows] = _within(unread, gaps.partition, gaps.first, gaps.last)
+    return is_gone, is_skipped
 
 
 def _within(sends: Columns, partition: Longs, first: Longs, last: Longs) -> Flags:
@@ -44,14 +107,14 @@ def _within(sends: Columns, partition: Longs, first: Longs, last: Longs) -> Flag
     return depth[ranges : ranges + count] > 0
 
 
-def _compacted(records: ToolRecords, sends: Columns, is_read: Flags, is_skipped: Flags) -> Flags:
+def _compacted(records: ToolRecords, sends: Columns, is_present: Flags, is_skipped: Flags) -> Flags:
     """Return the skipped sends that have a later record with their key, in a compacted partition.
 
     The log cleaner removes every superseded record from the start of the log. A partition counts as
     compacted if its oldest superseded record is missing, or, for a consumer that the cleaner
     overtook, two successive records of one key are.
     """
-    is_compacted = np.zeros(len(is_read), np.bool_)
+    is_compacted = np.zeros(len(is_present), np.bool_)
     if not is_skipped.any():
         return is_compacted
     keys: Numbering[str] = Numbering()
@@ -65,7 +128,10 @@ def _compacted(records: ToolRecords, sends: Columns, is_read: Flags, is_skipped:
     superseded, successor = rows[:-1][has_successor], rows[1:][has_successor]
     by_offset = superseded[np.argsort(sends.offset[superseded], kind="stable")]
     oldest = by_offset[np.unique(sends.partition[by_offset], return_index=True)[1]]
-    signs = [oldest[~is_read[oldest]], superseded[is_skipped[superseded] & is_skipped[successor]]]
+    signs = [
+        oldest[~is_present[oldest]],
+        superseded[is_skipped[superseded] & is_skipped[successor]],
+    ]
     partitions = sends.partition[np.concatenate(signs)]
     is_compacted[superseded] = np.isin(sends.partition[superseded], partitions)
     return is_compacted & is_skipped

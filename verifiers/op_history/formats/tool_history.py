@@ -2,8 +2,8 @@
 
 All sends come before all polls, because the clients' clocks cannot be compared. Each record gets a
 unique number as its value. An op holds records at consecutive offsets, which keeps the history
-small. A send keeps its offset only if consumers covered it: the checkers then report it as lost
-if it was not read, and as unseen otherwise.
+small. A send that is not polled keeps its offset only if the logs show that it is lost, and is
+unseen otherwise. The reads of a record that was lost afterwards are left out.
 """
 
 from collections.abc import Iterator, Mapping
@@ -31,7 +31,7 @@ class _Kind(IntEnum):
 
     ORDERED = 0
     UNORDERED = 1
-    COVERED = 2
+    LOST = 2
     UNCOVERED = 3
     UNCERTAIN_READ = 4
     UNCERTAIN_UNREAD = 5
@@ -42,20 +42,23 @@ def write_tool_history(records: ToolRecords, output: IO[bytes]) -> Origin:
     matching = match_reads(records)
     sends = len(matching.sends.offset)
     table, record_of = _all_records(matching)
-    times_read = np.bincount(record_of, minlength=len(table.offset))
+    covered = coverage(records, matching)
+    is_lost = np.zeros(len(table.offset), np.bool_)
+    is_lost[:sends] = covered.is_lost
+    kept_reads = np.flatnonzero(~is_lost[record_of])
+    times_read = np.bincount(record_of[kept_reads], minlength=len(table.offset))
     is_read = times_read > 0
-    is_covered, is_compacted = coverage(records, matching, is_read[:sends])
     is_acked = matching.sends.offset != NONE
     # The later copy of a duplicate is not a reordering too.
     is_duplicate = times_read > 1
     is_duplicate[record_of[table.offset[record_of] != matching.reads.offset]] |= True
     is_duplicate[:sends] &= is_acked | (times_read[:sends] > 1)
-    is_ordered = (matching.copies[matching.sends.producer] == 1) & ~is_duplicate[:sends]
+    is_ordered = (matching.copies[matching.sends.client] == 1) & ~is_duplicate[:sends]
     kind = np.full(len(table.offset), _Kind.NEVER_SENT, np.int64)
     first_that_holds = {
         _Kind.UNCERTAIN_READ: ~is_acked & is_read[:sends],
         _Kind.UNCERTAIN_UNREAD: ~is_acked,
-        _Kind.COVERED: is_covered,
+        _Kind.LOST: covered.is_lost,
         _Kind.UNCOVERED: ~is_read[:sends],
         _Kind.ORDERED: is_ordered,
     }
@@ -71,14 +74,16 @@ def write_tool_history(records: ToolRecords, output: IO[bytes]) -> Origin:
 
     writer = _Writer(records, output)
     writer.sends(table, kind, values, is_duplicate.astype(np.int64))
-    writer.polls(matching.reads, record_of)
+    writer.polls(matching.reads.take(kept_reads), record_of[kept_reads])
     for pair in records.reversals:
-        writer.reversal(matching.reads, record_of, matching.read_rows[list(pair)])
+        rows = matching.read_rows[list(pair)]
+        if not is_lost[record_of[rows]].any():
+            writer.reversal(matching.reads, record_of, rows)
     return Origin(
         format="tool-logs",
         lines=records.lines,
-        notes=tuple(notes(records, matching, compacted=int(is_compacted.sum()))),
-        missing_evidence=tuple(missing_evidence(records, matching)),
+        notes=tuple(notes(records, matching, compacted=covered.compacted)),
+        missing_evidence=tuple(missing_evidence(records, matching, covered.undecided)),
         assumed_sends=len(assumed),
         explain=partial(_explain, records, table),
     )
@@ -105,21 +110,21 @@ class _Writer:
         self._processes = count(len(records.producers))
 
     def sends(self, table: Columns, kind: Longs, values: Longs, is_duplicate: Longs) -> None:
-        rows = np.lexsort((table.sequence, table.partition, table.producer, kind))
+        rows = np.lexsort((table.sequence, table.partition, table.client, kind))
         rows = rows[kind[rows] != _Kind.NEVER_SENT]
         is_placed = ~np.isin(kind[rows], (_Kind.UNCOVERED, _Kind.UNCERTAIN_UNREAD))
         run = np.where(is_placed, table.offset[rows] - np.arange(len(rows)), 0)
         alone = is_duplicate[rows] * (rows + 1)
-        for batch in _batches(kind[rows], table.producer[rows], table.partition[rows], run, alone):
+        for batch in _batches(kind[rows], table.client[rows], table.partition[rows], run, alone):
             members = rows[batch]
             first = members[0]
             key, first_kind = self._keys[table.partition[first]], int(kind[first])
             sent = values[members].tolist()
-            if first_kind <= _Kind.COVERED:
+            if first_kind <= _Kind.LOST:
                 sent = list(zip(table.offset[members].tolist(), sent, strict=True))
             is_ordered = first_kind == _Kind.ORDERED
             self._op(
-                int(table.producer[first]) if is_ordered else next(self._processes),
+                int(table.client[first]) if is_ordered else next(self._processes),
                 "send",
                 type="ok" if first_kind <= _Kind.UNCOVERED else "info",
                 value=[("send", key, value) for value in sent],

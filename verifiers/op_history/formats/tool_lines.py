@@ -1,13 +1,15 @@
 """Reads the output of kafka-verifiable-producer, kafka-verifiable-consumer and `kcat -J`.
 
-Source: VerifiableProducer.java and VerifiableConsumer.java in Kafka's tools, and kcat's json.c.
+Source: VerifiableProducer.java, VerifiableConsumer.java and VerifiableShareConsumer.java in Kafka,
+kcat's json.c and kcat.c, and librdkafka's kafkatest_verifiable_client.cpp.
 """
 
 import hashlib
 import json
 import re
-from collections import defaultdict
+import zlib
 from collections.abc import Iterator
+from dataclasses import dataclass
 from typing import IO, Any, Literal
 
 import orjson
@@ -15,6 +17,7 @@ import orjson
 from harness.core.input_limits import MAX_OP_LINE_BYTES
 from verifiers.op_history.formats.json_stream import read_json
 from verifiers.op_history.formats.source import FormatError, Source
+from verifiers.op_history.formats.tool_consumer import ConsumerLog
 from verifiers.op_history.formats.tool_records import (
     LINE_BITS,
     NONE,
@@ -29,21 +32,48 @@ Role = Literal["produced", "consumed", "both"]
 
 _MAX_TOPIC_CHARS = 249
 _MAX_TEXT_CHARS = 80
+_MAX_MESSAGE_CHARS = 2000
 _MAX_NUMBER = 1 << 62
-_RECENT_GAPS = 16
 _WIDTH = len(Columns._fields)
 _NUMBERED = re.compile(r"(-?[0-9]{1,10}\.|)(0|[1-9][0-9]{0,17})")
 """The producer's values: a counter from 0, after `--value-prefix` and a dot."""
+_OBJECT_START = re.compile(r'\{\s*+"')
 _EVENT_START = re.compile(r'\{\s*+"(?:timestamp|name|topic)"')
 _FRAGMENT = re.compile(r'^\s*+\{\s*+(?:"|$)|"(?:offset|payload)"\s*+:')
+_CONTAINER = re.compile(r"(?:\x1b\[[0-9;]*+m)*+(?:([A-Za-z][\w.-]*+) *+\||\[(pod/[^\]]++)\])")
+"""The prefix of `docker compose logs` and of `kubectl logs --prefix`."""
 _KCAT_REBALANCE = re.compile(r"% Group .* rebalanced")
+_KCAT_END = re.compile(
+    r"% Reached end of topic ([\w.-]{1,249}) \[([0-9]{1,9})\] at offset ([0-9]{1,18})(: exiting)?",
+    re.ASCII,
+)
+_OFFSET_RESET = re.compile(r"is out of range for partition|Offset out of range")
+_NO_KEY = (None, "NULL")
+"""librdkafka's verifiable producer prints a missing key as "NULL"."""
+_TIME_FIELDS = ("timestamp", "time_ms", "_time")
+_SHARE_EVENTS = ("offsets_acknowledged", "offset_reset_strategy_set")
 _DECODER = json.JSONDecoder(strict=False)
-_DAMAGED, _REBALANCED = object(), object()
+_DAMAGED, _REBALANCED, _RESET = object(), object(), object()
 
 
 def read_tool_log(source: Source, name: str, role: Role, records: ToolRecords) -> None:
     """Add a file to `records`. Raises FormatError if it is not the output that `role` names."""
     _LogReader(records, name, role).read(source)
+
+
+@dataclass(slots=True, kw_only=True)
+class _Stream:
+    """The lines of a file, or those with one container's prefix."""
+
+    session: Session
+    session_number: int
+    verifiable: ConsumerLog
+    kcat: ConsumerLog
+
+    def forget_positions(self) -> None:
+        self.verifiable.forget_positions()
+        if not self.kcat.has_exited:
+            self.kcat.forget_positions()
 
 
 class _LogReader:
@@ -54,11 +84,8 @@ class _LogReader:
         self._line = 0
         self._has_text = self._has_events = self._has_polls = False
         self._damaged: list[int] = []
-        # By partition, since the last event that may have moved the consumer.
-        self._last_read: dict[int, tuple[int, int]] = {}
-        self._gaps: defaultdict[int, list[tuple[int, int]]] = defaultdict(list)
-        self._interleaved: set[int] = set()
-        self._session = self._new_session()
+        self._streams: dict[str, _Stream] = {}
+        self._stream = self._stream_of("")
 
     def read(self, source: Source) -> None:
         records = self._records
@@ -67,22 +94,54 @@ class _LogReader:
         for self._line, event in events:
             if type(event) is dict:
                 self._apply(event)
-            elif event is _DAMAGED or event is _REBALANCED:
-                self._forget_positions()
-                if event is _DAMAGED:
-                    self._damaged.append(self._file | self._line)
-        self._forget_positions()
+            elif isinstance(event, re.Match):
+                self._reached_end(*event.groups())
+            elif event is _DAMAGED or event is _REBALANCED or event is _RESET:
+                self._interrupt(event)
+        for stream in self._streams.values():
+            stream.verifiable.close()
+            stream.kcat.close()
         has_sends, has_reads = len(records.sends) > sends, len(records.reads) > reads
         self._check_role(has_sends=has_sends, has_reads=has_reads or self._has_polls)
         records.lines += self._line
-        if self._damaged and self._damaged[-1] == self._file | self._line:
+        if self._damaged and self._damaged[-1] == self._where:
             records.truncated.append(self._damaged.pop())
         records.damaged += self._damaged
         if self._has_polls and not has_reads:
             records.not_verbose.append(self._name)
-        session = self._session
-        if self._role == "produced" and not (session.has_records or session.is_complete):
-            records.silent_producers += 1
+        if self._role == "produced":
+            sessions = [stream.session for stream in self._streams.values()]
+            silent = [each for each in sessions if not (each.has_records or each.is_complete)]
+            # A stream that has no start may be another container's, or only noise.
+            if silent == sessions or any(each.running for each in silent):
+                records.silent_producers += 1
+
+    @property
+    def _where(self) -> int:
+        return self._file | self._line
+
+    def _stream_of(self, container: str) -> _Stream:
+        if container not in self._streams:
+            records = self._records
+            records.sessions.append(Session())
+            self._streams[container] = _Stream(
+                session=records.sessions[-1],
+                session_number=len(records.sessions) - 1,
+                verifiable=ConsumerLog(records, is_kcat=False),
+                kcat=ConsumerLog(records, is_kcat=True),
+            )
+        return self._streams[container]
+
+    def _interrupt(self, event: object) -> None:
+        """Apply a line after which a consumer may be anywhere."""
+        if event is _DAMAGED:
+            self._damaged.append(self._where)
+        elif event is _REBALANCED:
+            self._next_kcat().is_in_group = True
+        # A damaged line may have lost its prefix.
+        for stream in self._streams.values() if event is _DAMAGED else (self._stream,):
+            stream.verifiable.forget_positions()
+            stream.kcat.forget_positions()
 
     def _check_role(self, *, has_sends: bool, has_reads: bool) -> None:
         if self._has_text and not (self._has_events or has_sends or has_reads):
@@ -97,13 +156,17 @@ class _LogReader:
             raise FormatError(None, "is the output of a producer: pass it with --produced")
 
     def _events(self, text: IO[str]) -> Iterator[tuple[int, object]]:
+        unprefixed = self._stream
         for number, line in enumerate(text, 1):
             try:
                 event = orjson.loads(line)
             except orjson.JSONDecodeError:
                 self._line = number
+                prefix = _CONTAINER.match(line)
+                self._stream = self._stream_of(prefix[1] or prefix[2]) if prefix else unprefixed
                 for event in _embedded_events(line):
                     yield number, event
+                self._stream = unprefixed
                 # kcat's own messages start with a percent sign.
                 self._has_text |= not (line.isspace() or line.startswith(("%", "{")))
             else:
@@ -114,11 +177,11 @@ class _LogReader:
         name = event.get("name")
         if name == "producer_send_success":
             self._send(event, self._partition(event), self._integer(event, "offset", lowest=NONE))
+            self._stream.session.unlogged_acks -= 1
         elif name == "record_data":
-            self._read(event, event.get("value"), is_sole=self._session.running == 1)
+            self._read(event, event.get("value"), self._stream.verifiable)
         elif name is None and "payload" in event:
-            # kcat logs neither its start nor its rebalances on stdout.
-            self._read(event, event["payload"], is_sole=False)
+            self._read(event, event["payload"], self._stream.kcat)
         elif name == "producer_send_error":
             self._send(event, self._records.partitions[self._topic(event), None], NONE)
         else:
@@ -126,77 +189,84 @@ class _LogReader:
 
     def _apply_status(self, name: object, event: dict[str, Any]) -> bool:
         """Apply an event without a record, and return whether it is one of the tools'."""
-        session = self._session
+        stream = self._stream
+        session = stream.session
         if name == "startup_complete":
-            self._forget_positions()
-            if not session.running and (session.has_records or session.is_complete):
-                self._session = self._new_session()
-            self._session.running += 1
+            self._start_tool()
         elif name == "shutdown_complete":
-            self._forget_positions()
+            stream.forget_positions()
             session.is_complete |= session.running == 1
             session.running = max(session.running - 1, 0)
         elif name in ("partitions_assigned", "partitions_revoked"):
-            self._forget_positions()
+            stream.forget_positions()
         elif name == "records_consumed":
-            self._has_polls |= bool(event.get("count"))
+            self._has_polls |= bool(count := event.get("count"))
+            stream.verifiable.polled(count if type(count) is int else 0, self._where)
+            stream.verifiable.is_share |= _lists_offsets(event.get("partitions"))
         elif name == "tool_data":
             session.sent = max(session.sent, self._integer(event, "sent"))
-        else:
-            return name == "offsets_committed"
+            session.unlogged_acks += self._integer(event, "acked") if "acked" in event else 0
+            session.summary_where = self._where
+        elif name in _SHARE_EVENTS:
+            stream.verifiable.is_share = True
+        elif name != "offsets_committed":
+            return False
+        stream.verifiable.logs_events |= name not in ("tool_data", "shutdown_complete")
         return True
 
-    def _new_session(self) -> Session:
-        self._interleaved.clear()
-        self._records.sessions.append(session := Session())
-        return session
+    def _start_tool(self) -> None:
+        stream, records = self._stream, self._records
+        stream.forget_positions()
+        if not stream.session.running:
+            stream.verifiable.close()
+            stream.verifiable = ConsumerLog(records, is_kcat=False)
+            if stream.session.has_records or stream.session.is_complete:
+                stream.session, stream.session_number = Session(), len(records.sessions)
+                records.sessions.append(stream.session)
+        stream.session.running += 1
+        stream.session.has_start = True
+
+    def _next_kcat(self) -> ConsumerLog:
+        """Return the current kcat, or a new one if that has exited."""
+        stream = self._stream
+        if stream.kcat.has_exited:
+            stream.kcat.close()
+            stream.kcat = ConsumerLog(self._records, is_kcat=True)
+        return stream.kcat
+
+    def _reached_end(self, topic: str, partition: str, offset: str, exiting: str | None) -> None:
+        number = self._records.partitions[topic, int(partition)]
+        self._next_kcat().reached_end(number, int(offset), self._where, exits=bool(exiting))
+        self._has_events = True
 
     def _send(self, event: dict[str, Any], partition: int, offset: int) -> None:
-        records = self._records
+        records, stream = self._records, self._stream
         label, sequence = self._content(event, event.get("value"))
         topic, _, prefix = records.labels.names[label]
         # Plain tuples are much faster to build, and equal the named ones.
-        name: Any = (len(records.sessions) - 1, topic, prefix if sequence != NONE else "?")
+        name: Any = (stream.session_number, topic, prefix if sequence != NONE else "?")
         producer = records.producers.get(name)
         if producer is None:
             producer = records.producers[ProducerStream(*name)]
-            self._session.has_records = True
-        records.sends.extend(
-            (partition, offset, label, sequence, self._file | self._line, producer)
-        )
+            stream.session.has_records = True
+        records.sends.extend((partition, offset, label, sequence, self._where, producer))
+        records.send_stamps.append(_stamp(event))
 
-    def _read(self, event: dict[str, Any], value: object, *, is_sole: bool) -> None:
-        reads = self._records.reads
+    def _read(self, event: dict[str, Any], value: object, consumer: ConsumerLog) -> None:
+        reads, where = self._records.reads, self._where
         partition, offset = self._partition(event), self._integer(event, "offset")
+        if consumer.has_exited and not consumer.may_have_read(partition, offset):
+            consumer = self._next_kcat()
         row = len(reads) // _WIDTH
         label, sequence = self._content(event, value)
-        reads.extend((partition, offset, label, sequence, self._file | self._line, NONE))
-        previous, previous_row = self._last_read.get(partition, (offset - 1, NONE))
-        self._last_read[partition] = (offset, row)
-        if offset > previous + 1:
-            self._gaps[partition].append((previous + 1, offset - 1))
-        elif offset <= previous:
-            recent = self._gaps[partition][-_RECENT_GAPS:]
-            if self._session.running > 1:
-                self._interleaved.add(partition)
-            elif is_sole and any(first <= offset <= last for first, last in recent):
-                self._records.reversals.append((previous_row, row))
-
-    def _forget_positions(self) -> None:
-        """Keep the gaps so far. The next read of a partition may be anywhere."""
-        for partition, gaps in self._gaps.items():
-            # The step from one consumer's line to another's is no gap.
-            if partition not in self._interleaved:
-                for gap in gaps:
-                    self._records.gaps.extend((partition, *gap))
-        self._gaps.clear()
-        self._last_read.clear()
+        reads.extend((partition, offset, label, sequence, where, consumer.number))
+        consumer.read(partition, offset, row, where, running=self._stream.session.running)
 
     def _content(self, event: dict[str, Any], value: object) -> tuple[int, int]:
         numbered = _NUMBERED.fullmatch(value if type(value) is str else _text(value))
         prefix, sequence = (numbered[1], int(numbered[2])) if numbered else (_text(value), NONE)
         key = event.get("key")
-        name: Any = (event["topic"], "" if key is None else _text(key), prefix)
+        name: Any = (event["topic"], "" if key in _NO_KEY else _text(key), prefix)
         label = self._records.labels.get(name)
         return self._records.labels[RecordLabel(*name)] if label is None else label, sequence
 
@@ -218,23 +288,49 @@ class _LogReader:
 
 def _embedded_events(line: str) -> Iterator[object]:
     """Yield the events in a line that has other text too, such as a prefix or a log message."""
-    if _KCAT_REBALANCE.match(line):
-        yield _REBALANCED
-        return
-    position = 0
-    while match := _EVENT_START.search(line, position, MAX_OP_LINE_BYTES):
+    position, is_damaged = 0, False
+    while match := _OBJECT_START.search(line, position, MAX_OP_LINE_BYTES):
+        is_usual = _EVENT_START.match(line, match.start())
         try:
             event, position = _DECODER.raw_decode(line, match.start())
         except (ValueError, RecursionError):
-            yield _DAMAGED
+            if is_damaged := bool(is_usual or _FRAGMENT.search(line, position)):
+                yield _DAMAGED
             # Concatenated files: the next file's first event follows a truncated line.
             if (last := line.rfind('{"timestamp"')) <= match.start() or position:
-                return
+                break
             position = last
         else:
-            yield event
-    if not position and _FRAGMENT.search(line):
+            # A log message may quote any object.
+            if is_usual or "name" in event or "topic" in event:
+                yield event
+    if not (position or is_damaged) and _FRAGMENT.search(line):
         yield _DAMAGED
+    # Only after the events, because a record may quote such a message.
+    if message := _client_message(line[position : position + _MAX_MESSAGE_CHARS]):
+        yield message
+
+
+def _client_message(text: str) -> object:
+    """Return what a message of kcat or of a client's log says about its position, or None."""
+    if _KCAT_REBALANCE.search(text):
+        return _REBALANCED
+    return _RESET if _OFFSET_RESET.search(text) else _KCAT_END.search(text)
+
+
+def _lists_offsets(partitions: object) -> bool:
+    """Return whether a poll's summary is a share consumer's: any other has a range of offsets."""
+    return type(partitions) is list and any(
+        type(each) is dict and "offsets" in each for each in partitions
+    )
+
+
+def _stamp(event: dict[str, Any]) -> int:
+    """Return a number that differs between lines of different times; 0 if a line has no time."""
+    for name in _TIME_FIELDS:
+        if (time := event.get(name)) is not None:
+            return time % _MAX_NUMBER if type(time) is int else zlib.crc32(ascii(time).encode())
+    return 0
 
 
 def _text(value: object) -> str:

@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 import numpy as np
 
 from verifiers.facts.cycles.arrays import Longs, changes
-from verifiers.op_history.formats.tool_records import NONE, Columns, ToolRecords
+from verifiers.op_history.formats.tool_records import LINE_BITS, NONE, Columns, Flags, ToolRecords
 
 
 @dataclass(slots=True, kw_only=True)
@@ -23,6 +23,7 @@ class Matching:
         read_rows: the row in `reads` for each line of a read.
         send_of: for each read, its row in `sends`, or NONE.
         copies: for each producer, how many processes share its lines.
+        repeated: lines that repeat an acknowledgement, and may be copies or a second run's.
         earlier: reads without a send, below their partition's first acknowledged offset.
         unlogged: reads without a send, which an incomplete producer log may lack.
     """
@@ -32,6 +33,7 @@ class Matching:
     read_rows: Longs
     send_of: Longs
     copies: Longs
+    repeated: Longs
     earlier: list[int] = field(default_factory=list)
     unlogged: list[int] = field(default_factory=list)
 
@@ -42,15 +44,13 @@ def match_reads(records: ToolRecords) -> Matching:
     record = group_numbers(
         *(np.concatenate(pair) for pair in zip(sends[:4], reads[:4], strict=True))
     )
-    first_send, first_read = (
-        _first_rows(record[:count], record),
-        _first_rows(record[count:], record),
-    )
-    # The same acknowledgement in two files is one send.
-    is_kept = (sends.offset == NONE) | (first_send[record[:count]] == np.arange(count))
+    is_kept, repeated = _distinct_sends(records, sends, record[:count])
+    # Of several acknowledgements of equal records at one offset, only the last can be in the log.
+    kept_send = np.full(record.max(initial=NONE) + 1, NONE, np.int64)
+    np.maximum.at(kept_send, record[:count][is_kept], np.arange(is_kept.sum()))
+    first_read = _first_rows(record[count:], record)
     was_read = first_read != NONE
-    send_of = first_send[was_read]
-    send_of[send_of != NONE] = (np.cumsum(is_kept) - 1)[send_of[send_of != NONE]]
+    send_of = kept_send[was_read]
     if not is_kept.all():
         sends = sends.take(np.flatnonzero(is_kept))
     matching = Matching(
@@ -59,10 +59,31 @@ def match_reads(records: ToolRecords) -> Matching:
         read_rows=(np.cumsum(was_read) - 1)[record[count:]],
         send_of=send_of,
         copies=_copies(sends, len(records.producers)),
+        repeated=repeated,
     )
     if (send_of == NONE).any():
         _explain_the_rest(records, matching)
     return matching
+
+
+def _distinct_sends(records: ToolRecords, sends: Columns, record: Longs) -> tuple[Flags, Longs]:
+    """Return which lines are sends of their own, and `Matching.repeated`.
+
+    An acknowledgement is a copy of an equal one if it has the same time. That is certain only in
+    another file: a clock may be too coarse to tell two runs apart.
+    """
+    is_kept = np.ones(len(record), np.bool_)
+    rows = np.flatnonzero((sends.offset != NONE) & (np.bincount(record)[record] > 1))
+    stamp, where = np.frombuffer(records.send_stamps, np.int64)[rows], sends.where[rows]
+    line, line_in_file = (
+        group_numbers(record[rows], stamp, *more) for more in ((), (where >> LINE_BITS,))
+    )
+    is_first, is_first_in_file = (
+        _first_rows(groups, groups)[groups] == np.arange(len(rows))
+        for groups in (line, line_in_file)
+    )
+    is_kept[rows] = is_first
+    return is_kept, where[~is_first & ((stamp == 0) | ~is_first_in_file)]
 
 
 def group_numbers(*columns: Longs) -> Longs:
@@ -84,10 +105,10 @@ def _first_rows(groups: Longs, all_groups: Longs) -> Longs:
 
 
 def _copies(sends: Columns, producers: int) -> Longs:
-    group = group_numbers(sends.producer, sends.sequence)
+    group = group_numbers(sends.client, sends.sequence)
     copies = np.ones(producers, np.int64)
     repeats = np.where(sends.sequence == NONE, 1, np.bincount(group)[group])
-    np.maximum.at(copies, sends.producer, repeats)
+    np.maximum.at(copies, sends.client, repeats)
     return copies
 
 
@@ -130,7 +151,7 @@ class _Candidates:
             else:
                 self._placed.setdefault((label, sequence, partition), row)
         self._highest = np.full(len(records.producers), NONE, np.int64)
-        np.maximum.at(self._highest, sends.producer, sends.sequence)
+        np.maximum.at(self._highest, sends.client, sends.sequence)
         self._producers: defaultdict[tuple[str, str], list[int]] = defaultdict(list)
         for number, (_, topic, prefix) in enumerate(records.producers.names):
             self._producers[topic, prefix].append(number)

@@ -99,11 +99,14 @@ class Orders:
     keys: int = 0
 
 
-def order_series(mops: DataFrame, shared: VersionFrames) -> Mapping[int, Orders]:
-    """Return the plot data of each history (MOPS_SCHEMA) that has one of ANOMALIES, by run."""
+def order_series(mops: DataFrame, shared: VersionFrames, gone: DataFrame) -> Mapping[int, Orders]:
+    """Return the plot data of each history (MOPS_SCHEMA) that has one of ANOMALIES, by run.
+
+    `gone` is the result of `vanished`.
+    """
     spark = mops.sparkSession
     # Truncate the lineage: otherwise the derived plans would grow with every step.
-    anomalous = _anomalous_values(mops, shared).localCheckpoint()
+    anomalous = _anomalous_values(mops, shared, gone).localCheckpoint()
     counted = _counted(anomalous).collect()
     keys = frame_of(spark, sorted({(row["run"], row["key"]) for row in counted}), KEY_SCHEMA)
     found = _suspects(mops, anomalous, keys).collect()
@@ -114,10 +117,10 @@ def order_series(mops: DataFrame, shared: VersionFrames) -> Mapping[int, Orders]
         return _orders_by_run(found, counted, _cells(touched, known).collect())
 
 
-def _anomalous_values(mops: DataFrame, shared: VersionFrames) -> DataFrame:
+def _anomalous_values(mops: DataFrame, shared: VersionFrames, gone: DataFrame) -> DataFrame:
     """Return the distinct anomalous values: run, key, value, priority (index in ANOMALIES)."""
     values, log = shared.values, shared.log
-    known = values_of_topics(values, shared.committed)
+    known = values_of_topics(values, shared.committed, gone)
     frames = Frames({"values": known, **no_brokers(mops.sparkSession)})
     about_values = {
         "duplicate": CHECKERS["duplicate"](values=known),

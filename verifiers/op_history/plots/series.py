@@ -13,6 +13,7 @@ from verifiers.op_history.plots.lag_series import Lags, lag_series
 from verifiers.op_history.plots.orders import ANOMALIES, Orders, order_series
 from verifiers.op_history.plots.unseen import Unseen, unseen_series
 from verifiers.op_history.reading import OpHistories
+from verifiers.op_history.vanished import absent_ranges, vanished
 from verifiers.op_history.version_order import versions_of
 
 
@@ -54,4 +55,6 @@ def _orders(mops: DataFrame, runs: list[int], histories: OpHistories) -> Mapping
     described = [histories.described[run] for run in runs]
     indeterminate = sum(file.indeterminate for file in described)
     with FrameCache() as kept:
-        return order_series(selected, versions_of(selected, kept, indeterminate=indeterminate))
+        shared = versions_of(selected, kept, indeterminate=indeterminate)
+        absent = absent_ranges(mops.sparkSession, histories.described)
+        return order_series(selected, shared, vanished(shared, histories.ops, absent))
