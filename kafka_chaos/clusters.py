@@ -11,7 +11,7 @@ from random import Random
 from harness.cluster.docker_cluster import DockerCluster
 from harness.cluster.launch import launch as start_cluster
 from harness.core.cluster import Broker, Cluster, ClusterSpec, Lease
-from harness.core.errors import WaitTimeout
+from harness.core.errors import NotInjected, WaitTimeout
 from harness.core.fault import FAULTS, Evidence, Fault, Target
 from harness.core.hit import has_missed, without_hits
 from harness.core.progress import Say
@@ -111,7 +111,14 @@ class Chaos:
         )
         cluster = self._cluster.leased(lease)
         try:
-            self._confirm(chosen.inject(cluster, victims))
+            evidence = chosen.inject(cluster, victims)
+        except NotInjected:
+            raise
+        except BaseException:
+            chosen.heal(cluster, victims)
+            raise
+        try:
+            self._confirm(evidence)
             yield victims
         finally:
             healed = chosen.heal(cluster, victims)

@@ -27,14 +27,29 @@ def _keys(document, prefix=""):
     return set(paths).union(*(_keys(value, path) for path, value in paths.items()))
 
 
+def _add_skipped_fault(folder):
+    journal = folder / "faults.jsonl"
+    decided = json.loads(journal.read_text().splitlines()[0]) | {"id": "99"}
+    skipped = {
+        "id": "99",
+        "event": "skipped",
+        "time_ns": decided["time_ns"],
+        "error": "No cgroups.",
+    }
+    with journal.open("a") as file:
+        file.writelines(f"{json.dumps(line)}\n" for line in (decided, skipped))
+
+
 def test_stored_runs_keep_their_verdicts_next_to_an_unreadable_one(tmp_path):
     folders = [unpack(name, tmp_path / "runs") for name in NAMES]
     stored = [json.loads((folder / "verdict.json").read_text()) for folder in folders]
     broken = unpack(NAMES[1], tmp_path / "broken")
     (broken / "run.json").write_text('{"contract": {}, "origin_ns": 0, "topics": 5}')
+    with_skipped_fault = unpack(NAMES[1], tmp_path / "skipped")
+    _add_skipped_fault(with_skipped_fault)
 
-    *results, unreadable = verify_paths(
-        [*folders, broken], subscribe=False, ww_deps=False, master=None
+    *results, unreadable, incomplete = verify_paths(
+        [*folders, broken, with_skipped_fault], subscribe=False, ww_deps=False, master=None
     )
 
     assert [verdict["verdict"] for verdict in stored] == ["VALID", "VALID", "INVALID", "VALID"]
@@ -54,6 +69,9 @@ def test_stored_runs_keep_their_verdicts_next_to_an_unreadable_one(tmp_path):
     assert skipped["broker-ended"].startswith("not checked")
     assert unreadable.document["verdict"] == "UNKNOWN"
     assert str(broken) in unreadable.document["reasons"][0]
+    assert _outcome(incomplete.document) == ("UNKNOWN", _outcome(stored[1])[1])
+    (reason,) = incomplete.document["reasons"]
+    assert "changed nothing and was skipped. No cgroups." in reason
 
 
 def test_report_and_compare_open_the_stored_runs(tmp_path):

@@ -24,6 +24,7 @@ from harness.core.verdict import Verdict
 from harness.run.fault_journal import FaultJournal
 from harness.run.injector import Header, Injector
 from harness.run.preparation import prepare_faults
+from kafka_chaos import Chaos
 from tests.stored_runs import unpack
 from tests.unit.fake_cluster import FakeCluster
 from tests.unit.fake_engine import FakeObject
@@ -186,3 +187,12 @@ def test_the_summary_of_a_search_says_what_was_skipped_and_why(tmp_path):
         {"name": "disk_slow", "runs": 2, "reason": DENIED, "never_injected": True}
     ]
     assert summary.verdict is Verdict.UNKNOWN
+
+
+def test_a_block_is_not_entered_and_nothing_is_healed_if_a_fault_was_not_injected(tmp_path):
+    with injector_with(tmp_path, UNCHANGED) as (injector, commands, _):
+        chaos, victim = Chaos(injector.cluster, seed=1), injector.cluster.brokers[0]
+        with pytest.raises(NotInjected), chaos(Custom(knows=True), victim):
+            pytest.fail("The block was entered.")
+
+    assert commands == []
