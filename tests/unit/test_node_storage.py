@@ -23,7 +23,7 @@ def test_a_cluster_without_disks_has_no_additional_rights(log_dirs):
 
     agent = compose["services"]["agent"]
     assert "device_cgroup_rules" not in agent
-    assert agent["security_opt"] == ["seccomp=unconfined"]
+    assert agent["security_opt"] == ["seccomp=unconfined", "apparmor=unconfined"]
     assert DISKS_LABEL not in agent["labels"]
     assert not any(node.disks for node in topology.nodes)
     assert len(properties["log.dirs"].split(",")) == log_dirs
