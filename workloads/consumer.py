@@ -23,7 +23,7 @@ from confluent_kafka import (
 from harness.history.recorder import RawRecorder
 from workloads.client_config import Config
 from workloads.control import Control, main
-from workloads.errors import error_text, fatal_cause
+from workloads.errors import error_text, underlying_error
 from workloads.fetch_sources import FetchSources
 from workloads.new_partitions import NewPartitions
 from workloads.settings import ClientSettings
@@ -165,7 +165,7 @@ class RecordingConsumer:
             messages = self._consumer.consume(max_records, wait_s)
         except KafkaException as error:
             # A fatal group error. Later polls show whether the consumer still works.
-            self._on_error(error.args[0])
+            self._on_error(underlying_error(self._consumer, error.args[0]))
             messages = []
         records = [message for message in messages if message.error() is None]
         self.recorder.polled(self.op, records)
@@ -190,7 +190,7 @@ class RecordingConsumer:
             return
         if error.code() == KafkaError._FATAL:
             # librdkafka reports a group's fatal error here, and not to the error callback.
-            self._on_error(fatal_cause(error))
+            self._on_error(underlying_error(self._consumer, error))
             return
         self._event("error", message.partition(), detail=error_text(error))
         partition = message.partition()

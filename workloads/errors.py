@@ -1,6 +1,10 @@
 """Format and classify client errors for the history."""
 
+from functools import cache
+
 from confluent_kafka import KafkaError
+
+from workloads.librdkafka import fatal_error_of
 
 
 def error_text(error: KafkaError) -> str:
@@ -8,16 +12,23 @@ def error_text(error: KafkaError) -> str:
     return f"{error.name()}: {error.str()}"
 
 
-_FATAL_CAUSES = (
-    KafkaError.FENCED_INSTANCE_ID,
-    KafkaError.UNRELEASED_INSTANCE_ID,
-    KafkaError.GROUP_AUTHORIZATION_FAILED,
-    KafkaError.UNSUPPORTED_VERSION,
-    KafkaError.UNKNOWN,
-)
+def underlying_error(client: object, error: KafkaError) -> KafkaError:
+    """Return the fatal error behind a `_FATAL`, and any other error as it is.
+
+    Once a librdkafka client has failed, `produce()`, polls and delivery reports return only that
+    placeholder. The result is still `_FATAL` if neither the client nor the text has the cause.
+    """
+    if error.code() != KafkaError._FATAL:
+        return error
+    if (cause := fatal_error_of(client)) is not None:
+        return cause
+    named = (code for text, code in _codes_by_text() if text in error.str())
+    return KafkaError(next(named, error.code()), error.str(), fatal=True)
 
 
-def fatal_cause(error: KafkaError) -> KafkaError:
-    """Return the error behind a `_FATAL` that a poll returned, which names it only in its text."""
-    code = next((c for c in _FATAL_CAUSES if KafkaError(c).str() in error.str()), error.code())
-    return KafkaError(code, error.str(), fatal=True)
+@cache
+def _codes_by_text() -> list[tuple[str, int]]:
+    """Return the standard texts of errors, longest first, because one may contain another."""
+    codes = {getattr(KafkaError, name) for name in dir(KafkaError) if name.isupper()}
+    codes -= {KafkaError._FATAL, KafkaError.NO_ERROR}
+    return sorted(((KafkaError(code).str(), code) for code in codes), key=lambda e: -len(e[0]))

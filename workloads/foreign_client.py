@@ -90,7 +90,7 @@ class Producer:
 
     def _deliver(self, response: Mapping[str, Any]) -> int:
         if response.get("event") == "error":
-            self._on_error(error_of(response["error"]))
+            self._on_error(self._pipe.underlying_error(response["error"]))
             return 0
         sent, on_delivery = self._in_flight.pop(response.get("id", 0), (None, None))
         if sent is None:
@@ -106,7 +106,7 @@ class Producer:
         if error is not None and error.fatal() and not self._has_fatal_error:
             # As in librdkafka, a fatal error is also reported once for the client as a whole.
             self._has_fatal_error = True
-            self._on_error(error)
+            self._on_error(self._pipe.underlying_error(response["error"]))
         return 1
 
     def flush(self, timeout: float = _NO_TIMEOUT_S) -> int:
@@ -231,7 +231,7 @@ class Consumer:
             for message in messages:
                 self.store_offsets(message)
         for problem in response.get("errors", ()):
-            error = error_of(problem)
+            error = self._pipe.underlying_error(problem)
             tps = problem.get("partitions") or ()
             messages += [Message(t, p, error=error) for t, p in tps]
             if not tps or error.fatal():

@@ -182,6 +182,7 @@ class Pipe:
         self._responses: dict[int, queue.SimpleQueue[dict[str, Any]]] = {}
         self.completed: queue.SimpleQueue[dict[str, Any]] = queue.SimpleQueue()
         self.dead: KafkaError | None = None
+        self._fatal_cause: KafkaError | None = None
         assert self._process.stdin is not None  # noqa: S101 (follows from PIPE)
         self._in = self._process.stdin
         self._listener = threading.Thread(target=self._listen, name="answers", daemon=True)
@@ -234,10 +235,25 @@ class Pipe:
                     self._send_now({"op": "resume", "id": number})
                     continue
                 if "error" in response:
-                    raise KafkaException(error_of(response["error"]))
+                    raise KafkaException(self.underlying_error(response["error"]))
                 return response
         finally:
             self._responses.pop(number, None)
+
+    def underlying_error(self, reported: Mapping[str, Any]) -> KafkaError:
+        """Convert a protocol error. A fatal one becomes the error that made the client unusable.
+
+        That is its `cause` or, if it has no name of its own, an earlier fatal error that has one.
+        """
+        error = error_of(reported)
+        if not error.fatal():
+            return error
+        if isinstance(cause := reported.get("cause"), Mapping):
+            error = error_of({**cause, "fatal": True})
+        if error.code() in (KafkaError._FATAL, KafkaError._FAIL):
+            return self._fatal_cause or error
+        self._fatal_cause = self._fatal_cause or error
+        return error
 
     def flush(self) -> None:
         """Write the queued requests."""

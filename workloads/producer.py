@@ -13,7 +13,7 @@ from harness.core.op import sequence_of
 from harness.history.sends import SendRecorder
 from workloads.client_config import PRODUCER_NICENESS
 from workloads.control import Control, main
-from workloads.errors import error_text
+from workloads.errors import error_text, underlying_error
 from workloads.keyed_records import with_keys
 from workloads.new_partitions import NewPartitions
 from workloads.outcome import REFUSED, outcome_of
@@ -33,6 +33,7 @@ _ENCODE_CHUNK = 512
 """Records encoded at once: few enough to stay in the CPU cache until they are sent."""
 _RECORDS_PER_TIMESTAMP = 32
 """Records that share one invocation time. Unthrottled, they are sent within about 30 µs."""
+_CAUSE_S = 0.5
 _RENEW_DRAIN_S = 2.0
 """Maximum pause in sending while an expired producer drains."""
 _HEADER = b"kafka-chaos"
@@ -226,6 +227,8 @@ class SendingProducer:
             return stopped + bound_s - time.monotonic()
 
         self.drain(left_s)
+        if self._fatal is not None:
+            self._record_fatal(self._fatal)
         self.recorder.close(used=self.used)
 
     def _serve(self, wait_s: float) -> None:
@@ -234,16 +237,21 @@ class SendingProducer:
             self._producer.poll(wait_s)
         except KafkaException as error:
             # A fatal error is raised here once, instead of going to the error callback.
-            if not error.args[0].fatal():
+            cause = underlying_error(self._producer, error.args[0])
+            if not cause.fatal():
                 raise
-            self._on_error(error.args[0])
+            self._on_error(cause)
 
     def _open(self) -> Producer:
         return Producer({**self._settings.kafka_config("producer"), "error_cb": self._on_error})
 
     def _on_error(self, error: KafkaError) -> None:
         self.recorder.event("error", detail=error_text(error))
-        if error.fatal():
+        self._keep_if_fatal(error)
+
+    def _keep_if_fatal(self, error: KafkaError) -> None:
+        """Keep the first fatal error, unless a later one names the cause that it lacks."""
+        if error.fatal() and (self._fatal is None or self._fatal.code() == KafkaError._FATAL):
             self._fatal = error
 
     def _delivery_callback(self) -> Delivery:
@@ -272,9 +280,19 @@ class SendingProducer:
     def _refused(self, value: int, place: int, error: KafkaError) -> None:
         partition = None if place < 0 else place
         self.recorder.completed(value, REFUSED, partition=partition, error=error.name())
-        # _FATAL has no cause, so keep an earlier error that has one.
-        if self._fatal is None and (error.fatal() or error.code() == KafkaError._FATAL):
-            self._fatal = error
+        if self._fatal is None:
+            self._keep_if_fatal(underlying_error(self._producer, error))
+
+    def _record_fatal(self, fatal: KafkaError) -> str:
+        """Record a fatal error, and return its text."""
+        # If the library cannot be asked for the cause, a poll raises it a moment later.
+        end_s = time.monotonic() + _CAUSE_S
+        while fatal.code() == KafkaError._FATAL and time.monotonic() < end_s:
+            self._serve(_POLL_S)
+            fatal = self._fatal or fatal
+        text = error_text(fatal)
+        self.recorder.event("fatal", detail=text)
+        return text
 
     def _renew(self) -> None:
         """Drain and replace an expired producer. If it cannot drain in time, keep it another life.
@@ -299,10 +317,8 @@ class SendingProducer:
         appended later, so order is not guaranteed across the replacement. The `error` event's `op`
         is the new producer's first sequence number.
         """
-        self._fatal = None
-        text = error_text(fatal)
+        text = self._record_fatal(fatal)
         _LOG.warning("replacing the producer after a fatal error: %s", text)
-        self.recorder.event("fatal", detail=text)
         self._producer.purge(in_queue=True, in_flight=True, blocking=False)
         # Sends are rejected before the fatal error is queued, so flush() could still raise it.
         end_s = time.monotonic() + ORPHAN_FLUSH_S

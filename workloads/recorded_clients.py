@@ -23,6 +23,7 @@ from confluent_kafka import (
 from harness.core.errors import UsageError
 from harness.core.op import OpType, value_of
 from harness.history.op_history import NAMES, OpHistoryFile, key_of, pair
+from workloads.errors import underlying_error
 from workloads.outcome import REFUSED
 from workloads.txn_outcome import txn_outcome
 
@@ -127,6 +128,7 @@ class _Transaction:
     send_failed: bool = False
     commit_tried: bool = False
     committed: bool = False
+    error: str | None = None
 
 
 class RecordedProducer:
@@ -198,7 +200,7 @@ class RecordedProducer:
             try:
                 self._inner.produce(topic, **record, on_delivery=delivered)
             except Exception as error:
-                self._complete(send, REFUSED, error=_error_name(error))
+                self._complete(send, REFUSED, error=_error_name(self._inner, error))
                 raise
             if send.txn is not None:
                 send.txn.sends.append(send)
@@ -235,21 +237,32 @@ class RecordedProducer:
         """Commit the transaction; if this raises, its outcome stays open until the next call."""
         if self._txn is not None:
             self._txn.commit_tried = True
-        self._inner.commit_transaction(*args, **kwargs)
+        self._end_with(partial(self._inner.commit_transaction, *args, **kwargs))
         if self._txn is not None:
             self._txn.committed = True
         self._end_transaction()
 
     def abort_transaction(self, *args: Any, **kwargs: Any) -> None:  # noqa: ANN401 (as there)
         """Abort the transaction."""
-        self._inner.abort_transaction(*args, **kwargs)
+        self._end_with(partial(self._inner.abort_transaction, *args, **kwargs))
         self._end_transaction()
+
+    def _end_with(self, call: Callable[[], object]) -> None:
+        """Commit or abort. A fatal error is kept for the sends of the transaction."""
+        try:
+            call()
+        except KafkaException as error:
+            if self._txn is not None and _is_fatal(error.args[0]):
+                self._txn.error = _error_name(self._inner, error)
+            raise
 
     def finish(self) -> None:
         """Record every in-flight send with an unknown outcome."""
         with self._history.lock:
             for send in sorted(self._in_flight, key=lambda send: send.value):
-                self._complete(send, OpType.INFO, error="in flight when the recorder was closed")
+                fatal = send.txn and send.txn.error
+                reason = fatal or "in flight when the recorder was closed"
+                self._complete(send, OpType.INFO, error=reason)
 
     def _begin(self, topic: str, partition: int | None, identity: int | str) -> _Send:
         keys = self._keys(topic, -1 if partition is None else partition)
@@ -302,7 +315,8 @@ class RecordedProducer:
             if txn is None:
                 # Any error may hide an earlier attempt that succeeded (workloads/outcome.py).
                 kind = OpType.OK if error is None else OpType.INFO
-                self._complete(send, kind, error=None if error is None else error.name())
+                name = None if error is None else _error_name(self._inner, error)
+                self._complete(send, kind, error=name)
         if callback is not None:
             callback(error, message)
 
@@ -322,7 +336,7 @@ class RecordedProducer:
                     # Its delivery report, which has the offset, completes it later.
                     send.txn = None
                 else:
-                    self._complete(send, kind)
+                    self._complete(send, kind, error=txn.error)
 
     def _complete(self, send: _Send, kind: OpType, *, error: str | None = None) -> None:
         with self._history.lock:
@@ -352,6 +366,7 @@ class RecordedConsumer:
         self._assigned: set[str] = set()
         self._moved: set[str] = set()
         self._mode = "assign"
+        self._has_failed = False
 
     def __getattr__(self, name: str) -> Any:  # noqa: ANN401 (whatever the consumer has)
         return getattr(self._inner, name)
@@ -468,9 +483,18 @@ class RecordedConsumer:
             end["rebalance-log"] = [{"keys": sorted(self._moved)}]
         self._history.write({**begin, "time": begin_ns}, end)
 
+    def _record_if_fatal(self, error: KafkaError) -> None:
+        """Record a failed poll for the first fatal error. Every later poll repeats it."""
+        if _is_fatal(error) and not self._has_failed:
+            self._has_failed = True
+            begin, end = pair(self._process, "poll", [["poll"]], [["poll"]])
+            failure = {"type": OpType.FAIL, "error": _error_name(self._inner, error)}
+            self._history.write(begin, {**end, **failure})
+
     def _identified(self, messages: Iterable[Message]) -> Iterator[tuple[str, int, int]]:
         for message in messages:
-            if message.error() is not None:
+            if (error := message.error()) is not None:
+                self._record_if_fatal(error)
                 continue
             topic, identity = message.topic() or "", self._identities.recognize(message)
             if identity is None:
@@ -481,9 +505,16 @@ class RecordedConsumer:
                 yield key, message.offset() or 0, _number(identity)
 
 
-def _error_name(error: Exception) -> str:
-    reason = error.args[0] if error.args else None
-    return reason.name() if isinstance(reason, KafkaError) else type(error).__name__
+def _is_fatal(error: object) -> bool:
+    return isinstance(error, KafkaError) and (error.fatal() or error.code() == KafkaError._FATAL)
+
+
+def _error_name(client: object, error: Exception | KafkaError) -> str:
+    """Return an error's name. In place of `_FATAL`, it is that of the client's fatal error."""
+    reason = error if isinstance(error, KafkaError) else next(iter(error.args), None)
+    if not isinstance(reason, KafkaError):
+        return type(error).__name__
+    return underlying_error(client, reason).name()
 
 
 def _keys_of(partitions: Iterable[TopicPartition]) -> set[str]:

@@ -19,7 +19,7 @@ from harness.core import share
 from harness.core.wait import pause
 from workloads.consumer import CLOSE_S, POLL_S
 from workloads.control import Control, main
-from workloads.errors import error_text
+from workloads.errors import error_text, underlying_error
 from workloads.member_orders import MemberOrders
 from workloads.settings import ClientSettings
 
@@ -100,7 +100,9 @@ class ShareMember:
             pause(POLL_S, self._control.stop)
             return []
         for message in messages:
-            if (problem := message.error()) is not None:
+            if (problem := message.error()) is not None and problem.code() == KafkaError._FATAL:
+                self._on_error(problem)
+            elif problem is not None:
                 self._event("error", message, error_text(problem))
         records = [message for message in messages if message.error() is None]
         if records:
@@ -170,6 +172,7 @@ class ShareMember:
         )
 
     def _on_error(self, error: KafkaError) -> None:
+        error = underlying_error(self._consumer, error)
         self._event("error", detail=error_text(error))
         if error.fatal() and not self._is_dead:
             # Every later poll repeats the error.

@@ -14,7 +14,7 @@ from confluent_kafka import KafkaError, KafkaException, Message, Producer, Topic
 from harness.core.errors import KafkaChaosError
 from harness.core.keys import KeySpace
 from workloads.client_config import Config
-from workloads.errors import error_text
+from workloads.errors import error_text, underlying_error
 from workloads.keyed_records import with_keys
 from workloads.txn_outcome import Remedy, remedy_of
 
@@ -85,7 +85,7 @@ class TransactionalProducer:
             try:
                 self._producer.init_transactions(_INIT_SLICE_S)
             except KafkaException as raised:
-                failed = _failed(raised)
+                failed = self._failed(raised)
                 self.serve(_SERVE_S)
                 if failed.remedy != "retry" or not self._callbacks.keep_waiting():
                     raise failed from raised
@@ -97,7 +97,7 @@ class TransactionalProducer:
         try:
             self._producer.begin_transaction()
         except KafkaException as raised:
-            raise _failed(raised) from raised
+            raise self._failed(raised) from raised
 
     def send(
         self, topic: str, payload: bytes, partition: int, keys: KeySpace | None = None
@@ -159,7 +159,7 @@ class TransactionalProducer:
             raised = self._run_in_thread(call, deadline)
             if raised is None:
                 return
-            failed = _failed(raised)
+            failed = self._failed(raised)
             if failed.remedy != "retry" or time.monotonic() > deadline:
                 raise failed from raised
             self.serve(_SERVE_S)
@@ -192,7 +192,6 @@ class TransactionalProducer:
         while not self._reports.empty():
             self._callbacks.on_delivery(*self._reports.get())
 
-
-def _failed(raised: KafkaException) -> TransactionFailed:
-    error: KafkaError = raised.args[0]
-    return TransactionFailed(error, remedy_of(error))
+    def _failed(self, raised: KafkaException) -> TransactionFailed:
+        error = underlying_error(self._producer, raised.args[0])
+        return TransactionFailed(error, remedy_of(error))

@@ -101,3 +101,19 @@ def test_a_checksum_failure_is_a_bad_message(kafka, start):
     kafka.append(CORRUPTED_PAYLOAD, 0)
 
     assert first_poll_error(start).name() == "_BAD_MSG"
+
+
+def test_a_call_after_a_fatal_error_reports_that_error(kafka, start):
+    producer = start(Producer, {"transactional.id": "t"})
+    producer.init_transactions()
+    producer.begin_transaction()
+    kafka.fail_next(END_TXN, KafkaError.INVALID_TXN_STATE)
+    send(producer)
+
+    # The client refuses the second call with an exception of its own.
+    for call in (producer.commit_transaction, producer.begin_transaction):
+        with pytest.raises(KafkaException) as raised:
+            call()
+        assert (raised.value.args[0].name(), raised.value.args[0].fatal()) == (
+            "INVALID_TXN_STATE", True,
+        )  # fmt: skip

@@ -29,6 +29,15 @@ final class ClientErrors {
         boolean isRetriable = !isFatal && error instanceof RetriableException;
         problem.put("fatal", isFatal).put("retriable", isRetriable);
         problem.put("abortable", !isFatal && !isRetriable && error instanceof KafkaException);
+        // Once the producer has failed, a call or a send can end with an unrelated exception.
+        Throwable cause = isFatal && producer != null ? fatalError(producer) : null;
+        if (cause != null && cause != error) {
+            problem.set("cause", name(cause, problem.objectNode().put("message", String.valueOf(cause.getMessage()))));
+        }
+        return name(error, problem);
+    }
+
+    private static ObjectNode name(Throwable error, ObjectNode problem) {
         // The client often wraps the broker's error in a plain KafkaException.
         for (Throwable cause = error; cause != null; cause = cause.getCause()) {
             String message = String.valueOf(cause.getMessage());
@@ -71,7 +80,7 @@ final class ClientErrors {
             return true;
         }
         if (producer != null) {
-            return hasFatalError(producer);
+            return fatalError(producer) != null;
         }
         return error instanceof AuthorizationException
                 || error instanceof UnsupportedVersionException
@@ -79,28 +88,32 @@ final class ClientErrors {
     }
 
     /**
-     * The class of an exception does not show this: INVALID_TXN_STATE can be fatal or abortable,
+     * Returns the error that made the producer unusable, or null if it still works.
+     *
+     * <p>The class of an exception does not show this: INVALID_TXN_STATE can be fatal or abortable,
      * depending on the request and the version. No public method returns the producer's state.
      */
-    private static boolean hasFatalError(KafkaProducer<?, ?> producer) {
+    private static Throwable fatalError(KafkaProducer<?, ?> producer) {
         try {
             Field field = KafkaProducer.class.getDeclaredField("transactionManager");
             field.setAccessible(true);
             Object manager = field.get(producer);
             if (manager == null) {
-                return false;
+                return null;
             }
             Method hasFatalError = manager.getClass().getDeclaredMethod("hasFatalError");
             hasFatalError.setAccessible(true);
+            Field lastError = manager.getClass().getDeclaredField("lastError");
+            lastError.setAccessible(true);
             // A response handler fails the call first and changes the state second, under this lock.
             synchronized (manager) {
-                return (Boolean) hasFatalError.invoke(manager);
+                return (Boolean) hasFatalError.invoke(manager) ? (Throwable) lastError.get(manager) : null;
             }
         } catch (ReflectiveOperationException error) {
             // Guessing would hide fatal errors. An exit is reported as `ended`, which is UNKNOWN.
             System.err.println("Cannot read the state of this version of the producer: " + error);
             Runtime.getRuntime().halt(1);
-            return true;
+            return error;
         }
     }
 }

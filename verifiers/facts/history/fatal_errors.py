@@ -15,6 +15,7 @@ REPEATED_AFTER_S = 10.0
 """librdkafka retries after `socket.timeout.ms`, so a slower request may have run twice."""
 _FAILOVER_S = 2.0
 """It also retries if the coordinator moves, which takes at least this long for a silent broker."""
+_CAUSE_OR_REPLACEMENT = r"^(?:[A-Z][A-Z_]+|_GAPLESS_GUARANTEE|_INCONSISTENT): |^new producer after"
 
 
 @shared_frame("fatals")
@@ -32,7 +33,7 @@ def fatals(events: DataFrame, txns: DataFrame) -> DataFrame:
         init_begun_ns: when its last successful InitProducerId request began, or null.
         previous_ns: when the transaction before the current one began, or null.
     """
-    relevant = events.where(F.col("f").isin("fatal", "init"))
+    relevant = _with_causes(events).where(F.col("f").isin("fatal", "init"))
     unsure = F.coalesce(F.col("detail").try_cast("double") > REPEATED_AFTER_S, F.lit(True))
     before = (
         Window.partitionBy("process")
@@ -63,3 +64,19 @@ def fatals(events: DataFrame, txns: DataFrame) -> DataFrame:
             (F.col("time_ns") - F.col("begun_ns")).alias("open_ns"),
         )
     )
+
+
+def _with_causes(events: DataFrame) -> DataFrame:
+    """Name the cause of a `_FATAL` from `produce()`, as earlier releases recorded it.
+
+    They recorded the cause as an `error` event, between this one and the producer's replacement.
+    """
+    detail = F.col("detail")
+    is_candidate = (F.col("f") == "error") & detail.rlike(_CAUSE_OR_REPLACEMENT)
+    latest_first = Window.partitionBy("process").orderBy(F.col("time_ns").desc())
+    later = latest_first.rowsBetween(Window.unboundedPreceding, Window.currentRow)
+    following = F.last(F.when(is_candidate, detail), ignorenulls=True).over(later)
+    lacks_cause = (F.col("f") == "fatal") & detail.startswith("_FATAL: Unable to produce")
+    has_cause = lacks_cause & ~following.startswith("new producer after")
+    relevant = events.where(is_candidate | F.col("f").isin("fatal", "init"))
+    return relevant.withColumn("detail", F.when(has_cause, following).otherwise(detail))
