@@ -22,7 +22,7 @@ def kind_of_file(path: Path) -> FileKind:
         root = yaml.compose(text, yaml.SafeLoader)
     except (UsageError, yaml.YAMLError):
         return "scenario"
-    if root is None or root.id != "mapping":
+    if not isinstance(root, yaml.MappingNode):
         return "scenario"
     values = {key.value: value for key, value in root.value if key.id == "scalar"}
     if values.keys() & {"services", "include"}:

@@ -189,3 +189,27 @@ def test_a_version_that_does_not_exist_is_answered_with_those_that_do(tmp_path: 
     assert done.returncode == 2, done.stderr
     assert DEFAULT_KAFKA in done.stderr
     assert not (tmp_path / "runs").exists()
+
+
+@pytest.mark.nightly
+def test_the_copy_has_its_own_network_and_the_files_settings(tmp_path, environment):
+    settings = {"KAFKA_UNCLEAN_LEADER_ELECTION_ENABLE": "true", "KAFKA_MIN_INSYNC_REPLICAS": "1"}
+    weak = {
+        "services": {f"kafka-{n}": {"environment": settings} for n in (1, 2, 3)},
+        "networks": {"default": {"external": True, "name": "kafka-chaos-never-created"}},
+    }
+    (tmp_path / "weak.yaml").write_text(json.dumps(weak))
+    store = tmp_path / "runs"
+
+    done = run(
+        store, environment, "--compose", str(tmp_path / "weak.yaml"),
+        "--duration", "20s", "--seed", "7", "--faults", "broker_kill",
+    )  # fmt: skip
+
+    verdict, folder = nothing_new(done, store)
+    assert {fault["proven"] for fault in verdict["faults"]} == {True}
+    contract = json.loads((folder / "run.json").read_text())["contract"]
+    assert (contract["min_isr"], contract["unclean_election"]) == (1, True)
+    assert "from min.insync.replicas=1 in compose.yaml + weak.yaml" in done.stderr
+    assert "never-created" not in (folder / "compose.yaml").read_text()
+    assert left_behind(folder) == []
