@@ -277,6 +277,12 @@ class ClusterSpec:
         """Return a broker's rack, or None without racks. Broker 1 is in a, 2 in b, and so on."""
         return self.rack_names[(node_id - 1) % self.racks] if self.racks else None
 
+    def why_no_jvm(self, subject: str) -> str | None:
+        """Return why `subject`, which attaches to a node's JVM, cannot run; None if it can."""
+        if not self.native:
+            return None
+        return f"{subject} needs a JVM, and Kafka's native image has no JVM: use apache/kafka."
+
     @property
     def compose_files(self) -> tuple[str, ...]:
         """The Compose files in merge order; empty without `compose`."""
