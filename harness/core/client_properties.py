@@ -182,7 +182,8 @@ def _reject_other_format(file: _File) -> None:
 def _not_one_of(value: str, choices: tuple[str, ...]) -> str:
     # A stray backslash joins the next line, which may be a secret, to the value.
     shown = f"is {value}; it " if re.fullmatch(r"[\w-]+", value, re.ASCII) else ""
-    return f"{shown}must be one of {', '.join(choices)}"
+    quotes = ", without quotes" if value.startswith(("'", '"')) else ""
+    return f"{shown}must be one of {', '.join(choices)}{quotes}"
 
 
 def _sasl(file: _File) -> Config:

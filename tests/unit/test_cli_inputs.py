@@ -198,3 +198,10 @@ def test_client_settings_in_another_format_never_mean_plaintext(tmp_path, text):
         read_client_properties(tmp_path / "c.conf")
 
     assert "hunter2" not in str(raised.value)
+
+
+def test_a_quoted_protocol_is_rejected_for_its_quotes(tmp_path):
+    (tmp_path / "c.conf").write_text('security.protocol="SSL"')
+
+    with pytest.raises(UsageError, match="without quotes"):
+        read_client_properties(tmp_path / "c.conf")

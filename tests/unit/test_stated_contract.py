@@ -20,6 +20,7 @@ UNSAFE = Path(__file__).resolve().parent / "compose_inputs" / "compose-unsafe.ya
 MIN_ISR, UNCLEAN = "min.insync.replicas", "unclean.leader.election.enable"
 REPLICATION = "default.replication.factor"
 WEAK = ("--broker-config", f"{UNCLEAN}=true", "--broker-config", f"{MIN_ISR}=1")
+ONE_FAULT = ("--faults", "broker_kill")
 needs_compose = pytest.mark.skipif(not shutil.which("docker"), reason="needs docker compose")
 
 
@@ -120,7 +121,7 @@ def test_the_python_api_reports_the_sources(tmp_path):
 @pytest.mark.parametrize("name", ["search", "matrix", "night-file"])
 def test_campaigns_do_not_vary_what_the_user_states(invoke, machine, monkeypatch, name):  # noqa: F811
     Path("weak.yaml").write_text(yaml.safe_dump({"broker-config": list(WEAK[1::2])}))
-    words = ("nightly", "weak.yaml") if name == "night-file" else (name, *WEAK)
+    words = ("nightly", "weak.yaml") if name == "night-file" else (name, *WEAK, *ONE_FAULT)
     monkeypatch.setitem(COMMANDS, name, (*words, "--seed", "7"))
 
     _, err = run_until_interrupted(invoke, machine, name, runs=3)
@@ -128,3 +129,14 @@ def test_campaigns_do_not_vary_what_the_user_states(invoke, machine, monkeypatch
     runs = machine.runners[1:] if name == "night-file" else machine.runners  # after the control
     assert {values(runner.run.contract)[1:] for runner in runs} == {(1, True)}
     assert f"{MIN_ISR} 1: from {MIN_ISR}=1 in --broker-config" in err
+
+
+def test_a_search_that_sampled_the_stated_values_can_be_resumed(invoke, machine, monkeypatch):  # noqa: F811
+    monkeypatch.setitem(COMMANDS, "search", ("search", *WEAK, *ONE_FAULT, "--seed", "7"))
+    with monkeypatch.context() as earlier_release:
+        earlier_release.setattr("harness.cli.search.stated_flags", lambda _: {})
+        run_until_interrupted(invoke, machine, "search", runs=1)
+
+    run_until_interrupted(invoke, machine, "search", "--resume", runs=1)
+
+    assert len(list(Path("runs").glob("*-search-7"))) == 1
