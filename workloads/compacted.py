@@ -1,5 +1,6 @@
 """The compacted workload: keyed updates and tombstones, with and without transactions."""
 
+import math
 from dataclasses import asdict, dataclass, replace
 from typing import Any, ClassVar
 
@@ -18,6 +19,8 @@ from workloads.mixed_producers import MixedProducers, with_limit
 _MAX_HOT_KEYS = 100_000
 _STRIDE_PER_PARTITION = 5
 """Gives a cold key about three records."""
+_CATCH_UP_S = 20.0
+"""The time that a broker gets to restart and to rejoin the ISR after a fault."""
 
 
 @workload("compacted")
@@ -28,6 +31,8 @@ class Compacted(MixedProducers):
     Attributes:
         hot_keys: per partition. `harness.core.keys` describes the keys.
         rebuild_s: one more consumer reads from offset 0 this often.
+        tombstones_s: `delete.retention.ms` in seconds, unless `topic_config` has it. By default it
+            outlasts the plan's longest outage, so that no replica misses a tombstone or marker.
     """
 
     removal: ClassVar[Removal] = "compaction"
@@ -61,6 +66,7 @@ class Compacted(MixedProducers):
     hot_keys: int = 10
     tombstone_percent: int = 20
     rebuild_s: float = 3.0
+    tombstones_s: float | None = None
 
     def __post_init__(self) -> None:
         MixedProducers.__post_init__(self)
@@ -83,8 +89,12 @@ class Compacted(MixedProducers):
             "segment.ms": "1000",
             "min.cleanable.dirty.ratio": "0.01",
             "min.compaction.lag.ms": "0",
-            "delete.retention.ms": "2000",
+            "delete.retention.ms": str(round(1000 * (self.tombstones_s or _CATCH_UP_S))),
         }
+
+    def outlasting(self, outage_s: float) -> "Compacted":
+        """Return the workload whose tombstones outlast an outage, unless their time is set."""
+        return replace(self, tombstones_s=self.tombstones_s or math.ceil(outage_s + _CATCH_UP_S))
 
     def topics(self, contract: Contract) -> tuple[TopicSpec, ...]:
         return tuple(replace(topic, keys=self.keys) for topic in Load.topics(self, contract))
@@ -103,8 +113,9 @@ class Compacted(MixedProducers):
         return tuple(reader.with_settings(**self._keyed(reader)) for reader in readers)
 
     def limits_s(self, contract: Contract) -> tuple[float, ...]:
-        """Return the clients' timeouts, and how long tombstones and markers are kept."""
-        kept_s = int(self.topic_settings()["delete.retention.ms"]) / 1000
+        """Return the clients' timeouts, and how long tombstones are kept if that is fixed."""
+        is_fixed = self.tombstones_s or "delete.retention.ms" in dict(self.topic_config)
+        kept_s = int(self.topic_settings()["delete.retention.ms"]) / 1000 if is_fixed else 0
         return with_limit(limits_s(self.clients(contract)), kept_s)
 
     def _keyed(self, client: ClientSpec) -> dict[str, Any]:

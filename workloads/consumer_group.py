@@ -10,7 +10,7 @@ from harness.core.contract import Contract
 from harness.core.errors import UsageError
 from harness.core.membership import Membership
 from harness.core.version import numbers
-from harness.core.workload import Act, ClientSpec, Move, workload
+from harness.core.workload import CALM_SHARE, Act, ClientSpec, Move, workload
 from harness.core.workload_settings import Flag, Sample
 from workloads.client_config import Config, limits_s, overridden
 from workloads.group_config import (
@@ -110,6 +110,7 @@ class ConsumerGroup(Load):
             "Suspend members before a commit until their session has expired. Default: off.",
         ),
     )
+    calm_share: ClassVar[float] = CALM_SHARE
     search_apis: ClassVar[tuple[str, ...]] = ("OffsetCommit", "Heartbeat", "ConsumerGroupHeartbeat")
     search_samples: ClassVar[tuple[Sample, ...]] = (
         Sample("rate", ("10", "60", "300"), why="members can catch up before the run ends"),

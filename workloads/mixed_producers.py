@@ -6,7 +6,7 @@ from typing import ClassVar
 from harness.core.contract import Contract
 from harness.core.errors import UsageError
 from harness.core.version import FIRST_IDEMPOTENCE, numbers
-from harness.core.workload import WORKLOADS, ClientSpec
+from harness.core.workload import CALM_SHARE, WORKLOADS, ClientSpec
 from harness.core.workload_settings import Flag
 from workloads.client_config import Isolation
 from workloads.load import Load
@@ -30,6 +30,7 @@ class MixedProducers(Load):
         transactors: left out if the contract has no idempotence, which transactions need.
     """
 
+    calm_share: ClassVar[float] = CALM_SHARE
     cli_flags: ClassVar[tuple[Flag, ...]] = (
         Flag("transactors", "Number of transactional producers, if producers are idempotent."),
     )

@@ -13,7 +13,7 @@ from harness.core.contract import Contract
 from harness.core.errors import UsageError
 from harness.core.share import ShareLimits
 from harness.core.version import numbers
-from harness.core.workload import ClientSpec, Move, transactional_ids_of, workload
+from harness.core.workload import CALM_SHARE, ClientSpec, Move, transactional_ids_of, workload
 from harness.core.workload_settings import Flag, Sample
 from workloads.client_config import Config, limits_s, overridden, share_consumer_config
 from workloads.group_config import SESSION_MS
@@ -72,6 +72,7 @@ class ShareGroup(Load):
         Flag("transactions", "Send in transactions, some of which abort. Default: off."),
         CHURN_EVERY,
     )
+    calm_share: ClassVar[float] = CALM_SHARE
     search_apis: ClassVar[tuple[str, ...]] = (
         "ShareFetch",
         "ShareAcknowledge",

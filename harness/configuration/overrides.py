@@ -71,6 +71,7 @@ class Overrides:
         hold_s: minimum and maximum fault duration. By default, durations are sampled around the
             timeouts of the cluster and its clients.
         gap_s: minimum quiet time between patterns.
+        calm_share: the part of a `Mix` without faults. By default the workload decides.
         steps: explicit steps that replace the schedule.
         available_within_s: maximum time without an acknowledgement.
         lease_margin_s: the agent heals a fault itself this long after its planned end.
@@ -98,6 +99,7 @@ class Overrides:
     consumer_config: Mapping[str, Any] | None = None
     topic_config: Mapping[str, Any] | None = None
     dense_faults: tuple[str | Mapping[str, Any], ...] | None = None
+    calm_share: float | None = None
 
 
 def configure(name: str, overrides: Overrides) -> Scenario:
@@ -149,6 +151,9 @@ def configure(name: str, overrides: Overrides) -> Scenario:
         if overrides.targets is None:
             schedule = with_request_target(_without_absent_targets(schedule, cluster, workload))
         schedule = _fit_to_cluster(schedule, cluster, contract, workload)
+        needed = max(schedule.calm_share, getattr(workload, "calm_share", 0.0))
+        calm_share = needed if overrides.calm_share is None else overrides.calm_share
+        schedule = replace(schedule, calm_share=calm_share)
     bounds = {
         name: getattr(overrides, name)
         for name in ("duration_s", "max_at_once", "available_within_s", "lease_margin_s")
@@ -477,4 +482,13 @@ def repeated(run_dir: RunDir) -> tuple[Scenario, int]:
             f"{run_dir.path} does not hold the settings of its run ({error!r}), so it cannot be "
             "repeated: give the flags of the run instead."
         ) from error
-    return configure(name, Overrides(**field_values(Overrides, settings, owner=owner))), seed
+    overrides = Overrides(**field_values(Overrides, settings, owner=owner))
+    return configure(name, _as_released(overrides)), seed
+
+
+def _as_released(stored: Overrides) -> Overrides:
+    """Give the settings that earlier releases did not store the values that they had there."""
+    workload = stored.workload
+    if stored.workload_name == "compacted" and "hot_keys" in workload:
+        workload = {"tombstones_s": 2.0, **workload}
+    return replace(stored, workload=workload, calm_share=stored.calm_share or 0.0)

@@ -62,6 +62,8 @@ class Mix:
         unclean_election: whether unclean elections are allowed; a run sets it from its contract.
         dense_faults: request faults that follow each other every 3 s throughout the run, beside
             the other faults.
+        calm_share: the part of the run without faults, so that checkers whose findings a fault
+            would excuse can fail. It comes first, in each five minutes. Operations continue.
     """
 
     faults: tuple[Fault, ...]
@@ -74,6 +76,7 @@ class Mix:
     gap_s: float = 3.0
     unclean_election: bool = True
     dense_faults: tuple[Fault, ...] = ()
+    calm_share: float = 0.0
 
     def __post_init__(self) -> None:
         if not self.faults or not self.targets:
@@ -101,12 +104,14 @@ class Mix:
             )
         if self.gap_s < 0:
             raise UsageError(f"The gap must be 0 or more, not {self.gap_s:g} s.")
+        if not 0 <= self.calm_share < 1:
+            raise UsageError(f"calm_share must be from 0 to below 1, not {self.calm_share:g}.")
 
     def steps(self, seed: int, duration_s: float) -> Sequence[Step]:
         """Return the steps sorted by time; raise UsageError if no pattern fits in the run."""
         steps = list(self._single_steps(seed, duration_s))
         if pairs := self._pairs():
-            steps += self._spread(str(seed), pairs, duration_s)
+            steps += self._spread(str(seed), pairs, duration_s, self.calm_share)
         if operations := self._lane("operations"):
             alone: list[tuple[Pattern, Fault]] = [(Alone(), each) for each in operations]
             steps += self._spread(f"{seed}/operations", alone, duration_s)
@@ -120,7 +125,10 @@ class Mix:
         periods = int(duration_s // _DENSE_PERIOD_S) if self.dense_faults else 0
         _check_step_count(periods, used_s=duration_s, duration_s=duration_s)
         deck = Deck(stream="", faults=(), targets=self.targets, hold_s=_DENSE_HOLD_S)
+        cycle_s = min(duration_s, _CYCLE_S)
         for number in range(periods):
+            if number * _DENSE_PERIOD_S % cycle_s < self.calm_share * cycle_s:
+                continue
             fault = cycled(self.dense_faults, f"{seed}/dense", number)
             (step,) = Alone().steps(fault, replace(deck, stream=f"{seed}/dense/{number}"))
             yield replace(step, at_s=number * _DENSE_PERIOD_S, dense=True)
@@ -147,14 +155,22 @@ class Mix:
             )
 
     def _spread(
-        self, seed: str, pairs: Sequence[tuple[Pattern, Fault]], duration_s: float
+        self,
+        seed: str,
+        pairs: Sequence[tuple[Pattern, Fault]],
+        duration_s: float,
+        calm: float = 0.0,
     ) -> Sequence[Step]:
-        """Return as many patterns as fit in the run, one after another."""
+        """Return as many patterns as fit in the run beside its `calm` share, one after another."""
+        cycle_s = min(duration_s, _CYCLE_S)
+        cycles, rest_s = divmod(duration_s, cycle_s)
+        # An incomplete last cycle also begins with a whole calm period.
+        busy_s = duration_s - cycles * calm * cycle_s - min(rest_s, calm * cycle_s)
         sampled: list[tuple[Step, ...]] = []
         used_s, shortest_s, step_count = 0.0, math.inf, 0
         for number, steps in enumerate(self._sample(seed, pairs, duration_s)):
             needed_s = self.gap_s + _length_s(steps)
-            if used_s + needed_s <= duration_s:
+            if used_s + needed_s <= busy_s:
                 used_s += needed_s
                 sampled.append(steps)
                 step_count += len(steps)
@@ -167,15 +183,16 @@ class Mix:
         if not sampled:
             raise UsageError(
                 f"{duration_s:g} s is too short for a fault with its quiet time: "
-                f"give at least --duration {math.ceil(shortest_s)}s."
+                f"give at least --duration {math.ceil(shortest_s / (1 - calm))}s."
             )
-        slack_s = duration_s - used_s
+        slack_s = busy_s - used_s
         random = Random(f"{seed}/gaps")  # noqa: S311 (seeded, not a secret)
         delays_s = sorted(random.uniform(0, slack_s) for _ in sampled)
         planned, begin_s = [], 0.0
         for steps, delay_s in zip(sampled, delays_s, strict=True):
             begin_s += self.gap_s
-            at_s = math.floor((begin_s + delay_s) * 10) / 10
+            calm_periods = 1 + (begin_s + delay_s) // ((1 - calm) * cycle_s)
+            at_s = math.floor((begin_s + delay_s + calm_periods * calm * cycle_s) * 10) / 10
             planned += [replace(step, at_s=round(at_s + step.at_s, 2)) for step in steps]
             begin_s += _length_s(steps)
         return tuple(planned)
@@ -236,6 +253,8 @@ class Mix:
 _MIN_FAULTS = 6
 """A timeout is ignored if this many holds just above it do not fit in the run."""
 _DEFAULT_HOLD_S = (4.0, 8.0)
+_CYCLE_S = 300.0
+"""A longer run has a calm period this often."""
 _DENSE_PERIOD_S = 3.0
 _DENSE_HOLD_S = (1.0, 2.0)
 _MAX_SKIPPED = 100
@@ -276,6 +295,22 @@ def _instances(
         for _, name, fault in sorted(order, key=lambda entry: entry[:2], reverse=True):
             steps = pattern.steps(fault, replace(deck, stream=name))
             yield tuple(replace(step, pattern=kind["name"]) for step in steps)
+
+
+def longest_outage_s(steps: Sequence[Step]) -> float:
+    """Return the longest time for which the steps may keep a replica from fetching.
+
+    Steps that overlap or wait for each other count as one outage. A broker's restart and catch-up
+    are not included.
+    """
+    outages: list[list[Step]] = []
+    for lane in ("faults", "operations"):
+        current: list[Step] = []
+        for step in (step for step in steps if step.lane == lane):
+            if not current or not (step.after or step.at_s < _length_s(current)):
+                outages.append(current := [])
+            current.append(step)
+    return max((_length_s(outage) - outage[0].at_s for outage in outages), default=0.0)
 
 
 def scheduled_faults(schedule: Schedule) -> tuple[Fault, ...]:

@@ -10,6 +10,9 @@ from harness.core.contract import Contract
 from harness.core.registry import Registry
 from harness.core.share import ShareLimits
 
+CALM_SHARE = 0.25
+"""The `calm_share` of the workloads whose checkers must be able to fail in a fifth of the load."""
+
 Role = Literal["producer", "consumer", "reader"]
 MoveKind = Literal["join", "leave", "crash", "freeze", "restart"]
 Act = Literal["subscribe", "processing", "commit"]
@@ -59,7 +62,10 @@ class Workload(Protocol):
 
     - `adapt_cluster(cluster: ClusterSpec) -> ClusterSpec`, as for a fault;
     - `refuse_client(client: ClientLibrary)`, which raises UsageError for an unsupported client;
-    - `max_scenario_partitions`, which limits the partition count that it takes from a scenario.
+    - `max_scenario_partitions`, which limits the partition count that it takes from a scenario;
+    - `calm_share`, the part of a generated schedule that its checkers need without faults;
+    - `outlasting(outage_s: float) -> Workload`, which adapts its topics to the longest outage of
+      the plan.
     """
 
     def topics(self, contract: Contract) -> tuple[TopicSpec, ...]:

@@ -64,7 +64,7 @@ class ClaimRun:
     def pool(self, shared: ClusterPool) -> ClusterPool:
         return ClusterPool() if self.claim.needs_fresh_cluster else shared
 
-    def topics(self) -> tuple[TopicSpec, ...]:
+    def topics(self, seed: int) -> tuple[TopicSpec, ...]:  # noqa: ARG002 (protocol signature)
         (topic,) = self._workload.topics(self.contract)
         return (replace(topic, assignment=self.claim.assignment),)
 

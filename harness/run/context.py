@@ -202,7 +202,7 @@ class Run(Protocol):
     def full_isr_within_s(self) -> float:
         """The time allowed for all ISRs to be full again after healing."""
 
-    def topics(self) -> tuple[TopicSpec, ...]:
+    def topics(self, seed: int) -> tuple[TopicSpec, ...]:
         """Return the topics to create."""
 
     def readers(self) -> tuple[ClientSpec, ...]:

@@ -156,7 +156,7 @@ class Runner:
         return min(limit_s, max(left_s, _OVERTIME_S))
 
     def _execute(self, run_dir: RunDir, stack: ExitStack) -> None:
-        topics = self.run.topics()
+        topics = self.run.topics(self.seed)
         names = [topic.name for topic in topics]
         phase = Phases(run_dir, self.progress)
         client, runtime = self.run.client, ClientRuntime()
@@ -318,7 +318,7 @@ class Runner:
         """Return the partition count of each topic, including the partitions that were added."""
         return {
             topic.name: max(topic.partitions, cluster.partition_count(topic.name))
-            for topic in self.run.topics()
+            for topic in self.run.topics(self.seed)
         }
 
     def _write_metadata(self, run_dir: RunDir) -> None:
@@ -346,7 +346,7 @@ class Runner:
                     "keys": topic.keys and asdict(topic.keys),
                     "delete_records_s": topic.delete_records_s,
                 }
-                for topic in self.run.topics()
+                for topic in self.run.topics(self.seed)
             ],
             phases=[],
             versions=_versions(),
@@ -378,7 +378,7 @@ class Runner:
             )
             return
         is_sound = not failed and not self._left_down
-        topics = [topic.name for topic in self.run.topics()]
+        topics = [topic.name for topic in self.run.topics(self.seed)]
         self.pool.release(cluster, topics, is_sound=is_sound, say=self.progress.say)
 
 

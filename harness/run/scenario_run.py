@@ -18,7 +18,7 @@ from harness.core.contract import Contract
 from harness.core.errors import ClusterBroken, WaitTimeout
 from harness.core.fault import describe
 from harness.core.scenario import Scenario, Step
-from harness.core.schedule import Mix, Script
+from harness.core.schedule import Mix, Script, longest_outage_s
 from harness.core.wait import wait_until
 from harness.core.workload import (
     WORKLOADS,
@@ -87,6 +87,7 @@ def settings_of(scenario: Scenario) -> dict[str, Any]:
             if mix and mix.dense_faults
             else {}
         ),
+        **({"calm_share": mix.calm_share} if mix and mix.calm_share else {}),
         "targets": mix and [describe(target) for target in mix.targets],
         "patterns": mix and [describe(pattern) for pattern in mix.patterns],
         "hold_s": mix and mix.hold_s,
@@ -154,9 +155,13 @@ class ScenarioRun:
         """The time allowed for all ISRs to be full again after healing."""
         return self.scenario.full_isr_within_s
 
-    def topics(self) -> tuple[TopicSpec, ...]:
-        """Return the workload's topics."""
-        return self.scenario.workload.topics(self.contract)
+    def topics(self, seed: int) -> tuple[TopicSpec, ...]:
+        """Return the workload's topics, for the plan of a seed."""
+        workload = self.scenario.workload
+        if outlasting := getattr(workload, "outlasting", None):
+            steps = self.scenario.schedule.steps(seed, self.scenario.duration_s)
+            workload = outlasting(longest_outage_s(steps))
+        return workload.topics(self.contract)
 
     def readers(self) -> tuple[ClientSpec, ...]:
         """Return the workload's final readers."""
@@ -198,7 +203,7 @@ class ScenarioRun:
             context.restart_broker = Restarter(context.cluster, context.progress.say)
         limits = configure_share_group(workload, context) if isinstance(workload, Sharing) else None
         prepare_faults(self.scenario, context)
-        control_cleanup(self.topics(), context)
+        control_cleanup(self.topics(context.seed), context)
         context.start_clock()
         with context.phase("steady"):
             context.start_clients(self.scenario.workload.clients(self.contract))

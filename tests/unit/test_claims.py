@@ -64,7 +64,7 @@ def test_a_claim_can_be_run_on_every_version_that_it_speaks_of(name: str) -> Non
     assert spoken_of
     for kafka in spoken_of:
         run = ClaimRun(name=name, claim=claim, kafka=kafka)
-        (topic,) = run.topics()
+        (topic,) = run.topics(7)
         assert topic.name == name
         assert run.cluster.brokers >= max(map(max, claim.assignment))
         assert run.contract.idempotent is False or Versions(since="0.11").__contains__(kafka)

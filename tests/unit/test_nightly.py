@@ -96,7 +96,7 @@ def test_runs_share_a_cluster_each_with_a_topic_that_its_faults_are_about(
     run_nightly(Night(seed=7), session)
 
     runs = [runner.run for runner in machine.runners]
-    assert [topic.name for run in runs for topic in run.topics()] == [
+    assert [topic.name for run in runs for topic in run.topics(7)] == [
         "run-1", "run-2", "run-3", "run-4",
     ]  # fmt: skip
     assert len({id(runner.pool) for runner in machine.runners}) == 1
@@ -238,7 +238,7 @@ def test_what_is_found_in_a_run_stands_in_the_summary(machine: Machine, tmp_path
 
 
 def again(machine: Machine) -> list[bool]:
-    return ["again" in runner.run.topics()[0].name for runner in machine.runners]
+    return ["again" in runner.run.topics(7)[0].name for runner in machine.runners]
 
 
 def lose_once(machine: Machine, number: int) -> None:
@@ -246,7 +246,7 @@ def lose_once(machine: Machine, number: int) -> None:
     losing = {f"run-{number}", f"run-{number}-again-2"}
 
     def found(runner: Runner) -> Report:
-        if runner.run.topics()[0].name in losing:
+        if runner.run.topics(7)[0].name in losing:
             return report(runner, Verdict.INVALID, lost_write=(3, False))
         return report(runner)
 
@@ -291,7 +291,7 @@ def test_a_night_that_goes_on_makes_the_repetitions_that_are_missing(
 
     run_nightly(Night(seed=7), ends_after(3, machine, Session(store=tmp_path, resume=True)))
 
-    names = [runner.run.topics()[0].name for runner in machine.runners]
+    names = [runner.run.topics(7)[0].name for runner in machine.runners]
     assert names[:3] == ["run-2-again-2", "run-2-again-3", "run-4"]
 
 

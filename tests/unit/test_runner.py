@@ -133,7 +133,7 @@ class ShortRun:
     full_isr_within_s: float = 1.0
     partitions: int = 0
 
-    def topics(self) -> tuple[TopicSpec, ...]:
+    def topics(self, seed: int) -> tuple[TopicSpec, ...]:
         orders = TopicSpec(name="orders", partitions=self.partitions, replication_factor=3)
         return (orders,) if self.partitions else ()
 

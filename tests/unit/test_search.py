@@ -240,7 +240,7 @@ def test_runs_share_a_cluster_and_have_settings_of_their_own() -> None:
     looked.flags = {**looked.flags, "faults": "broker_kill"}
     cells = list(islice(looked.cells(), 12))
 
-    topics = {str(cell.run.topics()[0].name) for cell in cells}
+    topics = {str(cell.run.topics(7)[0].name) for cell in cells}
     clusters = {cell.run.cluster for cell in cells}
     contracts = {str(cell.settings["flags"]["min_isr"]) for cell in cells}
     assert len(topics) == len(cells)

@@ -17,7 +17,7 @@ def run_of(*config, **flags):
 
 
 def config_of(run):
-    (topic,) = run.topics()
+    (topic,) = run.topics(7)
     return dict(topic.config)
 
 

@@ -119,7 +119,7 @@ def test_without_faults_nothing_is_broken_and_no_client_is_ours(
     assert plan(scenario, 7) == ()
     assert scenario.workload.clients(scenario.contract) == ()
     assert scenario.workload.readers(scenario.contract) == ()
-    assert [topic.name for topic in run.topics()] == ["orders"]
+    assert [topic.name for topic in run.topics(7)] == ["orders"]
 
 
 def test_faults_are_dealt_for_a_day_on_the_topic_that_is_named(
@@ -135,7 +135,7 @@ def test_faults_are_dealt_for_a_day_on_the_topic_that_is_named(
     steps = plan(run.scenario, 3)
     assert {type(step.fault) for step in steps} == {BrokerKill, Partition}
     assert steps[-1].at_s > 85_000
-    (topic,) = run.topics()
+    (topic,) = run.topics(7)
     assert (topic.name, topic.partitions) == ("payments", 2)
     assert "payments" in str([step.target for step in steps])
     assert "orders" not in str([step.target for step in steps])

@@ -1,0 +1,99 @@
+"""Plans leave the checkers time without faults, and tombstones outlast their outages."""
+
+import json
+from dataclasses import replace
+
+import pytest
+
+from harness.configuration.overrides import Overrides, configure, repeated
+from harness.core.errors import UsageError
+from harness.core.run_dir import RunDir
+from harness.core.schedule import longest_outage_s
+from harness.run.scenario_run import ScenarioRun
+
+WORKLOADS = ("consumer_group", "share_group", "compacted", "retention")
+DENSE = {"dense_faults": ("response_drop(api=Produce)",)}
+
+
+def steps_of(scenario, seed):
+    return scenario.schedule.steps(seed, scenario.duration_s)
+
+
+def tombstones_s(scenario, seed):
+    (topic,) = ScenarioRun(scenario).topics(seed)
+    return int(dict(topic.config)["delete.retention.ms"]) / 1000
+
+
+@pytest.mark.parametrize("workload", WORKLOADS)
+@pytest.mark.parametrize(("name", "more"), [("mixed", {}), ("search", DENSE)])
+def test_no_fault_is_planned_in_the_first_quarter(workload, name, more):
+    scenario = configure(name, Overrides(workload_name=workload, **more))
+
+    steps = [step for seed in range(10) for step in steps_of(scenario, seed)]
+
+    assert min(step.at_s for step in steps) >= scenario.duration_s / 4
+    assert max(step.at_s + step.hold_s for step in steps) <= scenario.duration_s
+
+
+@pytest.mark.parametrize("duration_s", [620, 1000])
+def test_a_long_run_has_a_calm_period_every_five_minutes(duration_s):
+    overrides = Overrides(workload_name="share_group", duration_s=duration_s, **DENSE)
+
+    steps = steps_of(configure("mixed", overrides), 1)
+
+    assert all(step.at_s % 300 >= 75 for step in steps)
+    assert {step.at_s // 300 for step in steps if not step.dense} >= {0, 1}
+    assert max(step.at_s + step.hold_s for step in steps) <= duration_s
+
+
+def test_other_workloads_use_the_whole_run():
+    scenario = configure("search", Overrides(**DENSE))
+
+    assert steps_of(scenario, 1)[0].at_s == 0
+
+
+def test_the_advised_duration_includes_the_calm_period():
+    scenario = configure("mixed", Overrides(workload_name="retention", hold_s=(12, 12)))
+
+    with pytest.raises(UsageError, match="at least --duration 20s"):
+        scenario.schedule.steps(1, 16)
+    assert len(scenario.schedule.steps(1, 20)) == 1
+
+
+def test_default_tombstones_outlast_every_outage_and_expire_in_the_run():
+    scenario = configure("mixed", Overrides(workload_name="compacted"))
+
+    for seed in range(30):
+        longest_s = max(step.hold_s for step in steps_of(scenario, seed))
+        assert longest_s + 15 < tombstones_s(scenario, seed) < 0.6 * scenario.duration_s
+
+
+def test_steps_that_overlap_or_wait_are_one_outage():
+    first, second = steps_of(configure("leader_cut_and_kill", Overrides()), 1)
+
+    assert longest_outage_s([first, second]) == 18
+    assert longest_outage_s([first, replace(second, at_s=20)]) == 14
+
+
+def test_the_user_and_the_scenario_of_the_defect_keep_their_own_time():
+    own = Overrides(workload_name="compacted", topic_config={"delete.retention.ms": 500})
+
+    assert tombstones_s(configure("mixed", own), 1) == 0.5
+    assert tombstones_s(configure("missed_tombstones", Overrides()), 1) == 2
+
+
+@pytest.mark.parametrize("is_released", [False, True])
+def test_a_stored_run_is_repeated_as_it_was(tmp_path, is_released):
+    as_released = {"calm_share": 0, "workload": {"tombstones_s": 2}} if is_released else {}
+    scenario = configure("search", Overrides(workload_name="compacted", **as_released))
+    described = json.loads(json.dumps(ScenarioRun(scenario).described()))
+    if is_released:
+        del described["settings"]["workload"]["tombstones_s"]
+        assert "calm_share" not in described["settings"]
+    run_dir = RunDir.create(tmp_path, scenario="search", seed=7)
+    run_dir.update(seed=7, **described)
+
+    again, _ = repeated(run_dir)
+
+    assert ScenarioRun(again).plan_json(7) == ScenarioRun(scenario).plan_json(7)
+    assert tombstones_s(again, 7) == tombstones_s(scenario, 7)
