@@ -8,16 +8,13 @@ from pathlib import Path
 from typing import Any
 
 from tests.spark.ops import TOPIC, Op, Rec, event, final, ok
+from tests.spark.run_events import FULL, ns, offsets_states
 from tests.spark.story import Story
 
 GROUP = "g"
 _FIRST_SEED = int(os.environ.get("DRAWN_SEED", "0"))
 SEEDS = range(_FIRST_SEED, _FIRST_SEED + int(os.environ.get("DRAWN_HISTORIES", "200")) // 20)
 """The seeds of generated histories. Each has many records or tenures."""
-
-
-def ns(seconds: float) -> int:
-    return round(seconds * 1e9)
 
 
 def log(count: int) -> list[Op]:
@@ -56,8 +53,11 @@ class GroupStory(Story):
         meta["clients"] += [{"process": process, "mode": mode} for process in range(200, 300)]
         (path / "run.json").write_text(json.dumps(meta))
         journals = {"members": self.members, "faults": self._faults(), "timeline": self._leaders()}
+        # Broker 1 coordinates a consumer group, and broker 3 a share group.
+        journals["internal-timeline"] = offsets_states((0, (3, 1, 2) if mode == "share" else FULL))
         for name, lines in journals.items():
-            (path / f"{name}.jsonl").write_text("".join(json.dumps(line) + "\n" for line in lines))
+            if (file := f"{name}.jsonl") not in self.files:
+                (path / file).write_text("".join(json.dumps(line) + "\n" for line in lines))
         return path
 
     def _faults(self) -> list[dict[str, Any]]:

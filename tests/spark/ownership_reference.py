@@ -167,7 +167,8 @@ def _reassignments(
 ) -> Iterator[Row]:
     if not restart.was_stable or restart.absent_s >= SESSION_S - 2:
         return
-    if outage and outage.from_s <= restart.settled_s and restart.at_s <= outage.to_s + SESSION_S:
+    over_s = outage.to_s + 2 * SESSION_S if outage else 0
+    if outage and outage.from_s <= restart.settled_s and restart.at_s <= over_s:
         return
     anomaly, old = "static-reassignment", restart.old
     returned = any(t.process == restart.new and t.from_s <= restart.settled_s for t in tenures)

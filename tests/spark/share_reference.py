@@ -10,7 +10,7 @@ from tests.spark.group_story import GROUP, GroupStory, Outage, at, log, ns
 from tests.spark.ops import Op, Rec, poll
 from tests.spark.story import Row, row
 
-LOCK_S, LIMIT = 2.0, 3
+LOCK_S, SESSION_S, LIMIT = 2.0, 6.0, 3
 REFUSED, DISCONNECTED = "INVALID_RECORD_STATE: refused", "_TRANSPORT: disconnected"
 
 
@@ -73,7 +73,7 @@ def share_story(
         title=title,
         why="KIP-932",
         ops=[*more.pop("ops", log(records)), *delivered],
-        group={"share": {"lock_s": LOCK_S, "delivery_limit": LIMIT, "session_s": 6.0}},
+        group={"share": {"lock_s": LOCK_S, "delivery_limit": LIMIT, "session_s": SESSION_S}},
         members=[*joins, drain],
         **more,
     )
@@ -116,6 +116,8 @@ class _Reference:
             is_kill = outage.name == "broker_kill"
             self.fault, self.attempts = (outage.from_s, outage.to_s + 10), 1 if is_kill else LIMIT
             if outage.deposes:
+                # A dead broker matters only until it is replaced.
+                self.fault = (outage.from_s, outage.from_s + 6) if is_kill else self.fault
                 self.election = (outage.from_s + 1, outage.from_s + 6)
                 self.stale = None if is_kill else (outage.from_s + 1, outage.to_s + 10)
 
@@ -192,6 +194,8 @@ class _Reference:
         last = max(own, key=lambda each: each.at_s, default=None)
         from_s, left = last.at_s if last else 0, LIMIT - count
         to_s = max(from_s, min(reached, default=0)) + (left + 1) * LOCK_S
+        # The first attempt must be lost before a fetch can have passed the record.
+        to_s = min(to_s, max(min(reached, default=0), from_s + LOCK_S + SESSION_S if last else 0))
         if reached and _meets(self.fault, from_s, to_s) and self.attempts >= left:
             kind = "attempts-lost" if own else "maybe-archived"
         elif not waited:

@@ -23,6 +23,10 @@ class Story:
             definition of an analysis. It is printed when the story fails.
         ops: what happened, a second each.
         finds: every row that any checker returns, with all its columns.
+            None leaves the rows to other cases. Details that name an event are left out.
+        rulings: by anomaly, the ruling and the cause code of its violations, in sorted order.
+        kinds: by anomaly, its kinds.
+        shares: the expected `checked_shares` of some checkers.
         reasons: how sentences begin that must stand among the reasons of the verdict.
         ends: how far the final read got; two partitions to their ends unless given.
         subscribed: consumers whose partitions a group moves.
@@ -39,7 +43,10 @@ class Story:
     title: str
     why: str
     ops: Sequence[Op] = ()
-    finds: Sequence[Row] = ()
+    finds: Sequence[Row] | None = ()
+    rulings: Mapping[str, Sequence[tuple[str, str]]] = field(default_factory=dict)
+    kinds: Mapping[str, Sequence[str]] = field(default_factory=dict)
+    shares: Mapping[str, float] = field(default_factory=dict)
     reasons: Sequence[str] = ()
     ends: Sequence[dict[str, Any]] | None = None
     subscribed: Sequence[int] = ()

@@ -12,6 +12,7 @@ import pytest
 from tests.spark.stories import STORIES
 from tests.spark.story import Row, Story
 from verifiers.checks.checker import checkers_of_runs
+from verifiers.run_folder.result import AnomalyFinding
 from verifiers.verdict import job
 from verifiers.verdict.job import Report, verify_all
 from verifiers.verdict.loaded_run import LoadedRun, load_run
@@ -60,7 +61,13 @@ def judged(
 
 
 def plain(row: dict[str, Any]) -> Row:
-    return {**row, "detail": dict(row["detail"])}
+    naming = ("cause", "cause_code", "absence")
+    return {**row, "detail": {name: fact for name, fact in row["detail"] if name not in naming}}
+
+
+def rulings(finding: AnomalyFinding) -> list[tuple[str, str]]:
+    parts = finding.by_ruling()
+    return sorted({(part.ruling, each.cause_code) for part in parts for each in part.examples})
 
 
 def lines(rows: Sequence[Row]) -> list[str]:
@@ -73,7 +80,9 @@ def test_no_two_stories_have_one_title() -> None:
 
 
 def test_every_checker_finds_something_in_some_story() -> None:
-    assert {row["anomaly"] for story in STORIES for row in story.finds} == set(checkers_of_runs())
+    assert {row["anomaly"] for story in STORIES for row in story.finds or ()} == set(
+        checkers_of_runs()
+    )
 
 
 @pytest.mark.parametrize("story", STORIES, ids=lambda story: story.title.replace(" ", "-"))
@@ -81,7 +90,15 @@ def test_a_story_is_judged_as_it_says(story: Story, judged: Mapping[str, Judged]
     outcome = judged[story.title]
 
     assert "crashed" not in outcome.report.checkers.values()
-    assert lines(outcome.rows) == lines(story.finds), f"{story.title}: {story.why}"
+    if story.finds is not None:
+        assert lines(outcome.rows) == lines(story.finds), f"{story.title}: {story.why}"
+    anomalies = outcome.report.anomalies
+    found = {name: rulings(anomalies[name]) if name in anomalies else [] for name in story.rulings}
+    assert found == story.rulings, story.why
+    assert {name: list(anomalies[name].kinds) for name in story.kinds} == story.kinds
+    assert {name: outcome.report.checked_shares[name] for name in story.shares} == story.shares
+    for example in (each for finding in anomalies.values() for each in finding.examples):
+        assert example.detail.get("cause") or not example.cause_code
     for begin in story.reasons:
         told = outcome.report.reasons
         assert any(reason.startswith(begin) for reason in told), f"{begin}: {told}"

@@ -77,6 +77,7 @@ class Given:
     path: Path
     story: Story
     figures: dict[str, dict[str, int]] = field(default_factory=dict)
+    checked_shares: dict[str, float] = field(default_factory=dict)
     meta: dict[str, Any] = field(default_factory=_meta)
     settings: dict[int, dict[str, Any]] = field(
         default_factory=lambda: {
@@ -201,6 +202,7 @@ class Given:
             ),
             counted=self.counted,
             figures=self.figures,
+            checked_shares=self.checked_shares,
             counts=self.counts,
             events=events,
             timeline=_rows(timeline, self.frames),

@@ -48,6 +48,16 @@ BROKEN: dict[str, list[tuple[str, Change, str]]] = {
             ),
         )
     ],
+    "time-left-to-check": [
+        (
+            "a share under a fifth",
+            lambda g: (
+                g.meta.update(workload="share_group"),
+                g.checked_shares.update({"share-redelivery": 0.19, "share-double-lock": 0.2}),
+            ),
+            "share-redelivery could have failed in only 19% of the load",
+        )
+    ],
     "files-complete": [
         ("no inventory", lambda g: g.set(has_inventory=False), "has no inventory"),
         ("a file is gone", lambda g: g.rows.pop(("final", READER)), "final/900.parquet is missing"),
@@ -314,6 +324,7 @@ def test_complete_evidence_breaks_no_rule(given: Given) -> None:
         "membership-exercised": RuleState.NOT_APPLICABLE,
         "share-redelivered": RuleState.NOT_APPLICABLE,
         "records-removed": RuleState.NOT_APPLICABLE,
+        "time-left-to-check": RuleState.NOT_APPLICABLE,
     }
 
 

@@ -160,7 +160,8 @@ def test_a_match_in_a_control_is_never_known():
 
 def test_a_frequent_kind_leaves_examples_of_a_rare_one_to_match():
     def rows(kind, offsets):
-        shared = {"anomaly": "G1a", "kind": kind, "count": len(offsets), "from_ns": None}
+        shared = {"anomaly": "G1a", "kind": kind, "count": len(offsets)}
+        shared |= {"from_ns": None, "to_ns": None}
         return [asdict(EXAMPLE) | shared | {"offset": offset} for offset in offsets]
 
     summary = _summary(rows("read_uncommitted", range(32)) + rows("read_committed", (90, 91)))

@@ -188,7 +188,12 @@ def test_undecided_violations_are_counted_apart_and_get_their_own_reason(tmp_pat
     cause = LossCause(code=LossCode.TRUNCATION, count=6, text="a truncation")
     run = RunInput(path=tmp_path, info=RunInfo(), origin_ns=0, contract=Contract())
 
-    finding = finding_of("lost-write", RULES, CheckResults(counts=counts, examples={}), [cause])
+    finding = finding_of(
+        "lost-write",
+        {(kind, ""): rule for kind, rule in RULES.items()},
+        CheckResults(counts=counts, examples={}),
+        [cause],
+    )
 
     assert (finding.forbidden_count, finding.undecided_count, finding.permitted_count) == (3, 2, 1)
     assert [reason.text for reason in _anomaly_reasons(run, {"lost-write": finding})] == [

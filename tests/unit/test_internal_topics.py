@@ -13,13 +13,14 @@ from harness.core.internal_topics import INTERNAL_TIMELINE, ReplicationSettings
 from harness.core.view import PartitionState
 from tests.parsed import info_of
 from tests.unit.event_story import S, Story
-from verifiers.checks.execution import CheckResults
+from verifiers.facts.causes.windows import cause_windows
 from verifiers.facts.situations.clients import group_coordinator_lost
 from verifiers.facts.situations.internal_topics import internal_topics
 from verifiers.facts.situations.loss_causes import copies_destroyed, loss_causes, taken_notes
 from verifiers.facts.timeline.partition_states import read_timeline
+from verifiers.oracle.table import rule
 from verifiers.run_folder.folder import read_run
-from verifiers.verdict.decision import evaluate_findings
+from verifiers.verdict.rulings import circumstances_of
 
 ALL = (1, 2, 3)
 LOST_COMMIT = ("lost-commit", "partly-destroyed")
@@ -43,13 +44,17 @@ def events_of(story, *, data_unclean=False, **meta):
 
 
 def ruling(events, anomaly):
-    findings = evaluate_findings(
+    """Return the best ruling that any event of the run can give a violation."""
+    at = circumstances_of(
         events.run,
-        CheckResults(counts={anomaly: 1}, examples={}),
         copies_destroyed=copies_destroyed(events),
         internal_topics=internal_topics(events),
     )
-    finding = findings[anomaly[0]]
+    (events.run.path / "run.json").write_text("{}")
+    windows = cause_windows(events, loss_causes(events, ()))
+    # Without the leaders of a topic, only its settings decide.
+    causes = frozenset(window.cause for window in windows)
+    finding = rule(*anomaly, replace(at, causes=causes))
     return "permitted" if finding.permitted else "UNKNOWN" if finding.undecided else "forbidden"
 
 
@@ -73,7 +78,9 @@ def test_only_unclean_election_of_the_offsets_topic_excuses_a_lost_commit(
     tmp_path, data_unclean, offsets, expected
 ):
     meta = recorded(OFFSETS_TOPIC, **offsets)
-    events = events_of(Story(path=tmp_path), data_unclean=data_unclean, **meta)
+    story = Story(path=tmp_path).state(0, 1, (1,), topic=OFFSETS_TOPIC)
+    story.state(10, 2, (2,), topic=OFFSETS_TOPIC)
+    events = events_of(story, data_unclean=data_unclean, **meta)
 
     assert ruling(events, ("lost-commit", "in-sync")) == expected
 

@@ -32,8 +32,9 @@ def test_a_delivered_request_belongs_to_the_process_in_its_client_id():
     client_id = ClientSettings.kafka_config(settings, "member")["client.id"]
 
     assert rows(RequestHold(), ENTRY | {"client_id": client_id, "answered_ns": 6}) == [
-        {"process": 200, "api": "OffsetCommit", "held_ns": 3, "delivered_ns": 5, "answered_ns": 6}
-    ]
+        {"process": 200, "api": "OffsetCommit", "held_ns": 3, "delivered_ns": 5, "answered_ns": 6,
+         "cause": "held OffsetCommit request of member-200, which fault 1 (?) delivered at 0.0 s"}
+    ]  # fmt: skip
 
 
 def test_a_request_without_a_response_may_take_effect_at_any_time():

@@ -1,12 +1,13 @@
 """What the oracle permits, contract by contract."""
 
+import re
 from typing import Any
 
 import pytest
 
 from harness.core.contract import Contract
-from verifiers.oracle.circumstances import Circumstances
-from verifiers.oracle.table import rule
+from verifiers.oracle.circumstances import ALWAYS, Circumstances, InternalTopic
+from verifiers.oracle.table import TABLE, rule
 
 SAFE: dict[str, Any] = {"acks": "all", "min_isr": 2}
 LONELY: dict[str, Any] = {"acks": "all", "min_isr": 1}
@@ -124,47 +125,58 @@ def test_a_record_that_others_had_is_not_excused_by_copies_that_were_destroyed()
     assert not permitted("lost-write", None, SAFE, **gone)
 
 
-@pytest.mark.parametrize(("kafka", "is_known"), [("1.1.1", True), ("2.0.1", False)])
-def test_who_held_others_in_the_isr_is_known_up_to_1_1(kafka: str, is_known: bool) -> None:
-    at = Circumstances(contract=Contract(**SAFE), kafka=kafka)
+def test_no_forbidding_rule_names_a_defect():
+    reasons = [
+        str(rule.why) for rules in TABLE for rule in rules.rows if rule.ruling == "forbidden"
+    ]
 
-    for anomaly in ("lost-write", "torn-transaction"):
-        why = str(rule(anomaly, "divergent", at).why)
-
-        assert ("a known defect of Kafka 0.11 to 1.1" in why) is is_known
-
-
-@pytest.mark.parametrize("kafka", ["0.10.2.2", "0.9.0.1"])
-def test_old_brokers_break_the_contract_in_a_known_way(kafka: str) -> None:
-    at = Circumstances(contract=Contract(**SAFE), kafka=kafka)
-
-    ruling = rule("lost-write", None, at)
-
-    assert not ruling.permitted
-    assert "KIP-101" in str(ruling.why)
+    assert [
+        each for each in reasons if re.search("KAFKA-|defect|findings|issue|fixed in", each)
+    ] == []
 
 
-def test_newer_brokers_have_no_such_excuse() -> None:
-    at = Circumstances(contract=Contract(**SAFE), kafka="0.11.0.3")
+def test_no_guarantee_depends_on_the_kafka_version():
+    conditions = {
+        rule.given for rules in TABLE for rule in rules.rows if rule.ruling == "forbidden"
+    }
 
-    assert "KIP-101" not in str(rule("lost-write", None, at).why)
+    assert conditions == {ALWAYS}
 
 
-@pytest.mark.parametrize(
-    ("kafka", "clients_renew_epochs", "expected"),
-    [("3.9.1", True, True), ("4.3.1", True, False), ("4.3.1", False, True)],
-)
-def test_a_late_request_is_suspected_where_transactions_share_an_epoch(
-    kafka: str, clients_renew_epochs: bool, expected: bool
-) -> None:
-    at = Circumstances(
-        contract=Contract(**SAFE), kafka=kafka, clients_renew_epochs=clients_renew_epochs
+def test_a_setting_permits_nothing_that_needs_a_fault_without_an_event():
+    """Only what Kafka does without a fault, or a kind that itself stands for a recorded event."""
+    weakest = Circumstances(
+        contract=Contract(acks="1", min_isr=1, unclean_election=True),
+        kafka="3.6.2", destroyed=True, copies_destroyed=True, late_requests=True,
+        causes=frozenset(),
+        **dict.fromkeys(
+            ("offsets_topic", "transactions_topic", "share_topic"),
+            InternalTopic(unclean_election=True, copies_destroyed=True),
+        ),
+    )  # fmt: skip
+
+    permits = {
+        (rules.anomaly, found.permits)
+        for rules in TABLE
+        for kind in (None, *rules.kinds)
+        if (found := rules.rule(kind, weakest)).permitted
+    }
+
+    assert {by for _, by in permits} == {
+        "", "transactions", "read_uncommitted", "subscribing in a group", "abort_transaction",
+        "at-least-once processing", "transaction.timeout.ms", "being outside the ISR",
+        "a late request", "acks=1",
+    }  # fmt: skip
+    assert [anomaly for anomaly, by in permits if by == "acks=1"] == ["lost-write"]
+
+
+def test_a_reason_says_which_event_was_missing():
+    at = Circumstances(contract=Contract(**UNCLEAN), kafka="4.4.0", causes=frozenset())
+
+    assert str(rule("consume-skip", "after-processing", at).why).startswith(
+        "This is permitted after an unclean election in the partition, but no such event explains "
+        "it. Committing after processing guarantees"
     )
-
-    ruling = rule("G1a", "read_committed", at)
-
-    assert not ruling.permitted
-    assert ("KAFKA-17754" in str(ruling.why)) is expected
 
 
 def test_every_ruling_gives_a_reason_in_a_sentence() -> None:

@@ -2,6 +2,7 @@
 
 import json
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -10,13 +11,14 @@ import pytest
 from harness.core.contract import Contract
 from tests.metadata import batch, change, no_op, partition, topic, write_metadata
 from tests.parsed import decided_faults, info_of
-from verifiers.facts.timeline.builder import acks_all_processes, why_reads_unbounded
+from tests.unit.event_story import Story
+from verifiers.facts.causes.windows import cause_windows
+from verifiers.facts.timeline.builder import acks_all_processes
 from verifiers.facts.timeline.clock import BrokerClock
 from verifiers.facts.timeline.metrics import reaction_times
 from verifiers.facts.timeline.partition_states import Timeline, read_timeline, write_states
 from verifiers.facts.timeline.windows import ceilings, demands, shortages
-from verifiers.run_folder.folder import RunInput
-from verifiers.run_folder.journal import parse_faults
+from verifiers.verdict.loaded_run import _trusted_ceilings
 
 Line = Mapping[str, Any]
 PLACE = ("orders", 0)
@@ -308,20 +310,29 @@ def test_an_epoch_binds_its_own_records_only(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    ("contract", "destroys", "binds"),
+    ("elected", "cut", "bounded"),
     [
-        (Contract(), False, True),
-        (Contract(), True, False),
-        (Contract(unclean_election=True), False, False),
+        (None, None, [(0, 5), (0, 25), (0, 90), (1, 25)]),
+        (2, None, [(0, 5), (0, 90), (1, 25)]),
+        (None, {"1": {"orders-0": {"end_after": 7}}}, [(1, 25)]),
     ],
+    ids=["only the setting", "an unclean election", "destroyed data"],
 )
-def test_where_logs_may_end_earlier_than_they_did_no_high_watermark_binds(
-    tmp_path: Path, contract: Contract, destroys: bool, binds: bool
-) -> None:
-    decided = {"id": "1", "event": "decided", "time_ns": 1, "traits": {"destroys_data": destroys}}
-    run = RunInput(path=tmp_path, contract=contract, journal=parse_faults([decided]), origin_ns=0)
+def test_high_watermarks_bound_reads_unless_an_event_shortened_that_log(
+    tmp_path, elected, cut, bounded
+):
+    (tmp_path / "run.json").write_text("{}")
+    story = Story(path=tmp_path).state(0, 1, (1, 2, 3)).state(10, 1, (1,))
+    events = story.state(20, elected or 1, (elected or 1,)).fault(15, 18, 1, cut=cut).events()
+    events.run = replace(events.run, contract=Contract(unclean_election=True))
+    rows = [
+        {"topic": "orders", "partition": partition, "from_ns": at_s * 10**9, "to_ns": at_s * 10**9}
+        for partition, at_s in ((0, 5), (0, 25), (0, 90), (1, 25))
+    ]
 
-    assert (why_reads_unbounded(run) is None) is binds
+    trusted = _trusted_ceilings(rows, events, cause_windows(events, ()))
+
+    assert [(row["partition"], row["to_ns"] // 10**9) for row in trusted] == bounded
 
 
 def test_only_producers_with_acks_all_are_held_to_it(tmp_path: Path) -> None:

@@ -1,12 +1,13 @@
 """During an upgrade, the oracle uses the versions at the time."""
 
 import json
+from dataclasses import replace
 
 import pytest
 
-from verifiers.checks.execution import CheckResults
+from tests.unit.check_results import one_violation
+from verifiers.oracle.causes import Cause
 from verifiers.run_folder.folder import read_run
-from verifiers.run_folder.result import ViolationExample
 from verifiers.verdict.decision import evaluate_findings
 
 
@@ -40,15 +41,6 @@ def upgraded_run(path, old, new, *, nodes=(1, 2, 3), power_losses=(), finalized=
     return read_run(path)
 
 
-def finding(run, anomaly, kind, at_ns, **detail):
-    found = CheckResults(
-        counts={(anomaly, kind): 1},
-        examples={anomaly: (ViolationExample(kind=kind, time_ns=at_ns, detail=detail),)},
-        times={anomaly: (at_ns, at_ns)},
-    )
-    return evaluate_findings(run, found)[anomaly]
-
-
 @pytest.mark.parametrize(
     ("nodes", "power_losses", "seen_ns", "expected"),
     [
@@ -67,28 +59,25 @@ def test_a_read_below_min_isr_is_excused_only_while_a_broker_is_before_3_7(
 ):
     run = upgraded_run(tmp_path, "3.6.2", "3.9.1", nodes=nodes, power_losses=power_losses)
 
-    read = finding(run, "dirty-read", None, seen_ns)
+    read = evaluate_findings(run, one_violation("dirty-read", None, Cause.BELOW_MIN_ISR, seen_ns))[
+        "dirty-read"
+    ]
 
     assert (
         "permitted" if read.permitted else "UNKNOWN" if read.undecided else "forbidden"
     ) == expected
 
 
-@pytest.mark.parametrize("finalized", [False, True])
-def test_new_brokers_lack_eligible_leader_replicas_until_the_feature_is_raised(tmp_path, finalized):
-    run = upgraded_run(tmp_path, "3.9.1", "4.4.0", power_losses=[500], finalized=finalized)
+@pytest.mark.parametrize(
+    ("finalized", "at_ns", "is_permitted"),
+    [(False, 510, True), (True, 350, True), (True, 510, False)],
+)
+def test_a_late_end_txn_must_be_fenced_once_the_feature_is_raised(
+    tmp_path, finalized, at_ns, is_permitted
+):
+    run = upgraded_run(tmp_path, "3.9.1", "4.4.0", power_losses=[50], finalized=finalized)
+    run = replace(run, info=replace(run.info, client="java:4.3.1"))
 
-    loss = finding(run, "lost-write", "partly-destroyed", 510)
+    findings = evaluate_findings(run, one_violation("client-gave-up", "late-end", at_ns=at_ns))
 
-    assert ("last replica standing" in loss.why) is not finalized
-
-
-def test_an_exit_is_explained_by_the_version_of_its_own_broker(tmp_path):
-    run = upgraded_run(tmp_path, "2.0.1", "2.8.2", power_losses=[120])
-    (tmp_path / "old").mkdir()
-    never_upgraded = upgraded_run(tmp_path / "old", "2.0.1", "", nodes=(), power_losses=[120])
-
-    def why(run, node):
-        return finding(run, "broker-ended", "exited", 150, node=node).why
-
-    assert why(run, "1") != why(run, "2") == why(never_upgraded, "2")
+    assert findings["client-gave-up"].permitted is is_permitted

@@ -19,8 +19,8 @@ DEFECTS: Mapping[str, Defect] = {
 def match_defects(report: Report, events: RunEvents) -> tuple[DefectMatch, ...]:
     """Return the defects that explain forbidden kinds of anomalies.
 
-    A kind is explained only if every one of its violations in `anomalies/` is, so a single one
-    without the evidence keeps the finding new. Several defects may share a kind.
+    A kind is explained only if each of its forbidden violations in `anomalies/` is, so a single
+    one without the evidence keeps the finding new. Several defects may share a kind.
     """
     evidence = RunEvidence(events, report)
     return tuple(
@@ -42,15 +42,17 @@ def _explaining(evidence: RunEvidence, anomaly: str, kind: str) -> list[Defect]:
         if (sign := defect.sign_of(anomaly, kind))
         and (defect.affects(versions.old) or defect.affects(versions.new))
     ]
-    matched, count = set(), 0
+    matched, count, finding = set(), 0, evidence.report.anomalies[anomaly]
     for violation in evidence.violations(anomaly, kind) if candidates else ():
+        if not finding.forbids(kind, violation.cause_code):
+            continue
         defect = _cause_of(evidence, violation, candidates)
         if defect is None:
             return []
         matched.add(defect.id)
         count += 1
     # A violation that the folder lacks has not been examined.
-    is_complete = count == evidence.report.anomalies[anomaly].kinds.get(kind)
+    is_complete = count == finding.by_ruling()[0].kinds.get(kind)
     return [defect for defect, _ in candidates if defect.id in matched and is_complete]
 
 

@@ -20,6 +20,7 @@ A checker requests frames by naming its parameters after them. Modules are in `v
 - answers: error responses that only certain faults explain (history/error_responses.py).
 - fatals: fatal client errors (history/fatal_errors.py).
 - processing: the records that group members processed (history/consumption.py).
+- cause_windows: the recorded events that can explain a violation (causes/matching.py).
 - ops, mops, interleaved: for op histories only. `verifiers/op_history/conversion.py` lists which of
   the other frames those have.
 
@@ -40,6 +41,7 @@ from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
 from harness.core.registry import Registry
+from verifiers.facts.causes.matching import SPAN
 from verifiers.facts.features.feature import feature_frames
 from verifiers.facts.history.shared import made_of
 from verifiers.oracle.rules import RuleSet
@@ -209,7 +211,11 @@ def can_find(check: Find, empty: Collection[str]) -> bool:
 
 
 def offences(
-    frame: DataFrame, *, detail: Mapping[str, Column], **columns: Column | str | None
+    frame: DataFrame,
+    *,
+    detail: Mapping[str, Column],
+    span: Column | None = None,
+    **columns: Column | str | None,
 ) -> DataFrame:
     """Return one violation per row of `frame`, in the columns of ANOMALY_SCHEMA.
 
@@ -217,6 +223,9 @@ def offences(
         frame: the violating rows.
         detail: further facts by name. Nulls are omitted. If the frame has a map column `facts`,
             that is used instead.
+        span: when an event must have happened to explain the violation, from `seen` or `written`
+            in `verifiers.facts.causes.matching`. It becomes a further column. Without it, the
+            violation is taken as seen at `time_ns`.
         columns: any of topic, partition, offset, value, process, time_ns and kind, each as a
             column or a column name. The default is the frame's column of that name. None, or a
             missing column, gives null.
@@ -236,4 +245,5 @@ def offences(
     facts = [part for name, fact in detail.items() for part in (F.lit(name), fact.cast("string"))]
     all_facts = F.col("facts") if "facts" in frame_columns else F.create_map(*facts)
     known = F.map_filter(all_facts, lambda _, fact: fact.isNotNull())
-    return frame.select(*chosen, converted(known, ANOMALY_SCHEMA["detail"]))
+    spans = () if span is None else (span.alias(SPAN),)
+    return frame.select(*chosen, converted(known, ANOMALY_SCHEMA["detail"]), *spans)

@@ -57,8 +57,12 @@ Each anomaly has a rule set, and the first matching rule applies:
 | forbidden | INVALID |
 | UNKNOWN | UNKNOWN: the evidence does not show whether Kafka violated the contract |
 
-An anomaly without rules is forbidden. A known defect of a Kafka version is still forbidden, and its
-rule names the defect. [anomalies.md](anomalies.md) has an example of each anomaly.
+A rule whose condition has *after* applies only to the violations that such an event explains
+([verdicts.md](verdicts.md#every-permission-needs-an-event)). The others go on to the next rule.
+
+An anomaly without rules is forbidden. A known defect of a Kafka version is still forbidden: its rule
+states the guarantee, and only a match in the catalogue names the defect.
+[anomalies.md](anomalies.md) has an example of each anomaly.
 
 ## Internal topics
 
@@ -82,7 +86,7 @@ broker reports: give isolated controllers the same `unclean.leader.election.enab
 
 ## Overview
 
-● permitted · ◐ some kinds permitted · empty: forbidden or UNKNOWN. Unless a column states
+● permitted, after an event if the rule needs one · ◐ some kinds permitted · empty: forbidden or UNKNOWN. Unless a column states
 otherwise, the replication factor is 3, min.insync.replicas is 2, five requests are in flight and
 retries are unlimited. *Power lost* means any fault that destroys data on disk. The internal topics
 have Kafka's defaults.
@@ -138,7 +142,10 @@ def _rule_table(rules: RuleSet) -> list[str]:
     for number, rule in enumerate(rules.rows):
         kinds = ", ".join(code(kind) for kind in rules.kinds if kind in rule.kinds) or "any"
         is_fallback = any(_overlap(rule, earlier) for earlier in rules.rows[:number])
-        condition = _prose(rule.given.words) or ("otherwise" if is_fallback else "always")
+        needs = (rule.given.words, f"after {rule.event_words}" if rule.after else "")
+        condition = _prose("; ".join(filter(None, needs))) or (
+            "otherwise" if is_fallback else "always"
+        )
         reason, source = _prose(rule.why.sentence), _prose(rule.why.source)
         lines.append(f"| {kinds} | {condition} | **{rule.ruling}** | {reason} | {source} |")
     return lines

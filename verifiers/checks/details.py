@@ -1,9 +1,11 @@
-"""Sets of `detail` columns that several checkers share."""
+"""The `detail` columns and spans that several checkers share."""
 
 from pyspark.sql import Column
 from pyspark.sql import functions as F
 
+from verifiers.facts.causes.matching import written
 from verifiers.facts.history.recorded import producer_of, sequence_of
+from verifiers.oracle.reasons import CLIENT_S
 
 
 def send_details() -> dict[str, Column]:
@@ -31,6 +33,12 @@ def pair_details() -> dict[str, Column]:
         **columns(producer="process", sequence="op"),
         **columns(after_value="prev_value", after_offset="prev_position"),
     }
+
+
+def pair_span() -> Column:
+    """Return the span of a `producing` row. Its sends were in flight at about the same time."""
+    now_ns, client_ns = F.col("complete_ns"), round(CLIENT_S * 1e9)
+    return written(now_ns - client_ns, now_ns + client_ns)
 
 
 def difference_details() -> dict[str, Column]:

@@ -1,5 +1,6 @@
 """Runs all checkers in one Spark job, and summarises the results."""
 
+from collections import Counter
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
@@ -7,11 +8,14 @@ from pyspark.sql import DataFrame, Row, SparkSession, Window
 from pyspark.sql import functions as F
 from pyspark.sql.types import IntegerType, StringType, StructField, StructType
 
+from verifiers.checks.attribution import attributed
 from verifiers.checks.checker import CHECKERS, can_find, checkers_of_runs, frames_wanted
 from verifiers.checks.crashes import Crashes
 from verifiers.checks.shared_frames import SharedFrames
+from verifiers.facts.causes.matching import SPAN, seen
 from verifiers.facts.history.shared import Frames
-from verifiers.run_folder.result import ViolationExample
+from verifiers.oracle.circumstances import Circumstances
+from verifiers.run_folder.result import CAUSE_CODE, ViolationExample
 from verifiers.run_folder.schema import ANOMALY_SCHEMA
 from verifiers.run_folder.shared_job import MEMBER, JobRun, assigned_to_members
 from verifiers.spark import storage
@@ -20,7 +24,7 @@ from verifiers.spark.errors import SPARK_ERRORS, is_unreadable
 from verifiers.spark.plans import union
 
 MAX_EXAMPLES = 32
-"""Maximum number of examples per kind in a verdict. `anomalies/` holds every violation."""
+"""Maximum number of examples per kind and cause. `anomalies/` holds every violation."""
 
 FOUND_SCHEMA = StructType([StructField("anomaly", StringType()), *ANOMALY_SCHEMA.fields])
 """The schema of `anomalies/`."""
@@ -32,16 +36,29 @@ FOUND = "found"
 _SORT_COLUMNS = ("topic", "partition", "offset", "value", "time_ns", "process", "kind")
 
 
+Group = tuple[str | None, str]
+"""A kind and a cause code. The violations of an anomaly that share them have the same rule."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class GroupCount:
+    """The size of a group, and the times of its first and last violation, if known."""
+
+    count: int
+    first_ns: int | None = None
+    last_ns: int | None = None
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CheckResults:
     """What the checkers found in one run.
 
     Attributes:
         counts: the number of violations, by anomaly and kind.
-        examples: by anomaly, at most MAX_EXAMPLES per kind, ordered by topic, partition and offset.
+        examples: by anomaly, at most MAX_EXAMPLES per group, ordered by position.
         checkers: "ran" or "crashed", by name.
         times: the times of the first and last violation in ns, by anomaly, where known.
-        kind_times: the same by anomaly and kind.
+        groups: by anomaly. Violations that are only in `counts` have no cause and no time.
     """
 
     counts: Mapping[tuple[str, str | None], int]
@@ -49,17 +66,30 @@ class CheckResults:
     checkers: Mapping[str, str] = field(default_factory=dict)
     crashes: tuple[str, ...] = ()
     times: Mapping[str, tuple[int, int]] = field(default_factory=dict)
-    kind_times: Mapping[tuple[str, str | None], tuple[int, int]] = field(default_factory=dict)
+    groups: Mapping[str, Mapping[Group, GroupCount]] = field(default_factory=dict)
+
+    def groups_of(self, anomaly: str) -> Mapping[Group, GroupCount]:
+        """Return an anomaly's groups, sorted."""
+        groups = self.groups.get(anomaly) or {
+            (kind, ""): GroupCount(count=count)
+            for (name, kind), count in self.counts.items()
+            if name == anomaly
+        }
+        return {group: groups[group] for group in sorted(groups, key=lambda g: (str(g[0]), g[1]))}
 
 
 def run_checkers(
-    spark: SparkSession, built: SharedFrames, members: Sequence[JobRun], scratch: str
+    spark: SparkSession,
+    built: SharedFrames,
+    circumstances: Mapping[JobRun, Circumstances],
+    scratch: str,
 ) -> dict[int, CheckResults]:
-    """Run every registered checker, and return the results by member number.
+    """Run every registered checker on the runs in `circumstances`; return results by run number.
 
     `scratch` is an empty folder. A checker that crashes leaves `crash-<name>.txt` in the run
     folders and does not stop the others. A Spark error is raised only if the history is unreadable.
     """
+    members = list(circumstances)
     crashes = Crashes([member.run.path for member in members])
     checks = checkers_of_runs()
     possible = [name for name in checks if can_find(CHECKERS[name], built.empty)]
@@ -72,7 +102,10 @@ def run_checkers(
 
     def write(plans: Sequence[DataFrame]) -> None:
         if plans:
-            _write(plans, members, target)
+            found = attributed(
+                union(plans), possible, built.by_name["cause_windows"], circumstances
+            )
+            _write(found, members, target)
 
     begin()
     in_one_job(plans, write, crashes.note, again=begin)
@@ -145,11 +178,13 @@ def read_violations(spark: SparkSession, scratch: str) -> DataFrame:
 
 def _named(anomaly: str, found: DataFrame) -> DataFrame:
     columns = [converted(field.name, field) for field in ANOMALY_SCHEMA.fields]
-    return found.select(F.lit(anomaly).alias("anomaly"), *columns)
+    at_its_time = seen("time_ns")
+    span = F.coalesce(SPAN, at_its_time) if SPAN in found.columns else at_its_time
+    return found.select(F.lit(anomaly).alias("anomaly"), *columns, span.alias(SPAN))
 
 
-def _write(plans: Sequence[DataFrame], members: Sequence[JobRun], target: str) -> None:
-    found = assigned_to_members(union(plans), members)
+def _write(violations: DataFrame, members: Sequence[JobRun], target: str) -> None:
+    found = assigned_to_members(violations, members)
     # A short run gets one file. For a long run, no single task has to write every violation.
     parts = found.repartition(MEMBER, "anomaly", "topic", "partition")
     writer = parts.sortWithinPartitions(MEMBER, "anomaly", *_SORT_COLUMNS).write
@@ -159,15 +194,17 @@ def _write(plans: Sequence[DataFrame], members: Sequence[JobRun], target: str) -
 
 
 def _summarise(found: DataFrame) -> dict[int, CheckResults]:
-    same_kind = Window.partitionBy(MEMBER, "anomaly", "kind")
+    same_group = Window.partitionBy(
+        MEMBER, "anomaly", "kind", F.try_element_at("detail", F.lit(CAUSE_CODE))
+    )
     first = (
-        found.withColumn("count", F.count("*").over(same_kind))
-        .withColumn("from_ns", F.min("time_ns").over(same_kind))
-        .withColumn("to_ns", F.max("time_ns").over(same_kind))
+        found.withColumn("count", F.count("*").over(same_group))
+        .withColumn("from_ns", F.min("time_ns").over(same_group))
+        .withColumn("to_ns", F.max("time_ns").over(same_group))
         .withColumn(
             "rank",
             F.row_number().over(
-                same_kind.orderBy(*(F.col(c).asc_nulls_last() for c in _SORT_COLUMNS))
+                same_group.orderBy(*(F.col(c).asc_nulls_last() for c in _SORT_COLUMNS))
             ),
         )
         .where(F.col("rank") <= MAX_EXAMPLES)
@@ -179,18 +216,23 @@ def _summarise(found: DataFrame) -> dict[int, CheckResults]:
 
 
 def _summary(rows: Sequence[Row]) -> CheckResults:
-    counts: dict[tuple[str, str | None], int] = {}
+    groups: dict[str, dict[Group, GroupCount]] = {}
     times: dict[str, tuple[int, int]] = {}
-    kind_times: dict[tuple[str, str | None], tuple[int, int]] = {}
     examples: dict[str, tuple[ViolationExample, ...]] = {}
     for row in sorted(rows, key=lambda row: _example(row).position):
-        counts[row["anomaly"], row["kind"]] = row["count"]
+        anomaly, example = row["anomaly"], _example(row)
+        groups.setdefault(anomaly, {})[example.kind, example.cause_code] = GroupCount(
+            count=row["count"], first_ns=row["from_ns"], last_ns=row["to_ns"]
+        )
         if row["from_ns"] is not None:
-            kind_times[row["anomaly"], row["kind"]] = (row["from_ns"], row["to_ns"])
-            since, until = times.get(row["anomaly"], (row["from_ns"], row["to_ns"]))
-            times[row["anomaly"]] = (min(since, row["from_ns"]), max(until, row["to_ns"]))
-        examples[row["anomaly"]] = (*examples.get(row["anomaly"], ()), _example(row))
-    return CheckResults(counts=counts, examples=examples, times=times, kind_times=kind_times)
+            since, until = times.get(anomaly, (row["from_ns"], row["to_ns"]))
+            times[anomaly] = (min(since, row["from_ns"]), max(until, row["to_ns"]))
+        examples[anomaly] = (*examples.get(anomaly, ()), example)
+    counts = Counter[tuple[str, str | None]]()
+    for anomaly, own in groups.items():
+        for (kind, _), group in own.items():
+            counts[anomaly, kind] += group.count
+    return CheckResults(counts=dict(counts), examples=examples, times=times, groups=groups)
 
 
 def _example(row: Row) -> ViolationExample:

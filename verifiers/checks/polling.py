@@ -4,6 +4,7 @@ from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
 from verifiers.checks.details import columns
+from verifiers.facts.causes.matching import seen
 from verifiers.facts.history.recorded import History, with_ends
 from verifiers.facts.history.removals import in_topics
 from verifiers.facts.scanning.block_digests import BLOCK_BITS
@@ -132,6 +133,11 @@ def _skipping_records(turns: DataFrame, log: DataFrame) -> DataFrame:
         .agg(F.sum(known).alias("skipped"))
         .where(F.col("skipped") > 0)
     )
+
+
+def jump_span() -> Column:
+    """Return the span of a `turns` row. A consumer can come across a lost record at any time."""
+    return seen(F.when(F.col("kind").isNull(), F.col("prev_ns")))
 
 
 def poll_details() -> dict[str, Column]:

@@ -86,6 +86,7 @@ def build(
         "any_values": values,
         "values": odd_values,
         "losses": records.lost(values),
+        "unverified": records.unverified(values),
         "turns": turns,
         "slots": offsets.suspects(odd_values, log),
         "processing": processing,
@@ -96,6 +97,8 @@ def build(
     if history.transactional:
         counted["parts"] = counted["parts"].where(transactions.is_missing_part())
     empty = _without_rows(counted) | ({"parts", "txn_reads", "txn_cycles"} - counted.keys())
+
+    values, slots, empty = _with_slots(checked, log, empty, persist)
 
     def known(name: str, frame: DataFrame) -> DataFrame:
         # Spark optimises away a frame that is literally empty.
@@ -124,13 +127,31 @@ def build(
         "producing": persist(
             removals.with_hidden_losses(order.producing(history, all_values, checked.sends))
         ),
-        "slots": frame_of(session, [], offsets.SLOTS_SCHEMA)
-        if "slots" in empty
-        else offsets.slots(checked.history, values, log),
+        "slots": slots,
         "processing": known("processing", processing),
         **suspects,
     }
     return SharedFrames(by_name=by_name, kept=tuple(kept), empty=empty)
+
+
+def _with_slots(
+    checked: "_SuspectRecords",
+    log: DataFrame,
+    empty: frozenset[str],
+    persist: Callable[[DataFrame], DataFrame],
+) -> tuple[DataFrame, DataFrame, frozenset[str]]:
+    """Return `values` with the losses that reused offsets prove, `slots`, and the empty frames."""
+    values = checked.values
+    if "slots" in empty:
+        return values, frame_of(values.sparkSession, [], offsets.SLOTS_SCHEMA), empty
+    slots = offsets.slots(checked.history, values, log)
+    if "unverified" in empty:
+        return values, slots, empty
+    slots = persist(slots)
+    if no_slots := _without_rows({"slots": slots}):
+        return values, slots, empty | no_slots
+    values = persist(records.with_replaced(values, slots))
+    return values, slots, empty - {"losses"} | _without_rows({"losses": records.lost(values)})
 
 
 def _without_rows(frames: Mapping[str, DataFrame]) -> frozenset[str]:

@@ -71,6 +71,7 @@ _VALUES = struct(
     partitions=INT,
     sends=LONG,
     **dict.fromkeys(("searched", "deleted", "unsought"), BOOL),
+    reused_ns=LONG,
     facts=_FACTS,
 )
 _READS = struct(

@@ -7,6 +7,7 @@ from harness.core.contract import Contract
 from harness.core.coordinators import OFFSETS_TOPIC, SHARE_TOPIC, TRANSACTIONS_TOPIC
 from harness.core.internal_topics import ReplicationSettings, settings_at_creation
 from harness.core.version import FIRST_RENEWED_EPOCHS, numbers
+from verifiers.oracle.causes import Cause
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -47,14 +48,14 @@ class Circumstances:
         destroyed: a fault destroyed data on a broker's disk.
         copies_destroyed: faults destroyed data on every replica in the ISR of a partition under
             test, and on at least min.insync.replicas of them.
-        last_known_led: a partition with an empty ISR elected its last known leader, which was not
-            an eligible leader replica (KIP-966).
         clients_renew_epochs: the clients use a new producer epoch for each transaction if the
             brokers support that, as they do since 4.0 (KIP-890, part 2).
         clients_obey_retries: `retries=0` stops every retry, as in the Java client. librdkafka does
             not count a retry after an error that refreshes metadata, such as
             NOT_LEADER_OR_FOLLOWER, or of a request that it had not sent yet.
         late_requests: a fault held a client's request, and delivered it later.
+        causes: the types of recorded event that explain the violation in question. None stands for
+            every type, to ask what a contract can permit.
     """
 
     contract: Contract
@@ -62,13 +63,13 @@ class Circumstances:
     protocol: str = ""
     destroyed: bool = False
     copies_destroyed: bool = False
-    last_known_led: bool = False
     clients_renew_epochs: bool = False
     clients_obey_retries: bool = False
     late_requests: bool = False
     offsets_topic: InternalTopic = InternalTopic()
     transactions_topic: InternalTopic = InternalTopic()
     share_topic: InternalTopic = InternalTopic()
+    causes: frozenset[Cause] | None = None
 
     @classmethod
     def planned(cls, contract: Contract, kafka: str, *, destroys: bool) -> "Circumstances":
@@ -136,15 +137,6 @@ SERVES_BELOW_MIN_ISR = Condition(
     "Kafka before 3.7, and a fault destroyed data on disk",
     lambda at: at.is_before(3, 7) and at.destroyed,
 )
-LAST_REPLICA_DESTROYED = Condition(
-    "Kafka before 4.1, and a fault destroyed data on disk",
-    lambda at: at.protocol_is_before(4, 1) and at.destroyed,
-)
-LAST_KNOWN_DESTROYED = Condition(
-    "the last known leader was elected from outside the ISR and ELR, and a fault destroyed data on "
-    "disk",
-    lambda at: at.last_known_led and at.destroyed,
-)
 MAY_LOSE = Condition(
     "the contract permits lost-write",
     lambda at: any(
@@ -172,21 +164,6 @@ LATE_PRODUCE = Condition(
     "idempotence off, and a fault delivered a request late",
     lambda at: at.late_requests and not at.idempotent,
 )
-EARLY_IDEMPOTENCE = Condition(
-    "idempotence on, Kafka 0.11, and more than one request in flight",
-    lambda at: at.idempotent and at.is_before(1, 0) and at.contract.max_in_flight > 1,
-)
-TRUNCATES_TO_HIGH_WATERMARK = Condition(
-    "Kafka before 0.11", lambda at: at.protocol_is_before(0, 11)
-)
-EXITS_WHEN_AHEAD_OF_LEADER = Condition(
-    "Kafka before 2.1, and a fault destroyed data on disk",
-    lambda at: at.is_before(2, 1) and at.destroyed,
-)
-NO_OFFSET_FOR_UNKNOWN_EPOCH = Condition("Kafka before 2.0", lambda at: at.is_before(2))
-READS_RACE_APPENDS = Condition("Kafka before 2.5.1", lambda at: at.is_before(2, 5, 1))
-FORGETS_PRODUCERS = Condition("Kafka before 2.5", lambda at: at.is_before(2, 5))
-ACCEPTS_LATE_TXN_WRITES = Condition("Kafka before 4.0", lambda at: at.protocol_is_before(4, 0))
 SHARES_TXN_EPOCHS = Condition(
     "Kafka before 4.0, or a client that is not Java's since 4.0",
     lambda at: at.protocol_is_before(*FIRST_RENEWED_EPOCHS) or not at.clients_renew_epochs,

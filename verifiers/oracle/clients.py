@@ -2,18 +2,13 @@
 
 from verifiers.facts.history.error_responses import FAMILIES, SERVER, SERVER_AT_REST, TIMESTAMP
 from verifiers.oracle import reasons
-from verifiers.oracle.circumstances import (
-    EARLY_IDEMPOTENCE,
-    FORGETS_PRODUCERS,
-    LAST_REPLICA_DESTROYED,
-    LATE_REQUEST,
-)
+from verifiers.oracle.circumstances import LATE_REQUEST, SHARES_TXN_EPOCHS
 from verifiers.oracle.internal_topics import transaction_state_lost
 from verifiers.oracle.rules import forbidden, permitted, rule_set, undecided
 
 _ENDS = (
     "fenced", "own", "timed-out", "destroyed", "partly-destroyed", "sequence", "refused", "state",
-    "unbegun", "fatal", "crashed", "killed", "ended", "late",
+    "unbegun", "fatal", "crashed", "killed", "ended", "late", "late-end",
 )  # fmt: skip
 
 CLIENTS = (
@@ -29,12 +24,26 @@ CLIENTS = (
         ),
         permitted(
             "A request of the same producer was delayed in the network. A late InitProducerId "
-            "request bumps the epoch, a late request that adds to a transaction starts its "
-            "timeout, and a late EndTxn ends it.",
+            "request bumps the epoch, and a late request that adds to a transaction starts its "
+            "timeout.",
             "late",
             source="KIP-98, fencing of zombies and transaction timeouts",
             given=LATE_REQUEST,
             by="a late request",
+        ),
+        permitted(
+            "The EndTxn request of an earlier transaction was delayed in the network. Consecutive "
+            "transactions share a producer epoch, so it ended the current one.",
+            "late-end",
+            source="KIP-98; KIP-890, part 2",
+            given=SHARES_TXN_EPOCHS,
+            by="a late request",
+        ),
+        forbidden(
+            "Each transaction has its own producer epoch, so the coordinator must fence the late "
+            "EndTxn request of an earlier one.",
+            "late-end",
+            source="KIP-890, part 2",
         ),
         undecided(
             "The same process had given up on an earlier InitProducerId request. If the broker "
@@ -77,28 +86,13 @@ CLIENTS = (
         forbidden(
             "A client library must not crash its process, whatever a broker responds.",
             "crashed",
-            source="librdkafka, as in its issues 4605 and 4849",
+            source="librdkafka, INTRODUCTION.md, error handling",
         ),
         reasons.unclean_election("sequence"),
         reasons.copies_destroyed("sequence"),
         *transaction_state_lost(
             *("sequence", "fenced", "partly-destroyed", "destroyed"),
             destroyed=("sequence", "destroyed"),
-        ),
-        forbidden(reasons.LAST_REPLICA_STANDING, "partly-destroyed", given=LAST_REPLICA_DESTROYED),
-        forbidden(
-            "This is a known defect of Kafka 0.11: brokers only remember the last batch of "
-            "an idempotent producer.",
-            "sequence",
-            source="KAFKA-5494, five since 1.0",
-            given=EARLY_IDEMPOTENCE,
-        ),
-        forbidden(
-            "This is a known defect of Kafka up to 2.4: a broker forgets a producer once "
-            "its records are deleted, and rejects its next batch.",
-            "sequence",
-            source="KIP-360, fixed in 2.5",
-            given=FORGETS_PRODUCERS,
         ),
         forbidden(
             "A leader that has every acknowledged batch of an idempotent producer must accept the "

@@ -1,11 +1,6 @@
 """Rule sets for node exits, ISR recovery, controllers and hanging transactions."""
 
 from verifiers.oracle import reasons
-from verifiers.oracle.circumstances import (
-    ACCEPTS_LATE_TXN_WRITES,
-    EXITS_WHEN_AHEAD_OF_LEADER,
-    LAST_REPLICA_DESTROYED,
-)
 from verifiers.oracle.internal_topics import transaction_state_lost
 from verifiers.oracle.rules import forbidden, rule_set, undecided
 
@@ -17,16 +12,6 @@ CLUSTER = (
         reasons.unclean_election(),
         reasons.copies_destroyed(),
         *transaction_state_lost(),
-        forbidden(reasons.LAST_REPLICA_STANDING, given=LAST_REPLICA_DESTROYED),
-        forbidden(
-            "This is a known defect of Kafka up to 3.9: a delayed Produce request can add "
-            "records to a transaction that has ended.",
-            "ended",
-            "not-added",
-            "forgotten",
-            source="KAFKA-12671; KAFKA-14402 and KIP-890, in 4.0",
-            given=ACCEPTS_LATE_TXN_WRITES,
-        ),
         forbidden(
             "When a transaction ends or times out, its coordinator must write a marker to each of "
             "its partitions. Until then read_committed consumers cannot read past it.",
@@ -67,13 +52,6 @@ CLUSTER = (
             source="cluster/processes.json of the run",
         ),
         forbidden(
-            "This is a known defect of Kafka up to 2.0: a follower exits instead of "
-            "truncating when its leader has lost records that the follower has.",
-            "exited",
-            source="KAFKA-7414, fixed in 2.1",
-            given=EXITS_WHEN_AHEAD_OF_LEADER,
-        ),
-        forbidden(
             "A node may only exit when it is stopped or can no longer write. It must survive "
             "network faults, pauses and the failure of other nodes.",
             source="KIP-112, log directory failure; Kafka documentation, replication design",
@@ -97,7 +75,7 @@ CLUSTER = (
             "A follower must finish truncating and then fetch. This one truncated to the same "
             "offset again and again, with no fault active.",
             "truncating",
-            source="KIP-279; broken in KAFKA-10706",
+            source="KIP-279",
         ),
         forbidden(
             "A leader must add a follower that has caught up back to the ISR.",
@@ -111,7 +89,7 @@ CLUSTER = (
         forbidden(
             "An epoch has at most one active controller: a KRaft voter votes once per epoch, and "
             "with ZooKeeper the epoch znode is incremented by a conditional update.",
-            source="KIP-595; KIP-500; KAFKA-6082",
+            source="KIP-595; KIP-500",
         ),
     ),
 )

@@ -2,7 +2,8 @@
 
 from verifiers.facts.history.consumption import AT_MOST_ONCE, EXACTLY_ONCE, MAY_SKIP
 from verifiers.oracle import reasons
-from verifiers.oracle.circumstances import LATE_REQUEST, MAY_LOSE
+from verifiers.oracle.causes import Cause
+from verifiers.oracle.circumstances import LATE_REQUEST
 from verifiers.oracle.internal_topics import commits_lost, transaction_state_lost
 from verifiers.oracle.rules import Reason, forbidden, permitted, rule_set, undecided
 from verifiers.run_folder.group import WHY_BEHIND
@@ -43,7 +44,7 @@ GROUPS = (
             AT_MOST_ONCE,
             source=_SEMANTICS,
             by="committing before processing",
-        ),
+        ).only_after(Cause.MEMBER_EXIT),
         permitted(
             "By default librdkafka's auto-commit counts a record as consumed once it is delivered "
             "to the application. If a commit follows and the member dies, its unprocessed records "
@@ -52,11 +53,17 @@ GROUPS = (
             source="librdkafka, enable.auto.offset.store and auto.commit.interval.ms in "
             "CONFIGURATION.md; " + _SEMANTICS,
             by="automatic commits of what was handed over",
-        ),
+        ).only_after(Cause.MEMBER_EXIT),
         reasons.unclean_election(),
-        permitted(_READ_TRUNCATED_LOG, "lost", given=MAY_LOSE, by="the loss itself"),
-        reasons.served_below_min_isr("lost"),
+        reasons.copies_destroyed(*MAY_SKIP),
+        reasons.the_loss_itself(_READ_TRUNCATED_LOG, "lost"),
+        reasons.served_below_min_isr("lost", *MAY_SKIP),
         forbidden(_READ_TRUNCATED_LOG, "lost"),
+        forbidden(
+            "A member that keeps a partition must process every record that it has committed.",
+            *MAY_SKIP,
+            source=_SEMANTICS,
+        ),
         forbidden(
             "Committing after processing guarantees that every record is processed at least once.",
             source=_SEMANTICS,
@@ -87,8 +94,6 @@ GROUPS = (
             source=_SEMANTICS + "; ILLEGAL_GENERATION and UNKNOWN_MEMBER_ID among the protocol's "
             "errors",
         ),
-        reasons.LAST_KNOWN_COMMIT,
-        *reasons.PARTLY_DESTROYED,
         _UNANSWERED_COMMIT,
         forbidden(_COMMIT_STAYS),
         kinds=(
@@ -103,8 +108,6 @@ GROUPS = (
         *commits_lost(),
         # Offsets that were sent to a transaction are lost if its coordinator forgets the commit.
         *transaction_state_lost(),
-        reasons.LAST_KNOWN_COMMIT,
-        *reasons.PARTLY_DESTROYED,
         _UNANSWERED_COMMIT,
         forbidden(_COMMIT_STAYS),
         kinds=("in-sync", "partly-destroyed", "late", "unanswered"),
@@ -144,7 +147,7 @@ GROUPS = (
             "A dead member is removed after its session timeout, and a rebalance waits at most "
             "max.poll.interval.ms. After that, live members must own all partitions and resume "
             "consuming.",
-            source="KIP-62, KIP-848; broken in KAFKA-12890",
+            source="KIP-62, KIP-848",
         ),
         kinds=(*WHY_BEHIND, "late", "unanswered"),
     ),

@@ -1,7 +1,6 @@
 """Rule sets for records that must not be readable, and for corrupt records."""
 
 from verifiers.oracle import reasons
-from verifiers.oracle.circumstances import LAST_REPLICA_DESTROYED, SHARES_TXN_EPOCHS
 from verifiers.oracle.internal_topics import transaction_state_lost
 from verifiers.oracle.rules import Reason, forbidden, permitted, rule_set, undecided
 
@@ -20,8 +19,12 @@ INTEGRITY = (
         *transaction_state_lost(
             "read_committed", "partly-destroyed", "destroyed", destroyed=("destroyed",)
         ),
-        forbidden(reasons.DELAYED_END_TXN, "read_committed", given=SHARES_TXN_EPOCHS),
-        forbidden(reasons.LAST_REPLICA_STANDING, "partly-destroyed", given=LAST_REPLICA_DESTROYED),
+        forbidden(
+            "A consumer with isolation.level=read_committed must never receive a record of an "
+            "aborted transaction.",
+            *("read_committed", "partly-destroyed", "destroyed"),
+            source="KIP-98; Adya, G1a",
+        ),
         forbidden(
             "A write that definitely failed must never be read.",
             source="Adya, G1a; jepsen.tests.kafka",
@@ -32,7 +35,6 @@ INTEGRITY = (
         "precommitted-read",
         "A transaction read a record that it had sent and not yet committed.",
         permitted(_UNCOMMITTED, "read_uncommitted", by="read_uncommitted"),
-        forbidden(reasons.DELAYED_END_TXN, "read_committed", given=SHARES_TXN_EPOCHS),
         forbidden(
             "With read_committed no consumer may receive a record of an open transaction, not even "
             "the client that sent it.",
@@ -43,7 +45,6 @@ INTEGRITY = (
     rule_set(
         "G1c",
         "Transactions read each other's records in a cycle.",
-        forbidden(reasons.DELAYED_END_TXN, given=SHARES_TXN_EPOCHS),
         forbidden(
             "A transaction only reads committed records, so every transaction that it reads from "
             "must have committed before it.",
@@ -53,7 +54,6 @@ INTEGRITY = (
     rule_set(
         "G1c-realtime",
         "Transactions form a cycle of read dependencies and real-time order.",
-        forbidden(reasons.DELAYED_END_TXN, given=SHARES_TXN_EPOCHS),
         forbidden(
             "A transaction that reads a record must end after the transaction that sent the record "
             "began, whichever broker stores it.",
@@ -63,21 +63,19 @@ INTEGRITY = (
     rule_set(
         "torn-transaction",
         "Only some of the records of a committed transaction can be read.",
-        reasons.unclean_election(),
-        reasons.copies_destroyed("destroyed"),
+        reasons.unclean_election(within_s=None),
+        reasons.copies_destroyed("destroyed", within_s=None),
         *transaction_state_lost(
             "decided", "partly-destroyed", "destroyed", destroyed=("destroyed",)
         ),
-        forbidden(reasons.LAST_KNOWN_LEADER, "last-known"),
-        *reasons.DIVERGENT,
-        forbidden(reasons.DELAYED_END_TXN, "decided", given=SHARES_TXN_EPOCHS),
+        forbidden(reasons.NOT_ELIGIBLE, "last-known"),
+        reasons.DIVERGENT,
         forbidden(
             "A transaction is written with acks=all, and must be visible in all of its partitions "
             "or in none.",
             "decided",
             source="KIP-98",
         ),
-        *reasons.PARTLY_DESTROYED,
         forbidden(reasons.ISR_KEEPS),
         kinds=(
             *("decided", "divergent", "explained"),
@@ -109,7 +107,7 @@ INTEGRITY = (
         permitted(reasons.OUTSIDE_THE_ISR, "disk-out-of-sync", by="being outside the ISR"),
         forbidden(
             "A record must be read exactly as it was written.",
-            source="KIP-98, checksums of batches; KAFKA-19012",
+            source="KIP-98, checksums of batches",
         ),
         kinds=("checksum", "run", "topic", "format", "disk", "disk-out-of-sync"),
     ),
@@ -125,7 +123,7 @@ INTEGRITY = (
         forbidden(
             "The client computes the checksum over the bytes that it sends, and no fault changed "
             "them afterwards.",
-            source="KIP-98, checksums of batches; KAFKA-8729; KAFKA-19012",
+            source="KIP-98, checksums of batches",
         ),
         kinds=("damaged",),
     ),

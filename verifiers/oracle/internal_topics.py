@@ -3,8 +3,13 @@
 from collections.abc import Callable
 
 from harness.core.coordinators import OFFSETS_TOPIC, SHARE_TOPIC, TRANSACTIONS_TOPIC
+from verifiers.oracle.causes import INTERNAL_LOSSES
 from verifiers.oracle.circumstances import Circumstances, Condition, InternalTopic
+from verifiers.oracle.reasons import CLIENT_S
 from verifiers.oracle.rules import ContractRule, permitted, undecided
+
+TRANSACTION_S = 60.0
+"""Kafka's default `transaction.timeout.ms`, after which a coordinator ends a transaction."""
 
 
 def commits_lost(*kinds: str) -> tuple[ContractRule, ...]:
@@ -53,6 +58,8 @@ def _rules(
     kinds: tuple[str, ...],
     destroyed_kinds: tuple[str, ...],
 ) -> tuple[ContractRule, ...]:
+    unclean, destroyed = INTERNAL_LOSSES[topic]
+    within_s = CLIENT_S + TRANSACTION_S * (topic == TRANSACTIONS_TOPIC)
     return (
         permitted(
             f"{topic} allows unclean leader election, so a replica outside its ISR may become the "
@@ -64,7 +71,7 @@ def _rules(
                 f"unclean election on for `{topic}`, and more than one replica",
                 lambda at: bool(state(at).unclean_election),
             ),
-        ),
+        ).only_after(unclean, within_s=within_s),
         permitted(
             f"Kafka acknowledges writes before flushing them, and faults destroyed {contents} on "
             f"every replica in the ISR of {topic}, which has a separate min.insync.replicas.",
@@ -76,7 +83,7 @@ def _rules(
                 "min.insync.replicas or more",
                 lambda at: bool(state(at).copies_destroyed),
             ),
-        ),
+        ).only_after(destroyed, within_s=within_s),
         undecided(
             f"The run folder lacks the settings or the ISRs of {topic}, so it does not show "
             f"whether the cluster was allowed to lose {contents}.",

@@ -1,7 +1,8 @@
 """Rule sets for lost records and for unavailable partitions."""
 
 from verifiers.oracle import reasons
-from verifiers.oracle.circumstances import ACKS_0, ACKS_1, SHARES_TXN_EPOCHS
+from verifiers.oracle.causes import Cause
+from verifiers.oracle.circumstances import ACKS_0, ACKS_1, COPIES_DESTROYED
 from verifiers.oracle.internal_topics import transaction_state_lost
 from verifiers.oracle.rules import forbidden, permitted, rule_set
 
@@ -11,17 +12,16 @@ LOSSES = (
         "An acknowledged record is not in the final log.",
         forbidden(reasons.ON_EVERY_REPLICA, "unread"),
         forbidden(reasons.NOTHING_EXPLAINS_IT, "unexplained"),
-        reasons.unclean_election("divergent"),
-        *reasons.DIVERGENT,
+        reasons.unclean_election("divergent", within_s=None),
+        reasons.DIVERGENT,
+        # The checker has attributed the remaining kinds to an event, by the record's offset.
         permitted(reasons.ACKS_0_NO_GUARANTEE, given=ACKS_0, by="acks=0"),
         permitted(reasons.ACKS_1_IS_THE_LEADER_ALONE, given=ACKS_1, by="acks=1"),
-        reasons.unclean_election(),
-        reasons.copies_destroyed("destroyed"),
+        permitted(reasons.NO_COPY_LEFT, "destroyed", given=COPIES_DESTROYED, by="copies destroyed"),
+        reasons.unclean_election(within_s=None),
         *transaction_state_lost("aborted", destroyed=("destroyed",)),
-        forbidden(reasons.LAST_KNOWN_LEADER, "last-known"),
-        forbidden(reasons.DELAYED_END_TXN, "aborted", given=SHARES_TXN_EPOCHS),
+        forbidden(reasons.NOT_ELIGIBLE, "last-known"),
         forbidden(reasons.COMMITTED_AND_ABORTED, "aborted"),
-        *reasons.PARTLY_DESTROYED,
         forbidden(reasons.ISR_KEEPS),
         kinds=(
             *("explained", "destroyed", "last-known", "divergent", "partly-destroyed"),
@@ -48,14 +48,12 @@ LOSSES = (
                 source="Kafka documentation, acks",
                 given=given,
                 by=by,
-            )
+            ).only_after(Cause.LOSS)
             for by, given in (("acks=0", ACKS_0), ("acks=1", ACKS_1))
         ),
-        reasons.unclean_election(),
-        reasons.copies_destroyed(),
-        reasons.served_below_min_isr("reads"),
-        reasons.TRUNCATED_TO_HIGH_WATERMARK,
-        *reasons.LEADER_LOST_DATA,
+        reasons.unclean_election(within_s=None),
+        reasons.copies_destroyed(within_s=None),
+        reasons.served_below_min_isr("reads", within_s=None),
         forbidden(reasons.COMMITTED_STAYS, "reads"),
         forbidden(reasons.ISR_KEEPS),
         kinds=("acks", "reads"),
@@ -63,11 +61,9 @@ LOSSES = (
     rule_set(
         "dirty-read",
         "A consumer read a record that is not in the final log.",
-        reasons.unclean_election(),
-        reasons.copies_destroyed(),
-        reasons.served_below_min_isr(),
-        reasons.TRUNCATED_TO_HIGH_WATERMARK,
-        *reasons.LEADER_LOST_DATA,
+        reasons.unclean_election(within_s=None),
+        reasons.copies_destroyed(within_s=None),
+        reasons.served_below_min_isr(within_s=None),
         forbidden(reasons.COMMITTED_STAYS),
     ),
     rule_set(

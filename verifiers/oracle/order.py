@@ -1,10 +1,9 @@
 """Rule sets for duplicates and for the order of sends and polls."""
 
 from verifiers.oracle import reasons
+from verifiers.oracle.causes import Cause
 from verifiers.oracle.circumstances import (
-    EARLY_IDEMPOTENCE,
     LATE_PRODUCE,
-    MAY_LOSE,
     MAY_REORDER,
     MAY_REPEAT,
     UNCLEAN,
@@ -14,11 +13,6 @@ from verifiers.oracle.circumstances import (
 from verifiers.oracle.rules import ContractRule, Reason, forbidden, permitted, rule_set
 
 _RETRYING = "retrying without idempotence"
-_KNOWN_OF_0_11 = Reason(
-    "This is a known defect of Kafka 0.11: brokers only remember the last batch of an "
-    "idempotent producer, so the Java client limited itself to one request in flight.",
-    "KAFKA-5494, five since 1.0",
-)
 _LATER_PASS = Reason(
     "Without idempotence and with more than one request in flight, later requests can overtake a "
     "retried one.",
@@ -61,50 +55,53 @@ _LOST_IN_ONE_POLL = Reason(
 
 _MOVED: tuple[ContractRule, ...] = (
     permitted(_REBALANCED, "subscribe", by="subscribing in a group"),
-    permitted(_RESTARTED, given=UNCLEAN, by="unclean election"),
+    permitted(_RESTARTED, given=UNCLEAN, by="unclean election").only_after(
+        Cause.UNCLEAN_ELECTION, within_s=reasons.CLIENT_S
+    ),
     reasons.copies_destroyed(),
     reasons.served_below_min_isr(),
     forbidden(_IN_ORDER),
 )
 
 _IN_A_POLL: tuple[ContractRule, ...] = (
-    permitted(_LOST_IN_ONE_POLL, "lost", given=MAY_LOSE, by="the loss itself"),
+    reasons.the_loss_itself(_LOST_IN_ONE_POLL, "lost"),
     reasons.served_below_min_isr("lost"),
     forbidden(_LOST_IN_ONE_POLL, "lost"),
     forbidden(_IN_ONE_POLL),
 )
 
 _REVERSED: tuple[ContractRule, ...] = (
-    permitted(
-        f"{reasons.WRITTEN_AGAIN.sentence.removesuffix('.')}, and the last copy counts as its "
-        "position.",
-        "duplicate",
-        source="KIP-98",
-        given=MAY_REPEAT,
-        by=_RETRYING,
-    ),
-    permitted(_UNCOUNTED_REPEAT, "duplicate", given=UNCOUNTED_RETRY_REPEATS, by=_RETRYING),
-    permitted(
-        "One of the two records was lost, which the contract permits. Its acknowledged offset "
-        "refers to a log that was later truncated.",
+    reasons.the_loss_itself(
+        Reason(
+            "One of the two records was lost, which the contract permits. Its acknowledged offset "
+            "refers to a log that was later truncated.",
+            "as lost-write",
+        ),
         "lost",
-        source="as lost-write",
-        given=MAY_LOSE,
-        by="the loss itself",
     ),
-    permitted(_LATER_PASS, given=MAY_REORDER, by=_RETRYING),
-    permitted(_UNCOUNTED_REORDER, given=UNCOUNTED_RETRY_REORDERS, by=_RETRYING),
+    *reasons.retrying(
+        permitted(
+            f"{reasons.WRITTEN_AGAIN.sentence.removesuffix('.')}, and the last copy counts as its "
+            "position.",
+            "duplicate",
+            source="KIP-98",
+            given=MAY_REPEAT,
+            by=_RETRYING,
+        ),
+        permitted(_UNCOUNTED_REPEAT, "duplicate", given=UNCOUNTED_RETRY_REPEATS, by=_RETRYING),
+        permitted(_LATER_PASS, given=MAY_REORDER, by=_RETRYING),
+        permitted(_UNCOUNTED_REORDER, given=UNCOUNTED_RETRY_REORDERS, by=_RETRYING),
+    ),
     forbidden(
-        "One of the two records was lost, which the contract forbids. Its acknowledged offset "
-        "refers to a log that was later truncated.",
+        "The log has the records in reverse order, or it lost one of them. The contract permits "
+        "neither.",
         "lost",
         source="as lost-write",
     ),
-    forbidden(_KNOWN_OF_0_11, given=EARLY_IDEMPOTENCE),
     forbidden(
         "A producer that is idempotent, never retries or has one request in flight must write "
         "records in the order of its sends.",
-        source="KIP-98, KAFKA-5494",
+        source="KIP-98; Kafka documentation, max.in.flight.requests.per.connection",
     ),
 )
 
@@ -112,12 +109,13 @@ ORDER = (
     rule_set(
         "duplicate",
         "A record is stored at more than one offset.",
-        permitted(reasons.WRITTEN_AGAIN, given=MAY_REPEAT, by=_RETRYING),
-        permitted(_UNCOUNTED_REPEAT, given=UNCOUNTED_RETRY_REPEATS, by=_RETRYING),
         reasons.unclean_election("moved"),
         reasons.copies_destroyed("moved"),
         reasons.served_below_min_isr("moved"),
-        forbidden(_KNOWN_OF_0_11, given=EARLY_IDEMPOTENCE),
+        *reasons.retrying(
+            permitted(reasons.WRITTEN_AGAIN, given=MAY_REPEAT, by=_RETRYING),
+            permitted(_UNCOUNTED_REPEAT, given=UNCOUNTED_RETRY_REPEATS, by=_RETRYING),
+        ),
         forbidden(
             "A producer that is idempotent, or never retries, writes a record once.",
             source="KIP-98",

@@ -1,7 +1,11 @@
 """Rule sets for the ownership of partitions in a consumer group."""
 
+from verifiers.oracle.causes import Cause
 from verifiers.oracle.internal_topics import group_metadata_lost
 from verifiers.oracle.rules import forbidden, permitted, rule_set
+
+DELAYS = (Cause.GROUP_HIT, Cause.COORDINATOR_FAULT, Cause.MEMBER_FREEZE)
+"""After these, a request, response or callback may arrive when its member has been replaced."""
 
 OWNERSHIP = (
     rule_set(
@@ -13,14 +17,14 @@ OWNERSHIP = (
             "session-lost",
             source="KIP-429, onPartitionsLost",
             by="an expired session",
-        ),
+        ).only_after(Cause.CLIENT_REPORT),
         permitted(
             "A fault or freeze may have delayed a member's callback, or kept it with a deposed "
             "coordinator, until its session had expired.",
             "delayed",
             source="KIP-429, onPartitionsLost",
             by="an expired session",
-        ),
+        ).only_after(*DELAYS, Cause.CLIENT_REPORT),
         *group_metadata_lost(),
         forbidden(
             "A partition is assigned only after its owner has revoked it or lost its session.",
@@ -34,7 +38,7 @@ OWNERSHIP = (
         forbidden(
             "A client must discard the records that it has fetched when their partition is revoked "
             "or lost.",
-            source="ConsumerRebalanceListener; librdkafka pull request 3269",
+            source="ConsumerRebalanceListener",
         ),
         kinds=("revoked", "lost", "unassigned"),
     ),
@@ -57,7 +61,7 @@ OWNERSHIP = (
             "delayed",
             source="KIP-345, FENCED_INSTANCE_ID; KIP-848, UNRELEASED_INSTANCE_ID",
             by="a delayed or lost request",
-        ),
+        ).only_after(*DELAYS, Cause.CLIENT_REPORT, within_s=0),
         *group_metadata_lost("fenced"),
         forbidden(
             "A static member that returns within its session gets its partitions back without a "

@@ -1,7 +1,8 @@
 """Rule sets for compacted topics, and for topics whose log start offset advances."""
 
 from verifiers.oracle import reasons
-from verifiers.oracle.circumstances import MAY_LOSE, MAY_REPEAT, UNCOUNTED_RETRY_REPEATS
+from verifiers.oracle.causes import Cause
+from verifiers.oracle.circumstances import MAY_REPEAT, UNCOUNTED_RETRY_REPEATS
 from verifiers.oracle.internal_topics import transaction_state_lost
 from verifiers.oracle.rules import ContractRule, Reason, forbidden, permitted, rule_set
 
@@ -9,19 +10,11 @@ _SPREAD = ("read", "every-replica", "after-outage", "some-replicas")
 _GUARANTEES = "Kafka documentation, log compaction guarantees"
 _RETRYING = "retrying without idempotence"
 
-_MISSED = forbidden(
-    "This is a known defect of Kafka: a leader removes tombstones and transaction markers after "
-    "delete.retention.ms even if a replica outside the ISR has not fetched them, and that replica "
-    "rejoins the ISR without them.",
-    "after-outage",
-    source="docs/findings.md",
-)
 _DIVERGED = (
     # A replica cannot undo what it compacted on account of committed records that are then lost.
-    reasons.unclean_election(),
-    reasons.copies_destroyed(),
-    reasons.served_below_min_isr(),
-    _MISSED,
+    reasons.unclean_election(within_s=None),
+    reasons.copies_destroyed(within_s=None),
+    reasons.served_below_min_isr(within_s=None),
 )
 _ONE_OUTCOME = Reason(
     "A transaction has one outcome, which every in-sync replica must keep as long as its records.",
@@ -30,13 +23,8 @@ _ONE_OUTCOME = Reason(
 
 
 def _lost(what: str, *kinds: str) -> ContractRule:
-    return permitted(
-        f"The contract permits the loss of {what}.",
-        *kinds,
-        source="as lost-write",
-        given=MAY_LOSE,
-        by="the loss itself",
-    )
+    why = Reason(f"The contract permits the loss of {what}.", "as lost-write")
+    return reasons.the_loss_itself(why, *kinds, within_s=None)
 
 
 REMOVALS = (
@@ -82,10 +70,12 @@ REMOVALS = (
     rule_set(
         "altered-record",
         "A replica of a compacted topic stores a record otherwise than it was written.",
-        permitted(reasons.WRITTEN_AGAIN, "moved", given=MAY_REPEAT, by=_RETRYING),
-        permitted(reasons.WRITTEN_AGAIN, "moved", given=UNCOUNTED_RETRY_REPEATS, by=_RETRYING),
         reasons.unclean_election("moved"),
         reasons.copies_destroyed("moved"),
+        *reasons.retrying(
+            permitted(reasons.WRITTEN_AGAIN, "moved", given=MAY_REPEAT, by=_RETRYING),
+            permitted(reasons.WRITTEN_AGAIN, "moved", given=UNCOUNTED_RETRY_REPEATS, by=_RETRYING),
+        ),
         forbidden(
             "Compaction only removes records. It never changes their contents, offsets or order.",
             source=_GUARANTEES,
@@ -117,6 +107,7 @@ REMOVALS = (
             source="Kafka documentation, retention.ms and retention.bytes; KIP-107",
         ),
         kinds=("leader", "replica", "not-uploaded"),
+        blind_after=(Cause.CLOCK_SHIFT,),
     ),
     rule_set(
         "undeleted-record",
@@ -128,13 +119,14 @@ REMOVALS = (
             "small-isr",
             source="Partition.lowWatermarkIfLeader; UnifiedLog.maybeIncrementLogStartOffset",
             by="an ISR below its minimum",
-        ),
+        ).only_after(Cause.REPLICA_CRASH, Cause.ELECTION),
         reasons.unclean_election(),
         forbidden(
             "DeleteRecords is confirmed once every live replica has advanced its log start offset.",
             source="KIP-107",
         ),
         kinds=("leader", "replica", "read", "small-isr"),
+        blind_after=(Cause.DEPOSED_LEADER,),
     ),
     rule_set(
         "wrong-offset-reset",
@@ -148,5 +140,6 @@ REMOVALS = (
             source="Kafka documentation, auto.offset.reset",
         ),
         kinds=("in-range", "earliest", "latest", "none"),
+        blind_after=(Cause.DEPOSED_LEADER, Cause.CLOCK_SHIFT),
     ),
 )

@@ -1,9 +1,13 @@
 """Rules and rule sets: whether an anomaly is permitted under given circumstances."""
 
-from dataclasses import dataclass
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+from itertools import takewhile
+from operator import attrgetter
 from typing import Any
 
 from harness.core.errors import UsageError
+from verifiers.oracle.causes import Cause
 from verifiers.oracle.circumstances import ALWAYS, Circumstances, Condition
 
 
@@ -26,6 +30,10 @@ class ContractRule:
         kinds: the kinds of the anomaly that the rule covers; empty means all.
         permits: a short name for the part of the contract that permits the anomaly.
         undecided: the anomaly is neither permitted nor forbidden, and makes the verdict UNKNOWN.
+        after: the rule covers only the violations that a recorded event of one of these types
+            explains; empty if it needs no event.
+        within_s: the violation is a later consequence of the event, and may show this long after
+            the event has settled. None if it must meet the event's own window.
     """
 
     kinds: frozenset[str] = frozenset()
@@ -34,13 +42,26 @@ class ContractRule:
     permits: str = ""
     why: Reason
     undecided: bool = False
+    after: tuple[Cause, ...] = ()
+    within_s: float | None = None
 
     @property
     def ruling(self) -> str:
         return "permitted" if self.permitted else "UNKNOWN" if self.undecided else "forbidden"
 
     def matches(self, kind: str | None, circumstances: Circumstances) -> bool:
+        """Return whether the rule covers a kind under a contract, apart from its events."""
         return (not self.kinds or kind in self.kinds) and self.given.holds(circumstances)
+
+    def only_after(self, *causes: Cause, within_s: float | None = None) -> "ContractRule":
+        """Return the rule for just the violations that one of these events explains."""
+        return replace(self, after=causes, within_s=within_s)
+
+    @property
+    def event_words(self) -> str:
+        """The events that the rule needs, as a phrase."""
+        *others, last = [cause.words for cause in self.after] or [""]
+        return f"{', '.join(others)} or {last}" if others else last
 
 
 def permitted(
@@ -81,16 +102,18 @@ class RuleSet:
         means: a one-sentence definition of the anomaly.
         kinds: the kinds that its checker distinguishes, if any.
         rows: the rules. The first match applies, and the last rule must be unconditional.
+        blind_after: the events in whose windows the checker cannot trust its evidence.
     """
 
     anomaly: str
     means: str
     kinds: tuple[str, ...] = ()
     rows: tuple[ContractRule, ...]
+    blind_after: tuple[Cause, ...] = ()
 
     def __post_init__(self) -> None:
         last = self.rows[-1] if self.rows else None
-        if last is None or last.kinds or last.given is not ALWAYS:
+        if last is None or last.kinds or last.given is not ALWAYS or last.after:
             raise UsageError(f"The last rule for {self.anomaly!r} must match every case.")
         if not all(rule.why.source for rule in self.rows):
             raise UsageError(f"A rule for {self.anomaly!r} has a reason without a source.")
@@ -102,11 +125,44 @@ class RuleSet:
             )
 
     def rule(self, kind: str | None, circumstances: Circumstances) -> ContractRule:
-        """Return the first matching rule."""
-        return next(rule for rule in self.rows if rule.matches(kind, circumstances))
+        """Return the first rule that matches, and whose event explains the violation."""
+        causes, lacking = circumstances.causes, list[ContractRule]()
+        for rule in self.rows:
+            if not rule.matches(kind, circumstances):
+                continue
+            if not rule.after or causes is None or not causes.isdisjoint(rule.after):
+                return _without_event(rule, lacking)
+            if Cause.UNKNOWN in causes:
+                return undecided(
+                    f"This is permitted only after {rule.event_words}, and the run's evidence does "
+                    "not show whether that happened.",
+                    source=rule.why.source,
+                )
+            lacking.append(rule)
+        raise AssertionError("The last rule matches every case.")
+
+    def needing_events(self, kind: str | None, circumstances: Circumstances) -> list[ContractRule]:
+        """Return the rules that an event can make apply to a kind, in order."""
+        matching = (rule for rule in self.rows if rule.matches(kind, circumstances))
+        return list(takewhile(attrgetter("after"), matching))
+
+
+def _without_event(rule: ContractRule, lacking: Sequence[ContractRule]) -> ContractRule:
+    """Add to a rule's reason which events would have permitted the violation."""
+    if not lacking or rule.permitted:
+        return rule
+    events = " or ".join(dict.fromkeys(each.event_words for each in lacking))
+    sentence = (
+        f"This is permitted after {events}, but no such event explains it. {rule.why.sentence}"
+    )
+    return replace(rule, why=replace(rule.why, sentence=sentence))
 
 
 def rule_set(
-    anomaly: str, means: str, *rules: ContractRule, kinds: tuple[str, ...] = ()
+    anomaly: str,
+    means: str,
+    *rules: ContractRule,
+    kinds: tuple[str, ...] = (),
+    blind_after: tuple[Cause, ...] = (),
 ) -> RuleSet:
-    return RuleSet(anomaly=anomaly, means=means, kinds=kinds, rows=rules)
+    return RuleSet(anomaly=anomaly, means=means, kinds=kinds, rows=rules, blind_after=blind_after)

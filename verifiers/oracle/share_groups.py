@@ -1,7 +1,7 @@
 """Rule sets for the deliveries of share groups (KIP-932)."""
 
 from verifiers.oracle import reasons
-from verifiers.oracle.circumstances import MAY_LOSE
+from verifiers.oracle.causes import Cause
 from verifiers.oracle.internal_topics import share_state_lost
 from verifiers.oracle.rules import Reason, forbidden, permitted, rule_set, undecided
 
@@ -12,12 +12,19 @@ _READ_TRUNCATED_LOG = Reason(
     "as lost-write",
 )
 
+LEADER_CHANGES = (Cause.ELECTION, Cause.DEPOSED_LEADER)
+"""These discard a share partition's locks, which only its leader's memory has."""
+LOST_SESSIONS = (Cause.SHARE_HIT, Cause.LEADER_FAULT)
+"""These can end a member's connection or share session, which releases its records."""
+LOST_ATTEMPTS = (*LOST_SESSIONS, Cause.COORDINATOR_FAULT, Cause.MEMBER_EXIT)
+"""These can keep a member from seeing a record that was acquired for it."""
+
 SHARE_GROUPS = (
     rule_set(
         "share-undelivered",
         "A share group neither accepted nor rejected a record, and did not reach its delivery "
         "limit.",
-        permitted(_READ_TRUNCATED_LOG, "lost", given=MAY_LOSE, by="the loss itself"),
+        reasons.the_loss_itself(_READ_TRUNCATED_LOG, "lost"),
         reasons.served_below_min_isr("lost"),
         forbidden(_READ_TRUNCATED_LOG, "lost"),
         permitted(
@@ -26,7 +33,7 @@ SHARE_GROUPS = (
             "attempts-lost",
             source="KIP-932, group.share.delivery.count.limit",
             by="the delivery limit",
-        ),
+        ).only_after(*LOST_ATTEMPTS),
         undecided(
             "No member received the record, but faults or exiting members may have used up all of "
             "its delivery attempts. Raise --delivery-limit.",
@@ -59,7 +66,7 @@ SHARE_GROUPS = (
             "stale-leader",
             source=_DURABLE_STATE,
             by="at-least-once delivery",
-        ),
+        ).only_after(Cause.DEPOSED_LEADER),
         *share_state_lost(),
         forbidden(
             "An accept or reject is confirmed once the share coordinator has replicated it, so no "
@@ -77,13 +84,13 @@ SHARE_GROUPS = (
             "leader-change",
             source=_DURABLE_STATE,
             by="a change of leader",
-        ),
+        ).only_after(*LEADER_CHANGES),
         permitted(
             "A broker releases a member's records when its connection or share session ends.",
             "session-lost",
             source="KIP-932, share sessions",
             by="a lost share session",
-        ),
+        ).only_after(*LOST_SESSIONS, Cause.CLIENT_REPORT),
         forbidden(
             "An acquired record is not available to other members until it is released or its "
             "lock expires.",
@@ -99,7 +106,7 @@ SHARE_GROUPS = (
             "inexact",
             source="KIP-932: the delivery count is not updated exactly once",
             by="an inexact delivery count",
-        ),
+        ).only_after(*LEADER_CHANGES, *LOST_SESSIONS, Cause.CLIENT_REPORT),
         *share_state_lost("forgotten", "repeated"),
         forbidden(
             "Each acquisition increments the count, a confirmed release stores it, and a record "

@@ -1,5 +1,6 @@
 """Typed records in `verdict.json` of why a run is not VALID and why records were lost."""
 
+from collections.abc import Sequence
 from dataclasses import dataclass
 from enum import StrEnum
 
@@ -128,9 +129,11 @@ class LossCause:
         return event
 
     def _fault(self) -> str:
-        brokers = " and ".join(map(str, self.fault_brokers))
-        fault = f"{self.fault} on broker{'s' * (len(self.fault_brokers) > 1)} {brokers}"
-        if not brokers:
-            # An operation has no victims.
-            fault = str(self.fault)
-        return fault if self.fault_id is None else f"fault {self.fault_id} ({fault})"
+        return fault_text(str(self.fault), self.fault_id, self.fault_brokers)
+
+
+def fault_text(name: str, fault_id: str | None, brokers: Sequence[int] = ()) -> str:
+    """Return a fault as "fault 2 (broker_kill on broker 3)". An operation has no brokers."""
+    if brokers:
+        name += f" on broker{'s' * (len(brokers) > 1)} {' and '.join(map(str, brokers))}"
+    return name if fault_id is None else f"fault {fault_id} ({name})"

@@ -3,10 +3,12 @@
 from collections.abc import Mapping
 from dataclasses import asdict, dataclass, field, replace
 from functools import cache
+from operator import attrgetter
 from pathlib import Path
 from typing import Any
 
 from harness.core.errors import HistoryUnreadable, UsageError
+from harness.core.grouping import by_key
 from harness.core.run_dir import SCHEMA, RunDir, canonical_json, write_atomically
 from harness.core.verdict import Verdict
 from verifiers.run_folder.causes import LossCause, VerdictReason
@@ -16,6 +18,8 @@ from verifiers.run_folder.run_info import SkippedStep
 VERDICT = "verdict.json"
 RULINGS = ("forbidden", "unknown", "permitted")
 """The rulings on a violation, the worst first."""
+CAUSE, CAUSE_CODE = "cause", "cause_code"
+"""The keys of a violation's detail that name the event that explains it, and that event's type."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -38,6 +42,11 @@ class ViolationExample:
     detail: Mapping[str, str] = field(default_factory=dict)
 
     @property
+    def cause_code(self) -> str:
+        """The type of the recorded event that explains it; empty if none does."""
+        return self.detail.get(CAUSE_CODE, "")
+
+    @property
     def position(self) -> tuple[object, ...]:
         """A sort key: by topic, partition and offset, with unknown positions last."""
         numbers = (self.partition, self.offset, self.value, self.time_ns, self.process)
@@ -45,16 +54,35 @@ class ViolationExample:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class ViolationGroup:
+    """The violations of one anomaly with the same kind and `cause_code`, and so the same rule."""
+
+    kind: str = ""
+    cause_code: str = ""
+    count: int
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class FindingPart:
-    """The kinds of an anomaly that share one of RULINGS. The fields are as in AnomalyFinding."""
+    """The violations of an anomaly that share one of RULINGS. The rest is as in AnomalyFinding."""
 
     ruling: str
-    kinds: tuple[str, ...]
+    groups: tuple[ViolationGroup, ...]
     why: str = ""
     permits: str = ""
     phrase: str = ""
     first_ns: int | None = None
     last_ns: int | None = None
+
+    @property
+    def kinds(self) -> dict[str, int]:
+        """The counts by kind."""
+        by_kind = by_key(self.groups, attrgetter("kind"))
+        return {kind: sum(group.count for group in groups) for kind, groups in by_kind.items()}
+
+    def has(self, kind: str | None, cause_code: str | None) -> bool:
+        key = kind or "", cause_code or ""
+        return any((group.kind, group.cause_code) == key for group in self.groups)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -71,7 +99,7 @@ class AnomalyFinding:
         means: the definition of the anomaly; empty if its checker gives none.
         permits: the setting that permits it, such as "acks=1"; empty if it is forbidden.
         undecided: neither permitted nor forbidden, which makes the verdict UNKNOWN.
-        examples: at most 32 of each kind; the worst ruling first, then the lowest position.
+        examples: at most 32 of each kind and cause; the worst ruling first, then by position.
         first_ns: the first violation, on the harness's monotonic clock; None if unknown.
         parts: one for each ruling, the worst first; empty if all violations have the same ruling.
     """
@@ -124,6 +152,12 @@ class AnomalyFinding:
     def examples_of(self, kind: str) -> list[ViolationExample]:
         return [example for example in self.examples if (example.kind or "") == kind]
 
+    def forbids(self, kind: str | None, cause_code: str | None) -> bool:
+        """Return whether a violation of this finding is forbidden, given its kind and cause."""
+        if self.parts:
+            return self.forbidden and self.parts[0].has(kind, cause_code)
+        return (kind or "") in self.kinds_forbidden
+
     def by_ruling(self) -> tuple["AnomalyFinding", ...]:
         """Split this into findings whose violations all have one ruling, the worst first."""
         return tuple(map(self._only, self.parts or self._parts_of_old_verdict())) or (self,)
@@ -132,15 +166,15 @@ class AnomalyFinding:
         return sum(part.count for part in self.by_ruling() if part.ruling == ruling)
 
     def _only(self, part: FindingPart) -> "AnomalyFinding":
-        kinds = {kind: count for kind, count in self.kinds.items() if kind in part.kinds}
+        kinds = part.kinds
         return replace(
             self,
             count=sum(kinds.values()),
             kinds=kinds,
             permitted=part.ruling == "permitted",
             undecided=part.ruling == "unknown",
-            forbidden_kinds=part.kinds if part.ruling == "forbidden" else (),
-            examples=tuple(each for each in self.examples if (each.kind or "") in kinds),
+            forbidden_kinds=tuple(kinds) if part.ruling == "forbidden" else (),
+            examples=tuple(each for each in self.examples if part.has(each.kind, each.cause_code)),
             why=part.why,
             permits=part.permits,
             phrase=part.phrase,
@@ -156,9 +190,9 @@ class AnomalyFinding:
             return ()
 
         def part(ruling: str, kinds: tuple[str, ...], why: str) -> FindingPart:
-            is_plural = sum(self.kinds.get(kind, 0) for kind in kinds) > 1
-            phrase = self.phrase if is_plural else ""
-            return FindingPart(ruling=ruling, kinds=kinds, why=why, phrase=phrase)
+            groups = tuple(ViolationGroup(kind=k, count=self.kinds.get(k, 0)) for k in kinds)
+            phrase = self.phrase if sum(group.count for group in groups) > 1 else ""
+            return FindingPart(ruling=ruling, groups=groups, why=why, phrase=phrase)
 
         not_stored = (
             "The stored verdict says only that these are not forbidden: `kafka-chaos verify` "
@@ -248,6 +282,8 @@ class Report:
         anomalies: only those that were found, by name.
         situations: by name, how often each occurred, during which faults, and when first.
         checkers: "ran", "skipped", "could not run" or "crashed", by name.
+        checked_shares: for each checker that events can excuse, the share of the load, from 0 to 1,
+            in which it could have failed.
         adequacy: `state`, `reasons` and `figures` of each adequacy rule, by name.
         timing_s: duration by phase, including the verification.
         replicas: the comparison of the logs on the brokers' disks.
@@ -280,6 +316,7 @@ class Report:
     fingerprints: tuple[str, ...] = ()
     known_defects: tuple[DefectMatch, ...] = ()
     skipped_steps: tuple[SkippedStep, ...] = ()
+    checked_shares: Mapping[str, float] = field(default_factory=dict)
 
     def loss_cause_of(self, example: ViolationExample) -> LossCause | None:
         """Return the cause that a lost record is attributed to, if any."""

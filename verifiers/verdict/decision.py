@@ -3,58 +3,38 @@
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
-from harness.core.coordinators import OFFSETS_TOPIC, SHARE_TOPIC, TRANSACTIONS_TOPIC
 from harness.core.hit import has_missed
 from harness.core.verdict import Verdict
 from verifiers.checks.checker import CHECKERS
 from verifiers.checks.execution import CheckResults
 from verifiers.facts.situations.effects import Effect
-from verifiers.facts.timeline.late_requests import delivered_late
-from verifiers.oracle.circumstances import Circumstances, InternalTopic
+from verifiers.oracle.circumstances import Circumstances
 from verifiers.run_folder.causes import LossCause, ReasonCode, VerdictReason
 from verifiers.run_folder.folder import RunInput
 from verifiers.run_folder.result import AnomalyFinding, VerifiedFault
 from verifiers.verdict.adequacy.rule import RuleResult, reasons_of
 from verifiers.verdict.fault_evidence import evidence_summary
 from verifiers.verdict.findings import finding_of, other_counts
-from verifiers.verdict.rulings import rule_at_the_time
+from verifiers.verdict.rulings import circumstances_of, rule_at_the_time
 
 
 def evaluate_findings(
     run: RunInput,
     found: CheckResults,
     loss_causes: Sequence[LossCause] = (),
-    *,
-    copies_destroyed: bool = False,
-    last_known_led: bool = False,
-    internal_topics: Mapping[str, InternalTopic] | None = None,
+    circumstances: Circumstances | None = None,
 ) -> dict[str, AnomalyFinding]:
     """Apply the contract to every anomaly that was found; the most severe comes first.
 
-    `loss_causes` are sorted by count. A topic missing from `internal_topics` may lose nothing. The
-    other arguments are those of `Circumstances`.
+    `loss_causes` are sorted by count. By default, no fault destroyed the last copy of any topic.
     """
-    internal = internal_topics or {}
-    circumstances = Circumstances(
-        contract=run.contract,
-        kafka=run.kafka,
-        destroyed=any(f.destroys_data for f in run.faults if f.injected_at_s is not None),
-        copies_destroyed=copies_destroyed,
-        last_known_led=last_known_led,
-        clients_renew_epochs=run.clients_renew_epochs,
-        clients_obey_retries=run.clients_obey_retries,
-        late_requests=any(map(delivered_late, run.decided_faults)),
-        offsets_topic=internal.get(OFFSETS_TOPIC, InternalTopic()),
-        transactions_topic=internal.get(TRANSACTIONS_TOPIC, InternalTopic()),
-        share_topic=internal.get(SHARE_TOPIC, InternalTopic()),
-    )
+    circumstances = circumstances or circumstances_of(run)
     findings: dict[str, AnomalyFinding] = {}
     names = {anomaly for anomaly, _ in found.counts}
     for name in sorted(names, key=lambda name: (CHECKERS[name].severity, name)):
-        kinds = sorted((kind for anomaly, kind in found.counts if anomaly == name), key=str)
         rules = {
-            kind: rule_at_the_time(CHECKERS[name].chapter, kind, circumstances, run, found)
-            for kind in kinds
+            group: rule_at_the_time(CHECKERS[name].chapter, group, circumstances, run, found)
+            for group in found.groups_of(name)
         }
         findings[name] = finding_of(name, rules, found, loss_causes if name == "lost-write" else ())
     return findings

@@ -1,37 +1,46 @@
-"""Combines the rules for an anomaly's kinds into one finding, keeping the rulings apart."""
+"""Combines the rules for an anomaly's violations into one finding, keeping the rulings apart."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
 from verifiers.checks.checker import CHECKERS
-from verifiers.checks.execution import CheckResults
+from verifiers.checks.execution import CheckResults, Group
 from verifiers.oracle.rules import ContractRule
 from verifiers.run_folder.causes import LossCause
-from verifiers.run_folder.result import RULINGS, AnomalyFinding, FindingPart
+from verifiers.run_folder.result import (
+    RULINGS,
+    AnomalyFinding,
+    FindingPart,
+    ViolationExample,
+    ViolationGroup,
+)
 
 _MAX_CAUSES_LISTED = 3
 
 
 def finding_of(
     name: str,
-    rules: Mapping[str | None, ContractRule],
+    rules: Mapping[Group, ContractRule],
     found: CheckResults,
     loss_causes: Sequence[LossCause],
 ) -> AnomalyFinding:
-    """Return the finding of an anomaly, given the rule for each of its kinds that was found."""
+    """Return the finding of an anomaly, given the rule for each of its groups."""
     checker = CHECKERS[name]
-    counts = {kind or "": found.counts[name, kind] for kind in rules}
+    counts = {kind or "": found.counts[name, kind] for kind, _ in rules}
     count = sum(counts.values())
     worst, *others = [
         _part(name, ruling, same, found)
         for ruling in RULINGS
-        if (same := {kind: rule for kind, rule in rules.items() if rule.ruling.lower() == ruling})
+        if (same := {key: rule for key, rule in rules.items() if rule.ruling.lower() == ruling})
     ]
     if sentences := _loss_sentences(loss_causes):
         # Causes are counted without regard to rulings.
         scope = [f"Causes, for all {count:,} lost records:"] if others else []
         worst = replace(worst, why=" ".join([worst.why, *scope, *sentences]))
-    ranks = {kind: rank for rank, part in enumerate((worst, *others)) for kind in part.kinds}
+
+    def rank(example: ViolationExample) -> list[bool]:
+        return [not part.has(example.kind, example.cause_code) for part in (worst, *others)]
+
     first_ns, last_ns = found.times.get(name, (None, None))
     return AnomalyFinding(
         count=count,
@@ -40,15 +49,13 @@ def finding_of(
         why=worst.why,
         permits=worst.permits,
         kinds=counts,
-        examples=tuple(
-            sorted(found.examples.get(name, ()), key=lambda each: ranks.get(each.kind or "", 0))
-        ),
+        examples=tuple(sorted(found.examples.get(name, ()), key=rank)),
         severity=checker.severity.value,
-        phrase=checker.phrase(count, rules),
+        phrase=checker.phrase(count, [kind for kind, _ in rules]),
         means=checker.chapter.means,
         first_ns=first_ns,
         last_ns=last_ns,
-        forbidden_kinds=worst.kinds if worst.ruling == "forbidden" else (),
+        forbidden_kinds=tuple(worst.kinds) if worst.ruling == "forbidden" else (),
         parts=(worst, *others) if others else (),
     )
 
@@ -63,17 +70,21 @@ def other_counts(finding: AnomalyFinding) -> str:
 
 
 def _part(
-    name: str, ruling: str, rules: Mapping[str | None, ContractRule], found: CheckResults
+    name: str, ruling: str, rules: Mapping[Group, ContractRule], found: CheckResults
 ) -> FindingPart:
-    times = [found.kind_times[name, kind] for kind in rules if (name, kind) in found.kind_times]
+    groups = {group: found.groups_of(name)[group] for group in rules}
+    count = sum(each.count for each in groups.values())
     return FindingPart(
         ruling=ruling,
-        kinds=tuple(kind or "" for kind in rules),
+        groups=tuple(
+            ViolationGroup(kind=kind or "", cause_code=cause_code, count=each.count)
+            for (kind, cause_code), each in groups.items()
+        ),
         why=" ".join(dict.fromkeys(str(rule.why) for rule in rules.values())),
         permits=" and ".join(dict.fromkeys(r.permits for r in rules.values() if r.permits)),
-        phrase=CHECKERS[name].phrase(sum(found.counts[name, kind] for kind in rules), rules),
-        first_ns=min((first_ns for first_ns, _ in times), default=None),
-        last_ns=max((last_ns for _, last_ns in times), default=None),
+        phrase=CHECKERS[name].phrase(count, [kind for kind, _ in rules]),
+        first_ns=min((g.first_ns for g in groups.values() if g.first_ns is not None), default=None),
+        last_ns=max((g.last_ns for g in groups.values() if g.last_ns is not None), default=None),
     )
 
 

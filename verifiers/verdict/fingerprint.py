@@ -216,7 +216,12 @@ def _cause_keys(
         return [_UNEXPLAINED]
     # Released ids took the examples by position, without putting forbidden ones first.
     ordered = sorted(finding.examples, key=_POSITION) if finding.parts else finding.examples
-    examples = [each for each in ordered[:_HASHED_EXAMPLES] if (each.kind or "") == kind]
+    examples = [
+        each
+        for each in ordered[:_HASHED_EXAMPLES]
+        if (each.kind or "") == kind
+        and (not finding.parts or finding.forbids(kind, each.cause_code))
+    ]
     if keys := {_loss_key(cause) for cause in map(report.loss_cause_of, examples) if cause}:
         return sorted(keys)
     # A violation can coincide with a fault by chance, so use the fault that most of them met.

@@ -19,6 +19,7 @@ from verifiers.checks.execution import (
     run_checkers,
 )
 from verifiers.checks.shared_frames import SharedFrames, build
+from verifiers.facts.causes.matching import RunWindows, windows_frame
 from verifiers.facts.features.feature import (
     FeatureFrames,
     FeatureInputs,
@@ -34,8 +35,7 @@ from verifiers.facts.scanning.causes import METRIC, Unknown, causes, unknown_txn
 from verifiers.facts.scanning.sends import Sends
 from verifiers.facts.scanning.throughput import Throughput, throughputs
 from verifiers.facts.situations.effects import Latency, effects
-from verifiers.facts.situations.internal_topics import internal_topics
-from verifiers.facts.situations.loss_causes import copies_destroyed, counted_causes
+from verifiers.facts.situations.loss_causes import counted_causes
 from verifiers.facts.situations.situation import reached
 from verifiers.facts.timeline.builder import SCHEMAS, frames_of, merged_rows
 from verifiers.run_folder.folder import RunInput
@@ -54,6 +54,7 @@ from verifiers.verdict.adequacy.counts import Counted, count
 from verifiers.verdict.adequacy.evidence import RunEvidence
 from verifiers.verdict.adequacy.rule import apply_rules
 from verifiers.verdict.adequacy.rules.checkers_ran import checker_states
+from verifiers.verdict.checked_shares import checked_shares
 from verifiers.verdict.decision import (
     evaluate_findings,
     evaluate_liveness,
@@ -240,13 +241,16 @@ class Verification:
             built = built.with_more(compared.frames(self.context.spark, suspects), compared.empty)
             rows = merged_rows((member, loaded.timeline) for member, loaded in self.members.items())
             empty = frozenset(name for name in SCHEMAS if not rows[name])
-            built = built.with_more(frames_of(self.context.spark, rows), empty)
+            built = built.with_more(
+                frames_of(self.context.spark, rows) | {"cause_windows": self._windows()}, empty
+            )
             features = self._features(history, built, compared, digest_first=digest_first)
             kept += tuple(frame for each in features.values() for frame in each.kept)
             more = {name: f for each in features.values() for name, f in each.by_name.items()}
             built = built.with_more(more, feature_frames().difference(more))
+            circumstances = {member: each.circumstances for member, each in self.members.items()}
             with self.context.stopwatch("verify: run checkers"):
-                found = run_checkers(self.context.spark, built, members, self.context.scratch)
+                found = run_checkers(self.context.spark, built, circumstances, self.context.scratch)
             anomalies = {anomaly for run in found.values() for anomaly, _ in run.counts}
             located: Mapping[int, Mapping[str, Any]] = (
                 located_in(read_violations(self.context.spark, self.context.scratch))
@@ -265,6 +269,13 @@ class Verification:
             found=found, counted=counted, compared=compared, located=located, features=features
         )
 
+    def _windows(self) -> DataFrame:
+        runs = (
+            RunWindows(member=member, events=loaded.events, windows=loaded.windows)
+            for member, loaded in self.members.items()
+        )
+        return windows_frame(self.context.spark, runs)
+
     def _features(
         self,
         history: History,
@@ -280,6 +291,7 @@ class Verification:
             frames=built.by_name,
             replicas=compared,
             events={member.number: loaded.events for member, loaded in self.members.items()},
+            windows={member.number: loaded.windows for member, loaded in self.members.items()},
             scratch=self.context.scratch,
             digest_first=digest_first,
         )
@@ -309,14 +321,7 @@ class Verification:
         loss_causes = counted_causes(
             loaded.timeline.rows["loss_causes"], located.pop("lost_by_cause_id", {})
         )
-        findings = evaluate_findings(
-            run,
-            found,
-            loss_causes,
-            copies_destroyed=copies_destroyed(loaded.events),
-            last_known_led=bool(loaded.events.last_known_leaders),
-            internal_topics=internal_topics(loaded.events),
-        )
+        findings = evaluate_findings(run, found, loss_causes, loaded.circumstances)
         events = loaded.events
         events.sends = sends
         felt = effects(events, _latencies(lanes), {fault.id: fault.proven for fault in run.faults})
@@ -331,12 +336,16 @@ class Verification:
             timeline=loaded.timeline,
             found=found,
             replicas=replicas,
+            windows=loaded.windows,
             figures={
                 name: each.figures[member.number]
                 for name, each in results.features.items()
                 if member.number in each.figures
             },
         )
+        states = checker_states(evidence)[0]
+        ran = [name for name, state in states.items() if state == "ran"]
+        evidence.checked_shares = checked_shares(ran, events, loaded.windows, loaded.circumstances)
         rule_results = apply_rules(evidence)
         reasons = reasons_not_valid(run, findings, known, rule_results, replicas.reasons)
         report = Report(
@@ -357,7 +366,8 @@ class Verification:
             skipped_steps=run.info.skipped_steps,
             situations=reached(events),
             adequacy={name: result.to_json() for name, result in rule_results.items()},
-            checkers=checker_states(evidence)[0],
+            checkers=states,
+            checked_shares=evidence.checked_shares,
             timing_s=_phases(run),
             replicas={**replicas.document, **({"located": located} if located else {})},
             timeline=loaded.timeline.document,

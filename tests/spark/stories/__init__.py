@@ -1,6 +1,7 @@
 """Short histories with their expected anomalies, by subject."""
 
 from tests.spark.stories import (
+    causes,
     clean,
     clients,
     clocks,
@@ -40,4 +41,5 @@ STORIES = (
     *operations.STORIES,
     *compaction.STORIES,
     *retention.STORIES,
+    *causes.STORIES,
 )

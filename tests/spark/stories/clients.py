@@ -169,7 +169,7 @@ STORIES = (
                 (1, "crashed", "-6"), (2, "killed", "-9"), (3, "ended", "70"), (4, "ended", "0"),
             )
         ],
-        reasons=["client-gave-up was found 4 times: A client library must not crash its process"],
+        reasons=["client-gave-up was found 1 time (not counting 3 undecided): A client library"],
     ),
     Story(
         title="a producer whose sequence a broker does not know any more gives up",

@@ -27,8 +27,8 @@ def held(process, api, held_s, delivered_s, answered_s=None):
 
 
 # Commits of 1, 2, 3 and 4 are acknowledged at 1 s, 2 s, 3 s and 4 s.
-_COMMITS = [joins(FIRST), *(commits(FIRST, offset) for offset in (1, 2, 3, 4))]
-_LATE_COMMIT = held(FIRST, "OffsetCommit", 2.5, 4.5)
+COMMITS = [joins(FIRST), *(commits(FIRST, offset) for offset in (1, 2, 3, 4))]
+LATE_COMMIT = held(FIRST, "OffsetCommit", 2.5, 4.5)
 _WORDS = "_FENCED: Local: fenced"
 _FENCED = {"topic": None, "partition": None, "process": 1, "error": "_FENCED", "words": _WORDS}
 
@@ -38,7 +38,7 @@ STORIES = (
         Story(
             title=f"a lost commit is {kind} if {case}",
             why=_WHY,
-            ops=[*_COMMITS, joins(SECOND), fetches(SECOND, fetched, asked_s=5.5)],
+            ops=[*COMMITS, joins(SECOND), fetches(SECOND, fetched, asked_s=5.5)],
             timeline=timeline,
             finds=[
                 row("lost-commit", kind, offset=4, process=SECOND, at_s=6, group="g one",
@@ -47,11 +47,11 @@ STORIES = (
             ],
         )
         for case, kind, fetched, timeline in (
-            ("an earlier commit arrived after it", "late", 3, _LATE_COMMIT),
+            ("an earlier commit arrived after it", "late", 3, LATE_COMMIT),
             ("an earlier commit may have arrived after it", "late", 3,
              held(FIRST, "OffsetCommit", 2.5, 3.5)),
-            ("the offset is below the held commit's", "in-sync", 1, _LATE_COMMIT),
-            ("the coordinator has no offset", "in-sync", None, _LATE_COMMIT),
+            ("the offset is below the held commit's", "in-sync", 1, LATE_COMMIT),
+            ("the coordinator has no offset", "in-sync", None, LATE_COMMIT),
             ("the held commit arrived before it was sent", "in-sync", 3,
              held(FIRST, "OffsetCommit", 1.5, 2.5)),
             ("the held commit arrived after the fetch", "in-sync", 3,
@@ -84,9 +84,9 @@ STORIES = (
         Story(
             title=f"a group that committed 4 of {end} before a late commit is {kind}",
             why=_WHY,
-            ops=_COMMITS,
+            ops=COMMITS,
             timeline={
-                **_LATE_COMMIT,
+                **LATE_COMMIT,
                 "group_ends": [group_end("stalled", committed=3) | {"group": "g one", "end": end}],
             },
             finds=[
@@ -159,7 +159,8 @@ STORIES = (
             ],
         )
         for case, kind, timeline in (
-            ("a held EndTxn arrived during it", "late", held(1, "EndTxn", 1.2, 2.4)),
+            ("a held EndTxn arrived during it", "late-end", held(1, "EndTxn", 1.2, 2.4)),
+            ("its own EndTxn was held", "state", held(1, "EndTxn", 2.2, 2.4)),
             ("that arrived before it began", "state", held(1, "EndTxn", 0.2, 1.4)),
             ("that arrived after the error", "state", held(1, "EndTxn", 1.2, 3.4)),
             ("that was another producer's", "state", held(2, "EndTxn", 1.2, 2.4)),

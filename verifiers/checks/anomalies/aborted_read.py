@@ -5,6 +5,7 @@ from pyspark.sql import functions as F
 
 from verifiers.checks.checker import Severity, checker, offences
 from verifiers.checks.details import columns, read_details
+from verifiers.facts.causes.matching import MARKER_NS, written
 from verifiers.facts.history.losses import damage_to
 
 _FAILED = (
@@ -47,12 +48,14 @@ def aborted_read(
     seen = failed.select(
         "topic", "value", "invoke_ns", partition.alias("partition"), offset.alias("offset")
     )
+    span = written("invoke_ns", F.col("complete_ns") + MARKER_NS)
     visible = offences(
         failed.join(damage_to(seen, loss_causes), ["topic", "value"], "left"),
         partition=partition,
         offset=offset,
         time_ns="complete_ns",
         kind=F.when(F.col("transactional"), F.coalesce("damage", F.lit("read_committed"))),
+        span=span,
         detail=read_details(),
     )
     uncommitted_reads = (
@@ -72,6 +75,7 @@ def aborted_read(
             process="sent_by",
             time_ns="complete_ns",
             kind=F.lit("read_uncommitted"),
+            span=written(None, None),
             detail=columns("txn", polled="reads", last_reader="reader"),
         )
     )

@@ -6,6 +6,7 @@ from pyspark.sql import functions as F
 from verifiers.checks.checker import Severity, checker, offences
 from verifiers.checks.details import columns
 from verifiers.checks.replica_kinds import replica_details
+from verifiers.facts.causes.matching import written
 
 
 @checker(
@@ -31,6 +32,7 @@ def altered_record(wrong_records: DataFrame, replica_batches: DataFrame) -> Data
         wrong_records.where(F.col("problem").isNotNull()),
         time_ns="complete_ns",
         kind="problem",
+        span=written("invoke_ns", "complete_ns"),
         detail=replica_details("key", "acked_offset"),
     )
     batches = offences(
@@ -39,4 +41,4 @@ def altered_record(wrong_records: DataFrame, replica_batches: DataFrame) -> Data
         kind=F.lit("order"),
         detail=columns("expected", "segment", "position", brokers="broker"),
     )
-    return records.unionByName(batches)
+    return records.unionByName(batches, allowMissingColumns=True)

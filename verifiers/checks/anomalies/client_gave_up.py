@@ -5,6 +5,9 @@ from pyspark.sql import functions as F
 
 from verifiers.checks.checker import Severity, checker, offences
 from verifiers.checks.details import columns
+from verifiers.facts.causes.matching import seen
+from verifiers.oracle.reasons import CLIENT_S
+from verifiers.run_folder.result import CAUSE
 
 FENCED = ("_FENCED", "PRODUCER_FENCED", "INVALID_PRODUCER_EPOCH")
 SEQUENCE = (
@@ -40,8 +43,9 @@ def client_gave_up(fatals: DataFrame, clients: DataFrame, late_requests: DataFra
     - own, timed-out: it was fenced by its own earlier request, or by its transaction timeout. A
       clock shift while the transaction was open counts towards the timeout.
     - late: it was fenced by a request of its own that a fault held. InitProducerId bumps the epoch,
-      and AddPartitionsToTxn or AddOffsetsToTxn starts the transaction timeout early. Or its commit
-      failed with INVALID_TXN_STATE, after a held EndTxn arrived during the transaction.
+      and AddPartitionsToTxn or AddOffsetsToTxn starts the transaction timeout early.
+    - late-end: its commit failed with INVALID_TXN_STATE, after the held EndTxn request of an
+      earlier transaction arrived during this one.
     - destroyed, partly-destroyed: it was fenced after faults destroyed every copy, or one copy, of
       the transaction state. A coordinator may abort a transaction whose end it has forgotten.
     - sequence: the broker lost the producer's sequence number.
@@ -58,12 +62,23 @@ def client_gave_up(fatals: DataFrame, clients: DataFrame, late_requests: DataFra
     )
     failures = fatals.join(F.broadcast(client_facts), "process", "left")
     held = late_requests.groupBy("process").agg(
-        F.collect_list(F.struct("api", "delivered_ns", "answered_ns")).alias("held")
+        F.collect_list(F.struct("api", "held_ns", "delivered_ns", "answered_ns", "cause")).alias(
+            "held"
+        )
+    )
+    kind = F.col("kind")
+    late = F.when(kind == "late", F.filter("held", _may_fence)).when(
+        kind == "late-end", F.filter("held", _may_end_transaction)
     )
     errors = offences(
-        failures.join(F.broadcast(held), "process", "left"),
-        kind=_kind(),
-        detail={"open_s": F.round(F.col("open_ns") / 1e9, 3), **columns("error", "words")},
+        failures.join(F.broadcast(held), "process", "left").withColumn("kind", _kind()),
+        # A producer notices a loss with its next send to that partition.
+        span=seen(F.col("time_ns") - round(CLIENT_S * 1e9)),
+        detail={
+            "open_s": F.round(F.col("open_ns") / 1e9, 3),
+            CAUSE: F.get(late, 0)["cause"],
+            **columns("error", "words"),
+        },
     )
     exit_code = F.col("exit_code")
     is_done = (exit_code == 0) & (F.col("asked_to_stop") | (F.col("role") == "reader"))
@@ -76,7 +91,7 @@ def client_gave_up(fatals: DataFrame, clients: DataFrame, late_requests: DataFra
         .otherwise("ended"),
         detail=columns("exit_code", "role"),
     )
-    return errors.unionByName(exits)
+    return errors.unionByName(exits, allowMissingColumns=True)
 
 
 def _may_fence(request: Column) -> Column:
@@ -94,9 +109,10 @@ def _may_fence(request: Column) -> Column:
 
 
 def _may_end_transaction(request: Column) -> Column:
+    begun_ns = F.col("time_ns") - F.col("open_ns")
     return (
         (request["api"] == "EndTxn")
-        & (F.col("time_ns") - F.col("open_ns") <= request["answered_ns"])
+        & begun_ns.between(request["held_ns"], request["answered_ns"])
         & (request["delivered_ns"] < F.col("time_ns"))
     )
 
@@ -130,7 +146,7 @@ def _kind() -> Column:
         F.when(error.isin(*SEQUENCE), "sequence")
         .when(error.isin(*REFUSED), "refused")
         .when((error == "INVALID_TXN_STATE") & ~F.col("committing"), "unbegun")
-        .when((error == "INVALID_TXN_STATE") & F.exists("held", _may_end_transaction), "late")
+        .when((error == "INVALID_TXN_STATE") & F.exists("held", _may_end_transaction), "late-end")
         .when(error == "INVALID_TXN_STATE", "state")
         .when(~error.isin(*FENCED), "fatal")
         .when(F.coalesce(is_late, F.lit(False)), "timed-out")

@@ -5,6 +5,7 @@ from pyspark.sql import functions as F
 
 from verifiers.checks.checker import Severity, checker, offences
 from verifiers.checks.details import columns
+from verifiers.facts.causes.matching import seen
 from verifiers.facts.history.consumption import (
     AT_MOST_ONCE,
     EXACTLY_ONCE,
@@ -13,6 +14,7 @@ from verifiers.facts.history.consumption import (
 )
 from verifiers.facts.history.late_commits import with_late_commit
 from verifiers.facts.history.unanswered_commits import with_unanswered_commit
+from verifiers.run_folder.result import CAUSE
 
 
 @checker(
@@ -102,7 +104,7 @@ def consume_repeat(
     )
     with_destruction = with_copy_destroyed(with_commit.drop("value"), taken_commits, "given_ns")
     kind = (
-        F.when(F.col("is_late"), "late")
+        F.when(F.col("late").isNotNull(), "late")
         .when(F.col("destroyed"), "partly-destroyed")
         .when(F.col("commits") == EXACTLY_ONCE, EXACTLY_ONCE)
         .when(F.col("is_unanswered"), "unanswered")
@@ -111,4 +113,9 @@ def consume_repeat(
         .otherwise("uncommitted")
     )
     detail = columns("group", "after_process", "after_ns", "committed", poll="op")
-    return offences(with_destruction, kind=kind, detail=detail)
+    return offences(
+        with_destruction,
+        kind=kind,
+        span=seen(F.least("committed_ns", "after_ns")),
+        detail=detail | {CAUSE: F.col("late.cause")},
+    )

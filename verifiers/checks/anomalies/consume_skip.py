@@ -5,11 +5,14 @@ from pyspark.sql import functions as F
 
 from verifiers.checks.checker import Severity, checker, offences
 from verifiers.checks.details import columns
+from verifiers.facts.causes.matching import written
 from verifiers.facts.history.consumption import MAY_SKIP, acknowledged, fetched, members
 from verifiers.facts.history.recorded import readable
 
 _GROUP_PARTITION = ("group", "topic", "partition")
 _PLACE = (*_GROUP_PARTITION, "offset")
+_HELD_NS = 60 * 10**9
+"""How long a member may hold a record that it then does not process."""
 
 
 @checker(
@@ -19,7 +22,12 @@ _PLACE = (*_GROUP_PARTITION, "offset")
     many="records were skipped by a group",
 )
 def consume_skip(
-    processing: DataFrame, events: DataFrame, polls: DataFrame, final: DataFrame, values: DataFrame
+    processing: DataFrame,
+    events: DataFrame,
+    polls: DataFrame,
+    final: DataFrame,
+    values: DataFrame,
+    sends: DataFrame,
 ) -> DataFrame:
     """Find records below a group's committed offset that no member processed.
 
@@ -66,13 +74,23 @@ def consume_skip(
     last_given = deliveries.groupBy(*_PLACE, "value").agg(
         F.max_by("process", "time_ns").alias("given_to"), F.max("time_ns").alias("time_ns")
     )
-    rows = skipped.join(last_given, [*_PLACE, "value"], "left").join(
-        F.broadcast(commit_modes), "group"
+    sent = sends.groupBy("topic", "value").agg(F.min("invoke_ns").alias("invoke_ns"))
+    rows = (
+        skipped.join(last_given, [*_PLACE, "value"], "left")
+        .join(F.broadcast(commit_modes), "group")
+        .join(sent, ["topic", "value"], "left")
     )
+    # The event precedes the send if the record replaced a lost one, and else follows its delivery.
+    since_ns = F.coalesce("time_ns", "invoke_ns")
+    until_ns = since_ns + F.when(F.col("weakest").isNull(), 0).otherwise(_HELD_NS)
     jumped_over = (F.col("offset") >= F.col("cut_to")) & (F.col("offset") < F.col("read_to"))
     kind = F.coalesce("weakest", F.when(jumped_over, "lost"), "way")
     return offences(
-        rows, kind=kind, process="given_to", detail=columns("group", "committed", "given_to")
+        rows,
+        kind=kind,
+        process="given_to",
+        span=written(since_ns, until_ns),
+        detail=columns("group", "committed", "given_to"),
     )
 
 

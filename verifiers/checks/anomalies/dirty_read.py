@@ -5,6 +5,7 @@ from pyspark.sql import functions as F
 
 from verifiers.checks.checker import Severity, checker, offences
 from verifiers.checks.details import read_details
+from verifiers.facts.causes.matching import written
 
 
 @checker(
@@ -26,5 +27,6 @@ def dirty_read(values: DataFrame) -> DataFrame:
         offset="poll_last",
         process="reader",
         time_ns="polled_ns",
+        span=written("invoke_ns", "polled_ns"),
         detail=read_details(),
     )

@@ -5,7 +5,17 @@ from pyspark.sql import functions as F
 
 from verifiers.checks.checker import Severity, checker, offences
 from verifiers.checks.details import columns
-from verifiers.facts.features.ownership import GROUP_PARTITION, is_disrupted
+from verifiers.facts.causes.matching import (
+    affects,
+    cause_details,
+    explaining,
+    reported,
+    seen,
+    with_windows,
+)
+from verifiers.facts.features.ownership import GROUP_PARTITION
+from verifiers.oracle.causes import Cause
+from verifiers.oracle.ownership import DELAYS
 
 
 @checker(
@@ -14,7 +24,9 @@ from verifiers.facts.features.ownership import GROUP_PARTITION, is_disrupted
     one="partition was assigned while another member owned it",
     many="partitions were assigned while other members owned them",
 )
-def double_owner(tenures: DataFrame, owner_groups: DataFrame) -> DataFrame:
+def double_owner(
+    tenures: DataFrame, owner_groups: DataFrame, cause_windows: DataFrame
+) -> DataFrame:
     """Find partitions that were assigned to a member before their owner had released them.
 
     One row per pair of members, at the later assignment. `after_process` is the earlier owner, and
@@ -22,7 +34,8 @@ def double_owner(tenures: DataFrame, owner_groups: DataFrame) -> DataFrame:
 
     - session-lost: either member then reported the partition as lost, or exited before it could.
       It did so within a session timeout, unless a fault or freeze may have kept it from knowing.
-    - delayed: a freeze, or a fault other than a crash, may have delayed a response or callback.
+    - delayed: either member was frozen, one of its requests to the coordinator was hit, or a fault
+      other than a crash affected the coordinator. That may have delayed a response or callback.
     - in-session: neither.
 
     Source: KIP-429 and KIP-848: a partition is assigned only after its owner has revoked it or has
@@ -37,20 +50,37 @@ def double_owner(tenures: DataFrame, owner_groups: DataFrame) -> DataFrame:
         .join(F.broadcast(owner_groups), ["group", "topic"])
     )
 
-    def was_fenced(prefix: str) -> Column:
+    def fenced(member: str, prefix: str) -> Column:
+        ended_by = F.col(f"{prefix}ended_by")
         is_prompt = F.col(f"{prefix}to_ns") - now_ns < F.col("session_ns")
-        return (F.col(f"{prefix}ended_by") != "revoked") & (is_prompt | is_disrupted(now_ns, 2))
+        words = F.when(ended_by == "lost", "reported the partition as lost").otherwise("exited")
+        text = F.concat(F.lit(f"the {member} member then "), words)
+        is_in_time = is_prompt | F.col("outage").isNotNull()
+        return F.when((ended_by != "revoked") & is_in_time, reported(text))
 
-    kind = (
+    span, either = seen(now_ns, now_ns), affects("process", "before.process")
+    outage = explaining((*DELAYS, Cause.GROUP_OUTAGE), span, where=either)
+    rows = (
+        with_windows(overlaps, cause_windows)
+        .withColumns({"outage": outage, "delay": explaining(DELAYS, span, where=either)})
         # The later assignment can be the stale one, if its callback was delayed.
-        F.when(was_fenced("before.") | was_fenced(""), "session-lost")
-        .when(is_disrupted(now_ns, 2, by_delay=True), "delayed")
+        .withColumn("report", F.coalesce(fenced("earlier", "before."), fenced("later", "")))
+    )
+    assumed_loss = reported(
+        F.concat(F.lit("a custom client revoked it after "), F.col("outage.text"))
+    )
+    is_unreported = ~F.col("reports_losses") & F.col("outage").isNotNull()
+    kind = (
+        F.when(F.col("report").isNotNull(), "session-lost")
+        .when(F.col("delay").isNotNull() | is_unreported, "delayed")
         .otherwise("in-session")
     )
-    detail = columns("group", after_process="before.process")
+    cause = F.coalesce("report", "delay", F.when(is_unreported, assumed_loss))
+    detail = columns("group", after_process="before.process") | cause_details(cause)
     return offences(
-        overlaps,
+        rows,
         kind=kind,
         time_ns=now_ns,
+        span=seen("before.from_ns", now_ns),
         detail=detail | {"until_ns": F.least("to_ns", "before.to_ns")},
     )

@@ -5,6 +5,7 @@ from pyspark.sql import functions as F
 
 from verifiers.checks.checker import Severity, checker, offences
 from verifiers.checks.details import send_details
+from verifiers.facts.causes.matching import written
 
 
 @checker(
@@ -26,11 +27,13 @@ def duplicate(values: DataFrame) -> DataFrame:
     both = (F.col("final_first") < F.col("final_last")) | (
         F.col("final_partition") < F.col("final_partition_high")
     )
+    last_ns = F.greatest("complete_ns", "polled_ns")
     return offences(
         values.where(several),
         partition=F.coalesce("partition", "final_partition", "poll_partition"),
         offset="first",
         time_ns="complete_ns",
         kind=F.when(both, "log").otherwise("moved"),
+        span=written("invoke_ns", F.when(both, F.col("complete_ns")).otherwise(last_ns)),
         detail=send_details() | {"last_offset": F.col("last"), "partitions": F.col("partitions")},
     )

@@ -4,6 +4,7 @@ from pyspark.sql import DataFrame
 
 from verifiers.checks.checker import Severity, checker, offences
 from verifiers.checks.details import columns
+from verifiers.facts.causes.matching import written
 
 
 @checker(
@@ -21,4 +22,8 @@ def early_compaction(early_skips: DataFrame) -> DataFrame:
 
     Source: Kafka documentation, log compaction guarantees; KIP-58.
     """
-    return offences(early_skips, detail=columns("key", "reader", "removable_ns"))
+    return offences(
+        early_skips,
+        span=written("invoke_ns", "complete_ns"),
+        detail=columns("key", "reader", "removable_ns"),
+    )

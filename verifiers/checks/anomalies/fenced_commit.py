@@ -5,6 +5,7 @@ from pyspark.sql import functions as F
 
 from verifiers.checks.checker import Severity, checker, offences
 from verifiers.checks.details import columns
+from verifiers.facts.causes.matching import seen
 from verifiers.facts.features.ownership import GROUP_PARTITION
 
 
@@ -56,5 +57,6 @@ def fenced_commit(tenures: DataFrame, events: DataFrame) -> DataFrame:
     replaced = intruding.withColumn("rank", F.row_number().over(first)).where("rank = 1")
     return offences(
         commits.join(replaced, tenure).where(F.col("committed_ns") < F.col("asked_ns")),
+        span=seen("from_ns"),
         detail=columns("group", "committed_by", "committed_ns"),
     )

@@ -9,6 +9,7 @@ from verifiers.facts.history.consumption import acknowledged
 from verifiers.facts.history.late_commits import with_late_commit
 from verifiers.facts.history.unanswered_commits import with_unanswered_commit
 from verifiers.run_folder.group import STALLED
+from verifiers.run_folder.result import CAUSE
 
 
 @checker(
@@ -48,9 +49,10 @@ def group_stuck(group_ends: DataFrame, events: DataFrame, late_requests: DataFra
     went_back = (F.col("why") == STALLED) & (F.col("reached") >= F.col("end"))
     return offences(
         with_unanswered_commit(behind, events, back_to="committed"),
-        kind=F.when(went_back & F.col("is_late"), "late")
+        kind=F.when(went_back & F.col("late").isNotNull(), "late")
         .when(went_back & F.col("is_unanswered"), "unanswered")
         .otherwise(F.col("why")),
         offset="committed",
-        detail=columns("group", "end", "still_s", "bound_s", "members", "strangers", "state"),
+        detail=columns("group", "end", "still_s", "bound_s", "members", "strangers", "state")
+        | {CAUSE: F.when(went_back, F.col("late.cause"))},
     )

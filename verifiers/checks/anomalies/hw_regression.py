@@ -5,6 +5,7 @@ from pyspark.sql import functions as F
 
 from verifiers.checks.checker import Severity, checker, offences
 from verifiers.checks.details import columns
+from verifiers.facts.causes.matching import seen
 
 
 @checker(
@@ -34,4 +35,9 @@ def hw_regression(watermarks: DataFrame) -> DataFrame:
     fallen = compared.where(
         (F.col("offset") < F.col("was")) & (F.col("known_ns") <= F.col("asked_ns"))
     )
-    return offences(fallen, time_ns="asked_ns", detail=columns("was", "leader_epoch", "known_ns"))
+    return offences(
+        fallen,
+        time_ns="asked_ns",
+        span=seen("known_ns", "asked_ns"),
+        detail=columns("was", "leader_epoch", "known_ns"),
+    )

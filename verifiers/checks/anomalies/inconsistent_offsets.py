@@ -4,6 +4,7 @@ from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from verifiers.checks.checker import Severity, checker, offences
+from verifiers.facts.causes.matching import written
 from verifiers.facts.history.recorded import producer_of, sequence_of
 
 
@@ -28,6 +29,7 @@ def inconsistent_offsets(slots: DataFrame) -> DataFrame:
         value="high",
         process=producer_of(F.col("high")),
         kind=F.when(reads, "reads").otherwise("acks"),
+        span=written("first_ns", "time_ns"),
         detail={
             "producer": producer_of(F.col("high")),
             "sequence": sequence_of(F.col("high")),

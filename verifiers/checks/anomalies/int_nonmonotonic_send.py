@@ -3,7 +3,7 @@
 from pyspark.sql import DataFrame
 
 from verifiers.checks.checker import Severity, checker, offences
-from verifiers.checks.details import pair_details
+from verifiers.checks.details import pair_details, pair_span
 
 
 @checker(
@@ -20,5 +20,9 @@ def int_nonmonotonic_send(producing: DataFrame) -> DataFrame:
     Source: the int-nonmonotonic-send analysis of jepsen.tests.kafka.
     """
     return offences(
-        producing.where("internal"), offset="position", time_ns="complete_ns", detail=pair_details()
+        producing.where("internal"),
+        offset="position",
+        time_ns="complete_ns",
+        span=pair_span(),
+        detail=pair_details(),
     )

@@ -5,9 +5,11 @@ from pyspark.sql import functions as F
 
 from verifiers.checks.checker import Severity, checker, offences
 from verifiers.checks.details import columns
+from verifiers.facts.causes.matching import seen
 from verifiers.facts.history.consumption import acknowledged, fetched, with_copy_destroyed
 from verifiers.facts.history.late_commits import with_late_commit
 from verifiers.facts.history.unanswered_commits import with_unanswered_commit
+from verifiers.run_folder.result import CAUSE
 
 
 @checker(
@@ -47,9 +49,11 @@ def lost_commit(
     gone = with_unanswered_commit(gone, events, back_to="fetched")
     return offences(
         with_copy_destroyed(gone, taken_commits, "time_ns"),
-        kind=F.when(F.col("is_late"), "late")
+        kind=F.when(F.col("late").isNotNull(), "late")
         .when(F.col("destroyed"), "partly-destroyed")
         .when(F.col("is_unanswered"), "unanswered")
         .otherwise("in-sync"),
-        detail=columns("group", "fetched", "committed_by", "committed_ns"),
+        span=seen("committed_ns"),
+        detail=columns("group", "fetched", "committed_by", "committed_ns")
+        | {CAUSE: F.col("late.cause")},
     )

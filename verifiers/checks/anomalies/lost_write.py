@@ -1,9 +1,11 @@
 """Acknowledged records that are not in the final log."""
 
 from pyspark.sql import DataFrame
+from pyspark.sql import functions as F
 
 from verifiers.checks.checker import Severity, checker, offences
 from verifiers.checks.details import columns, send_details
+from verifiers.facts.causes.matching import MARKER_NS, written
 
 
 @checker(
@@ -15,8 +17,10 @@ from verifiers.checks.details import columns, send_details
 def lost_write(losses: DataFrame) -> DataFrame:
     """Find acknowledged records that the final read lacks, including at the end of the log.
 
-    Only offsets that the final read definitely covered count; a record elsewhere is `unseen`. One
-    row per record, with the acknowledged offset (null with acks=0) and time. Details:
+    Only offsets that the final read definitely covered count; a record elsewhere is `unseen`, or
+    may have been removed. Wherever it is, a record is lost if another one was acknowledged or
+    finally read at its offset. One row per record, with the acknowledged offset (null with acks=0)
+    and time. Details:
 
     - polled: how often consumers read the record before it was lost.
     - held_by, lacking, replaced_on: the brokers that have it on disk, lack it, or have another
@@ -45,4 +49,11 @@ def lost_write(losses: DataFrame) -> DataFrame:
         *("held_by", "lacking", "replaced_on", "cut_by", "cut_to", "cut_at_utc", "cut_epoch"),
         *("marker", "marker_at", "lost_by", "cause_id"),
     )
-    return offences(losses, time_ns="complete_ns", detail=send_details() | facts)
+    # The marker that decides about a record is written after it.
+    until_ns = F.col("complete_ns") + F.when(F.col("marker").isNull(), 0).otherwise(MARKER_NS)
+    return offences(
+        losses,
+        time_ns="complete_ns",
+        span=written(F.least("invoke_ns", "reused_ns"), until_ns),
+        detail=send_details() | facts,
+    )

@@ -4,7 +4,7 @@ from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from verifiers.checks.checker import Severity, checker, offences
-from verifiers.checks.polling import poll_details
+from verifiers.checks.polling import jump_span, poll_details
 
 
 @checker(
@@ -22,4 +22,4 @@ def nonmonotonic_poll(turns: DataFrame) -> DataFrame:
     Source: the nonmonotonic-poll analysis of jepsen.tests.kafka.
     """
     rows = turns.where(~F.col("internal") & (F.col("offset") < F.col("due")))
-    return offences(rows, kind="mode", detail=poll_details())
+    return offences(rows, kind="mode", span=jump_span(), detail=poll_details())

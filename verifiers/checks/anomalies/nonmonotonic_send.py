@@ -4,7 +4,8 @@ from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from verifiers.checks.checker import Severity, checker, offences
-from verifiers.checks.details import pair_details
+from verifiers.checks.details import pair_details, pair_span
+from verifiers.run_folder.result import CAUSE
 
 
 @checker(
@@ -26,15 +27,23 @@ def nonmonotonic_send(producing: DataFrame, late_requests: DataFrame) -> DataFra
     held = (
         late_requests.where(F.col("api") == "Produce")
         .groupBy("process")
-        .agg(F.collect_list("held_ns").alias("held_ns"))
+        .agg(F.collect_list(F.struct("held_ns", "cause")).alias("held"))
     )
-    is_late = F.exists(
-        "held_ns", lambda at: at.between(F.col("prev_unsettled_ns"), F.col("complete_ns"))
+    late = F.get(
+        F.filter(
+            "held",
+            lambda each: (
+                (F.col("kind") == "order")
+                & each["held_ns"].between(F.col("prev_unsettled_ns"), F.col("complete_ns"))
+            ),
+        ),
+        0,
     )
     return offences(
         producing.where(~F.col("internal")).join(F.broadcast(held), "process", "left"),
-        kind=F.when((F.col("kind") == "order") & is_late, "late").otherwise(F.col("kind")),
+        kind=F.when(late.isNotNull(), "late").otherwise(F.col("kind")),
         offset="position",
         time_ns="complete_ns",
-        detail=pair_details(),
+        span=pair_span(),
+        detail=pair_details() | {CAUSE: late["cause"]},
     )

@@ -4,7 +4,7 @@ from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from verifiers.checks.checker import Severity, checker, offences
-from verifiers.checks.polling import poll_details
+from verifiers.checks.polling import jump_span, poll_details
 
 
 @checker(
@@ -22,4 +22,4 @@ def poll_skip(turns: DataFrame) -> DataFrame:
     Source: the poll-skip analysis of jepsen.tests.kafka.
     """
     rows = turns.where(~F.col("internal") & (F.col("skipped") > 0))
-    return offences(rows, kind="mode", detail=poll_details())
+    return offences(rows, kind="mode", span=jump_span(), detail=poll_details())

@@ -5,12 +5,9 @@ from pyspark.sql import functions as F
 
 from verifiers.checks.checker import Severity, checker, offences
 from verifiers.checks.details import columns
-from verifiers.facts.features.share_groups import (
-    is_confirmed,
-    kept_session,
-    may_be_stale,
-    overlaps,
-)
+from verifiers.facts.causes.matching import cause_details, explaining, seen, with_windows, written
+from verifiers.facts.features.share_groups import deposed_leader, is_confirmed, lost_session
+from verifiers.oracle.share_groups import LEADER_CHANGES
 
 
 @checker(
@@ -20,7 +17,10 @@ from verifiers.facts.features.share_groups import (
     many="deliveries had wrong delivery counts",
 )
 def share_delivery_count(
-    share_deliveries: DataFrame, share_partitions: DataFrame, share_pairs: DataFrame
+    share_deliveries: DataFrame,
+    share_partitions: DataFrame,
+    share_pairs: DataFrame,
+    cause_windows: DataFrame,
 ) -> DataFrame:
     """Find delivery counts outside 1 to the limit, and those that did not increase.
 
@@ -39,20 +39,19 @@ def share_delivery_count(
         F.broadcast(share_partitions), ["topic", "partition"]
     ).where(~count.between(1, F.col("delivery_limit")))
     is_later = F.col("since_ns") > F.col("before.time_ns")
-    not_increased = share_pairs.where((count == before) | (is_later & (count < before))).withColumn(
-        "from_ns", F.least("since_ns", "before.since_ns")
-    )
+    not_increased = share_pairs.where((count == before) | (is_later & (count < before)))
     is_stored = (
         is_confirmed("before.result")
         & (F.col("before.ack") == "release")
         & (F.col("before.result_ns") < F.col("since_ns"))
     )
-    is_disrupted = overlaps(("election", "stale", "fault"), "from_ns", "time_ns") | ~(
-        kept_session("result") & kept_session("before.result")
+    span = written(F.least("since_ns", "before.since_ns"), "time_ns")
+    cause = F.when(is_stored, deposed_leader("before.result_ns")).otherwise(
+        F.coalesce(explaining(LEADER_CHANGES, span), lost_session(span))
     )
     kind = (
-        F.when(is_stored & ~may_be_stale("before.result_ns"), "forgotten")
-        .when(is_disrupted, "inexact")
+        F.when(F.col("event").isNotNull(), "inexact")
+        .when(is_stored, "forgotten")
         .otherwise("repeated")
     )
     detail = columns("group", delivery_count="count")
@@ -60,8 +59,12 @@ def share_delivery_count(
         out_of_range, kind=F.lit("out-of-range"), detail=detail | columns("delivery_limit")
     ).unionByName(
         offences(
-            not_increased,
+            with_windows(not_increased, cause_windows).withColumn("event", cause),
             kind=kind,
-            detail=detail | columns(after_process="before.process", after_count="before.count"),
-        )
+            span=seen("before.time_ns"),
+            detail=detail
+            | columns(after_process="before.process", after_count="before.count")
+            | cause_details(F.col("event")),
+        ),
+        allowMissingColumns=True,
     )

@@ -5,7 +5,9 @@ from pyspark.sql import functions as F
 
 from verifiers.checks.checker import Severity, checker, offences
 from verifiers.checks.details import columns
-from verifiers.facts.features.share_groups import is_confirmed, kept_session, overlaps
+from verifiers.facts.causes.matching import cause_details, explaining, with_windows, written
+from verifiers.facts.features.share_groups import is_confirmed, lost_session
+from verifiers.oracle.share_groups import LEADER_CHANGES
 
 _TIMER_NS = 50_000_000
 """Allows for the resolution of the broker's timer."""
@@ -17,7 +19,7 @@ _TIMER_NS = 50_000_000
     one="record was delivered while another member held its lock",
     many="records were delivered while another member held their locks",
 )
-def share_double_lock(share_pairs: DataFrame) -> DataFrame:
+def share_double_lock(share_pairs: DataFrame, cause_windows: DataFrame) -> DataFrame:
     """Find records that a member received while another member certainly held their lock.
 
     A lock certainly lasts until its member acknowledges the record, or for the lock duration from
@@ -34,19 +36,21 @@ def share_double_lock(share_pairs: DataFrame) -> DataFrame:
     is_held = (now_ns < F.col("before.ack_ns")) & (now_ns < F.col("before.since_ns") + lock_ns)
     # A delivery that arrived late may have been acquired, and have expired, before the other.
     is_current = (now_ns < F.col("since_ns") + lock_ns) | (F.col("count") > F.col("before.count"))
-    both = share_pairs.where(is_held & is_current).withColumn(
-        "from_ns", F.least("since_ns", "before.since_ns")
-    )
+    span = written(F.least("since_ns", "before.since_ns"), "time_ns")
     are_confirmed = is_confirmed() & is_confirmed("before.result")
-    is_disconnected = ~(kept_session("result") & kept_session("before.result")) | (
-        overlaps(("fault",), "from_ns", "time_ns") & ~are_confirmed
+    both = with_windows(share_pairs.where(is_held & is_current), cause_windows).withColumns(
+        {
+            "election": explaining(LEADER_CHANGES, span),
+            "disconnection": F.when(~are_confirmed, lost_session(span)),
+        }
     )
     kind = (
-        F.when(overlaps(("election", "stale"), "from_ns", "time_ns"), "leader-change")
-        .when(is_disconnected, "session-lost")
+        F.when(F.col("election").isNotNull(), "leader-change")
+        .when(F.col("disconnection").isNotNull(), "session-lost")
         .otherwise("locked")
     )
     detail = columns(
         "group", after_process="before.process", after_ns="before.time_ns", delivery_count="count"
     )
-    return offences(both, kind=kind, detail=detail)
+    cause = F.coalesce("election", "disconnection")
+    return offences(both, kind=kind, detail=detail | cause_details(cause))

@@ -5,7 +5,8 @@ from pyspark.sql import functions as F
 
 from verifiers.checks.checker import Severity, checker, offences
 from verifiers.checks.details import columns
-from verifiers.facts.features.share_groups import RECORD, is_finished, may_be_stale
+from verifiers.facts.causes.matching import cause_details, seen, with_windows
+from verifiers.facts.features.share_groups import RECORD, deposed_leader, is_finished
 
 
 @checker(
@@ -14,7 +15,9 @@ from verifiers.facts.features.share_groups import RECORD, is_finished, may_be_st
     one="record was delivered after it had been accepted or rejected",
     many="records were delivered after they had been accepted or rejected",
 )
-def share_redelivery(share_deliveries: DataFrame, share_partitions: DataFrame) -> DataFrame:
+def share_redelivery(
+    share_deliveries: DataFrame, share_partitions: DataFrame, cause_windows: DataFrame
+) -> DataFrame:
     """Find deliveries that were requested after a broker had confirmed an accept or reject.
 
     One row per delivery. `after_process` acknowledged the record, and `confirmed_ns` is the first
@@ -40,8 +43,11 @@ def share_redelivery(share_deliveries: DataFrame, share_partitions: DataFrame) -
         .where(F.col("since_ns") > F.col("confirmed_ns"))
         .join(F.broadcast(share_partitions), ["topic", "partition"])
     )
+    stale = F.col("stale")
     return offences(
-        again,
-        kind=F.when(may_be_stale("confirmed_ns"), "stale-leader").otherwise(F.col("finished_by")),
-        detail=columns("group", "after_process", "confirmed_ns", delivery_count="count"),
+        with_windows(again, cause_windows).withColumn("stale", deposed_leader("confirmed_ns")),
+        kind=F.when(stale.isNotNull(), "stale-leader").otherwise(F.col("finished_by")),
+        span=seen("confirmed_ns"),
+        detail=columns("group", "after_process", "confirmed_ns", delivery_count="count")
+        | cause_details(stale),
     )

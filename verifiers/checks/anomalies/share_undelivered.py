@@ -5,8 +5,10 @@ from pyspark.sql import functions as F
 
 from verifiers.checks.checker import Severity, checker, offences
 from verifiers.checks.details import columns
+from verifiers.facts.causes.matching import best, cause_details, matching, with_windows, written
 from verifiers.facts.features.share_groups import RECORD
 from verifiers.facts.history.recorded import readable
+from verifiers.oracle.share_groups import LOST_ATTEMPTS
 from verifiers.run_folder.group import STALLED
 
 _PARTITION = ["topic", "partition"]
@@ -25,6 +27,7 @@ def share_undelivered(
     sends: DataFrame,
     final: DataFrame,
     values: DataFrame,
+    cause_windows: DataFrame,
 ) -> DataFrame:
     """Find records of the final read that no member tried to accept or reject.
 
@@ -72,7 +75,15 @@ def share_undelivered(
             "left",
         )
     )
-    return offences(unfinished, kind=_kind(), detail=columns("group", delivery_count="count"))
+    rows = with_windows(unfinished, cause_windows).withColumn("event", _lost_attempts())
+    is_lost = F.col("offset") <= F.col("lost_to")
+    return offences(
+        rows,
+        kind=F.when(is_lost, "lost").otherwise(_kind()),
+        span=written(F.coalesce("time_ns", "invoke_ns"), F.when(is_lost, F.col("invoke_ns"))),
+        detail=columns("group", delivery_count="count")
+        | cause_details(F.when(~F.coalesce(is_lost, F.lit(False)), F.col("event"))),
+    )
 
 
 def _with_survival(deliveries: DataFrame, values: DataFrame) -> DataFrame:
@@ -88,21 +99,29 @@ def _with_survival(deliveries: DataFrame, values: DataFrame) -> DataFrame:
     return deliveries.join(gone, RECORD, "left").fillna({"gone": False})
 
 
-def _kind() -> Column:
-    was_delivered, is_reached = F.col("count").isNotNull(), F.col("reached_ns").isNotNull()
-    attempts_left = F.col("delivery_limit") - F.coalesce("count", F.lit(0))
+def _lost_attempts() -> Column:
+    """Return the first of the events that may have used up a record's remaining attempts."""
+    left = F.col("delivery_limit") - F.coalesce("count", F.lit(0))
     # A fetch acquires the lowest available offsets, and a lost attempt ends with its lock.
     from_ns = F.coalesce("time_ns", "invoke_ns", F.lit(0))
-    to_ns = F.greatest("time_ns", "reached_ns") + (attempts_left + 1) * F.col("lock_ns")
-    attempts_lost = F.aggregate(
-        F.filter("windows", lambda w: (w["from_ns"] <= to_ns) & (from_ns <= w["to_ns"])),
-        F.lit(0),
-        lambda total, window: total + window["attempts"],
-    )
-    may_be_archived = is_reached & (attempts_lost >= attempts_left)
+    passed_ns = F.greatest("time_ns", "reached_ns")
+    last_ns = passed_ns + (left + 1) * F.col("lock_ns")
+    first_ns = F.greatest("reached_ns", F.col("time_ns") + F.col("lock_ns") + F.col("session_ns"))
+
+    def until(to_ns: Column) -> Column:
+        span = written(from_ns, to_ns)
+        return matching(LOST_ATTEMPTS, span, where=lambda window: window["attempts"] > 0)
+
+    lost = F.aggregate(until(last_ns), F.lit(0), lambda total, window: total + window["attempts"])
+    first = best(until(F.least(first_ns, last_ns)), rank=lambda window: window["at_ns"])
+    return F.when(F.col("reached_ns").isNotNull() & (lost >= left), first)
+
+
+def _kind() -> Column:
+    was_delivered, is_reached = F.col("count").isNotNull(), F.col("reached_ns").isNotNull()
+    may_be_archived = F.col("event").isNotNull()
     return (
-        F.when(F.col("offset") <= F.col("lost_to"), "lost")
-        .when(may_be_archived & was_delivered, "attempts-lost")
+        F.when(may_be_archived & was_delivered, "attempts-lost")
         .when(may_be_archived, "maybe-archived")
         .when(~F.col("why").eqNullSafe(STALLED), "unfinished")
         .when(~is_reached, "stuck")

@@ -5,10 +5,10 @@ from pyspark.sql import functions as F
 
 from verifiers.checks.checker import Severity, checker, offences
 from verifiers.checks.details import columns
-from verifiers.facts.features.ownership import GROUP_PARTITION, group_members, is_disrupted
-
-_REFUSAL_SESSIONS = 5
-"""A request that a fault delayed may arrive this many sessions after the heal."""
+from verifiers.facts.causes.matching import cause_details, explaining, reported, seen, with_windows
+from verifiers.facts.features.ownership import GROUP_PARTITION, group_members
+from verifiers.oracle.causes import Cause
+from verifiers.oracle.ownership import DELAYS
 
 
 @checker(
@@ -18,17 +18,22 @@ _REFUSAL_SESSIONS = 5
     many="static memberships did not hold",
 )
 def static_reassignment(
-    static_restarts: DataFrame, tenures: DataFrame, events: DataFrame, owner_groups: DataFrame
+    static_restarts: DataFrame,
+    tenures: DataFrame,
+    events: DataFrame,
+    owner_groups: DataFrame,
+    cause_windows: DataFrame,
 ) -> DataFrame:
     """Find partitions that moved when a static member restarted, and refused instance ids.
 
-    Only restarts within the session timeout count, in a stable group and without a fault.
-    `after_process` is the member that was restarted. Kinds:
+    Only restarts within the session timeout count, in a stable group whose coordinator and requests
+    no fault affected. `after_process` is the member that was restarted. Kinds:
 
     - not-returned: its successor did not get one of its partitions.
     - moved: another member had a partition revoked or lost.
     - fenced: the coordinator refused the instance id of the only running member that had it.
-    - delayed: the same, but a fault may have delayed or lost a request of that instance.
+    - delayed: the same, but a hit on a member's request, or a fault on the coordinator, may have
+      delayed or lost a request of that instance.
 
     Source: KIP-345; KIP-848, static membership.
     """
@@ -53,12 +58,17 @@ def static_reassignment(
     refusals = (
         events.where(F.col("f") == "instance-fenced")
         .join(F.broadcast(group_members(events, owner_groups)), "process")
-        .join(F.broadcast(owner_groups.drop("topic")), "group")
+        .join(F.broadcast(owner_groups.withColumnRenamed("topic", "group_topic")), "group")
     )
-    now_ns = F.col("time_ns")
-    # Under KIP-848 any fault can lose the leave request that frees the id.
-    is_delayed = is_disrupted(now_ns, _REFUSAL_SESSIONS, by_delay=True) | (
-        (F.col("detail") == "UNRELEASED_INSTANCE_ID") & is_disrupted(now_ns, _REFUSAL_SESSIONS)
+    # The request may be that of an earlier process with the same instance id.
+    span = seen("time_ns")
+    delay = explaining(DELAYS, span, is_settling=True)
+    # Under KIP-848, the leave request that frees the id is also lost if its coordinator moves.
+    outage = explaining([Cause.GROUP_OUTAGE], span)
+    is_unreleased = (F.col("detail") == "UNRELEASED_INSTANCE_ID") & outage.isNotNull()
+    text = F.concat(F.lit("the instance id was not released after "), outage["text"])
+    refusals = with_windows(refusals, cause_windows, "group_topic").withColumn(
+        "event", F.coalesce(delay, F.when(is_unreleased, reported(text)))
     )
     detail = columns("group", "after_process")
     return (
@@ -73,8 +83,8 @@ def static_reassignment(
         .unionByName(
             offences(
                 refusals,
-                kind=F.when(is_delayed, "delayed").otherwise("fenced"),
-                detail=columns("group", error="detail"),
+                kind=F.when(F.col("event").isNotNull(), "delayed").otherwise("fenced"),
+                detail=columns("group", error="detail") | cause_details(F.col("event")),
             )
         )
     )

@@ -5,6 +5,7 @@ from pyspark.sql import functions as F
 
 from verifiers.checks.checker import Severity, checker, offences
 from verifiers.checks.details import columns
+from verifiers.facts.causes.matching import MARKER_NS, written
 from verifiers.facts.history.losses import with_causes
 from verifiers.facts.history.transactions import is_missing_part
 
@@ -44,6 +45,7 @@ def torn_transaction(
             F.count_if(lacking).alias("absent"),
             F.min(F.when(lacking, first)).alias("first"),
             F.min(F.when(lacking, F.coalesce("rank", F.lit(0)))).alias("rank"),
+            F.min("invoke_ns").alias("invoke_ns"),
             F.max("complete_ns").alias("complete_ns"),
         )
         .where((F.col("present") > 0) & (F.col("absent") > 0))
@@ -53,6 +55,7 @@ def torn_transaction(
         torn.select("*", "first.*"),
         kind=F.get(_ranks(), F.col("rank")),
         time_ns="complete_ns",
+        span=written("invoke_ns", F.col("complete_ns") + MARKER_NS),
         detail=columns("txn", type="outcome", found="present", lacking="absent"),
     )
 
@@ -68,7 +71,7 @@ def _loss_ranks(lacking: DataFrame, losses: DataFrame, loss_causes: DataFrame) -
             F.lit(None).cast("string").alias(name)
             for name in ("held_by", "lacking", "replaced_on", "marker")
         ),
-        F.lit(None).cast("long").alias("marker_at"),
+        *(F.lit(None).cast("long").alias(name) for name in ("marker_at", "reused_ns")),
     )  # fmt: skip
     kinds = losses.select("topic", "value", "kind").unionByName(
         with_causes(unknown, loss_causes).select("topic", "value", "kind")

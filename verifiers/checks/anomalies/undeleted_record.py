@@ -5,6 +5,7 @@ from pyspark.sql import functions as F
 
 from verifiers.checks.checker import Severity, checker, offences
 from verifiers.checks.details import columns
+from verifiers.facts.causes.matching import seen
 
 
 @checker(
@@ -22,5 +23,10 @@ def undeleted_record(undeleted: DataFrame) -> DataFrame:
 
     Source: KIP-107; Partition.lowWatermarkIfLeader.
     """
-    kind = F.when(F.col("fragile_ns") <= F.col("time_ns"), "small-isr").otherwise(F.col("source"))
-    return offences(undeleted, kind=kind, detail=columns("requested", "confirmed_ns", "broker"))
+    is_fragile = F.col("fragile_ns") <= F.col("time_ns")
+    return offences(
+        undeleted,
+        kind=F.when(is_fragile, "small-isr").otherwise(F.col("source")),
+        span=seen(F.greatest("confirmed_ns", F.when(is_fragile, F.col("fragile_ns")))),
+        detail=columns("requested", "confirmed_ns", "broker"),
+    )

@@ -5,6 +5,7 @@ from pyspark.sql import functions as F
 
 from verifiers.checks.checker import Severity, checker, offences
 from verifiers.checks.details import columns
+from verifiers.facts.causes.matching import seen
 
 
 @checker(
@@ -37,6 +38,7 @@ def wrong_offset_reset(resets: DataFrame) -> DataFrame:
         offset="landed",
         value=None,
         process="reader",
+        span=seen(F.least("prev_ns", "invoke_ns")),
         detail=columns(position="due")
         | {"high_watermark": F.when(policy == "latest", F.col("high_watermark"))},
     )

@@ -5,6 +5,7 @@ from pyspark.sql import functions as F
 
 from verifiers.checks.checker import Severity, checker, offences
 from verifiers.checks.details import columns
+from verifiers.facts.causes.matching import seen
 
 
 @checker(
@@ -26,4 +27,6 @@ def zombie_commit(txns: DataFrame, events: DataFrame) -> DataFrame:
     )
     rows = txns.where(F.col("type") == "ok").join(taken, ["process", "txn"])
     detail = columns("txn", taken_over_ns="taken_ns")
-    return offences(rows, time_ns="complete_ns", detail=detail)
+    return offences(
+        rows, time_ns="complete_ns", span=seen("taken_ns", "complete_ns"), detail=detail
+    )

@@ -4,14 +4,13 @@ Replicas compact independently, so they are compared with the history rather tha
 """
 
 from collections.abc import Iterator
-from itertools import groupby, pairwise
 
 from pyspark.sql import Column, DataFrame, Window
 from pyspark.sql import functions as F
 from pyspark.sql.types import ArrayType
 
 from verifiers.facts.features.feature import FeatureFrames, FeatureInputs, Figures, feature
-from verifiers.facts.features.tables import missed_tombstones, wrong_keys
+from verifiers.facts.features.tables import missed_tombstones, unacknowledged_keys, wrong_keys
 from verifiers.facts.features.topic_limits import compacted_limits
 from verifiers.facts.features.unsettled_keys import of_keys, unsettled_keys
 from verifiers.facts.history.compaction import KEY, with_keys
@@ -19,22 +18,17 @@ from verifiers.facts.history.recorded import readable
 from verifiers.facts.replicas.batches import ReplicaSummary, SegmentReader, read_segments
 from verifiers.facts.replicas.keyed_records import KEYED_RECORDS, read_keyed_records
 from verifiers.facts.scanning.removed_blocks import BLOCK, block_of
-from verifiers.facts.timeline.partition_states import Timeline
-from verifiers.run_folder.folder import RunInput, TopicPartition
 from verifiers.run_folder.retention import compacted_topics
 from verifiers.run_folder.shared_job import number_of
 from verifiers.spark import storage
 from verifiers.spark.arrow import frame_of, nothing_like
-from verifiers.spark.columns import BOOL, INT, LONG, TEXT, struct
+from verifiers.spark.columns import INT, LONG, TEXT, struct
 from verifiers.spark.plans import keep
 
-_PARTITIONS_SCHEMA = struct(
-    topic=TEXT, partition=INT, bound=LONG, in_sync=ArrayType(INT), had_outage=BOOL
-)
+_PARTITIONS_SCHEMA = struct(topic=TEXT, partition=INT, bound=LONG, in_sync=ArrayType(INT))
 """One row per partition that was read to its end, `bound`.
 
-`in_sync` lists the ISR members whose logs are compared. `had_outage` means that a replica was out
-of the ISR for longer than `delete.retention.ms`.
+`in_sync` lists the ISR members whose logs are compared.
 """
 
 _PARTITION = ["topic", "partition"]
@@ -57,7 +51,7 @@ def compaction(inputs: FeatureInputs) -> FeatureFrames:
     partitions = F.broadcast(frame_of(spark, rows, _PARTITIONS_SCHEMA))
     limits = compacted_limits(spark, inputs.members)
     batches = keep(_replica_batches(inputs.replicas.batches, partitions))
-    compared = {(broker, topic, number) for topic, number, _, isr, _ in rows for broker in isr}
+    compared = {(broker, topic, number) for topic, number, _, isr in rows for broker in isr}
     records = read_segments(
         spark,
         [replica for replica in inputs.replicas.replicas.replicas if replica.key in compared],
@@ -78,6 +72,7 @@ def compaction(inputs: FeatureInputs) -> FeatureFrames:
     copies = with_keys(_copies(records, outcomes, partitions), limits)
     final = with_keys(readable(inputs.history.final), limits)
     missed = missed_tombstones(inputs, last, limits)
+    doubtful = unacknowledged_keys(sends, limits)
     if inputs.digest_first:
         unsettled = persist(unsettled_keys(last, copies, final, partitions))
         last, copies, final = (of_keys(rows, unsettled) for rows in (last, copies, final))
@@ -87,7 +82,11 @@ def compaction(inputs: FeatureInputs) -> FeatureFrames:
     early = persist(_early_jumps(inputs.frames["jumps"], blocks))
     return FeatureFrames(
         by_name={
-            "wrong_keys": persist(wrong_keys(last, stored, final, partitions, missed)),
+            "wrong_keys": persist(
+                wrong_keys(last, stored, final, partitions, missed).join(
+                    doubtful, ["topic", "key"], "left"
+                )
+            ),
             "wrong_records": persist(_wrong_records(stored, sends, partitions)),
             "replica_batches": batches,
             "early_skips": _early_skips(early, updates),
@@ -97,7 +96,7 @@ def compaction(inputs: FeatureInputs) -> FeatureFrames:
     )
 
 
-def _partitions(inputs: FeatureInputs) -> Iterator[tuple[str, int, int, list[int], bool]]:
+def _partitions(inputs: FeatureInputs) -> Iterator[tuple[str, int, int, list[int]]]:
     for member in inputs.members:
         topics = {topic.name for topic in compacted_topics(member.run)}
         for end in member.run.ends:
@@ -109,30 +108,12 @@ def _partitions(inputs: FeatureInputs) -> Iterator[tuple[str, int, int, list[int
                 for summary in inputs.replicas.summaries
                 if summary.replica.topic_partition == (name, end.partition) and _is_sound(summary)
             ]
-            timeline = inputs.events[member.number].timeline
-            is_outage = had_outage(member.run, timeline, (end.topic, end.partition))
-            yield name, end.partition, end.high, sorted(in_sync), is_outage
+            yield name, end.partition, end.high, sorted(in_sync)
 
 
 def _is_sound(summary: ReplicaSummary) -> bool:
     """Return whether a replica is in sync and readable. `corrupt-record` reports a damaged one."""
     return bool(summary.replica.in_sync) and not summary.damaged and not summary.garbage
-
-
-def had_outage(run: RunInput, timeline: Timeline, tp: TopicPartition) -> bool:
-    """Return whether a partition's ISR was not full for longer than `delete.retention.ms`."""
-    spans = [
-        (len(state.isr) < len(state.replicas), state.after_ns, state.to_ns)
-        for state in timeline.states.get(tp, ())
-    ]
-    polled = [line for line in timeline.lines if (line["topic"], line["partition"]) == tp]
-    spans = spans or [
-        (len(line["isr"]) < len(line.get("replicas", ())), line["time_ns"], following["time_ns"])
-        for line, following in pairwise(polled)
-    ]
-    outages = (list(group) for is_short, group in groupby(spans, lambda span: span[0]) if is_short)
-    (kept_ms,) = (t.cleanup.delete_retention_ms for t in run.info.topics if t.name == tp[0])
-    return any(outage[-1][2] - outage[0][1] > kept_ms * 1_000_000 for outage in outages)
 
 
 def _replica_batches(batches: DataFrame, partitions: DataFrame) -> DataFrame:
@@ -183,13 +164,13 @@ def _wrong_records(stored: DataFrame, sends: DataFrame, partitions: DataFrame) -
     """Return the rows of `stored` that contradict their send, with their partition's columns.
 
     Added columns:
-        type, acked_offset, complete_ns: of the send.
+        type, acked_offset, invoke_ns, complete_ns: of the send.
         problem: unsent, changed (its key, or whether it is a tombstone), failed (its send was
             rejected), moved (to another offset), or null.
         wrong_outcome: its marker contradicts the producer, or another replica.
     """
     sent = sends.select(
-        "topic", "value", "type", "complete_ns", F.col("offset").alias("acked_offset"),
+        "topic", "value", "type", "invoke_ns", "complete_ns", F.col("offset").alias("acked_offset"),
         F.col("partition").alias("acked_partition"),
     )  # fmt: skip
     is_ok, is_failed, outcome = F.col("type") == "ok", F.col("type") == "fail", F.col("outcome")

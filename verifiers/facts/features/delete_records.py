@@ -6,10 +6,12 @@ from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from harness.core.grouping import by_key
-from verifiers.facts.features.fault_times import STALE_FOR_NS, can_depose_leader, outside_faults
-from verifiers.facts.features.feature import FeatureInputs
+from verifiers.facts.causes.matching import unexplained, written
+from verifiers.facts.causes.window import CauseWindow
+from verifiers.facts.features.feature import FeatureInputs, reads_followers
 from verifiers.facts.replicas.copied import Replica
 from verifiers.facts.situations.events import RunEvents
+from verifiers.oracle.causes import Cause
 from verifiers.run_folder.log_starts import LogStart
 from verifiers.run_folder.shared_job import JobRun
 from verifiers.spark.arrow import frame_of
@@ -47,7 +49,7 @@ def undeleted(
         events = inputs.events[member.number]
         for (topic, number), of_partition in by_key(own, lambda x: (x.topic, x.partition)).items():
             name = member.named(topic)
-            samples = _trusted(of_partition, events, in_sync[member])
+            samples = _trusted(of_partition, inputs.windows[member.number], in_sync[member])
             # Of several requests for one offset, the first counts.
             firsts = {x.offset: x for x in reversed(of_partition) if x.event == "delete-confirmed"}
             for request in firsts.values():
@@ -66,18 +68,21 @@ def undeleted(
     )
 
 
+def from_current_leader(reads: DataFrame, inputs: FeatureInputs, since: str) -> DataFrame:
+    """Return the reads that no outdated replica can have served, from a time until `time_ns`."""
+    causes = [Cause.DEPOSED_LEADER, *([Cause.REPLICA_FAULT] if reads_followers(inputs) else [])]
+    return unexplained(reads, inputs.frames["cause_windows"], causes, written(since, "time_ns"))
+
+
 def _trusted(
-    lines: Sequence[LogStart], events: RunEvents, in_sync: Sequence[Replica]
+    lines: Sequence[LogStart], windows: Sequence[CauseWindow], in_sync: Sequence[Replica]
 ) -> list[LogStart]:
     keys = {replica.key for replica in in_sync}
-    deposing = list(filter(can_depose_leader, events.faults))
+    tp = lines[0].topic, lines[0].partition
+    stale = [each for each in windows if (each.cause, each.tp) == (Cause.DEPOSED_LEADER, tp)]
 
     def may_be_stale(line: LogStart) -> bool:
-        # A fault on the other nodes can isolate a leader too.
-        return any(
-            fault.decided_ns <= line.answered_ns and line.asked_ns <= fault.end_ns + STALE_FOR_NS
-            for fault in deposing
-        )
+        return any(window.overlaps(line.asked_ns, line.answered_ns) for window in stale)
 
     return [
         line
@@ -116,6 +121,6 @@ def _reads_below(inputs: FeatureInputs, requests: DataFrame) -> DataFrame:
     reads = inputs.history.polls.join(F.broadcast(floors), lane).where(
         (F.col("time_ns") > F.col("seek_ns")) & (F.col("offset") < F.col("requested"))
     )
-    return outside_faults(reads, inputs, "seek_ns", "time_ns", counts=can_depose_leader).select(
+    return from_current_leader(reads, inputs, "seek_ns").select(
         *lane, "requested", "offset", "time_ns", F.lit("read").alias("source")
     )

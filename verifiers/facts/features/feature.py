@@ -6,6 +6,7 @@ from dataclasses import dataclass, field, replace
 from pyspark.sql import DataFrame, SparkSession
 
 from harness.core.registry import Registry
+from verifiers.facts.causes.window import CauseWindow
 from verifiers.facts.history.recorded import History
 from verifiers.facts.replicas.comparison import ReplicaComparison
 from verifiers.facts.situations.events import RunEvents
@@ -24,6 +25,7 @@ class FeatureInputs:
         members: the runs that use the feature. The frames also have rows of the job's other runs.
         frames: the shared frames by name.
         events: each run's faults and partition states, by member number.
+        windows: the recorded events that can explain each run's violations, by member number.
         scratch: a folder that all workers can access.
         digest_first: the history is long, so extra jobs that narrow it down pay off.
     """
@@ -35,6 +37,7 @@ class FeatureInputs:
     replicas: ReplicaComparison
     events: Mapping[int, RunEvents]
     scratch: str
+    windows: Mapping[int, Sequence[CauseWindow]] = field(default_factory=dict)
     digest_first: bool = False
 
 
@@ -79,6 +82,12 @@ def feature(
         return build
 
     return register
+
+
+def reads_followers(inputs: FeatureInputs) -> bool:
+    """Return whether a consumer of any run fetched from a replica that it chose by rack."""
+    runs = (inputs.events[member.number] for member in inputs.members)
+    return any(event["f"] == "fetch-source" for run in runs for event in run.client_events)
 
 
 def feature_frames() -> frozenset[str]:

@@ -5,19 +5,20 @@ not record when they began to leave.
 """
 
 from collections.abc import Iterator, Sequence
-from dataclasses import replace
 
-from pyspark.sql import Column, DataFrame, Window
+from pyspark.sql import DataFrame, Window
 from pyspark.sql import functions as F
-from pyspark.sql.types import ArrayType
 
 from harness.core.client_library import ClientLibrary
 from harness.core.membership import Membership
+from verifiers.facts.causes.groups import membership_of
+from verifiers.facts.causes.window import CauseWindow, later
 from verifiers.facts.features.feature import FeatureFrames, FeatureInputs, Figures, feature
 from verifiers.facts.history.consumption import members
+from verifiers.oracle.causes import Cause
+from verifiers.oracle.ownership import DELAYS
 from verifiers.run_folder.folder import RunInput
-from verifiers.run_folder.group import GroupRecord, MoveRecord
-from verifiers.run_folder.journal import FOR_EVER_NS
+from verifiers.run_folder.group import GroupRecord
 from verifiers.run_folder.shared_job import JobRun, number_of
 from verifiers.spark.arrow import frame_of
 from verifiers.spark.columns import BOOL, INT, LONG, TEXT, struct
@@ -29,12 +30,8 @@ GROUP_PARTITION = ["group", "topic", "partition"]
 _EXITS = ("leave", "close", "crash", "instance-fenced")
 """Events after which a member no longer claims any partition."""
 
-_GROUPS_SCHEMA = struct(
-    group=TEXT, topic=TEXT, session_ns=LONG,
-    disruptions=ArrayType(struct(from_ns=LONG, to_ns=LONG, delays=BOOL)),
-)  # fmt: skip
-"""`owner_groups`. A disruption is a fault or a freeze. It `delays` unless it only kills brokers:
-requests, responses or callbacks may then arrive after their sender has been replaced."""
+_GROUPS_SCHEMA = struct(group=TEXT, topic=TEXT, session_ns=LONG, reports_losses=BOOL)
+"""`owner_groups`. A custom client may not report losses: it may call a lost partition revoked."""
 
 _RESTARTS_SCHEMA = struct(
     group=TEXT, topic=TEXT, after_process=INT, process=INT, from_ns=LONG, to_ns=LONG
@@ -59,8 +56,9 @@ def ownership(inputs: FeatureInputs) -> FeatureFrames:
     for member in inputs.members:
         group, membership = _group_of(member.run)
         names = member.named(group.name), member.named(group.topic)
-        groups.append((*names, _ns(membership.session_s), [*_disruptions(member.run, group)]))
-        rows = [(*names, *row) for row in _undisturbed_restarts(member, group, membership)]
+        groups.append((*names, _ns(membership.session_s), not _is_custom(member.run)))
+        undisturbed = _undisturbed_restarts(member, inputs.windows[member.number])
+        rows = [(*names, *row) for row in undisturbed]
         restarts += rows
         figures[member.number] = {"assignments": 0, "restarts": len(rows)}
     owner_groups = frame_of(inputs.spark, groups, _GROUPS_SCHEMA)
@@ -80,55 +78,41 @@ def ownership(inputs: FeatureInputs) -> FeatureFrames:
 
 
 def _group_of(run: RunInput) -> tuple[GroupRecord, Membership]:
-    assert run.group is not None and run.group.membership is not None  # noqa: S101, PT018 (the feature applies)
-    membership = run.group.membership
-    # Under KIP-848 the brokers set the timeouts, and the user may have changed them.
-    config = run.info.cluster.config
-    session_s = int(config.get("group.consumer.session.timeout.ms", 10**9)) / 1000
-    heartbeat_s = int(config.get("group.consumer.heartbeat.interval.ms", 0)) / 1000
-    return run.group, replace(
-        membership,
-        session_s=min(session_s, membership.session_s),
-        heartbeat_s=max(heartbeat_s, membership.heartbeat_s),
-    )
+    membership = membership_of(run)
+    assert run.group is not None and membership is not None  # noqa: S101, PT018 (the feature applies)
+    return run.group, membership
 
 
-def _disruptions(run: RunInput, group: GroupRecord) -> Iterator[dict[str, object]]:
-    # A custom client may report a lost partition as revoked.
-    is_custom = (
-        run.info.client is not None and ClientLibrary.parse(run.info.client).kind == "command"
-    )
-    for fault in run.decided_faults:
-        delays = is_custom or not fault.traits.is_crash
-        yield {"from_ns": fault.decided_ns, "to_ns": fault.end_ns, "delays": delays}
-    for move in _made(group, "freeze"):
-        from_ns = run.origin_ns + _ns(move.made_at_s or 0)
-        frozen_s = move.evidence.get("frozen_s")
-        to_ns = FOR_EVER_NS if frozen_s is None else from_ns + _ns(frozen_s)
-        yield {"from_ns": from_ns, "to_ns": to_ns, "delays": True}
+def _is_custom(run: RunInput) -> bool:
+    return run.info.client is not None and ClientLibrary.parse(run.info.client).kind == "command"
 
 
 def _undisturbed_restarts(
-    member: JobRun, group: GroupRecord, membership: Membership
+    member: JobRun, windows: Sequence[CauseWindow]
 ) -> Iterator[tuple[int, int, int, int]]:
-    """Yield the restarts within the session, in a stable group, and a session after any fault."""
+    """Yield the restarts within the session, in a stable group that nothing else disturbed."""
     run = member.run
-    for move in _made(group, "restart"):
+    group, membership = _group_of(run)
+    disturbances = [
+        *((w.from_ns, w.to_ns) for w in windows if w.cause in (*DELAYS, Cause.GROUP_OUTAGE)),
+        # A new partition starts a rebalance, and a moved one may be that of the coordinator.
+        *(
+            (each.decided_ns, later(each.end_ns, _ns(membership.session_s)))
+            for each in run.operations
+            if each.traits.moves_partitions
+        ),
+    ]
+    for move in group.moves:
+        if move.kind != "restart" or move.made_at_s is None:
+            continue
         if move.process is None or move.successor is None or move.settled_at_s is None:
             continue
-        from_ns = run.origin_ns + _ns(move.made_at_s or 0)
+        from_ns = run.origin_ns + _ns(move.made_at_s)
         to_ns = run.origin_ns + _ns(move.settled_at_s)
-        is_disturbed = any(
-            fault.decided_ns <= to_ns and from_ns - _ns(membership.session_s) <= fault.end_ns
-            for fault in run.decided_faults
-        )
+        is_disturbed = any(begin <= to_ns and from_ns <= end for begin, end in disturbances)
         absent_s = move.evidence.get("in_group_after_s", membership.absence_s)
         if move.was_stable and absent_s < membership.absence_s and not is_disturbed:
             yield member.numbered(move.process), member.numbered(move.successor), from_ns, to_ns
-
-
-def _made(group: GroupRecord, kind: str) -> Sequence[MoveRecord]:
-    return [move for move in group.moves if move.kind == kind and move.made_at_s is not None]
 
 
 def _ns(seconds: float) -> int:
@@ -175,17 +159,4 @@ def _tenures(events: DataFrame, owner_groups: DataFrame) -> DataFrame:
         # A callback may name a partition that the member already owns.
         .groupBy(*place, "to_ns", "ended_by")
         .agg(F.min("time_ns").alias("from_ns"))
-    )
-
-
-def is_disrupted(at_ns: Column, sessions: int, *, by_delay: bool = False) -> Column:
-    """Return whether a disruption was active at a time, or up to so many sessions before it."""
-    since_ns = at_ns - sessions * F.col("session_ns")
-    return F.exists(
-        "disruptions",
-        lambda each: (
-            (each["from_ns"] <= at_ns)
-            & (since_ns <= each["to_ns"])
-            & (each["delays"] | F.lit(not by_delay))
-        ),
     )

@@ -8,11 +8,11 @@ from pyspark.sql import functions as F
 
 from harness.core.grouping import by_key
 from harness.core.run_dir import RunDir
-from verifiers.facts.features.delete_records import undeleted
-from verifiers.facts.features.fault_times import can_depose_leader, outside_faults
+from verifiers.facts.features.delete_records import from_current_leader, undeleted
 from verifiers.facts.features.feature import FeatureFrames, FeatureInputs, Figures, feature
 from verifiers.facts.features.remote_tier import NOT_UPLOADED_SCHEMA, not_uploaded, remote_offsets
 from verifiers.facts.features.topic_limits import expiring_limits
+from verifiers.facts.history.expiry import expiry_ns
 from verifiers.facts.history.removals import in_topics
 from verifiers.facts.replicas.copied import Replica
 from verifiers.run_folder.clients import client_settings
@@ -180,12 +180,13 @@ def _justified(
         "end": F.max("end").over(by_time) + 2 * F.count_if("unplaced").over(by_time),
     }
     later_offsets = F.col("end") - F.col("offset") + _TRAILING_OFFSETS
+    expired_ns = expiry_ns(F.col("invoke_ns"), F.col("retention_ns"))
     is_justified = (
         F.col("offset").isNull()
         # After an unclean election, the offset was reused.
         | (F.col("age_ns") < 0)
         | (F.col("offset") < F.col("requested"))
-        | (F.col("age_ns") >= F.col("retention_ns"))
+        | (F.col("retention_ns").isNotNull() & (F.col("time_ns") >= expired_ns))
         | (F.col("later_bytes") >= F.col("retention_bytes"))
     )
     return (
@@ -237,7 +238,7 @@ def _resets(
         for topic, *rest in _last_samples(own)
     ]
     present = (
-        outside_faults(resets, inputs, "prev_ns", "time_ns", counts=can_depose_leader)
+        from_current_leader(resets, inputs, "prev_ns")
         .select(*jump)
         .join(F.broadcast(frame_of(spark, sampled, _SAMPLED_SCHEMA)), _PARTITION)
         .where(F.col("start") <= F.col("due"))

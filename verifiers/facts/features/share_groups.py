@@ -1,17 +1,16 @@
 """The frame `share_deliveries` and its partitions' facts, for runs with a share group (KIP-932)."""
 
 from collections.abc import Iterator
-from dataclasses import asdict
 
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
-from pyspark.sql.types import ArrayType
 
 from harness.core import share
+from verifiers.facts.causes.matching import affects, explaining, reported, written
 from verifiers.facts.features.feature import FeatureFrames, FeatureInputs, Figures, feature
 from verifiers.facts.history.shared import shared_frame
-from verifiers.facts.situations.events import RunEvents
-from verifiers.facts.situations.share_windows import share_windows
+from verifiers.oracle.causes import Cause
+from verifiers.oracle.share_groups import LOST_SESSIONS
 from verifiers.run_folder.folder import RunInput
 from verifiers.run_folder.shared_job import JobRun, number_of
 from verifiers.spark.arrow import frame_of
@@ -23,9 +22,9 @@ RECORD = ["topic", "partition", "offset", "value"]
 
 _PARTITIONS_SCHEMA = struct(
     topic=TEXT, partition=INT, group=TEXT, lock_ns=LONG, delivery_limit=INT, end=LONG, why=TEXT,
-    windows=ArrayType(struct(cause=TEXT, from_ns=LONG, to_ns=LONG, attempts=INT)),
+    session_ns=LONG,
 )  # fmt: skip
-"""`share_partitions`. `end` and `why` are as in `GroupEnd`, and `windows` as in `ShareWindow`."""
+"""`share_partitions`. `end` and `why` are as in `GroupEnd`."""
 
 
 def _has_share_group(run: RunInput) -> bool:
@@ -40,7 +39,7 @@ def _has_share_group(run: RunInput) -> bool:
 )
 def share_groups(inputs: FeatureInputs) -> FeatureFrames:
     """The deliveries and acknowledgements of a share group."""
-    rows = [row for run in inputs.members for row in _partitions(run, inputs.events[run.number])]
+    rows = [row for run in inputs.members for row in _partitions(run)]
     deliveries = keep(_deliveries(inputs.history.events, inputs.history.polls))
     figures: dict[int, Figures] = {
         member.number: {"deliveries": 0, "redeliveries": 0, "finished": 0}
@@ -64,7 +63,7 @@ def share_groups(inputs: FeatureInputs) -> FeatureFrames:
     )
 
 
-def _partitions(member: JobRun, events: RunEvents) -> Iterator[tuple[object, ...]]:
+def _partitions(member: JobRun) -> Iterator[tuple[object, ...]]:
     run, group = member.run, member.run.group
     assert group is not None and group.share is not None  # noqa: S101, PT018 (the feature applies)
     topic = group.topic
@@ -75,8 +74,7 @@ def _partitions(member: JobRun, events: RunEvents) -> Iterator[tuple[object, ...
         yield (
             member.named(topic), partition, member.named(group.name),
             round(group.share.lock_s * 1e9), group.share.delivery_limit,
-            end and end.end, end and end.why,
-            [asdict(window) for window in share_windows(events, group, (topic, partition))],
+            end and end.end, end and end.why, round(group.share.session_s * 1e9),
         )  # fmt: skip
 
 
@@ -145,18 +143,27 @@ def kept_session(result: str) -> Column:
     return is_confirmed(result) | is_refused
 
 
-def overlaps(causes: tuple[str, ...], from_ns: str, to_ns: str) -> Column:
-    """Return whether a window with one of these causes overlaps the time between two columns."""
-    return F.exists(
-        "windows",
-        lambda window: (
-            window["cause"].isin(*causes)
-            & (window["from_ns"] <= F.col(to_ns))
-            & (F.col(from_ns) <= window["to_ns"])
-        ),
+def lost_session(span: Column) -> Column:
+    """Return the event that may have ended the share session of a member in `share_pairs`.
+
+    That is its own failed acknowledgement, or else a fault. Needs `windows`.
+    """
+
+    def failure(member: str, result: str) -> Column:
+        words = F.coalesce(F.concat(F.lit("failed: "), F.col(result)), F.lit("had no response"))
+        text = F.concat(F.lit(f"the {member} member's acknowledgement "), words)
+        return F.when(~kept_session(result), reported(text))
+
+    return F.coalesce(
+        failure("first", "before.result"),
+        failure("second", "result"),
+        explaining(LOST_SESSIONS, span, where=affects("process", "before.process")),
     )
 
 
-def may_be_stale(confirmed_ns: str) -> Column:
-    """Return whether a delivery may come from a leader that was deposed before a confirmation."""
-    return overlaps(("stale",), "since_ns", confirmed_ns)
+def deposed_leader(confirmed_ns: str) -> Column:
+    """Return the election, before a confirmation, whose old leader may have made a delivery.
+
+    Needs `windows`.
+    """
+    return explaining([Cause.DEPOSED_LEADER], written("since_ns", confirmed_ns))

@@ -7,16 +7,18 @@ the final read, and one for each time that a consumer reread the topic.
 from pyspark.sql import Column, DataFrame, Window
 from pyspark.sql import functions as F
 
-from verifiers.facts.features.fault_times import outside_faults
-from verifiers.facts.features.feature import FeatureInputs
+from verifiers.facts.causes.matching import unexplained, written
+from verifiers.facts.features.feature import FeatureInputs, reads_followers
 from verifiers.facts.history.compaction import KEY, with_keys
 from verifiers.facts.history.recorded import readable
+from verifiers.oracle.causes import Cause
 
 FINAL_READ, REREAD = -1, -2
 """Stand for a table that a consumer built, in place of a broker id."""
 
 _PARTITION = ["topic", "partition"]
-_LAST = ["offset", "value", "process", "complete_ns", "tombstone"]
+_LAST = ["offset", "value", "process", "invoke_ns", "complete_ns", "tombstone"]
+_UNEVEN_CLEANING = (Cause.REPLICA_STALL, Cause.ELECTION, Cause.DEPOSED_LEADER)
 
 
 def wrong_keys(
@@ -28,10 +30,12 @@ def wrong_keys(
     `updates`, `final` the final read with its keys, and `missed` the `missed_tombstones`.
 
     Columns:
-        topic, partition, key, offset, value, process, complete_ns, tombstone: that record.
+        topic, partition, key, offset, value, process, invoke_ns, complete_ns, tombstone: that
+            record.
         brokers: the replicas whose table is wrong; empty if only a consumer's is.
         found_offset, found_value: the older record that a table has instead; null if it has none.
-        in_sync, had_outage: of the partition.
+        in_sync: of the partition.
+        unacknowledged_ns: see `unacknowledged_keys`, which the feature adds.
     """
     # An open transaction hides a record only because `stuck-last-stable-offset` applies.
     visible = stored.where(F.col("value").isNotNull() & ~F.col("outcome").eqNullSafe("abort"))
@@ -68,6 +72,16 @@ def wrong_keys(
     )
 
 
+def unacknowledged_keys(sends: DataFrame, limits: DataFrame) -> DataFrame:
+    """Return topic, key and `unacknowledged_ns`, when its last failed or unknown send completed.
+
+    The cleaner can remove the key's last value on account of such a record, if it is then lost or
+    gets the wrong marker.
+    """
+    others = with_keys(sends.where(F.col("type") != "ok"), limits)
+    return others.groupBy("topic", "key").agg(F.max("complete_ns").alias("unacknowledged_ns"))
+
+
 def _entry() -> Column:
     return F.struct("offset", "value", "tombstone").alias("entry")
 
@@ -84,7 +98,8 @@ def missed_tombstones(inputs: FeatureInputs, last: DataFrame, limits: DataFrame)
 
     Kafka promises every tombstone to a read from offset 0 that takes less than
     `delete.retention.ms`. Only the first half of that time counts, because the cleaner starts the
-    clock before it removes the value. A fault can delay the cleaner for longer.
+    clock before it removes the value. A stalled replica's cleaner may need longer, another replica
+    is at another stage, and a shifted clock moves the end of that time.
     """
     history = inputs.history
     lane = ["process", *_PARTITION]
@@ -94,14 +109,19 @@ def missed_tombstones(inputs: FeatureInputs, last: DataFrame, limits: DataFrame)
         history.events.where(F.col("f") == "seek")
         .join(F.broadcast(limits), "topic")
         .select(
-            *lane, "offset", F.col("time_ns").alias("begin_ns"),
+            *lane, "offset", "delete_retention_ns", F.col("time_ns").alias("begin_ns"),
             F.least(next_ns, F.col("time_ns") + half_ns).alias("end_ns"),
         )
         .where(F.col("offset") == 0)
         .drop("offset")
     )  # fmt: skip
     since = F.col("begin_ns") - (F.col("end_ns") - F.col("begin_ns"))
-    quiet = outside_faults(rereads.withColumn("since_ns", since), inputs, "since_ns", "end_ns")
+    windows = inputs.frames["cause_windows"]
+    # With racks, a consumer also changes between replicas without an election.
+    uneven = (*_UNEVEN_CLEANING, *([Cause.REPLICA_FAULT] if reads_followers(inputs) else []))
+    quiet = unexplained(rereads, windows, uneven, written(since, "end_ns"))
+    stamped = written(F.col("begin_ns") - F.col("delete_retention_ns"), "end_ns")
+    quiet = unexplained(quiet, windows, [Cause.CLOCK_SHIFT], stamped).drop("delete_retention_ns")
     reads = (
         readable(history.polls)
         .join(F.broadcast(quiet), lane)

@@ -9,6 +9,7 @@ from verifiers.facts.history.compaction import updates
 from verifiers.facts.history.recorded import History
 from verifiers.facts.history.removals import Removals
 from verifiers.facts.scanning.removed_blocks import key_blocks
+from verifiers.facts.timeline.clock import clock_shifts
 from verifiers.run_folder.folder import RunInput
 from verifiers.run_folder.retention import compacted_topics, expiring_topics
 from verifiers.run_folder.shared_job import JobRun
@@ -16,9 +17,10 @@ from verifiers.spark.arrow import frame_of
 from verifiers.spark.columns import BOOL, INT, LONG, TEXT, struct
 from verifiers.spark.plans import keep
 
+_SHIFTS = ArrayType(struct(from_ns=LONG, to_ns=LONG, by_ns=LONG))
 _COMPACTED_SCHEMA = struct(
     topic=TEXT, partitions=INT, hot_keys=LONG, tombstone_percent=LONG, stride=LONG,
-    delete_retention_ns=LONG, min_lag_ns=LONG, may_repeat=BOOL,
+    delete_retention_ns=LONG, min_lag_ns=LONG, may_repeat=BOOL, shifts=_SHIFTS,
 )  # fmt: skip
 _EXPIRING_SCHEMA = struct(
     topic=TEXT,
@@ -26,6 +28,7 @@ _EXPIRING_SCHEMA = struct(
     retention_ns=LONG,
     retention_bytes=LONG,
     record_bytes=LONG,
+    shifts=_SHIFTS,
 )
 
 _CLOCK_MARGIN_MS = 50
@@ -41,7 +44,8 @@ def removals_of(spark: SparkSession, members: Sequence[JobRun], history: History
     keyed = blocks = None
     if compacted:
         may_repeat = not all(run.contract.idempotent for run in compacted.values())
-        keyed = keep(updates(history, compacted_limits(spark, members), may_repeat=may_repeat))
+        limits, is_shifted = compacted_limits(spark, members), any(map(_shifts, compacted.values()))
+        keyed = keep(updates(history, limits, may_repeat=may_repeat, is_shifted=is_shifted))
         blocks = keep(key_blocks(keyed))
     return Removals(
         compacted=frozenset(compacted),
@@ -69,7 +73,7 @@ def compacted_limits(spark: SparkSession, members: Sequence[JobRun]) -> DataFram
                     keys.tombstone_percent, keys.stride,
                     _at_least_ns(cleanup.delete_retention_ms, member.run),
                     _at_least_ns(cleanup.min_compaction_lag_ms, member.run),
-                    not member.run.contract.idempotent,
+                    not member.run.contract.idempotent, _shifts(member.run),
                 )  # fmt: skip
 
     return frame_of(spark, list(rows()), _COMPACTED_SCHEMA)
@@ -83,6 +87,7 @@ def expiring_limits(spark: SparkSession, members: Sequence[JobRun]) -> DataFrame
             None if (ms := topic.cleanup.retention_ms) is None else _at_least_ns(ms, member.run),
             topic.cleanup.retention_bytes,
             topic.record_bytes,
+            _shifts(member.run),
         )
         for member in members
         for topic in expiring_topics(member.run)
@@ -90,9 +95,16 @@ def expiring_limits(spark: SparkSession, members: Sequence[JobRun]) -> DataFrame
     return frame_of(spark, rows, _EXPIRING_SCHEMA)
 
 
+def _shifts(run: RunInput) -> list[dict[str, int]]:
+    return [
+        {"from_ns": shift.from_ns, "to_ns": shift.to_ns, "by_ns": shift.by_ms * 1_000_000}
+        for shift in clock_shifts(run.journal)
+    ]
+
+
 def _at_least_ns(limit_ms: int, run: RunInput) -> int:
-    """Return how long a broker's time limit certainly lasts on the harness's clock."""
-    if run.info.cluster.bootstrap or any(fault.traits.clock_shift_s for fault in run.journal):
+    """Return how long a time limit certainly lasts on the harness's clock, without a shift."""
+    if run.info.cluster.bootstrap:
         # The brokers' wall clock may be anywhere.
         return 0
     return max(0, min(limit_ms, _LONGEST_MS) - _CLOCK_MARGIN_MS) * 1_000_000

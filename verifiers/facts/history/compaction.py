@@ -5,6 +5,7 @@ from pyspark.sql import functions as F
 
 from harness.core.keys import COLD_WINDOW, HOT_PERCENT, MULTIPLIER, PRIME
 from harness.core.op import SEQUENCE_BITS
+from verifiers.facts.history.expiry import expiry_ns
 from verifiers.facts.history.recorded import History, producer_of, readable, sequence_of
 
 KEY = ["topic", "partition", "key"]
@@ -40,15 +41,18 @@ def _floor(dividend: Column, divisor: Column) -> Column:
     return F.call_function("div", dividend, divisor)
 
 
-def updates(history: History, topics: DataFrame, *, may_repeat: bool) -> DataFrame:
+def updates(
+    history: History, topics: DataFrame, *, may_repeat: bool, is_shifted: bool
+) -> DataFrame:
     """Return the ok and info sends to compacted topics. One shuffle.
 
     A send without a known offset may be anywhere in its partition, so it can replace every record
     of its key. With `may_repeat`, some topic's producers can write a record twice, and the copies
-    that were read count too.
+    that were read count too. `is_shifted` says that some topic has `shifts`.
 
     Columns:
-        topic, partition, key, offset, value, type, process, complete_ns, tombstone: of the send.
+        topic, partition, key, offset, value, type, process, invoke_ns, complete_ns, tombstone: of
+            the send.
         removable_ns: the earliest time at which the cleaner may remove it; null for never.
         is_last: it is its key's acknowledged record with the highest offset.
         may_be_deleted: a tombstone that was not acknowledged may follow it.
@@ -69,16 +73,20 @@ def updates(history: History, topics: DataFrame, *, may_repeat: bool) -> DataFra
         .rowsBetween(Window.unboundedPreceding, -1)
     )
     is_ok, invoke_ns = F.col("type") == "ok", F.col("invoke_ns")
+
+    def after(limit: str) -> Column:
+        return expiry_ns(invoke_ns, F.col(limit)) if is_shifted else invoke_ns + F.col(limit)
+
     replaced_ns = F.least(
         F.min("invoke_ns").over(later),
-        F.when(F.col("tombstone"), invoke_ns + F.col("delete_retention_ns")),
+        F.when(F.col("tombstone"), after("delete_retention_ns")),
         F.when(F.col("offset").isNull(), invoke_ns),
     )
     return (
         keyed.select(
-            *KEY, "offset", "value", "type", "process", "complete_ns", "tombstone",
+            *KEY, "offset", "value", "type", "process", "invoke_ns", "complete_ns", "tombstone",
             replaced_ns.alias("replaced_ns"),
-            (invoke_ns + F.col("min_lag_ns")).alias("cleanable_ns"),
+            after("min_lag_ns").alias("cleanable_ns"),
             (is_ok & (F.count_if(is_ok).over(later) == 0)).alias("is_last"),
             (F.count_if(~is_ok & F.col("tombstone")).over(later) > 0).alias("may_be_deleted"),
         )

@@ -4,10 +4,12 @@ A coordinator stores the offsets of any request from a current member, in the or
 does not compare them with the stored ones, so a delayed request moves the group back.
 """
 
-from pyspark.sql import DataFrame
+from collections.abc import Callable
+
+from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
-from verifiers.facts.history.consumption import acknowledged
+from verifiers.facts.history.consumption import acknowledged, members
 
 _PLACE = ("group", "topic", "partition")
 _COMMIT = (*_PLACE, "committed_by", "committed_ns")
@@ -19,14 +21,17 @@ another was applied only if their acknowledgements are this far apart."""
 def with_late_commit(
     rows: DataFrame, events: DataFrame, late_requests: DataFrame, *, back_to: str, seen_ns: str
 ) -> DataFrame:
-    """Add `is_late`: whether a late request explains that a group was behind a commit.
+    """Add `late`, the struct `cause` of a late request that explains why a group was behind.
+
+    It is null if there is none.
 
     `rows` identifies the commit by group, topic, partition, committed_by and committed_ns. The
     group was at the offset in the column `back_to`, at the time in the column `seen_ns`.
 
-    The request must come from the member that made the commit, because a member that has lost the
-    partition is fenced. It must precede the commit at the member, and may follow it at the
-    coordinator. Its offset is at least the one that was committed when it was sent.
+    The request must come from the member that made the commit, and arrive before its partition is
+    assigned again, because the coordinator rejects a request of an earlier generation. It must
+    precede the commit at the member, and may follow it at the coordinator. Its offset is at least
+    the one that was committed when it was sent.
     """
     commits = acknowledged(events).select(
         *_PLACE,
@@ -52,18 +57,48 @@ def with_late_commit(
         missing.join(F.broadcast(held), "committed_by")
         .where(F.col("held_ns") < F.col("committed_ns"))
         .where(F.coalesce(F.col("sent_after_ns") <= F.col("answered_ns"), F.lit(True)))
+        .join(F.broadcast(_rebalances(events)), list(_PLACE), "left")
+        .where(~F.coalesce(_is_fenced(), F.lit(False)))
         .join(commits, list(_PLACE))
-        .groupBy(*_COMMIT, "held_ns", "delivered_ns")
+        .groupBy(*_COMMIT, "held_ns", "delivered_ns", "cause")
         .agg(F.coalesce(floor, F.lit(0)).alias("floor"))
         .groupBy(*_COMMIT)
-        .agg(F.collect_list(F.struct("delivered_ns", "floor")).alias("rewinds"))
+        .agg(F.collect_list(F.struct("delivered_ns", "floor", "cause")).alias("rewinds"))
     )
-    is_explained = F.exists(
+    explaining = F.filter(
         "rewinds",
         lambda late: (late["delivered_ns"] < F.col(seen_ns)) & (late["floor"] <= F.col(back_to)),
     )
     return (
         rows.join(rewinds, list(_COMMIT), "left")
-        .withColumn("is_late", F.coalesce(is_explained, F.lit(False)))
+        .withColumn("late", F.array_min(explaining))
         .drop("rewinds")
     )
+
+
+def _rebalances(events: DataFrame) -> DataFrame:
+    """Return the `callbacks` of each group and partition: process, time_ns and detail."""
+    in_group = F.broadcast(members(events).select("process", "group"))
+    return (
+        events.where(F.col("f") == "rebalance")
+        .join(in_group, "process")
+        .groupBy(*_PLACE)
+        .agg(F.collect_list(F.struct("process", "time_ns", "detail")).alias("callbacks"))
+    )
+
+
+def _is_fenced() -> Column:
+    """Return whether the sender gave up the partition, and any member got it, before delivery."""
+
+    def first_ns(is_wanted: Callable[[Column], Column]) -> Column:
+        return F.array_min(F.transform(F.filter("callbacks", is_wanted), lambda c: c["time_ns"]))
+
+    released_ns = first_ns(
+        lambda callback: (
+            (callback["detail"] != "assigned")
+            & (callback["process"] == F.col("committed_by"))
+            & (callback["time_ns"] > F.col("held_ns"))
+        )
+    )
+    assigned_ns = first_ns(lambda c: (c["detail"] == "assigned") & (c["time_ns"] > released_ns))
+    return assigned_ns < F.col("delivered_ns")

@@ -27,8 +27,8 @@ def losses(values: DataFrame, located: DataFrame, loss_causes: DataFrame) -> Dat
 def with_causes(absent: DataFrame, loss_causes: DataFrame) -> DataFrame:
     """Add `kind`, `lost_by` and `cause_id` (see `losses`) to missing records.
 
-    `absent` needs topic, partition, offset, value, invoke_ns and complete_ns from the send, and
-    held_by, lacking, replaced_on, marker and marker_at from `located`.
+    `absent` needs topic, partition, offset, value, invoke_ns, complete_ns and reused_ns from
+    `values`, and held_by, lacking, replaced_on, marker and marker_at from `located`.
     """
     rows = absent.withColumn("is_held", on_every_replica())
     explained = rows.join(_explained(rows, loss_causes), _RECORD, "left")
@@ -79,9 +79,10 @@ def _explained(absent: DataFrame, loss_causes: DataFrame) -> DataFrame:
     cause = F.broadcast(loss_causes)
     is_above_truncation = F.coalesce(absent["offset"] >= cause["cut_to"], F.lit(True))
     holds_another = cause["is_lead"] & absent["replaced_on"].isNotNull() & ~is_above_truncation
+    sent_ns = F.least(absent["invoke_ns"], absent["reused_ns"])
     matches = (
         (absent["topic"] == cause["topic"])
-        & F.coalesce(absent["invoke_ns"] <= cause["until_ns"], F.lit(True))
+        & F.coalesce(sent_ns <= cause["until_ns"], F.lit(True))
         & F.coalesce(absent["complete_ns"] >= cause["since_ns"], F.lit(True))
         & F.when(
             absent["is_held"],

@@ -38,6 +38,7 @@ def values(history: History) -> DataFrame:
             of the log's head), or the cleaner may have removed the record. In an expiring topic,
             an unknown offset counts as the lowest.
         unsought: it was acknowledged and never read, and the final read did not reach its offset.
+        reused_ns: null, until `with_replaced` sets it.
     """
     ok = F.col("type") == "ok"
     written = history.sends.select(
@@ -156,16 +157,45 @@ def _with_coverage(known: DataFrame, history: History) -> DataFrame:
         "searched": searched & ~deleted,
         "deleted": deleted,
         "unsought": F.coalesce(never_read & ~searched & ~deleted, F.lit(False)),
+        "reused_ns": F.lit(None).cast("long"),
     }
     return joined.withColumns(coverage).drop("low", "reached", "complete", "compacted")
 
 
+def unverified(values: DataFrame) -> DataFrame:
+    """Return the acknowledged rows of `values` that the final read can neither show nor refute."""
+    return values.where(_is_unverified())
+
+
+def _is_unverified() -> Column:
+    is_acknowledged = (F.col("type") == "ok") & (F.col("first") == F.col("last"))
+    return is_acknowledged & (F.col("finals") == 0) & ~F.col("searched")
+
+
+def with_replaced(values: DataFrame, slots: DataFrame) -> DataFrame:
+    """Set `reused_ns` for the `unverified` records whose offset another record has taken.
+
+    That proves a loss, even if both records have expired or been compacted since. `reused_ns` is
+    when the first of them was sent: of two acknowledgements, either can be the lost one.
+    """
+    place = ["topic", "partition", "offset"]
+    reused = slots.select(*place, "first_ns", F.col("last").alias("survivor"))
+    is_replaced = _is_unverified() & (F.col("value") != F.col("survivor"))
+    return (
+        values.join(reused, place, "left")
+        .withColumn("reused_ns", F.when(is_replaced, F.col("first_ns")))
+        .withColumn("unsought", F.col("unsought") & F.col("reused_ns").isNull())
+        .select(*values.columns)
+    )
+
+
 def lost(values: DataFrame) -> DataFrame:
-    """Return the acknowledged rows of `values` that the final read covered and did not find."""
+    """Return the acknowledged rows of `values` that the final read lacks, or that were replaced."""
     # A value may be stored in several partitions, including its own.
     elsewhere = ~F.col("partition").between(F.col("final_partition"), F.col("final_partition_high"))
     absent = (F.col("finals") == 0) | F.coalesce(elsewhere, F.lit(False))
-    return values.where((F.col("type") == "ok") & F.col("searched") & absent)
+    is_missing = (F.col("type") == "ok") & F.col("searched") & absent
+    return values.where(is_missing | F.col("reused_ns").isNotNull())
 
 
 def on_every_replica() -> Column:

@@ -12,7 +12,7 @@ _BLOCK = ["topic", "partition", "block"]
 
 SLOTS_SCHEMA = struct(
     topic=TEXT, partition=INT, offset=LONG, low=LONG, high=LONG, read_low=LONG, read_high=LONG,
-    time_ns=LONG,
+    time_ns=LONG, first_ns=LONG, last=LONG,
 )  # fmt: skip
 
 
@@ -112,16 +112,26 @@ def slots(history: History, values: DataFrame, log: DataFrame) -> DataFrame:
         low, high: the lowest and highest value at the offset.
         read_low, read_high: the same over polls and final reads; null if the offset was never read.
         time_ns: time of the last acknowledgement or, without one, of the last read.
+        first_ns: the earliest time at which any of the values was sent or read.
+        last: the value of the final read or, without one, of the last acknowledgement.
     """
     placed = ["topic", "partition", "offset", "value"]
     acknowledged = _acknowledged(history).select(
         *placed,
         F.lit(None).cast("long").alias("read"),
         F.col("complete_ns").alias("time_ns"),
+        F.coalesce("invoke_ns", F.lit(0)).alias("first_ns"),
+        F.lit(1).alias("authority"),
     )
     polled, finally_read = (
-        readable(reads).select(*placed, F.col("value").alias("read"), "time_ns")
-        for reads in (history.polls, history.final)
+        readable(reads).select(
+            *placed,
+            F.col("value").alias("read"),
+            "time_ns",
+            F.col("time_ns").alias("first_ns"),
+            F.lit(authority).alias("authority"),
+        )
+        for reads, authority in ((history.polls, 0), (history.final, 2))
     )
     reads = polled.unionByName(finally_read)
     evidence = acknowledged.unionByName(reads).withColumn(
@@ -148,6 +158,8 @@ def slots(history: History, values: DataFrame, log: DataFrame) -> DataFrame:
             F.coalesce(
                 F.max(F.when(F.col("read").isNull(), F.col("time_ns"))), F.max("time_ns")
             ).alias("time_ns"),
+            F.min("first_ns").alias("first_ns"),
+            F.max(F.struct("authority", "time_ns", "value"))["value"].alias("last"),
         )
         .where(F.col("low") < F.col("high"))
     )

@@ -273,12 +273,13 @@ class RunEvents:
 
     def committed_by(self, send: Mapping[str, Any]) -> int | None:
         """Return when the high watermark was first seen above a send's offset, None if never."""
-        samples = self._watermarks.get((send["topic"], send["partition"]), ())
+        samples = self.watermarks.get((send["topic"], send["partition"]), ())
         above = (sample for sample in samples if int(sample["offset"]) > send["offset"])
         return next((int(sample["answered_ns"]) for sample in above), None)
 
     @cached_property
-    def _watermarks(self) -> Mapping[TopicPartition, Sequence[Mapping[str, Any]]]:
+    def watermarks(self) -> Mapping[TopicPartition, Sequence[Mapping[str, Any]]]:
+        """The high watermark samples of each partition, in order."""
         sampled = (s for s in self.timeline.samples if s.get("sample") == "high-watermark")
         return by_key(sampled, itemgetter("topic", "partition"))
 

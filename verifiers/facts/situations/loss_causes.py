@@ -72,7 +72,7 @@ def loss_causes(events: RunEvents, replicas: Sequence[Replica]) -> list[dict[str
             for at_ns, cut in events.cuts
             if cut.topic in events.tested
         ),
-        *_of_destroyed_copies(events, events.tested),
+        *destroyed_copies(events, events.tested),
         *_of_coordinators(events),
     ]
     if events.run.contract.acks == "0":
@@ -126,7 +126,7 @@ def copies_destroyed(events: RunEvents) -> bool:
 
 def isr_destroyed(events: RunEvents, topics: Iterable[str]) -> bool:
     """Return whether faults truncated every ISR member of some partition of these topics."""
-    return any(True for _ in _of_destroyed_copies(events, topics))
+    return any(True for _ in destroyed_copies(events, topics))
 
 
 def _may_have_destroyed(events: RunEvents) -> bool:
@@ -183,9 +183,14 @@ def _of_last_known(
 def _next_epoch(
     change: LeaderChange, starts: Mapping[TopicPartition, Sequence[tuple[int, int]]]
 ) -> tuple[int, int] | tuple[None, None]:
-    """Return the first leader epoch since a change that replicas still list, and its offset."""
+    """Return the first leader epoch since a change that replicas still list, and its offset.
+
+    A replica moves its first entry up with its log start offset, so that entry may not show where
+    the epoch began.
+    """
     epochs = starts.get(change.partition, ())
-    return next((each for each in epochs if each[0] >= change.after.leader_epoch), (None, None))
+    found = next((each for each in epochs if each[0] >= change.after.leader_epoch), None)
+    return (None, None) if found is None or (found == epochs[0] and found[1] > 0) else found
 
 
 def _is_cut_later(
@@ -269,7 +274,7 @@ def _leads_no_more(events: RunEvents, at_ns: int, cut: Truncation) -> bool:
     return bool(states) and states[-1].leader != cut.broker and states[-1].to_ns >= back_ns
 
 
-def _of_destroyed_copies(events: RunEvents, topics: Iterable[str]) -> Iterator[dict[str, Any]]:
+def destroyed_copies(events: RunEvents, topics: Iterable[str]) -> Iterator[dict[str, Any]]:
     """Yield rows for each truncation by a fault that destroyed the last copies in the ISR.
 
     Truncations accumulate until the ISR is full again. A replica that was truncated several times
@@ -310,7 +315,7 @@ def _of_coordinators(events: RunEvents) -> Iterator[dict[str, Any]]:
 
     A truncation of any partition counts, whichever transactional ids map to it.
     """
-    destroyed_ns = {row["at_ns"] for row in _of_destroyed_copies(events, {TRANSACTIONS_TOPIC})}
+    destroyed_ns = {row["at_ns"] for row in destroyed_copies(events, {TRANSACTIONS_TOPIC})}
     causes = {
         (at_ns, cut.broker): _truncation_cause(events, at_ns, cut, whole_topic=True)
         for at_ns, cut in events.cuts

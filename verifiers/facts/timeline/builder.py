@@ -123,8 +123,9 @@ SCHEMAS = {
     ),
     # One row per request of a client that a fault held and then delivered. The broker handled it
     # between `delivered_ns` and `answered_ns`, which is FOR_EVER_NS if there was no response.
+    # `cause` names it, for display.
     "late_requests": struct(
-        process=INT, api=TEXT, held_ns=LONG, delivered_ns=LONG, answered_ns=LONG
+        process=INT, api=TEXT, held_ns=LONG, delivered_ns=LONG, answered_ns=LONG, cause=TEXT
     ),
     # One row per client, as in `ClientRecord`. `copy_taken_ns` and `all_taken_ns` are when faults
     # first truncated one replica, and all replicas, of the transaction log. The arrays are the
@@ -199,15 +200,6 @@ def frames_of(
     }
 
 
-def why_reads_unbounded(run: RunInput) -> str | None:
-    """Return why high watermarks do not bound earlier reads in this run; None if they do."""
-    if any(fault.destroys_data for fault in run.faults):
-        return "a leader whose data was destroyed may restart with a lower high watermark"
-    if run.contract.unclean_election:
-        return "a leader deposed by an unclean election may serve records that its successor lacks"
-    return None
-
-
 def _rows(
     timeline: Timeline, run: RunInput, starts: EpochStarts
 ) -> dict[str, Sequence[Mapping[str, Any]]]:
@@ -218,9 +210,7 @@ def _rows(
     spans = demands(faults, run.info.cluster, run.contract, load_ns) if bound_s and load_ns else []
     return {
         "watermarks": list(high_watermarks(timeline)) if is_monotone else [],
-        "ceilings": ceilings(timeline, starts)
-        if is_monotone and not why_reads_unbounded(run)
-        else [],
+        "ceilings": ceilings(timeline, starts) if is_monotone else [],
         "shortages": [
             {**shortage, "producers": producers}
             for shortage in (shortages(timeline, _least_isr(run)) if producers else ())
@@ -240,7 +230,7 @@ def _rows(
             asdict(client) | _shifts(timeline) | stalls(faults) for client in read_clients(run.path)
         ],
         "explanations": list(explanations(faults, processes)),
-        "late_requests": list(late_requests(faults, processes)),
+        "late_requests": list(late_requests(faults, processes, run.origin_ns)),
         **_rows_of_cluster(timeline, run),
     }
 

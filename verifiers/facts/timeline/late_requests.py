@@ -5,6 +5,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 from harness.core.hit import Hit
+from verifiers.run_folder.causes import fault_text
 from verifiers.run_folder.journal import FOR_EVER_NS, RecordedFault
 
 _CLIENT_ID = re.compile(r"(?:producer|transactor|member|consumer|reader)-(\d+)")
@@ -27,7 +28,7 @@ def delivered_late(fault: RecordedFault) -> list[Hit]:
 
 
 def late_requests(
-    faults: Sequence[RecordedFault], processes: Sequence[int]
+    faults: Sequence[RecordedFault], processes: Sequence[int], origin_ns: int = 0
 ) -> Iterator[Mapping[str, Any]]:
     """Yield the rows of the `late_requests` frame.
 
@@ -43,6 +44,8 @@ def late_requests(
                         "held_ns": hit.details["hit_ns"],
                         "delivered_ns": hit.at_ns,
                         "answered_ns": hit.details.get("answered_ns", FOR_EVER_NS),
+                        "cause": f"{hit.what}, which {fault_text(fault.name, fault.id)} delivered "
+                        f"at {(hit.at_ns - origin_ns) / 1e9:.1f} s",
                     }
 
 

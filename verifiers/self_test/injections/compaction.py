@@ -6,7 +6,6 @@ from itertools import count
 from typing import Any
 
 from harness.core.op import value_of
-from verifiers.facts.features.compaction import had_outage
 from verifiers.facts.replicas.copied import Replica
 from verifiers.run_folder.retention import compacted_topics
 from verifiers.self_test.injection import InjectedChange, injected, injection, violation_of
@@ -38,12 +37,6 @@ class Tail:
         )
         odd = first_of(followers, "no partition that was read to its end has a follower in the ISR")
         return cls(copy, odd, contents.free_offset(odd.topic_partition))
-
-    @property
-    def kind(self) -> str:
-        contents = self.copy.contents
-        is_outage = had_outage(contents.run, contents.timeline, self.odd.topic_partition)
-        return "after-outage" if is_outage else "some-replicas"
 
     def records(self, *shapes: tuple[int, bool], outcome: str = "ok") -> list[Record]:
         """Send one record per shape: the number of a new key, and whether it is a tombstone."""
@@ -116,7 +109,7 @@ class Tail:
         )
 
     def found(self, description: str, anomaly: str, record: Record, **more: Any) -> InjectedChange:  # noqa: ANN401 (of the violation)
-        columns = {"kind": self.kind, "detail": {"brokers": str(self.odd.broker)}, **more}
+        columns = {"kind": "some-replicas", "detail": {"brokers": str(self.odd.broker)}, **more}
         return injected(
             f"broker {self.odd.broker} {description} {record.name}",
             violation_of(anomaly, record, **columns),

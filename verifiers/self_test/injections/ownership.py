@@ -2,7 +2,10 @@
 
 from typing import Any
 
+from harness.core.fault import FaultTraits
+from harness.core.hit import Hit, hit_details
 from verifiers.facts.features.ownership import OWNERSHIP
+from verifiers.self_test.added_fault import add_fault
 from verifiers.self_test.injection import (
     InjectedChange,
     injected,
@@ -94,6 +97,21 @@ def no_assignments(copy: RunCopy) -> InjectedChange:
     _NewMembers(copy)
     copy.drop("event", copy.contents.rows("event").among("f", "rebalance"))
     return injected("no member recorded a rebalance")
+
+
+@injection(rule="time-left-to-check", feature=OWNERSHIP)
+def heartbeats_hit_throughout(copy: RunCopy) -> InjectedChange:
+    """Add a request fault whose hits would excuse two owners during the whole load."""
+    info = copy.contents.run.info
+    if info.workload != "consumer_group" or info.load_ns is None:
+        raise NotInjectable("the run has no load of the workload consumer_group")
+    hits = [
+        Hit(node=1, at_ns=at_ns, what="dropped Heartbeat response", details={"api": "Heartbeat"})
+        for at_ns in info.load_ns
+    ]
+    traits = FaultTraits(hits_requests=True, cuts_clients=True)
+    add_fault(copy, "response_drop", 1, traits, hit_details(hits))
+    return injected("responses to heartbeats were dropped throughout the load")
 
 
 class _NewMembers:

@@ -3,7 +3,7 @@
 from typing import Any
 
 from harness.core.topic_cleanup import LOG_STARTS
-from verifiers.facts.features.fault_times import STALE_FOR_NS
+from verifiers.facts.causes.window import RECONNECT_NS
 from verifiers.run_folder.folder import FinalReadRange, partition_name
 from verifiers.run_folder.retention import expiring_topics
 from verifiers.self_test.injection import InjectedChange, injected, injection, violation_at
@@ -29,9 +29,9 @@ def newest_record_deleted(copy: RunCopy) -> InjectedChange:
     if limit_bytes is not None and limit_bytes <= later * (topic.record_bytes or 0):
         raise NotInjectable("retention.bytes permits the deletion of any record")
     if contents.run.info.cluster.bootstrap or any(
-        f.traits.clock_shift_s for f in contents.run.journal
+        shift.to_ns >= last["invoke_ns"] for shift in contents.timeline.clock.shifts
     ):
-        raise NotInjectable("the brokers' clock is unknown, so any record may have expired")
+        raise NotInjectable("the brokers' clock is unknown, so the last record may have expired")
     copy.add_lines(LOG_STARTS, [_line("leader", end, last["offset"] + 1, last["invoke_ns"])])
     return injected(
         f"{partition_name(tp)} started above @{last['offset']} as soon as that was sent",
@@ -42,7 +42,7 @@ def newest_record_deleted(copy: RunCopy) -> InjectedChange:
 @injection("undeleted-record", feature=_FEATURE)
 def request_ignored(copy: RunCopy) -> InjectedChange:
     contents, end = copy.contents, _some_end(copy)
-    tp, at_ns = (end.topic, end.partition), contents.after_ns + 2 * STALE_FOR_NS
+    tp, at_ns = (end.topic, end.partition), contents.after_ns + 2 * RECONNECT_NS
     if not all(fault.is_healed for fault in contents.run.decided_faults if fault.victims):
         raise NotInjectable("a fault was never healed")
     copy.add_lines(

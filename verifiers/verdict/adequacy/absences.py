@@ -8,7 +8,8 @@ from dataclasses import dataclass
 
 from harness.core.version import numbers
 from verifiers.facts.situations.events import RunEvents
-from verifiers.facts.timeline.builder import MONOTONE_SINCE, acks_all_processes, why_reads_unbounded
+from verifiers.facts.timeline.builder import MONOTONE_SINCE, acks_all_processes
+from verifiers.oracle.causes import Cause
 from verifiers.run_folder.first_layout import NEVER_RECORDED, NOT_CHECKED, is_first_layout
 from verifiers.verdict.adequacy.evidence import RunEvidence
 
@@ -63,8 +64,10 @@ def _watermarks(evidence: RunEvidence) -> Absence:
 
 
 def _ceilings(evidence: RunEvidence) -> Absence:
-    if why := why_reads_unbounded(evidence.run):
-        return Absence(why)
+    if any(cut.cause for _, cut in evidence.events.cuts):
+        return Absence("a leader whose data was destroyed may restart with a lower high watermark")
+    if any(window.cause is Cause.UNCLEAN_ELECTION for window in evidence.windows):
+        return Absence("a leader deposed by an unclean election may serve what its successor lacks")
     if evidence.replicas.reasons:
         # Those reasons already make the run UNKNOWN.
         return Absence("leader epoch offsets are unknown, because not all replicas were compared")

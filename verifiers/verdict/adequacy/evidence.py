@@ -7,6 +7,7 @@ from typing import Any
 
 from harness.core.run_dir import RunDir
 from verifiers.checks.execution import CheckResults
+from verifiers.facts.causes.window import CauseWindow
 from verifiers.facts.features.feature import Figures
 from verifiers.facts.replicas.comparison import ReplicaVerdict
 from verifiers.facts.situations.events import RunEvents
@@ -52,6 +53,8 @@ class RunEvidence:
     found: CheckResults
     replicas: ReplicaVerdict
     figures: Mapping[str, Figures] = field(default_factory=dict)
+    windows: Sequence[CauseWindow] = ()
+    checked_shares: Mapping[str, float] = field(default_factory=dict)
 
     @property
     def is_claim(self) -> bool:

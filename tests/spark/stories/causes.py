@@ -1,0 +1,439 @@
+"""Each permission that needs an event, beside the near misses that stay forbidden."""
+
+from dataclasses import replace
+
+from tests.spark import ownership_reference as owning
+from tests.spark import share_reference as sharing
+from tests.spark.group_story import at as member_event
+from tests.spark.ops import Rec, end, event, final, info, ok, poll, txn
+from tests.spark.removal_runs import (
+    at,
+    compacted,
+    expiring,
+    log_start,
+    read_from,
+    replicas,
+    stored,
+)
+from tests.spark.run_events import FULL, Fault, clock_jump, journals, request_fault, unclean, under
+from tests.spark.stories import compaction, late_requests, retention
+from tests.spark.stories.clients import ended, fatal
+from tests.spark.stories.groups import FIRST, SECOND, commits, fetches, given, joins, processes
+from tests.spark.story import Story
+
+WHY = "a violation that needs a fault is permitted only if a recorded event explains it"
+FORBIDDEN = [("forbidden", "")]
+UNDECIDED = [("unknown", "")]
+LEADERS_UNKNOWN = [("unknown", "leaders-unknown")]
+UNCLEAN_ON = under(unclean_election=True)
+OLD_KAFKA = {"kafka": "3.6.2"}
+
+
+def permitted(code):
+    return [("permitted", code)]
+
+
+def case(title, anomaly, ruling, ops, files, meta=None, **more):
+    return Story(
+        title=title, why=WHY, ops=ops, finds=None, rulings={anomaly: ruling}, files=files,
+        meta=meta or {}, **more,
+    )  # fmt: skip
+
+
+def sent(*offsets, from_s=200):
+    return [at(from_s + n, ok(1, n, n)) for n in offsets]
+
+
+def read(*offsets):
+    return at(900, final(*(Rec(1, n, n) for n in offsets)))
+
+
+# -- what follows from committed records that are lost ---------------------------------------------
+
+# Everything of interest happens from 200 s to 210 s.
+AFTER_LOSSES = {
+    "lost-write": [*sent(0, 1), read(0)],
+    "dirty-read": [*sent(0), at(201, info(1, 1)), at(202, given(9, 0, 0, 1)), read(0)],
+    "inconsistent-offsets": [
+        *sent(0, 1), at(202, given(9, 0, 0, 1)), at(208, ok(2, 0, 1)),
+        at(900, final(Rec(1, 0, 0), Rec(2, 0, 1))),
+    ],
+    "poll-skip": [*sent(0, 1, 2), at(201, given(9, 0, 0)), at(210, given(9, 1, 2)), read(0, 1, 2)],
+    "nonmonotonic-poll": [
+        *sent(0, 1), at(202, given(9, 0, 0, 1)), at(210, given(9, 1, 0)), read(0, 1),
+    ],
+    "consume-skip": [
+        *sent(0, 1, 2), joins(FIRST), at(209, given(FIRST, 0, 0, 2)), at(209, processes(FIRST, 0)),
+        at(210, processes(FIRST, 2)), at(211, commits(FIRST, 3)), read(0, 1, 2),
+    ],
+    "consume-repeat": [
+        *sent(0), joins(FIRST), at(201, given(FIRST, 0, 0)), at(202, processes(FIRST, 0)),
+        at(203, commits(FIRST, 1)), at(210, given(FIRST, 1, 0)),
+        at(211, processes(FIRST, 0, op=1)), read(0),
+    ],
+    "duplicate": [*sent(0), at(209, poll(9, 0, Rec(1, 0, 0))), at(900, final(Rec(1, 0, 3)))],
+    "client-gave-up": [
+        *sent(0), at(210, fatal(1, "OUT_OF_ORDER_SEQUENCE_NUMBER: out of order")), read(0),
+    ],
+}  # fmt: skip
+
+KILL = Fault("broker_kill", 204, 207)
+CLEAN_ELECTION = ((0, FULL), (205, (2, 3)), (208, (2, 3, 1)))
+ELECTIONS = (
+    ("an unclean election", permitted("unclean-election"), {"leaders": unclean(190, 205)}),
+    ("only a clean election", FORBIDDEN, {"leaders": CLEAN_ELECTION}),
+    ("an unclean election in another partition", FORBIDDEN,
+     {"leaders": CLEAN_ELECTION, "others": unclean(190, 205)}),
+    ("an unclean election long before", FORBIDDEN, {"leaders": unclean(10, 20)}),
+    ("an unclean election long after", FORBIDDEN, {"leaders": unclean(400, 420)}),
+)  # fmt: skip
+
+
+def unclean_elections():
+    for anomaly, ops in AFTER_LOSSES.items():
+        for name, ruling, leaders in ELECTIONS:
+            # A fatal error does not name its partition.
+            if anomaly != "client-gave-up" or "others" not in leaders:
+                title = f"{anomaly} with unclean election on, and {name}"
+                yield case(title, anomaly, ruling, ops, journals(KILL, **leaders), UNCLEAN_ON)
+
+
+def destroyed_copies():
+    power_loss = Fault("power_loss", 204, 207, cut=0)
+    alone = ((0, FULL), (190, (1,)), (208, FULL))
+    watermarks = ((100, 0), (150, 0), (203, 2), (209, 2))
+    for anomaly in ("dirty-read", "inconsistent-offsets", "poll-skip", "nonmonotonic-poll"):
+        for name, ruling, meta, fault, leaders in (
+            ("its last copy lost power", permitted("copies-destroyed"), under(min_isr=1),
+             power_loss, alone),
+            ("its last copy lost power long before", FORBIDDEN, under(min_isr=1),
+             replace(power_loss, from_s=20, to_s=25), ((0, FULL), (10, (1,)), (30, FULL))),
+            ("Kafka 3.6 served it below the minimum ISR", permitted("below-min-isr"), OLD_KAFKA,
+             power_loss, alone),
+            ("Kafka 3.6 lost power with a full ISR", FORBIDDEN, OLD_KAFKA, power_loss,
+             ((0, FULL),)),
+            ("Kafka 4.3 lost power below the minimum ISR", FORBIDDEN, {}, power_loss, alone),
+        ):  # fmt: skip
+            files = journals(fault, leaders=leaders, watermarks=watermarks)
+            yield case(f"{anomaly} if {name}", anomaly, ruling, AFTER_LOSSES[anomaly], files, meta)
+
+
+def other_losses():
+    skip = AFTER_LOSSES["poll-skip"]
+    yield case(
+        "a skip before an unclean election is not due to it", "poll-skip", FORBIDDEN, skip,
+        journals(leaders=unclean(190, 230)), UNCLEAN_ON,
+    )  # fmt: skip
+    yield case(
+        "without the leaders, a skip may be due to an unclean election", "poll-skip",
+        LEADERS_UNKNOWN, skip, {}, UNCLEAN_ON,
+    )  # fmt: skip
+    later = [at(500, given(8, 0, 0)), at(510, given(8, 1, 2))]
+    yield case(
+        "an unclean election permits one skip and not a later one", "poll-skip",
+        [*FORBIDDEN, *permitted("unclean-election")], [*skip, *later],
+        journals(KILL, leaders=unclean(190, 205)), UNCLEAN_ON,
+    )  # fmt: skip
+    yield case(
+        "offsets are reused until the log has passed its former end", "poll-skip",
+        permitted("unclean-election"), skip,
+        journals(leaders=unclean(10, 20), watermarks=((19, 50), (100, 1), (300, 50))), UNCLEAN_ON,
+    )  # fmt: skip
+    reused = [*sent(0, 1), at(208, ok(2, 0, 1)), at(900, final(Rec(1, 0, 0), Rec(2, 0, 1)))]
+    for name, ruling, leaders in (
+        ("after a leader change", permitted("loss"), CLEAN_ELECTION),
+        ("long after a leader change", FORBIDDEN, ((0, FULL), (20, (2, 3, 1)))),
+    ):
+        title = f"with acks=1, an offset is reused {name}"
+        files = journals(leaders=leaders)
+        yield case(title, "inconsistent-offsets", ruling, reused, files, under(acks="1"))
+
+
+# -- a second acknowledgement ----------------------------------------------------------------------
+
+
+def second_acknowledgements():
+    twice = [*sent(0, 1), at(208, ok(2, 0, 1)), at(209, ok(2, 1, 2)), at(900, final(Rec(2, 1, 2)))]
+    expired = {"topic": expiring(5), "ends": read_from(2, 3)}
+    files = journals(KILL, leaders=unclean(190, 205))
+    yield case(
+        "a second acknowledgement proves a loss although both records expired", "lost-write",
+        permitted("unclean-election"), twice, files, UNCLEAN_ON, **expired,
+    )  # fmt: skip
+    yield case(
+        "that loss is forbidden without an election", "lost-write", FORBIDDEN, twice, journals(),
+        UNCLEAN_ON, **expired,
+    )  # fmt: skip
+    yield case(
+        "an expired record whose offset nothing else took is not lost", "lost-write", [],
+        [*sent(0, 1), at(209, ok(2, 1, 2)), at(900, final(Rec(2, 1, 2)))], files, **expired,
+    )  # fmt: skip
+    yield case(
+        "a second acknowledgement proves a loss beyond the final read", "lost-write", FORBIDDEN,
+        twice[:-1], journals(), ends=[end(high=3, reached=0)],
+    )  # fmt: skip
+    old, other, new = compaction.A0, compaction.T1, compaction.A1
+    yield case(
+        "a second acknowledgement proves a loss although the record was replaced", "lost-write",
+        FORBIDDEN, [ok(*old, 0), ok(*other, 0), ok(*new, 1), final(Rec(*other, 0), Rec(*new, 1))],
+        journals(), topic=compacted(), ends=[end(high=2)],
+    )  # fmt: skip
+
+
+# -- retries ---------------------------------------------------------------------------------------
+
+
+def retries():
+    twice = [*sent(0), at(900, final(Rec(1, 0, 0), Rec(1, 0, 1)))]
+    reversed_ = [at(200, ok(1, 0, 1)), at(200, ok(1, 1, 0)), final(Rec(1, 1, 0), Rec(1, 0, 1))]
+    for anomaly, ops in (("duplicate", twice), ("nonmonotonic-send", reversed_)):
+        for name, ruling, fault in (
+            ("its response was dropped", permitted("produce-hit"),
+             request_fault("drop", "Produce", "producer-1", 200)),
+            ("a replica was paused", permitted("replica-fault"), Fault("broker_pause", 195, 199)),
+            ("another producer's response was dropped", UNDECIDED,
+             request_fault("drop", "Produce", "producer-2", 200)),
+            ("a response to EndTxn was dropped", UNDECIDED,
+             request_fault("drop", "EndTxn", "producer-1", 200)),
+            ("a broker without a replica was paused", UNDECIDED,
+             Fault("broker_pause", 195, 199, victims=(5,))),
+            ("a replica was paused long before", UNDECIDED, Fault("broker_pause", 95, 99)),
+        ):  # fmt: skip
+            title = f"{anomaly} without idempotence, if {name}"
+            yield case(title, anomaly, ruling, ops, journals(fault), under(idempotence=False))
+
+
+# -- groups ----------------------------------------------------------------------------------------
+
+
+def internal_topics():
+    ops = [
+        *sent(0), joins(FIRST), at(201, given(FIRST, 0, 0)), at(202, processes(FIRST, 0)),
+        at(203, commits(FIRST, 1)), joins(SECOND), at(210, fetches(SECOND, 0, asked_s=209)),
+    ]  # fmt: skip
+    settings = {"replication_factor": 3, "min_isr": 1, "unclean_election": True}
+    meta = {"internal_topics": {"__consumer_offsets": settings}}
+    for name, ruling, coordinators in (
+        ("an unclean election", permitted("offsets-unclean-election"), unclean(190, 205)),
+        ("a clean election", FORBIDDEN, CLEAN_ELECTION),
+        ("an unclean election long before", FORBIDDEN, unclean(10, 20)),
+    ):
+        title = f"a commit is lost after {name} of a coordinator that allows unclean ones"
+        yield case(title, "lost-commit", ruling, ops, journals(coordinators=coordinators), meta)
+
+
+def early_commits():
+    ops = [
+        *sent(0, 1), joins(FIRST, "before-processing"), joins(SECOND, "before-processing"),
+        at(205, given(FIRST, 0, 0, 1)), at(206, commits(FIRST, 2)), at(207, processes(FIRST, 0)),
+        read(0, 1),
+    ]  # fmt: skip
+    for name, ruling, exits in (
+        ("its member was killed", permitted("member-exit"), {FIRST: 208, SECOND: 800}),
+        ("another member was killed", FORBIDDEN, {FIRST: 800, SECOND: 208}),
+    ):
+        lines = [
+            {"process": process, "time_ns": at_s * 10**9, "exit_code": -9, "killed": True}
+            for process, at_s in exits.items()
+        ]
+        title = f"a record that was committed before processing is skipped, and {name}"
+        yield case(title, "consume-skip", ruling, ops, journals() | {"clients.jsonl": lines})
+
+
+def late_requests_that_must_be_fenced():
+    def callback(at_s, process, detail):
+        return member_event(at_s, process, "rebalance", detail)
+
+    ops = [*late_requests.COMMITS, joins(SECOND), fetches(SECOND, 3, asked_s=5.5)]
+    for name, ruling, callbacks in (
+        ("before the partition moved", [("permitted", "")],
+         [callback(4.6, FIRST, "revoked"), callback(4.8, SECOND, "assigned")]),
+        ("after the partition moved", FORBIDDEN,
+         [callback(4.2, FIRST, "revoked"), callback(4.4, SECOND, "assigned")]),
+    ):  # fmt: skip
+        yield case(
+            f"a held commit is accepted {name}", "lost-commit", ruling, [*ops, *callbacks],
+            journals(request_fault("hold", "OffsetCommit", "member-200", 4.5)),
+            timeline=late_requests.LATE_COMMIT,
+        )  # fmt: skip
+    failed = [txn("ok", 1, 0), txn("ok", 1, 1), txn("info", 1, 2)]
+    for client, ruling in (("librdkafka:2.16.0", [("permitted", "")]), ("java:4.3.1", FORBIDDEN)):
+        yield case(
+            f"a late EndTxn ends the next transaction of {client}", "client-gave-up", ruling,
+            [*failed, fatal(1, "INVALID_TXN_STATE: odd", op=2)], {}, {"client": client},
+            timeline=late_requests.held(1, "EndTxn", 1.2, 2.4) | {"clients": [ended(1, 0)]},
+        )  # fmt: skip
+
+
+def owners():
+    old, new = owning.Tenure(200, 100, 110), owning.Tenure(201, 108, 120)
+    refused = member_event(111, 200, "instance-fenced", "FENCED_INSTANCE_ID")
+    for name, code, fault in (
+        ("the coordinator was paused", "coordinator-fault",
+         Fault("broker_pause", 101, 107, victims=(3,))),
+        ("a heartbeat of a member was held", "group-hit",
+         request_fault("hold", "Heartbeat", "member-200", 106)),
+        ("another broker was paused", None, Fault("broker_pause", 101, 107)),
+        ("the coordinator was paused long before", None,
+         Fault("broker_pause", 11, 17, victims=(3,))),
+        ("a response to Produce was delayed", None,
+         request_fault("delay", "Produce", "producer-1", 106)),
+    ):  # fmt: skip
+        ruling = permitted(code) if code else FORBIDDEN
+        yield owning.ownership_story(
+            f"two owners and a fenced static member, if {name}", old, new, ops=[refused],
+            finds=None, files=journals(fault),
+            rulings={"double-owner": ruling, "static-reassignment": ruling},
+        )  # fmt: skip
+    yield owning.ownership_story(
+        "a hit on a third member does not explain two owners", old, new, finds=None,
+        files=journals(request_fault("hold", "Heartbeat", "member-207", 106)),
+        rulings={"double-owner": FORBIDDEN},
+    )  # fmt: skip
+    yield owning.ownership_story(
+        "faults on the coordinator leave no time to find two owners", old, finds=None,
+        files=journals(Fault("broker_pause", 11, 99, victims=(3,))),
+        meta=under(load_s=100) | {"workload": "consumer_group"}, shares={"double-owner": 0.1},
+        reasons=["The checker double-owner could have failed in only 10% of the load"],
+    )  # fmt: skip
+
+
+def share_groups():
+    # The leader is partitioned once. After that, only a broker without a replica is killed.
+    kills = [Fault("broker_kill", n, n + 4, victims=(5,)) for n in range(16, 600, 7)]
+    files = journals(Fault("partition", 5, 13), *kills, leaders=((0, FULL), (9, (2, 3))))
+    for at_s, ruling in ((20, permitted("deposed-leader")), (400, FORBIDDEN)):
+        accepted = sharing.Delivery(0, 200, at_s)
+        yield sharing.share_story(
+            f"an accepted record comes back {at_s - 9} s after an election", 1, accepted,
+            sharing.Delivery(0, 201, at_s + 1, count=2), finds=None, files=files,
+            meta=under(load_s=100), rulings={"share-redelivery": ruling},
+            shares={"share-redelivery": 0.93},
+        )  # fmt: skip
+    released = sharing.Delivery(0, 200, 100, ack="release")
+    for name, ruling, fault in (
+        ("two responses to a member were dropped", permitted("share-hit"),
+         request_fault("drop", "ShareFetch", "member-201", 101, 102)),
+        ("one response to a member was dropped", FORBIDDEN,
+         request_fault("drop", "ShareFetch", "member-201", 101)),
+        ("responses to a member were only delayed", FORBIDDEN,
+         request_fault("delay", "ShareFetch", "member-201", 101, 102)),
+        ("responses to Produce were dropped", FORBIDDEN,
+         request_fault("drop", "Produce", "producer-1", 101, 102)),
+        ("the leader was paused", permitted("leader-fault"), Fault("broker_pause", 100.5, 103)),
+        ("a follower was paused", FORBIDDEN, Fault("broker_pause", 100.5, 103, victims=(2,))),
+    ):  # fmt: skip
+        yield sharing.share_story(
+            f"a released record never comes back, and {name}", 1, released, finds=None,
+            files=journals(fault), rulings={"share-undelivered": ruling},
+        )  # fmt: skip
+
+
+# -- compaction and retention ----------------------------------------------------------------------
+
+
+def cleaners():
+    old, new, gone, other = compaction.A0, compaction.A1, compaction.A_GONE, compaction.B1
+    kept = [stored(1, new), stored(2, other)]
+    lacking = {
+        "ops": [at(200, ok(*old, 0)), at(201, ok(*new, 1)), at(202, ok(*other, 2)),
+                final(Rec(*new, 1), Rec(*other, 2))],
+        "disks": replicas(kept, [stored(0, old), stored(2, other)], kept),
+    }  # fmt: skip
+    returned = {
+        "ops": [at(200, ok(*old, 0)), at(201, ok(*gone, 1)), at(202, ok(*other, 2)),
+                final(Rec(*old, 0), Rec(*other, 2))],
+        "disks": replicas([stored(0, old), stored(2, other)]),
+    }  # fmt: skip
+    same = {"topic": compacted(), "ends": [end(high=3)]}
+    for name, ruling, meta, files in (
+        ("an unclean election", permitted("unclean-election"), UNCLEAN_ON,
+         journals(leaders=unclean(190, 205))),
+        ("unclean election on, and no election", FORBIDDEN, UNCLEAN_ON, journals()),
+        ("Kafka 3.6 and a power loss with a full ISR", FORBIDDEN, OLD_KAFKA,
+         journals(Fault("power_loss", 204, 207, cut=0))),
+    ):  # fmt: skip
+        title = f"a follower lacks a last value, with {name}"
+        yield case(title, "lost-last-value", ruling, files=files, meta=meta, **lacking, **same)
+    for name, ruling, leaders in (
+        ("a leader change", permitted("loss"), CLEAN_ELECTION),
+        ("no leader change", FORBIDDEN, ((0, FULL),)),
+    ):
+        yield case(
+            f"every replica lacks a tombstone, with acks=1 and {name}", "deleted-key-returned",
+            ruling, files=journals(leaders=leaders), meta=under(acks="1"), **returned, **same,
+        )  # fmt: skip
+    for name, kind, leaders in (
+        ("that broker was away then", "after-outage", ((0, FULL), (199, (1, 3)), (209, FULL))),
+        ("another broker was away then", "some-replicas", ((0, FULL), (199, (1, 2)), (209, FULL))),
+        ("that broker was away long before", "some-replicas", ((0, FULL), (5, (1, 3)), (8, FULL))),
+    ):
+        yield replace(
+            case(f"one broker lacks a last value, and {name}", "lost-last-value", FORBIDDEN,
+                 files=journals(leaders=leaders), **lacking, **same),
+            kinds={"lost-last-value": [kind]},
+        )  # fmt: skip
+    reread = [
+        ok(*old, 0), ok(*gone, 1), ok(*other, 2),
+        at(50, event(9, "seek", topic="orders", partition=0, offset=0)),
+        at(51, poll(9, 0, Rec(*old, 0), Rec(*other, 2))), final(Rec(*other, 2)),
+    ]  # fmt: skip
+    for name, ruling, fault in (
+        ("its leader was paused", [], Fault("broker_pause", 44, 48)),
+        ("a response was delayed", FORBIDDEN, request_fault("delay", "Produce", "producer-1", 50)),
+    ):
+        yield case(
+            f"a quick reread misses a tombstone, and {name}", "deleted-key-returned", ruling,
+            reread, journals(fault), topic=compacted(**{"delete.retention.ms": "10000"}),
+            ends=[end(high=3)], disks=replicas([stored(2, other)]),
+        )  # fmt: skip
+
+
+def deletions():
+    def expiring_case(title, anomaly, ruling, low, *lines, files, **more):
+        story = retention.case(title, low, *lines, files=files, **more)
+        return replace(story, finds=None, rulings={anomaly: ruling})
+
+    for name, ruling, fault in (
+        ("a clock was an hour ahead", [], clock_jump(3600, 8, 12)),
+        ("a clock was an hour ahead later", FORBIDDEN, clock_jump(3600, 590, 595)),
+        ("a clock was a minute ahead", FORBIDDEN, clock_jump(60, 8, 12)),
+        ("a clock was two seconds behind later", FORBIDDEN, clock_jump(-2, 590, 595)),
+    ):
+        yield expiring_case(
+            f"a record that is kept for an hour is deleted at once, and {name}",
+            "unjustified-deletion", ruling, 4, log_start("leader", 4, 10), topic=expiring(3600),
+            files=journals(fault),
+        )  # fmt: skip
+    alone = ((0, FULL), (100, (1,)), (103, FULL))
+    for name, ruling, files in (
+        ("it crashed while it was alone in the ISR", permitted("replica-crash"),
+         journals(Fault("broker_kill", 101, 102), leaders=alone)),
+        ("it was alone in the ISR and never crashed", FORBIDDEN, journals(leaders=alone)),
+        ("it crashed before the request", FORBIDDEN,
+         journals(Fault("broker_kill", 1, 2), leaders=alone)),
+        ("a response was delayed", FORBIDDEN,
+         journals(request_fault("delay", "Produce", "producer-1", 500))),
+        ("it may have been deposed", [],
+         journals(Fault("partition", 490, 499), leaders=((0, FULL), (494, (2, 3))))),
+    ):  # fmt: skip
+        yield expiring_case(
+            f"a leader starts below a confirmed DeleteRecords, and {name}", "undeleted-record",
+            ruling, 2, *retention.confirmed(4, 10), log_start("leader", 2, 500), files=files,
+        )  # fmt: skip
+
+
+STORIES = (
+    *unclean_elections(),
+    *destroyed_copies(),
+    *other_losses(),
+    *second_acknowledgements(),
+    *retries(),
+    *internal_topics(),
+    *early_commits(),
+    *late_requests_that_must_be_fenced(),
+    *owners(),
+    *share_groups(),
+    *cleaners(),
+    *deletions(),
+)

@@ -1,0 +1,94 @@
+"""Names the recorded event that explains each violation, if its contract needs one to permit it."""
+
+from collections.abc import Collection, Iterator, Mapping
+
+from pyspark.sql import Column, DataFrame
+from pyspark.sql import functions as F
+from pyspark.sql.types import MapType
+
+from verifiers.checks.checker import CHECKERS
+from verifiers.facts.causes.matching import (
+    SPAN,
+    affects,
+    best,
+    cause_details,
+    meets,
+    with_windows,
+)
+from verifiers.oracle.circumstances import Circumstances
+from verifiers.run_folder.result import CAUSE_CODE
+from verifiers.run_folder.shared_job import JobRun, number_by_process, number_column
+from verifiers.spark.arrow import frame_of
+from verifiers.spark.columns import INT, LONG, TEXT, struct
+
+_NEEDS_SCHEMA = struct(
+    of_run=INT, of_anomaly=TEXT, of_kind=TEXT, prefix=TEXT,
+    needs=MapType(TEXT, struct(rank=INT, within_ns=LONG)),
+)  # fmt: skip
+"""By run, anomaly and kind: the causes that permit it, with the position of their rule."""
+
+
+def attributed(
+    found: DataFrame,
+    anomalies: Collection[str],
+    cause_windows: DataFrame,
+    circumstances: Mapping[JobRun, Circumstances],
+) -> DataFrame:
+    """Add `cause` and `cause_code` to the detail of violations, unless their checker has done so.
+
+    `found` has the violations of these anomalies, with the names of the shared job and their SPAN.
+    """
+    needs = [row for member, at in circumstances.items() for row in _needs(member, at, anomalies)]
+    if not needs:
+        return found.drop(SPAN)
+    members = list(circumstances)
+    is_own = (
+        (F.col("of_run") == F.coalesce(number_column("topic", members), number_by_process(members)))
+        & (F.col("of_anomaly") == F.col("anomaly"))
+        & F.col("of_kind").eqNullSafe(F.col("kind"))
+        & ~F.map_contains_key("detail", CAUSE_CODE)
+    )
+    rows = found.join(
+        F.broadcast(frame_of(found.sparkSession, needs, _NEEDS_SCHEMA)), is_own, "left"
+    )
+    # Without a rule that needs an event, the prefix is null, and no windows are joined.
+    topic = F.when(F.col("prefix").isNotNull(), F.coalesce("topic", "prefix"))
+    event = best(F.filter("windows", _explains), rank=lambda window: _need(window)["rank"])
+    facts = [part for name, fact in cause_details(event).items() for part in (F.lit(name), fact)]
+    named = F.map_filter(F.create_map(*facts), lambda _, fact: fact.isNotNull())
+    others = F.map_filter("detail", lambda name, _: ~F.map_contains_key("named", name))
+    return (
+        with_windows(rows, cause_windows, topic)
+        .withColumn("named", named)
+        .withColumn("detail", F.map_concat(others, "named"))
+        .select(*(name for name in found.columns if name != SPAN))
+    )
+
+
+def _needs(
+    member: JobRun, at: Circumstances, anomalies: Collection[str]
+) -> Iterator[tuple[object, ...]]:
+    for anomaly in anomalies:
+        rules = CHECKERS[anomaly].chapter
+        for kind in (None, *rules.kinds):
+            needs: dict[str, dict[str, int | None]] = {}
+            for rank, rule in enumerate(rules.needing_events(kind, at)):
+                within_ns = None if rule.within_s is None else round(rule.within_s * 1e9)
+                for cause in rule.after:
+                    needs.setdefault(cause.value, {"rank": rank, "within_ns": within_ns})
+            if needs:
+                yield member.number, anomaly, kind, member.named(""), list(needs.items())
+
+
+def _need(window: Column) -> Column:
+    return F.try_element_at("needs", window["cause"])
+
+
+def _explains(window: Column) -> Column:
+    end_ns = F.coalesce(window["settled_ns"] + _need(window)["within_ns"], window["to_ns"])
+    return (
+        _need(window).isNotNull()
+        & meets(window, F.col(SPAN), end_ns)
+        & affects("process")(window)
+        & F.coalesce(F.col("offset") >= window["lowest_offset"], F.lit(True))
+    )

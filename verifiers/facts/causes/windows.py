@@ -1,0 +1,33 @@
+"""All windows of a run."""
+
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from verifiers.facts.causes.groups import coordinator_faults, member_changes, session_ns
+from verifiers.facts.causes.leaders import elections, isr_changes, long_absences
+from verifiers.facts.causes.lost_records import lost_records, lost_state
+from verifiers.facts.causes.replicas import replica_faults
+from verifiers.facts.causes.requests import request_hits
+from verifiers.facts.causes.window import CauseWindow, tested_partitions
+from verifiers.facts.situations.events import RunEvents
+
+
+def cause_windows(
+    events: RunEvents, loss_causes: Sequence[Mapping[str, Any]]
+) -> tuple[CauseWindow, ...]:
+    """Return every event that can explain a violation, given the rows of `loss_causes`."""
+    of_partitions = (
+        window
+        for tp in tested_partitions(events)
+        for windows_of in (elections, isr_changes, long_absences, replica_faults)
+        for window in windows_of(events, tp)
+    )
+    windows = (
+        *of_partitions,
+        *lost_records(events, loss_causes),
+        *lost_state(events),
+        *request_hits(events, session_ns(events.run)),
+        *coordinator_faults(events),
+        *member_changes(events),
+    )
+    return tuple(dict.fromkeys(windows))

@@ -1,0 +1,49 @@
+"""The share of the load in which each checker with windows could have failed."""
+
+from collections.abc import Iterable, Sequence
+
+from verifiers.checks.checker import CHECKERS
+from verifiers.facts.causes.coverage import uncovered_share
+from verifiers.facts.causes.window import CauseWindow, later, tested_partitions
+from verifiers.facts.situations.events import RunEvents
+from verifiers.oracle.causes import Cause
+from verifiers.oracle.circumstances import Circumstances
+from verifiers.oracle.rules import RuleSet
+
+
+def checked_shares(
+    checkers: Iterable[str], events: RunEvents, windows: Sequence[CauseWindow], at: Circumstances
+) -> dict[str, float]:
+    """Return the share from 0 to 1 for each checker whose rules need events under this contract.
+
+    It is the part of the load outside the windows of those events, averaged over the partitions.
+    The result is empty if the run ended before its faults did.
+    """
+    load_ns = events.run.info.load_ns
+    if load_ns is None:
+        return {}
+    shares, partitions = {}, tested_partitions(events)
+    for name in checkers:
+        if within_s := _causes_of(CHECKERS[name].chapter, at):
+            covered = [
+                (window.tp, *_interval_ns(window, within_s[window.cause]))
+                for window in windows
+                # An event that may not have happened permits nothing.
+                if window.cause in within_s
+                and (window.is_certain or window.cause in CHECKERS[name].chapter.blind_after)
+            ]
+            shares[name] = round(uncovered_share(covered, load_ns, partitions), 3)
+    return shares
+
+
+def _causes_of(rules: RuleSet, at: Circumstances) -> dict[Cause, float | None]:
+    """Return the causes that excuse an anomaly, each with the `within_s` of its rule."""
+    needing = (rule for kind in (None, *rules.kinds) for rule in rules.needing_events(kind, at))
+    of_rules = {cause: rule.within_s for rule in needing for cause in rule.after}
+    return dict.fromkeys(rules.blind_after) | of_rules
+
+
+def _interval_ns(window: CauseWindow, within_s: float | None) -> tuple[int, int]:
+    if within_s is None:
+        return window.from_ns, window.to_ns
+    return window.at_ns, later(max(window.to_ns, window.settled_ns or 0), round(within_s * 1e9))
