@@ -115,7 +115,8 @@ def _history_lines(verdict: "HistoryVerdict") -> list[str]:
         example = (
             f", for example {_fields(finding.examples[0].to_json())}" if finding.examples else ""
         )
-        lines.append(f"         {name}: {finding.count:,}{example}, {ruling}")
+        count = f"{finding.forbidden_count or finding.count:,}{finding.not_counted}"
+        lines.append(f"         {name}: {count}{example}, {ruling}")
     # Each anomaly already has a line.
     reasons = verdict.reasons[len(verdict.forbidden) :]
     lines += [f"         {reason}" for reason in reasons[:_MAX_REASONS]]

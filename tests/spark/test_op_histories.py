@@ -122,6 +122,7 @@ def test_the_document_of_a_history(verdicts: Mapping[str, HistoryVerdict]) -> No
     }  # fmt: skip
     assert document["anomalies"]["lost-write"] == {
         "count": 1,
+        "forbidden_count": 1,
         "permitted": False,
         "why": "never permitted",
         "examples": [

@@ -43,6 +43,7 @@ class OpExample:
     value: int | None
     op: int | None
     detail: Mapping[str, Any]
+    kind: str | None = field(default=None, compare=False)
 
     def to_json(self) -> dict[str, Any]:
         named = {"key": self.key, "value": self.value, "op": self.op}
@@ -51,15 +52,15 @@ class OpExample:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class HistoryResults:
-    """Results for one history: violation counts by anomaly, with at most 32 examples each.
+    """Results for one history: violation counts by anomaly, with at most 32 examples a kind.
 
-    `kinds` holds each anomaly's subtypes (None for no subtype). `repeated` counts the values sent
+    `kinds` counts each anomaly's subtypes (None for no subtype). `repeated` counts the values sent
     more than once to one key. `measured` holds the metric records.
     """
 
     counts: Mapping[str, int] = field(default_factory=dict)
     examples: Mapping[str, tuple[OpExample, ...]] = field(default_factory=dict)
-    kinds: Mapping[str, frozenset[str | None]] = field(default_factory=dict)
+    kinds: Mapping[str, Mapping[str | None, int]] = field(default_factory=dict)
     repeated: int = 0
     measured: Mapping[str, Sequence[Record]] = field(default_factory=dict)
 
@@ -258,11 +259,10 @@ def _results_of(rows: Sequence[Any]) -> HistoryResults:
     anomalies = {name: group for name, group in by_name.items() if not name.startswith("\0")}
     return HistoryResults(
         counts={name: counts[name] for name in anomalies},
-        examples={
-            name: tuple(_example(row) for row in group[:MAX_EXAMPLES])
-            for name, group in anomalies.items()
+        examples={name: tuple(map(_example, group)) for name, group in anomalies.items()},
+        kinds={
+            name: {row["kind"]: row["count"] for row in group} for name, group in anomalies.items()
         },
-        kinds={name: frozenset(row["kind"] for row in group) for name, group in anomalies.items()},
         repeated=counts.get(_REPEATED, 0),
         measured=measured,
     )
@@ -270,7 +270,9 @@ def _results_of(rows: Sequence[Any]) -> HistoryResults:
 
 def _example(row: Any) -> OpExample:  # noqa: ANN401  (a Row)
     detail = {name: _decode(fact) for name, fact in json.loads(row["detail"]).items()}
-    return OpExample(key=row["key"], value=row["value"], op=row["op"], detail=detail)
+    return OpExample(
+        key=row["key"], value=row["value"], op=row["op"], detail=detail, kind=row["kind"]
+    )
 
 
 def _decode(fact: Any) -> Any:  # noqa: ANN401  (of JSON)

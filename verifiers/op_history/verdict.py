@@ -7,8 +7,9 @@ from typing import Any
 from harness.core.contract import Contract
 from harness.core.run_dir import SCHEMA
 from harness.core.verdict import Verdict
+from verifiers.checks.execution import MAX_EXAMPLES
 from verifiers.op_history.adequacy import LOSSES, answers
-from verifiers.op_history.checking import BatchResults, OpExample
+from verifiers.op_history.checking import BatchResults, HistoryResults, OpExample
 from verifiers.op_history.cycles import EMPTY
 from verifiers.op_history.file_summary import FileSummary
 from verifiers.op_history.formats.origin import Origin
@@ -62,12 +63,28 @@ class OpOptions:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class OpFinding:
-    """The violations of one anomaly in a history, with at most 32 examples."""
+    """The violations of one anomaly in a history, with at most 32 examples.
+
+    If the contract forbids only some kinds, `permitted_kinds` counts the others, and their examples
+    come last.
+    """
 
     count: int
     permitted: bool
     why: str
     examples: tuple[OpExample, ...]
+    permitted_kinds: Mapping[str | None, int] = field(default_factory=dict)
+
+    @property
+    def forbidden_count(self) -> int:
+        """The number of violations that are not permitted."""
+        return 0 if self.permitted else self.count - sum(self.permitted_kinds.values())
+
+    @property
+    def not_counted(self) -> str:
+        """What follows `forbidden_count` in a message: " (not counting 3 permitted)"."""
+        permitted = sum(self.permitted_kinds.values())
+        return f" (not counting {permitted:,} permitted)" if permitted else ""
 
     def naming(self, record_of: Callable[[int], str | None]) -> "OpFinding":
         """Return a copy whose examples include the user's name for each value, as `record`."""
@@ -80,8 +97,12 @@ class OpFinding:
         return replace(self, examples=named)
 
     def to_json(self) -> dict[str, Any]:
-        fields = {name: getattr(self, name) for name in ("count", "permitted", "why")}
-        return fields | {"examples": [example.to_json() for example in self.examples]}
+        names = ("count", "forbidden_count", "permitted", "why")
+        examples = [
+            each.to_json() | ({"permitted": True} if each.kind in self.permitted_kinds else {})
+            for each in self.examples
+        ]
+        return {name: getattr(self, name) for name in names} | {"examples": examples}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -191,18 +212,15 @@ def evaluate_history(
         # Unlike an op history, tool logs need not end with a read of everything.
         permits["unseen"] = "no consumer read these offsets, so the records may still exist"
     anomalies = {
-        name: OpFinding(
-            count=count,
-            permitted=permits[name] is not None,
-            why=permits[name] or _why_not_permitted(name, options),
-            examples=tuple(_explained(example, origin) for example in found.examples.get(name, ())),
-        )
-        for name, count in found.counts.items()
+        name: _finding(name, found, permits[name], options, origin) for name in found.counts
     }
     forbidden = [
         name for name in sorted(anomalies) if not anomalies[name].permitted and name != EMPTY
     ]
-    reasons = tuple(f"{name}: {anomalies[name].count:,} found." for name in forbidden)
+    reasons = tuple(
+        f"{name}: {anomalies[name].forbidden_count:,} found{anomalies[name].not_counted}."
+        for name in forbidden
+    )
     adequacy = answers(described, found, checked, contract=options.contract is not None)
     reasons += tuple(reasons_of(adequacy))
     verdict = Verdict.INVALID if forbidden else Verdict.UNKNOWN if reasons else Verdict.VALID
@@ -221,10 +239,28 @@ def evaluate_history(
     )
 
 
+def _finding(
+    name: str, found: HistoryResults, why_permitted: str | None, options: OpOptions, origin: Origin
+) -> OpFinding:
+    permitted_kinds = {
+        kind: count
+        for kind, count in found.kinds.get(name, {}).items()
+        if why_permitted is None and options.permits(name, (kind,))
+    }
+    examples = sorted(found.examples.get(name, ()), key=lambda each: each.kind in permitted_kinds)
+    return OpFinding(
+        count=found.counts[name],
+        permitted=why_permitted is not None,
+        why=why_permitted or _why_not_permitted(name, options),
+        examples=tuple(_explained(example, origin) for example in examples[:MAX_EXAMPLES]),
+        permitted_kinds=permitted_kinds,
+    )
+
+
 def _explained(example: OpExample, origin: Origin) -> OpExample:
     if origin.explain is None or example.value is None:
         return example
-    return OpExample(key=example.key, value=None, op=None, detail=origin.explain(example.to_json()))
+    return replace(example, value=None, op=None, detail=origin.explain(example.to_json()))
 
 
 def _why_not_permitted(name: str, options: OpOptions) -> str:
