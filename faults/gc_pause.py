@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import ClassVar
 
-from harness.core.cluster import Broker, Nodes
+from harness.core.cluster import Broker, ClusterSpec, Nodes
 from harness.core.errors import ClusterBroken, UsageError, WaitTimeout
 from harness.core.evidence import EvidenceLabel, EvidenceLabels, format_value
 from harness.core.fault import Evidence, FaultTraits, fault
@@ -68,6 +68,9 @@ class GcPause:
             raise UsageError(f"share={self.share} is invalid: 0 < share ≤ 1.")
         if self.nodes < 0:
             raise UsageError(f"nodes={self.nodes} is invalid: it must be 0 or more.")
+
+    def unmet_requirement(self, cluster: ClusterSpec) -> str | None:
+        return cluster.why_no_jvm("gc_pause")
 
     def inject(self, cluster: Nodes, victims: Sequence[Broker]) -> Evidence:
         # Collections outlast the hold, which starts at the first observed pause. They also end on

@@ -109,6 +109,8 @@ class FailpointFault(ABC):
 
     def unmet_requirement(self, cluster: ClusterSpec) -> str | None:
         point = self.failpoint
+        if reason := cluster.why_no_jvm(f"The failpoint {point.name}"):
+            return reason
         if not numbers(cluster.kafka) or point.sites_in(cluster.kafka, cluster.mode):
             return None
         mode = " in this metadata mode" if point.sites_in(cluster.kafka, None) else ""

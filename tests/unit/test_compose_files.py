@@ -221,3 +221,12 @@ def test_custom_images_are_read_by_their_variables(tmp_path):
     assert [(n.node_id, n.port) for n in own.nodes] == [(1, 21091), (2, 21092), (201, None)]
     assert hidden.has_zookeeper
     assert read_compose_file(INPUTS / "compose-id-is-set.yaml").nodes[0].node_id == 1
+
+
+@pytest.mark.parametrize("fault", ["gc_pause", "crash_at"])
+def test_the_native_image_has_no_jvm(fault):
+    cluster = {"compose": str(INPUTS / "compose-native.yaml")}
+
+    with pytest.raises(UsageError, match="native image has no JVM"):
+        configure("mixed", Overrides(cluster=cluster, faults=(fault,)))
+    assert "GcPause" not in str(configure("mixed", Overrides(cluster=cluster)).schedule.faults)
