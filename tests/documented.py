@@ -40,6 +40,7 @@ NOT_RUN: Mapping[str, str] = {
     r"kafka-chaos run .*--faults disk_full .*--seed 1": FINDING,
     r"kafka-chaos run search --delivery-timeout .*": FINDING,
     r"kafka-chaos search .* --seed .*": FINDING,
+    r"kafka-chaos run missed_tombstones": "tests/suites/test_removals.py runs it",
     r"kafka-chaos claims run .*--step.*": "waits for a key before each step",
     r"kafka-chaos claims (run|show) orderly-handover": "needs the claim that the tutorial writes",
     r"kafka-chaos .*(hdfs://|s3://|yarn).*": STORAGE,

@@ -45,11 +45,9 @@ def test_without_faults_only_the_faults_are_missing(run_scenario, name, fields):
 
 @each_workload
 def test_kills_and_partitions_break_nothing(run_scenario, name, fields):
-    # No replica can miss a tombstone or a marker that is kept for longer than the run.
     result = run_scenario(
         "mixed", workload_name=name, workload={"partitions": 3, **fields}, duration_s=30,
-        topic_config={"delete.retention.ms": 600_000}, faults=("broker_kill", "partition"),
-        hold_s=(8, 10), **SMALL,
+        faults=("broker_kill", "partition"), hold_s=(8, 10), **SMALL,
     )  # fmt: skip
 
     assert {fault.name for fault in result.report.faults} == {"broker_kill", "partition"}
@@ -65,12 +63,7 @@ def test_kills_and_partitions_break_nothing(run_scenario, name, fields):
 
 
 def test_a_follower_that_is_down_for_longer_than_tombstones_live_keeps_deleted_keys(run_scenario):
-    step = {"at_s": 3, "fault": "broker_kill", "target": "id(1)", "hold_s": 15}
-
-    result = run_scenario(
-        "mixed", workload_name="compacted", workload={"partitions": 3}, steps=(step,),
-        duration_s=25, **SMALL,
-    )  # fmt: skip
+    result = run_scenario("missed_tombstones", seed=1)
 
     verdict = verdict_of(result)
     assert result.verdict is Verdict.INVALID

@@ -323,6 +323,7 @@ def test_high_watermarks_bound_reads_unless_an_event_shortened_that_log(
 ):
     (tmp_path / "run.json").write_text("{}")
     story = Story(path=tmp_path).state(0, 1, (1, 2, 3)).state(10, 1, (1,))
+    story.state(0, 1, (1, 2, 3), partition=1)
     events = story.state(20, elected or 1, (elected or 1,)).fault(15, 18, 1, cut=cut).events()
     events.run = replace(events.run, contract=Contract(unclean_election=True))
     rows = [

@@ -99,7 +99,7 @@ def _unescape(text: str) -> str:
 def _remove_host_access(name: str, service: Document, say: Say) -> None:
     """Remove the settings that give a container the host's files without a mount."""
     removed = [key for key in _HOST_ACCESS if service.pop(key, None)]
-    for key in ("pid", "ipc"):
+    for key in ("pid", "ipc", "cgroup"):
         if str(service.get(key)).partition(":")[0] in ("host", "container"):
             removed.append(f"{key}: {service.pop(key)}")
     for capability in list(service.get("cap_add") or []):
