@@ -13,7 +13,7 @@ from harness.core.duration import parse_range_s
 from harness.core.errors import UsageError
 from harness.run.scenario_run import settings_of
 from tests.unit.campaign_commands import COMMANDS, run_until_interrupted
-from tests.unit.campaign_fixture import machine  # noqa: F401 (a fixture)
+from tests.unit.campaign_fixture import any_version, machine  # noqa: F401 (fixtures)
 
 INPUTS = Path(__file__).resolve().parent / "compose_inputs"
 needs_compose = pytest.mark.skipif(not shutil.which("docker"), reason="needs docker compose")
@@ -113,6 +113,7 @@ def test_a_repeated_list_flag_adds_to_the_list(invoke, scenarios):
     assert scenarios[2].cluster.bootstrap == "localhost:1,localhost:2"
 
 
+@pytest.mark.usefixtures("any_version")
 def test_a_repeated_dimension_adds_to_the_matrix(invoke, machine, monkeypatch):  # noqa: F811
     flags = ("--acks", "1", "--acks", "ALL", "--min-isr", "2", "--idempotence", "false")
     monkeypatch.setitem(COMMANDS, "matrix", ("matrix", *flags))

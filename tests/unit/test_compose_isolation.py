@@ -197,6 +197,7 @@ def test_nodes_cannot_look_up_a_real_machine_with_the_name_of_a_service(tmp_path
     service = adapted(read(tmp_path, {"k1": node}))["services"]["k1"]
 
     assert (service["dns"], service["dns_search"]) == (["127.0.0.1"], ["."])
+    assert "timeout:1" in service["dns_opt"]
     assert extra_hosts(service) == {"ldap": ["192.0.2.9"]}
     assert "/etc/hosts" not in [mount["target"] for mount in service["volumes"]]
 

@@ -14,7 +14,9 @@ from harness.configuration.stated_contract import source_lines
 from harness.core.errors import UsageError
 from harness.run.scenario_run import settings_of
 from tests.unit.campaign_commands import COMMANDS, run_until_interrupted
-from tests.unit.campaign_fixture import machine  # noqa: F401 (a fixture)
+from tests.unit.campaign_fixture import any_version, machine  # noqa: F401 (fixtures)
+
+pytestmark = pytest.mark.usefixtures("any_version")
 
 UNSAFE = Path(__file__).resolve().parent / "compose_inputs" / "compose-unsafe.yaml"
 MIN_ISR, UNCLEAN = "min.insync.replicas", "unclean.leader.election.enable"

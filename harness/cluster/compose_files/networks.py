@@ -16,6 +16,8 @@ _FIXED_ADDRESSES = ("ipv4_address", "ipv6_address", "link_local_ips", "mac_addre
 _RESOLVER_FILES = ("/etc/hosts", "/etc/resolv.conf")
 _NO_NAME_SERVER = "127.0.0.1"
 """Docker answers for the services itself, and forwards other names to this address in the node."""
+_QUICK_FAILURE = ("timeout:1", "attempts:2")
+"""Docker 20.10 does not answer if forwarding fails, so a failed lookup would take 20 s."""
 
 
 def reject_shared_namespace(name: str, service: Service, *, is_node: bool) -> None:
@@ -136,7 +138,7 @@ def _resolve_only_services(
         service["extra_hosts"] = kept
     for setting in removed:
         say(f"`{setting}` is removed from {name}: it could lead to a real cluster.")
-    service.update(dns=[_NO_NAME_SERVER], dns_search=["."])
+    service.update(dns=[_NO_NAME_SERVER], dns_search=["."], dns_opt=list(_QUICK_FAILURE))
     if service.get("hostname") and service.get("domainname") and not service.get("network_mode"):
         # Docker registers only the host name.
         full_name = f"{service['hostname']}.{service['domainname']}"
