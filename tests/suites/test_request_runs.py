@@ -18,14 +18,16 @@ LATE_END_TXN = {
 }
 LATE_COMMITS = {
     "workload_name": "consumer_group",
-    "duration_s": 25,
+    # A late commit shows only if the next owner fetches it: a member must be killed with one held.
+    "workload": {"churn_s": 2},
+    "duration_s": 60,
     "max_at_once": 2,
     "steps": (
         {
             "at_s": 1,
-            "fault": "request_hold(OffsetCommit, every=3, ms=2000)",
+            "fault": "request_hold(OffsetCommit, every=2, ms=3000)",
             "target": "receivers",
-            "hold_s": 22,
+            "hold_s": 56,
         },
         {
             "at_s": 1,
