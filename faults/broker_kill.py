@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import ClassVar
 
-from faults.checks import answers, kill_details, killed, restarted, why_unseen
+from faults.support.checks import answers, kill_details, killed, restarted, why_unseen
 from harness.core.cluster import Answer, Broker, Processes
 from harness.core.fault import Evidence, FaultTraits, fault
 

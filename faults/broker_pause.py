@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import ClassVar
 
-from faults.checks import answers, await_answers, why_unseen
+from faults.support.checks import answers, await_answers, why_unseen
 from harness.core.cluster import Answer, Broker, Processes
 from harness.core.fault import Evidence, FaultTraits, fault
 from harness.core.wait import wait_until

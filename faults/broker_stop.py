@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import ClassVar
 
-from faults.checks import answers, killed, restarted, why_unseen
+from faults.support.checks import answers, killed, restarted, why_unseen
 from harness.core.cluster import Answer, Broker, Nodes, Processes
 from harness.core.errors import ClusterBroken, UsageError, WaitTimeout
 from harness.core.evidence import EvidenceLabel, EvidenceLabels, per_broker

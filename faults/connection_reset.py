@@ -3,8 +3,8 @@
 from dataclasses import dataclass
 from typing import Any
 
-from faults.request_proxy import ProxiedListener, ProxyFault, check_listener
-from faults.request_selection import check_ms
+from faults.support.request_proxy import ProxiedListener, ProxyFault, check_listener
+from faults.support.request_selection import check_ms
 from harness.core.cluster import ClusterSpec
 from harness.core.fault import FaultTraits, fault
 

@@ -6,8 +6,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, ClassVar, Literal
 
-from faults.checks import killed, restarted
-from faults.truncations import TRUNCATIONS, destroy_each
+from faults.support.checks import killed, restarted
+from faults.support.truncations import TRUNCATIONS, destroy_each
 from harness.core.cluster import Broker, Cluster
 from harness.core.errors import UsageError
 from harness.core.evidence import EvidenceLabel, EvidenceLabels, per_broker

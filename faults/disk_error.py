@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 from typing import ClassVar
 
-from faults.loop_disks import LogDirFailure
+from faults.support.loop_disks import LogDirFailure
 from harness.core.fault import fault
 
 

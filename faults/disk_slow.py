@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import ClassVar
 
-from faults.loop_disks import OnLoopDisks, require_disks
+from faults.support.loop_disks import OnLoopDisks, require_disks
 from harness.core.cluster import Broker, Cluster
 from harness.core.errors import UsageError
 from harness.core.evidence import EvidenceLabel, EvidenceLabels, per_broker

@@ -4,8 +4,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import ClassVar
 
-from faults.checks import await_answers
-from faults.loop_disks import WRITES, WRITTEN, OnLoopDisks, require_disks, try_writes
+from faults.support.checks import await_answers
+from faults.support.loop_disks import WRITES, WRITTEN, OnLoopDisks, require_disks, try_writes
 from harness.core.cluster import Broker, Cluster
 from harness.core.evidence import EvidenceLabels
 from harness.core.fault import Evidence, FaultTraits, fault

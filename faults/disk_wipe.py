@@ -4,9 +4,9 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import ClassVar
 
-from faults.checks import answers, killed, why_unseen
-from faults.loop_disks import WRITES, OnLoopDisks, repaired, require_disks
-from faults.truncations import TRUNCATIONS, destroy_each
+from faults.support.checks import answers, killed, why_unseen
+from faults.support.loop_disks import WRITES, OnLoopDisks, repaired, require_disks
+from faults.support.truncations import TRUNCATIONS, destroy_each
 from harness.core.cluster import Answer, Broker, Cluster
 from harness.core.errors import UsageError
 from harness.core.evidence import EvidenceLabel, EvidenceLabels, per_broker

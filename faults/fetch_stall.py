@@ -4,8 +4,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import ClassVar
 
-from faults.checks import by_link, mended, swallowed
 from faults.link import ends_of
+from faults.support.checks import by_link, mended, swallowed
 from harness.core.cluster import Answer, Broker, Links
 from harness.core.fault import Evidence, FaultTraits, fault
 

@@ -4,7 +4,15 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from itertools import product
 
-from faults.checks import PROBE_S, by_link, kill_details, killed, mended, restarted, swallowed
+from faults.support.checks import (
+    PROBE_S,
+    by_link,
+    kill_details,
+    killed,
+    mended,
+    restarted,
+    swallowed,
+)
 from harness.core.cluster import Answer, Broker, Cluster
 from harness.core.fault import Evidence, FaultTraits, fault
 

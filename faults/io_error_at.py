@@ -5,11 +5,11 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any, ClassVar
 
-from faults.checks import killed
 from faults.failpoints.armed import EXIT_S, Armed
 from faults.failpoints.base import LABELS, FailpointFault
 from faults.failpoints.catalog import built_in_failpoints
 from faults.failpoints.definition import Failpoint
+from faults.support.checks import killed
 from harness.core.cluster import Broker, Cluster, ClusterSpec
 from harness.core.errors import ClusterBroken, WaitTimeout
 from harness.core.evidence import EvidenceLabel, EvidenceLabels, per_broker

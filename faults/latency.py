@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from statistics import median
 from typing import Any, ClassVar
 
-from faults.impairment import (
+from faults.support.impairment import (
     ImpairedListener,
     Impairment,
     Measurement,

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import ClassVar
 
-from faults.checks import by_link, dropped_and_probed, mended
+from faults.support.checks import by_link, dropped_and_probed, mended
 from harness.core.cluster import Answer, Broker, Direction, Links, Listener
 from harness.core.errors import UsageError
 from harness.core.fault import Evidence, FaultTraits, fault

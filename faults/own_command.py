@@ -13,8 +13,8 @@ from harness.core.cluster import Broker, Nodes
 from harness.core.errors import ClusterBroken, UsageError, WaitTimeout
 from harness.core.evidence import EvidenceLabel, EvidenceLabels
 from harness.core.fault import FAULTS, Evidence, FaultTraits, fault, fault_traits
-from harness.core.heal_guard import HealGuard
 from harness.core.wait import wait_until
+from harness.operations.heal_guard import HealGuard
 
 _COMMAND_S = 120.0
 _CHECK_TIMEOUT_S = 30.0

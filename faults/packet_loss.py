@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any, ClassVar
 
-from faults.impairment import (
+from faults.support.impairment import (
     ImpairedListener,
     Impairment,
     Measurement,

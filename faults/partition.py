@@ -5,8 +5,8 @@ from dataclasses import dataclass
 from itertools import combinations, product
 from typing import Any, ClassVar
 
-from faults.checks import by_link, dropped_and_probed, mended
-from faults.partition_shapes import MIN_BROKERS, Pairs, Shape, shaped_pairs
+from faults.support.checks import by_link, dropped_and_probed, mended
+from faults.support.partition_shapes import MIN_BROKERS, Pairs, Shape, shaped_pairs
 from harness.core.cluster import (
     FIRST_CONTROLLER,
     FIRST_ZOOKEEPER,

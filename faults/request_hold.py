@@ -3,8 +3,8 @@
 from dataclasses import dataclass
 from typing import Any
 
-from faults.kafka_apis import api_key
-from faults.request_selection import RequestFault, check_ms
+from faults.support.kafka_apis import api_key
+from faults.support.request_selection import RequestFault, check_ms
 from harness.core.fault import fault
 
 _DELAY_MS = 1000

@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 from typing import Any
 
-from faults.request_selection import RequestFault
+from faults.support.request_selection import RequestFault
 from harness.core.fault import fault
 
 

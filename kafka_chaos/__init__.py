@@ -31,8 +31,6 @@ if TYPE_CHECKING:
     from faults.broker_kill import BrokerKill as BrokerKill
     from faults.broker_pause import BrokerPause as BrokerPause
     from faults.broker_stop import BrokerStop as BrokerStop
-    from faults.checks import answers as answers
-    from faults.checks import await_answers as await_answers
     from faults.client_link import ClientLink as ClientLink
     from faults.clock_jump import ClockJump as ClockJump
     from faults.connection_reset import ConnectionReset as ConnectionReset
@@ -44,21 +42,6 @@ if TYPE_CHECKING:
     from faults.disk_slow import DiskSlow as DiskSlow
     from faults.disk_stall import DiskStall as DiskStall
     from faults.disk_wipe import DiskWipe as DiskWipe
-    from faults.events import BrokerAnswers as BrokerAnswers
-    from faults.events import CaughtUp as CaughtUp
-    from faults.events import CommitsRest as CommitsRest
-    from faults.events import CommitsResume as CommitsResume
-    from faults.events import ControllerElected as ControllerElected
-    from faults.events import CoordinatorElected as CoordinatorElected
-    from faults.events import FaultHit as FaultHit
-    from faults.events import GroupRebalances as GroupRebalances
-    from faults.events import Healed as Healed
-    from faults.events import IsrGrew as IsrGrew
-    from faults.events import IsrShrank as IsrShrank
-    from faults.events import LeaderElected as LeaderElected
-    from faults.events import ShareCoordinatorElected as ShareCoordinatorElected
-    from faults.events import TransactionCoordinatorElected as TransactionCoordinatorElected
-    from faults.events import TransactionPrepared as TransactionPrepared
     from faults.fetch_stall import FetchStall as FetchStall
     from faults.gc_pause import GcPause as GcPause
     from faults.host_vanish import HostVanish as HostVanish
@@ -75,42 +58,61 @@ if TYPE_CHECKING:
     from faults.own_command import OwnCommand as OwnCommand
     from faults.packet_loss import PacketLoss as PacketLoss
     from faults.partition import Partition as Partition
-    from faults.patterns import Alternation as Alternation
-    from faults.patterns import Blackout as Blackout
-    from faults.patterns import BriefLeader as BriefLeader
-    from faults.patterns import Divided as Divided
-    from faults.patterns import LastInSync as LastInSync
-    from faults.patterns import Late as Late
-    from faults.patterns import Recovering as Recovering
-    from faults.patterns import Relapse as Relapse
-    from faults.patterns import Returned as Returned
-    from faults.patterns import StaleLeader as StaleLeader
-    from faults.patterns import Successor as Successor
-    from faults.patterns import Tripwire as Tripwire
     from faults.pause_at import PauseAt as PauseAt
     from faults.power_loss import PowerLoss as PowerLoss
-    from faults.racks import Rack as Rack
     from faults.request_hold import RequestHold as RequestHold
     from faults.response_delay import ResponseDelay as ResponseDelay
     from faults.response_drop import ResponseDrop as ResponseDrop
-    from faults.targets import AllBrokers as AllBrokers
-    from faults.targets import BrokerOfId as BrokerOfId
-    from faults.targets import Controller as Controller
-    from faults.targets import CoordinatorOf as CoordinatorOf
-    from faults.targets import FollowerOf as FollowerOf
-    from faults.targets import IsrButOneFollower as IsrButOneFollower
-    from faults.targets import IsrDownTo as IsrDownTo
-    from faults.targets import LastRestarted as LastRestarted
-    from faults.targets import LeaderAndFollower as LeaderAndFollower
-    from faults.targets import LeaderOf as LeaderOf
-    from faults.targets import Majority as Majority
-    from faults.targets import Minority as Minority
-    from faults.targets import OutOfSync as OutOfSync
-    from faults.targets import RandomBroker as RandomBroker
-    from faults.targets import Receivers as Receivers
-    from faults.targets import ShareCoordinatorOf as ShareCoordinatorOf
-    from faults.targets import TransactionCoordinatorOf as TransactionCoordinatorOf
-    from faults.targets import TwoFollowers as TwoFollowers
+    from faults.scheduling.events import BrokerAnswers as BrokerAnswers
+    from faults.scheduling.events import CaughtUp as CaughtUp
+    from faults.scheduling.events import CommitsRest as CommitsRest
+    from faults.scheduling.events import CommitsResume as CommitsResume
+    from faults.scheduling.events import ControllerElected as ControllerElected
+    from faults.scheduling.events import CoordinatorElected as CoordinatorElected
+    from faults.scheduling.events import FaultHit as FaultHit
+    from faults.scheduling.events import GroupRebalances as GroupRebalances
+    from faults.scheduling.events import Healed as Healed
+    from faults.scheduling.events import IsrGrew as IsrGrew
+    from faults.scheduling.events import IsrShrank as IsrShrank
+    from faults.scheduling.events import LeaderElected as LeaderElected
+    from faults.scheduling.events import ShareCoordinatorElected as ShareCoordinatorElected
+    from faults.scheduling.events import (
+        TransactionCoordinatorElected as TransactionCoordinatorElected,
+    )
+    from faults.scheduling.events import TransactionPrepared as TransactionPrepared
+    from faults.scheduling.patterns import Alternation as Alternation
+    from faults.scheduling.patterns import Blackout as Blackout
+    from faults.scheduling.patterns import BriefLeader as BriefLeader
+    from faults.scheduling.patterns import Divided as Divided
+    from faults.scheduling.patterns import LastInSync as LastInSync
+    from faults.scheduling.patterns import Late as Late
+    from faults.scheduling.patterns import Recovering as Recovering
+    from faults.scheduling.patterns import Relapse as Relapse
+    from faults.scheduling.patterns import Returned as Returned
+    from faults.scheduling.patterns import StaleLeader as StaleLeader
+    from faults.scheduling.patterns import Successor as Successor
+    from faults.scheduling.patterns import Tripwire as Tripwire
+    from faults.scheduling.racks import Rack as Rack
+    from faults.scheduling.targets import AllBrokers as AllBrokers
+    from faults.scheduling.targets import BrokerOfId as BrokerOfId
+    from faults.scheduling.targets import Controller as Controller
+    from faults.scheduling.targets import CoordinatorOf as CoordinatorOf
+    from faults.scheduling.targets import FollowerOf as FollowerOf
+    from faults.scheduling.targets import IsrButOneFollower as IsrButOneFollower
+    from faults.scheduling.targets import IsrDownTo as IsrDownTo
+    from faults.scheduling.targets import LastRestarted as LastRestarted
+    from faults.scheduling.targets import LeaderAndFollower as LeaderAndFollower
+    from faults.scheduling.targets import LeaderOf as LeaderOf
+    from faults.scheduling.targets import Majority as Majority
+    from faults.scheduling.targets import Minority as Minority
+    from faults.scheduling.targets import OutOfSync as OutOfSync
+    from faults.scheduling.targets import RandomBroker as RandomBroker
+    from faults.scheduling.targets import Receivers as Receivers
+    from faults.scheduling.targets import ShareCoordinatorOf as ShareCoordinatorOf
+    from faults.scheduling.targets import TransactionCoordinatorOf as TransactionCoordinatorOf
+    from faults.scheduling.targets import TwoFollowers as TwoFollowers
+    from faults.support.checks import answers as answers
+    from faults.support.checks import await_answers as await_answers
     from harness.campaigns.shared.single_run import RunResult as RunResult
     from harness.configuration.failpoint_file import read_failpoints as read_failpoints
     from harness.core.changes import Change as Change
@@ -148,8 +150,6 @@ if TYPE_CHECKING:
     from harness.core.fault import target as target
     from harness.core.hit import Hit as Hit
     from harness.core.hit import hit_details as hit_details
-    from harness.core.operation import Operation as Operation
-    from harness.core.operation import OperationRun as OperationRun
     from harness.core.pattern import Alone as Alone
     from harness.core.pattern import Deck as Deck
     from harness.core.pattern import Pattern as Pattern
@@ -171,6 +171,8 @@ if TYPE_CHECKING:
     from harness.lab.claim import Expectation as Expectation
     from harness.lab.claim import claim as claim
     from harness.lab.lab import Lab as Lab
+    from harness.operations.operation import Operation as Operation
+    from harness.operations.operation import OperationRun as OperationRun
     from kafka_chaos.clusters import Chaos as Chaos
     from kafka_chaos.clusters import launch as launch
     from kafka_chaos.recorder import Recorder as Recorder

@@ -17,9 +17,9 @@ from harness.core.progress import Say
 from harness.core.wait import wait_until
 from harness.history.op_history import OpHistoryFile, names_in, producers_in
 from harness.history.op_history import merge as merge
-from workloads.absent_offsets import PartitionRead, absent_ranges
-from workloads.librdkafka import settings_of
-from workloads.recorded_clients import (
+from workloads.clients.librdkafka import settings_of
+from workloads.recorder.absent_offsets import PartitionRead, absent_ranges
+from workloads.recorder.recorded_clients import (
     Delivery,
     Identify,
     Identities,

@@ -8,7 +8,7 @@ from typing import Any
 from crc32c import crc32c
 
 from harness.core.op import SEQUENCE_BITS
-from workloads.record import encoder
+from workloads.clients.record import encoder
 
 with warnings.catch_warnings():
     # The package reads its resources in a way that Python 3.11 warns of.

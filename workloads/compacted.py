@@ -9,12 +9,12 @@ from harness.core.cluster_needs import with_broker_defaults
 from harness.core.contract import Contract
 from harness.core.errors import UsageError
 from harness.core.keys import KeySpace
-from harness.core.topic_cleanup import Removal
 from harness.core.workload import ClientSpec, workload
 from harness.core.workload_settings import Flag, Sample
-from workloads.client_config import limits_s
-from workloads.load import Load
-from workloads.mixed_producers import MixedProducers, with_limit
+from harness.journals.topic_cleanup import Removal
+from workloads.clients.client_config import limits_s
+from workloads.support.load import Load
+from workloads.support.mixed_producers import MixedProducers, with_limit
 
 _MAX_HOT_KEYS = 100_000
 _STRIDE_PER_PARTITION = 5

@@ -8,12 +8,12 @@ from typing import Any, ClassVar, get_args
 from harness.core.client_library import ClientLibrary
 from harness.core.contract import Contract
 from harness.core.errors import UsageError
-from harness.core.membership import Membership
 from harness.core.version import numbers
 from harness.core.workload import CALM_SHARE, Act, ClientSpec, Move, workload
 from harness.core.workload_settings import Flag, Sample
-from workloads.client_config import Config, limits_s, overridden
-from workloads.group_config import (
+from harness.journals.membership import Membership
+from workloads.clients.client_config import Config, limits_s, overridden
+from workloads.clients.group_config import (
     FIRST_CLIENTS_WITH_CONSUMER_PROTOCOL,
     FIRST_CONSUMER_PROTOCOL,
     HEARTBEAT_MS,
@@ -25,9 +25,9 @@ from workloads.group_config import (
     short_sessions,
     stuck_after_s,
 )
-from workloads.group_moves import CHURN_EVERY, MAX_MEMBERS, MoveSchedule, member_process
-from workloads.load import Load
 from workloads.send_poll import FIRST_READER, SendPoll
+from workloads.support.group_moves import CHURN_EVERY, MAX_MEMBERS, MoveSchedule, member_process
+from workloads.support.load import Load
 
 _MAX_RECORDS = 10_000
 _COMMIT_S = 5.0
@@ -293,7 +293,7 @@ class ConsumerGroup(Load):
         auditor = ClientSpec(
             process=_AUDITOR,
             role="reader",
-            module="workloads.group_member",
+            module="workloads.clients.group_member",
             settings={**self._member_settings(self._default_config()), "audit": True},
         )
         return (*self._as_send_poll().readers(contract), auditor)
@@ -308,7 +308,7 @@ class ConsumerGroup(Load):
         return ClientSpec(
             process=process,
             role="consumer",
-            module="workloads.group_member",
+            module="workloads.clients.group_member",
             settings={
                 **self._member_settings(config),
                 "mode": "subscribe",

@@ -4,7 +4,7 @@ from dataclasses import dataclass
 
 from harness.core.contract import Contract
 from harness.core.workload import ClientSpec, workload
-from workloads.load import Load
+from workloads.support.load import Load
 
 
 @workload("none")

@@ -7,14 +7,14 @@ from harness.core.cluster import ClusterSpec, TopicSpec
 from harness.core.cluster_needs import with_broker_defaults
 from harness.core.contract import Contract
 from harness.core.errors import UsageError
-from harness.core.topic_cleanup import Removal
-from harness.core.topic_config import parse_topic_config
 from harness.core.version import numbers
 from harness.core.workload import ClientSpec, workload
 from harness.core.workload_settings import Flag, Sample
-from workloads.client_config import limits_s
-from workloads.load import Load
-from workloads.mixed_producers import MixedProducers, with_limit
+from harness.inputs.topic_config import parse_topic_config
+from harness.journals.topic_cleanup import Removal
+from workloads.clients.client_config import limits_s
+from workloads.support.load import Load
+from workloads.support.mixed_producers import MixedProducers, with_limit
 
 _FIRST_TIERED = (3, 6)
 _FIRST_WITH_TASK_DELAY = (3, 8)

@@ -5,10 +5,10 @@ from typing import ClassVar, Literal, get_args
 
 from harness.core.contract import Contract
 from harness.core.errors import UsageError
-from harness.core.topic_cleanup import Removal
 from harness.core.workload import ClientSpec, workload
 from harness.core.workload_settings import Flag, Sample
-from workloads.client_config import (
+from harness.journals.topic_cleanup import Removal
+from workloads.clients.client_config import (
     Compression,
     Isolation,
     consumer_config,
@@ -17,9 +17,9 @@ from workloads.client_config import (
     producer_config,
     subscriber_config,
 )
-from workloads.load import Load
-from workloads.outcome import single_attempt
-from workloads.record import HEADER_BYTES
+from workloads.clients.outcome import single_attempt
+from workloads.clients.record import HEADER_BYTES
+from workloads.support.load import Load
 
 FIRST_PRODUCER, FIRST_CONSUMER, FIRST_SUBSCRIBER, FIRST_READER = 0, 100, 200, 300
 """The first process number of each kind of client."""
@@ -174,7 +174,7 @@ class SendPoll(Load):
             ClientSpec(
                 process=FIRST_PRODUCER + i,
                 role="producer",
-                module="workloads.producer",
+                module="workloads.clients.producer",
                 settings=produce | self._partition_settings(i),
             )
             for i in range(self.producers)
@@ -220,7 +220,10 @@ class SendPoll(Load):
         )
         return [
             ClientSpec(
-                process=start + i, role="consumer", module="workloads.consumer", settings=settings
+                process=start + i,
+                role="consumer",
+                module="workloads.clients.consumer",
+                settings=settings,
             )
             for start, count, settings in kinds
             for i in range(count)
@@ -234,7 +237,7 @@ class SendPoll(Load):
             ClientSpec(
                 process=FIRST_READER + i,
                 role="reader",
-                module="workloads.reader",
+                module="workloads.clients.reader",
                 settings={
                     "topic": self.topic,
                     "partitions": list(range(i, self.partitions, count)),

@@ -6,7 +6,6 @@ from random import Random
 from typing import Any, ClassVar
 
 from harness.core.client_library import ClientLibrary
-from harness.core.client_overrides import parse_overrides
 from harness.core.cluster import ClusterSpec
 from harness.core.cluster_needs import with_broker_defaults
 from harness.core.contract import Contract
@@ -15,11 +14,12 @@ from harness.core.share import ShareLimits
 from harness.core.version import numbers
 from harness.core.workload import CALM_SHARE, ClientSpec, Move, transactional_ids_of, workload
 from harness.core.workload_settings import Flag, Sample
-from workloads.client_config import Config, limits_s, overridden, share_consumer_config
-from workloads.group_config import SESSION_MS
-from workloads.group_moves import CHURN_EVERY, MAX_MEMBERS, MoveSchedule, member_process
-from workloads.load import Load
+from harness.inputs.client_overrides import parse_overrides
+from workloads.clients.client_config import Config, limits_s, overridden, share_consumer_config
+from workloads.clients.group_config import SESSION_MS
 from workloads.send_poll import SendPoll
+from workloads.support.group_moves import CHURN_EVERY, MAX_MEMBERS, MoveSchedule, member_process
+from workloads.support.load import Load
 from workloads.transactional import Transactional
 
 _FIRST_KAFKA = (4, 2)
@@ -218,7 +218,7 @@ class ShareGroup(Load):
         return ClientSpec(
             process=member_process(number),
             role="consumer",
-            module="workloads.share_member",
+            module="workloads.clients.share_member",
             settings={
                 "topic": self.topic,
                 "mode": "share",

@@ -8,9 +8,15 @@ from harness.core.errors import UsageError
 from harness.core.version import FIRST_IDEMPOTENCE, numbers
 from harness.core.workload import ClientSpec, workload
 from harness.core.workload_settings import Flag, Sample
-from workloads.client_config import Config, consumer_config, limits_s, overridden, producer_config
-from workloads.load import Load
+from workloads.clients.client_config import (
+    Config,
+    consumer_config,
+    limits_s,
+    overridden,
+    producer_config,
+)
 from workloads.send_poll import FIRST_CONSUMER, FIRST_PRODUCER, RATES, SEEK_EVERY, SendPoll
+from workloads.support.load import Load
 
 _MAX_CLIENTS = 50
 _MAX_SENDS = 1000
@@ -160,7 +166,7 @@ class Transactional(Load):
             ClientSpec(
                 process=FIRST_PRODUCER + i,
                 role="producer",
-                module="workloads.transactor",
+                module="workloads.clients.transactor",
                 settings={
                     **produce,
                     "transactional_id": transactional_id,

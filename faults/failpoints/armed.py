@@ -7,9 +7,9 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any
 
-from faults.checks import killed
 from faults.failpoints.definition import Failpoint
-from faults.node_version import version_of
+from faults.support.checks import killed
+from faults.support.node_version import version_of
 from harness.core.cluster import Broker, Cluster, Nodes, ProcessState
 from harness.core.errors import ClusterBroken, WaitTimeout
 from harness.core.hit import Hit

@@ -8,12 +8,12 @@ from dataclasses import dataclass, field, replace
 from random import Random
 from typing import Any, ClassVar
 
-from faults.checks import answers, restarted
 from faults.failpoints.armed import Armed, armed_in, forget
 from faults.failpoints.catalog import built_in_failpoint
 from faults.failpoints.choice import reach_of
 from faults.failpoints.definition import Failpoint, parse_failpoint
-from faults.targets import CoordinatorOf, TransactionCoordinatorOf
+from faults.scheduling.targets import CoordinatorOf, TransactionCoordinatorOf
+from faults.support.checks import answers, restarted
 from harness.core.cluster import Answer, Broker, Cluster, ClusterSpec
 from harness.core.errors import UsageError, WaitTimeout
 from harness.core.evidence import EvidenceLabel, EvidenceLabels

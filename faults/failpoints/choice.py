@@ -4,9 +4,9 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from random import Random
 
-from faults import targets
 from faults.failpoints.catalog import built_in_failpoints
 from faults.failpoints.definition import Failpoint, Role, Trigger
+from faults.scheduling import targets
 from harness.core.cluster import ClusterSpec
 from harness.core.errors import UsageError
 from harness.core.fault import Target, brief

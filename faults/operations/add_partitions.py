@@ -4,13 +4,13 @@ from dataclasses import dataclass
 from typing import ClassVar
 
 from faults.operations.assignments import METADATA_S, needs_version, settled_partitions
-from faults.targets import AllBrokers
+from faults.scheduling.targets import AllBrokers
 from harness.core.changes import Change
 from harness.core.cluster import ClusterSpec
 from harness.core.errors import UsageError
 from harness.core.evidence import EvidenceLabel, EvidenceLabels
 from harness.core.fault import FaultTraits, Target, fault
-from harness.core.operation import Operation, OperationRun
+from harness.operations.operation import Operation, OperationRun
 
 _FIRST_CREATE_PARTITIONS = (1, 0)
 """KIP-195."""

@@ -2,13 +2,13 @@
 
 from collections.abc import Collection, Mapping, Sequence
 
-from harness.core.change_history import RequestedChange
 from harness.core.changes import Change
 from harness.core.cluster import ClusterSpec
 from harness.core.evidence import EvidenceLabel, EvidenceLabels
-from harness.core.operation import OperationRun
 from harness.core.version import FIRST_ELECTIONS, numbers
 from harness.core.view import Partition, PartitionState
+from harness.journals.operations import RequestedChange
+from harness.operations.operation import OperationRun
 
 Assignments = Mapping[Partition, tuple[int, ...]]
 

@@ -10,8 +10,8 @@ from harness.core.cluster import Broker, Cluster
 from harness.core.errors import KafkaChaosError
 from harness.core.evidence import EvidenceLabel, EvidenceLabels
 from harness.core.fault import Evidence, FaultTraits
-from harness.core.operation import OperationRun
 from harness.core.registry import unlisted
+from harness.operations.operation import OperationRun
 
 _SHUTDOWN_S = 90.0
 

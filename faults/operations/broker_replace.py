@@ -18,7 +18,7 @@ from harness.core.cluster import Broker, ClusterSpec, voters
 from harness.core.errors import ClusterBroken
 from harness.core.evidence import EvidenceLabel, EvidenceLabels
 from harness.core.fault import FaultTraits, fault
-from harness.core.operation import Operation, OperationRun
+from harness.operations.operation import Operation, OperationRun
 
 _JOIN_S = 300.0
 """A broker cannot register while another fault keeps the controllers down."""

@@ -11,9 +11,9 @@ from harness.core.cluster import ClusterSpec
 from harness.core.errors import UsageError
 from harness.core.evidence import EvidenceLabel, EvidenceLabels
 from harness.core.fault import FaultTraits, fault
-from harness.core.operation import Operation, OperationRun
 from harness.core.scenario import Scenario
 from harness.core.version import FIRST_INCREMENTAL_CONFIGS
+from harness.operations.operation import Operation, OperationRun
 
 _TOPIC_SETTINGS = {
     "segment.bytes": "1048576",

@@ -19,8 +19,8 @@ from harness.core.cluster import ClusterSpec
 from harness.core.errors import ClusterBroken, UsageError
 from harness.core.evidence import EvidenceLabel, EvidenceLabels
 from harness.core.fault import FaultTraits, fault
-from harness.core.operation import Operation, OperationRun
 from harness.core.scenario import Scenario
+from harness.operations.operation import Operation, OperationRun
 
 _TIMEOUTS_S = (10.0, 10.0, 10.0, 120.0)
 """How long to wait for the new leaders, per attempt. Another fault can depose a leader before the

@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from typing import ClassVar
 
 from faults.broker_stop import BrokerStop
-from faults.node_version import running_version
+from faults.support.node_version import running_version
 from harness.core.cluster import Broker, Cluster
 from harness.core.evidence import EvidenceLabel, EvidenceLabels, per_broker
 from harness.core.fault import Evidence, FaultTraits

@@ -22,9 +22,9 @@ from harness.core.cluster import ClusterSpec
 from harness.core.errors import ClusterBroken, UsageError
 from harness.core.evidence import EvidenceLabel, EvidenceLabels
 from harness.core.fault import FaultTraits, fault
-from harness.core.operation import Operation, OperationRun
 from harness.core.scenario import Scenario
 from harness.core.view import Partition, PartitionState
+from harness.operations.operation import Operation, OperationRun
 
 _SIDES = ("leader", "follower")
 _STANDSTILL_BYTES_PER_S = 1

@@ -9,8 +9,8 @@ from harness.core.cluster import Broker, Cluster
 from harness.core.errors import KafkaChaosError
 from harness.core.evidence import EvidenceLabels
 from harness.core.fault import Evidence, FaultTraits
-from harness.core.operation import OperationRun
 from harness.core.registry import unlisted
+from harness.operations.operation import OperationRun
 
 
 @unlisted("replica_removal")

@@ -5,12 +5,12 @@ from dataclasses import dataclass
 from typing import ClassVar
 
 from faults.broker_stop import BrokerStop
-from faults.targets import AllBrokers
+from faults.scheduling.targets import AllBrokers
 from harness.core.cluster import FIRST_ZOOKEEPER, Broker, Cluster
 from harness.core.errors import ClusterBroken, UsageError
 from harness.core.evidence import EvidenceLabel, EvidenceLabels
 from harness.core.fault import Fault, FaultTraits, Target, fault
-from harness.core.operation import Operation, OperationRun
+from harness.operations.operation import Operation, OperationRun
 
 _CATCH_UP_S = 600.0
 """Allows for another fault that keeps the restarted broker or its leaders down."""

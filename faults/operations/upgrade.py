@@ -5,17 +5,16 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import Any, ClassVar, Literal
 
-from faults.node_version import version_of
 from faults.operations.node_upgrade import PROTOCOL, NodeUpgrade
 from faults.operations.rolling_restart import ROLL_LABELS, kafka_nodes, nodes_to_roll, roll
-from faults.targets import AllBrokers
+from faults.scheduling.targets import AllBrokers
+from faults.support.node_version import version_of
 from harness.core.changes import Change, FeatureLevels
 from harness.core.cluster import ClusterSpec
 from harness.core.distribution import read_distribution
 from harness.core.errors import ClusterBroken, UsageError
 from harness.core.evidence import EvidenceLabel, EvidenceLabels, per_broker
 from harness.core.fault import FaultTraits, Target, fault
-from harness.core.operation import Operation, OperationRun
 from harness.core.upgrade_paths import (
     PROTOCOL_VERSION,
     is_release,
@@ -23,6 +22,7 @@ from harness.core.upgrade_paths import (
     version_of_target,
 )
 from harness.core.version import DEFAULT_KAFKA, FIRST_IDEMPOTENCE, numbers
+from harness.operations.operation import Operation, OperationRun
 
 _MIXED_SHARE = 1 / 3
 _DESCRIBE_S = 180.0

@@ -5,7 +5,7 @@ from faults.broker_pause import BrokerPause
 from faults.broker_stop import BrokerStop
 from faults.gc_pause import GcPause
 from faults.partition import Partition
-from faults.targets import FollowerOf, LeaderOf
+from faults.scheduling.targets import FollowerOf, LeaderOf
 from harness.core.contract import Contract
 from harness.core.schedule import Mix
 from harness.lab.claim import Claim, Expectation, claim

@@ -9,7 +9,7 @@ from harness.lab.claim import Claim, Expectation, claim
 from harness.lab.expectations import all_of, sees
 from harness.lab.lab import Lab
 from harness.lab.probes import is_shared_out
-from workloads.group_config import assignor_config, short_sessions
+from workloads.clients.group_config import assignor_config, short_sessions
 
 PARTITIONS, MEMBERS, MANY_MEMBERS = 10, 3, 12
 RANGE, ROUND_ROBIN, SURPLUS, KIP_848 = "range", "roundrobin", "surplus", "kip-848-range"

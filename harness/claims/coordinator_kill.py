@@ -12,7 +12,7 @@ from harness.lab.claim import Claim, Expectation, claim
 from harness.lab.expectations import all_of, finds_no, sees
 from harness.lab.groups import LONG_SESSION_MS, Hold, LabGroup
 from harness.lab.lab import Lab
-from workloads.group_config import SESSION_MS
+from workloads.clients.group_config import SESSION_MS
 
 LONG, SHORT = "rebalances under a long session", "failover s and rebalances under a short session"
 

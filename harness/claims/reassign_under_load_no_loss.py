@@ -5,11 +5,11 @@ from dataclasses import dataclass
 from faults.operations.assignments import Assignments
 from faults.operations.reassign import Reassign
 from harness.core.contract import Contract
-from harness.core.operation import OperationRun
 from harness.core.version import Versions
 from harness.lab.claim import Claim, Expectation, claim
 from harness.lab.expectations import all_of, finds_no, keeps_all, sees
 from harness.lab.lab import Lab
+from harness.operations.operation import OperationRun
 
 OLD, NEW = (1, 2, 3), (4, 5, 6)
 REPLICAS, DELETED = "replicas at the end", "the old replicas were deleted"

@@ -6,7 +6,7 @@ from harness.lab.claim import Claim, Expectation, claim
 from harness.lab.expectations import all_of, note_hand, repeats_nothing_committed
 from harness.lab.groups import LONG_SESSION_MS, Hold, LabGroup
 from harness.lab.lab import Lab
-from workloads.group_config import short_sessions
+from workloads.clients.group_config import short_sessions
 
 PARTITIONS = ((1, 2, 3), (2, 3, 1), (3, 1, 2), (1, 3, 2))
 FIRST, SECOND = 100, 300

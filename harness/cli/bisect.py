@@ -8,8 +8,8 @@ from harness.cli import console
 from harness.cli.options import DEFAULT_STORE, Anomaly, Json, Master, Resume, RunFolder, Store
 from harness.cli.session import campaign_session, end
 from harness.cli.settings import option
-from harness.core.run_dir import RunDir
 from harness.core.verdict import Verdict
+from harness.journals.run_dir import RunDir
 
 
 def bisect(

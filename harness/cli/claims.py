@@ -241,7 +241,7 @@ def page(
     """Write a Markdown page of a store's claim results, merged with earlier results."""
     from harness.campaigns.matrix.claims import ClaimMatrix
     from harness.campaigns.shared.claim_result import merge_results
-    from harness.core.run_dir import write_atomically
+    from harness.journals.run_dir import write_atomically
 
     results = merge_results(store, measured)
     if not results:

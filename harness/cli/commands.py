@@ -9,7 +9,7 @@ import typer
 from typer.core import TyperCommand
 
 from harness.cli.settings import BY_NAME
-from harness.core.spellings import matching_choice
+from harness.inputs.spellings import matching_choice
 
 LIST_MARK = ",…"
 """A flag whose metavar ends in this takes a comma-separated list."""

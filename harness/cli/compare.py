@@ -7,7 +7,7 @@ import typer
 
 from harness.cli import console
 from harness.cli.options import DEFAULT_STORE, Json, KnownFile, Store
-from harness.core.run_dir import canonical_json
+from harness.journals.run_dir import canonical_json
 
 _NAMED = (
     "a run folder; the folder of a nightly campaign, search or matrix; or a version such as 3.9.1, "

@@ -50,8 +50,8 @@ from harness.configuration.stated_contract import source_lines
 from harness.configuration.versions import reject_misspelt_versions
 from harness.core.errors import KafkaChaosError, UsageError
 from harness.core.registry import Registry, first_sentence
-from harness.core.run_dir import REPLICA_LIMIT_BYTES, RunDir, canonical_json
 from harness.core.scenario import Scenario
+from harness.journals.run_dir import REPLICA_LIMIT_BYTES, RunDir, canonical_json
 
 app = typer.Typer(
     name="kafka-chaos",

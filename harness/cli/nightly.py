@@ -27,9 +27,9 @@ from harness.cli.options import (
 )
 from harness.cli.session import campaign_session, end
 from harness.cli.settings import Flags, option
-from harness.core.duration import parse_duration_s
 from harness.core.errors import KafkaChaosError, UsageError
-from harness.core.run_dir import SCHEMA
+from harness.inputs.duration import parse_duration_s
+from harness.journals.run_dir import SCHEMA
 
 if TYPE_CHECKING:
     from harness.campaigns.nightly.campaign import NightlySettings

@@ -10,7 +10,7 @@ from typing import Any
 
 from harness.core.errors import UsageError
 from harness.core.progress import Say
-from harness.core.run_dir import canonical_json
+from harness.journals.run_dir import canonical_json
 
 LIMIT_S = 120.0
 """Timeout for the hook, so that the campaign always ends."""

@@ -200,7 +200,7 @@ def experiment(command: Callable[..., None]) -> Callable[..., None]:
 
     def with_experiment(given: Flags, **others: Any) -> None:  # noqa: ANN401
         from harness.configuration.overrides import repeated
-        from harness.core.run_dir import RunDir
+        from harness.journals.run_dir import RunDir
 
         flags = {name: given[name] for name in _RUN_PARAMETERS}
         again, context = given["again"], given["context"]

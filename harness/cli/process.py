@@ -6,8 +6,8 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 from harness.cli import console
-from harness.core.run_dir import SCHEMA
 from harness.core.verdict import Verdict
+from harness.journals.run_dir import SCHEMA
 
 INTERRUPTED = 130
 

@@ -6,10 +6,10 @@ import typer
 
 from harness.cli import console
 from harness.cli.options import DEFAULT_STORE, Json, Store
-from harness.core.duration import parse_duration_s
 from harness.core.errors import UsageError
-from harness.core.run_dir import canonical_json
-from harness.core.size import parse_size_bytes
+from harness.inputs.duration import parse_duration_s
+from harness.inputs.size import parse_size_bytes
+from harness.journals.run_dir import canonical_json
 
 
 def prune(

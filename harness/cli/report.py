@@ -9,7 +9,7 @@ import typer
 from harness.cli import console
 from harness.cli.options import RunFolder
 from harness.core.errors import UsageError
-from harness.core.run_dir import RunDir, write_atomically
+from harness.journals.run_dir import RunDir, write_atomically
 
 BUG_REPORT = "bug-report.md"
 

@@ -11,10 +11,10 @@ from harness.cli.settings import BY_NAME, flags_of
 from harness.configuration.descriptions import call, parse_event, parse_fault, parse_target
 from harness.configuration.field_values import field_values
 from harness.configuration.yaml_file import Mistake, Place, as_pairs, nearest, read_yaml, reject
-from harness.core.duration import parse_duration_s
 from harness.core.errors import UsageError
 from harness.core.fault import Fault, describe
 from harness.core.scenario import Scenario, Step
+from harness.inputs.duration import parse_duration_s
 
 _STEPS = "steps"
 _PARTS: Mapping[str, Callable[[Any], object]] = {

@@ -9,8 +9,8 @@ import typer
 
 from harness.cli import console
 from harness.cli.process import INTERRUPTED, stoppable
-from harness.core.duration import parse_duration_s
-from harness.core.run_dir import canonical_json
+from harness.inputs.duration import parse_duration_s
+from harness.journals.run_dir import canonical_json
 
 if TYPE_CHECKING:
     from harness.campaigns.shared.campaign import Session

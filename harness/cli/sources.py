@@ -21,7 +21,7 @@ from harness.configuration.yaml_file import nearest
 from harness.core.errors import UsageError
 from harness.core.input_limits import read_limited
 from harness.core.scenario import SCENARIOS
-from harness.core.spellings import registered_spelling
+from harness.inputs.spellings import registered_spelling
 
 _PREFIX = "KAFKA_CHAOS_"
 STEPS = "kafka-chaos.steps"

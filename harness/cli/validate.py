@@ -16,10 +16,10 @@ from harness.cluster.compose_files.nodes import ServiceNode
 from harness.cluster.compose_files.read import ComposeFile, read_compose_cluster
 from harness.configuration.stated_contract import source_lines
 from harness.configuration.versions import reject_misspelt_versions
-from harness.core.client_properties import ClientConfigSummary, summarize_client_properties
 from harness.core.errors import UsageError
-from harness.core.run_dir import canonical_json
 from harness.core.scenario import Scenario
+from harness.journals.run_dir import canonical_json
+from harness.security.client_properties import ClientConfigSummary, summarize_client_properties
 
 _NIGHT_FILE = "kafka-chaos.night-file"
 """The key of a night file's path in the command context's `meta`."""

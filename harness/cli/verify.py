@@ -11,8 +11,8 @@ import typer
 from harness.campaigns.shared.stored_runs import Named, history_or_run, kind_of, open_run, tool_logs
 from harness.cli import console
 from harness.core.errors import EnvironmentBroken, KafkaChaosError, UsageError
-from harness.core.run_dir import SCHEMA, RunDir, canonical_json
 from harness.core.verdict import Verdict
+from harness.journals.run_dir import SCHEMA, RunDir, canonical_json
 
 if TYPE_CHECKING:
     from verifiers.op_history.formats.origin import HistoryInput

@@ -36,7 +36,6 @@ from harness.cluster.admin_requests import (
 from harness.cluster.effective_config import reject_ignored_config, takes_effect
 from harness.cluster.metadata import Watermark
 from harness.cluster.zookeeper import ZooKeeper
-from harness.core.access import OBSERVER_CIPHERS, Access
 from harness.core.cluster import TopicSpec
 from harness.core.errors import ClusterBroken, UsageError, WaitTimeout
 from harness.core.version import (
@@ -48,6 +47,7 @@ from harness.core.version import (
 )
 from harness.core.view import PartitionState
 from harness.core.wait import wait_until
+from harness.security.access import OBSERVER_CIPHERS, Access
 
 log = logging.getLogger(__name__)
 

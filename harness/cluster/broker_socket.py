@@ -13,7 +13,7 @@ import struct
 import tempfile
 from collections.abc import Callable, Mapping
 
-from harness.core.access import OBSERVER_CIPHERS
+from harness.security.access import OBSERVER_CIPHERS
 
 _SASL_HANDSHAKE, _SASL_AUTHENTICATE = 17, 36
 _CLIENT_ID = b"kafka-chaos"

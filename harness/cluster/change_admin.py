@@ -22,11 +22,11 @@ from harness.cluster.admin_requests import await_result, error_code
 from harness.cluster.broker_metadata import BrokerMetadata
 from harness.cluster.broker_socket import BrokerSocket
 from harness.cluster.effective_config import takes_effect
-from harness.core.access import Access
 from harness.core.changes import Change, FeatureLevels, Reading
 from harness.core.errors import ClusterBroken, UsageError
 from harness.core.grouping import by_key
 from harness.core.view import Partition, PartitionState
+from harness.security.access import Access
 
 _TIMEOUT_S = 5.0
 _DYNAMIC = {

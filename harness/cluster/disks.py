@@ -18,7 +18,7 @@ from tenacity import before_sleep_log, retry, retry_if_exception_type, stop_afte
 
 from harness.cluster.agent import Agent
 from harness.core.errors import KafkaChaosError
-from harness.core.run_dir import (
+from harness.journals.run_dir import (
     REPLICA_EPOCHS,
     REPLICA_LIMIT_BYTES,
     REPLICAS_MANIFEST,

@@ -37,7 +37,7 @@ from harness.core.cluster import (
     ProcessState,
 )
 from harness.core.errors import ClusterBroken
-from harness.core.run_dir import REPLICA_LIMIT_BYTES, Journal, canonical_json, write_atomically
+from harness.journals.run_dir import REPLICA_LIMIT_BYTES, Journal, canonical_json, write_atomically
 from harness.machine.engine import ENGINE_ERRORS
 
 log = logging.getLogger(__name__)

@@ -18,16 +18,16 @@ from harness.cluster.metadata import MetadataSource, Shortfall, Watermark
 from harness.cluster.operation_undo import BrokerProcess
 from harness.cluster.operations_admin import ClusterState, OperationsAdmin
 from harness.cluster.zookeeper import ZooKeeper
-from harness.core.access import Access
 from harness.core.cluster import Answer, Broker, ClusterSpec, Lease, TopicSpec
 from harness.core.errors import ClusterBroken, UsageError, WaitTimeout
-from harness.core.internal_topics import INTERNAL_TOPICS, ReplicationSettings
-from harness.core.run_dir import Journal, canonical_json, write_atomically
 from harness.core.version import numbers
 from harness.core.view import Partition, PartitionState
 from harness.core.wait import wait_until
 from harness.deprecated.fault_methods import FaultMethodAliases
 from harness.deprecated.members import ClusterAliases
+from harness.journals.internal_topics import INTERNAL_TOPICS, ReplicationSettings
+from harness.journals.run_dir import Journal, canonical_json, write_atomically
+from harness.security.access import Access
 
 log = logging.getLogger(__name__)
 

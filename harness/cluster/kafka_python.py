@@ -8,10 +8,10 @@ from contextlib import contextmanager
 from typing import Any
 
 from harness.cluster.broker_socket import tls_context
-from harness.core.access import Access
 from harness.core.changes import FeatureLevels
 from harness.core.errors import ClusterBroken, UsageError
 from harness.core.view import Partition
+from harness.security.access import Access
 
 _TIMEOUT_MS = 5_000
 _REJECTIONS = frozenset(

@@ -13,11 +13,11 @@ from docker.errors import NotFound
 
 from harness.cluster.agent import Agent
 from harness.cluster.change_admin import ChangeAdmin
-from harness.core.access import Access
 from harness.core.changes import Change
 from harness.core.errors import KafkaChaosError
 from harness.core.wait import wait_until
 from harness.machine.engine import connect
+from harness.security.access import Access
 
 _VARIABLE = "KC_UNDO"
 _STEP_S = 60.0

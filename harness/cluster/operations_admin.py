@@ -7,12 +7,12 @@ from pathlib import Path
 
 from harness.cluster.change_admin import ChangeAdmin
 from harness.cluster.operation_undo import BrokerProcess, UndoRequest
-from harness.core.access import Access
-from harness.core.change_history import OPERATIONS_JOURNAL, ChangeJournal
 from harness.core.changes import Change
 from harness.core.cluster import ClusterSpec, TopicSpec
 from harness.core.errors import ClusterBroken, UsageError
 from harness.core.wait import wait_until
+from harness.journals.operations import OPERATIONS_JOURNAL, ChangeJournal
+from harness.security.access import Access
 
 _CLUSTER_ID_S = 180.0
 """Another fault may have stopped every broker."""
@@ -31,7 +31,7 @@ class ClusterState:
 
 
 class OperationsAdmin(ChangeAdmin):
-    """Implements `harness.core.operations_client.OperationsClient`.
+    """Implements `harness.operations.client.OperationsClient`.
 
     On a cluster that is not built in, it refuses to change a topic that the run did not create.
     Outside Docker, it also refuses to change a broker or a feature.

@@ -7,12 +7,12 @@ from typing import Any
 
 from harness.cluster.broker_socket import Address
 from harness.cluster.kafka_cluster import KafkaCluster
-from harness.core.access import Access
 from harness.core.cluster import Answer, Broker, ClusterSpec, TopicSpec
 from harness.core.errors import ClusterBroken, UsageError
 from harness.core.progress import Say
-from harness.core.run_dir import REPLICA_LIMIT_BYTES
 from harness.core.wait import wait_until
+from harness.journals.run_dir import REPLICA_LIMIT_BYTES
+from harness.security.access import Access
 
 _CONNECT_TIMEOUT_S = 30.0
 _PROBE_TIMEOUT_S = 2.0

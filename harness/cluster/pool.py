@@ -9,7 +9,7 @@ from harness.cluster.outside_cluster import OutsideCluster, connect
 from harness.core.cluster import ClusterSpec
 from harness.core.errors import KafkaChaosError
 from harness.core.progress import Say
-from harness.core.run_dir import RunDir
+from harness.journals.run_dir import RunDir
 
 RunCluster = DockerCluster | OutsideCluster
 

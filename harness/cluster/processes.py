@@ -13,7 +13,7 @@ from harness.cluster.containers import NodeContainer
 from harness.cluster.logs import ClusterLogs
 from harness.cluster.topology import Topology
 from harness.core.errors import ClusterBroken
-from harness.core.run_dir import SCHEMA
+from harness.journals.run_dir import SCHEMA
 from harness.machine.engine import ENGINE_ERRORS
 
 PROCESSES = "processes.json"

@@ -32,9 +32,9 @@ from cryptography.hazmat.primitives.serialization import (
 from cryptography.x509.oid import NameOID
 from tenacity import retry, retry_if_exception_type, stop_after_delay, wait_fixed
 
-from harness.core.access import Access
 from harness.core.cluster import ClusterSpec
 from harness.core.errors import ClusterBroken
+from harness.security.access import Access
 
 _VALIDITY = timedelta(days=30)
 _FOLDER_PREFIX = "kafka-chaos-clients-"

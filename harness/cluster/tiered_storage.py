@@ -6,7 +6,7 @@ from pathlib import Path
 from harness.cluster.docker_cluster import DockerCluster
 from harness.cluster.topology import REMOTE_STORAGE
 from harness.core.grouping import by_key
-from harness.core.topic_cleanup import REMOTE_SEGMENTS
+from harness.journals.topic_cleanup import REMOTE_SEGMENTS
 
 _LAST_SEGMENTS = 3
 """Successive leaders upload overlapping segments, so the last to begin may not end last."""

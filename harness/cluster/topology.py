@@ -11,7 +11,6 @@ from harness.cluster.agent import Protocol
 from harness.cluster.loop_disks import disk_labels
 from harness.cluster.node_storage import VOLUME, LoopDisk, node_storage
 from harness.cluster.security import Security
-from harness.core.access import Access
 from harness.core.cluster import (
     FIRST_CONTROLLER,
     FIRST_ZOOKEEPER,
@@ -24,6 +23,7 @@ from harness.core.cluster import (
 from harness.core.errors import ClusterBroken
 from harness.core.version import FIRST_FOLLOWER_FETCH, FIRST_IDEMPOTENCE, numbers
 from harness.machine.templates import read_yaml, rendered
+from harness.security.access import Access
 
 REPLICATION_PORT = 9092
 CONTROLLER_PORT = 9093

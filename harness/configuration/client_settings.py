@@ -8,17 +8,17 @@ from typing import Any
 
 from harness.configuration.field_values import field_values
 from harness.core.client_library import ClientLibrary
-from harness.core.client_overrides import (
+from harness.core.contract import Contract
+from harness.core.errors import UsageError
+from harness.core.scenario import Scenario
+from harness.core.version import numbers
+from harness.inputs.client_overrides import (
     FLAG_OF_PRODUCER_KEY,
     Pairs,
     parse_overrides,
     reject_other_library,
 )
-from harness.core.client_properties import read_client_properties, summarize_client_properties
-from harness.core.contract import Contract
-from harness.core.errors import UsageError
-from harness.core.scenario import Scenario
-from harness.core.version import numbers
+from harness.security.client_properties import read_client_properties, summarize_client_properties
 
 _LOG = logging.getLogger(__name__)
 

@@ -27,9 +27,9 @@ from harness.core.input_limits import (
 )
 from harness.core.pattern import PATTERNS, Pattern
 from harness.core.registry import Registry
-from harness.core.run_dir import SCHEMA
 from harness.core.scenario import After, Step
-from harness.core.spellings import matching_choice, registered_spelling
+from harness.inputs.spellings import matching_choice, registered_spelling
+from harness.journals.run_dir import SCHEMA
 
 _Entry = TypeVar("_Entry")
 

@@ -3,8 +3,8 @@
 from collections.abc import Sequence
 from dataclasses import replace
 
-from faults.events import FaultHit
-from faults.targets import Receivers
+from faults.scheduling.events import FaultHit
+from faults.scheduling.targets import Receivers
 from harness.core.cluster import ClusterSpec
 from harness.core.errors import UsageError
 from harness.core.fault import fault_traits, unmet_requirement

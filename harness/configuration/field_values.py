@@ -9,7 +9,7 @@ from typing import Any, Literal, TypeVar, Union, get_args, get_origin, get_type_
 
 from harness.core.errors import HistoryUnreadable, UsageError
 from harness.core.input_limits import MAX_BY_FIELD, MAX_DURATION_S, MAX_INTEGER
-from harness.core.spellings import matching_choice
+from harness.inputs.spellings import matching_choice
 
 T = TypeVar("T")
 

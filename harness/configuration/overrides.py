@@ -25,19 +25,15 @@ from harness.configuration.stated_contract import (
     resolve_contract,
     split_topic_config,
 )
-from harness.core.access import has_client_tls
 from harness.core.client_library import ClientLibrary
-from harness.core.client_properties import read_client_properties
 from harness.core.cluster import ClusterSpec
 from harness.core.cluster_needs import cluster_to_start, with_broker_defaults
 from harness.core.contract import Contract
 from harness.core.distribution import read_distribution
 from harness.core.errors import UsageError
 from harness.core.fault import Fault, Target, describe, fault_traits, target_traits
-from harness.core.run_dir import RunDir
 from harness.core.scenario import SCENARIOS, Scenario, Schedule
 from harness.core.schedule import Mix, Script, scheduled_faults
-from harness.core.spellings import registered_spelling
 from harness.core.time_limits import detection_timeouts_s
 from harness.core.version import numbers
 from harness.core.workload import (
@@ -49,6 +45,10 @@ from harness.core.workload import (
     Workload,
     transactional_ids_of,
 )
+from harness.inputs.spellings import registered_spelling
+from harness.journals.run_dir import RunDir
+from harness.security.access import has_client_tls
+from harness.security.client_properties import read_client_properties
 
 DEFAULT_SCENARIO = "mixed"
 _SHARED_CLUSTER_TOPIC = "kafka-chaos-orders"

@@ -11,11 +11,11 @@ from typing import Any
 
 from harness.cluster.compose_files.read import ComposeFile
 from harness.configuration.field_values import field_values
-from harness.core.client_overrides import Pairs
 from harness.core.contract import Contract, ContractSource
 from harness.core.errors import UsageError
 from harness.core.scenario import Scenario
-from harness.core.spellings import parse_switch
+from harness.inputs.client_overrides import Pairs
+from harness.inputs.spellings import parse_switch
 
 _BROKER_KEYS = {
     "default.replication.factor": "replication_factor",

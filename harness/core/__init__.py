@@ -1,1 +1,1 @@
-"""The core types of a chaos run. This package has no third-party dependencies."""
+"""The model of a chaos run. This package has no third-party dependencies."""

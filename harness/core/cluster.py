@@ -5,12 +5,11 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum
 from string import ascii_lowercase
-from typing import Any, Literal, Protocol
+from typing import TYPE_CHECKING, Any, Literal, Protocol
 
 from harness.core.distribution import Distribution, read_distribution
 from harness.core.errors import UsageError
 from harness.core.keys import KeySpace
-from harness.core.operations_client import OperationsClient
 from harness.core.version import (
     DEFAULT_KAFKA,
     FIRST_FEATURE_FLAGS,
@@ -21,6 +20,9 @@ from harness.core.version import (
     FIRST_WITHOUT_ZOOKEEPER,
     numbers,
 )
+
+if TYPE_CHECKING:
+    from harness.operations.client import OperationsClient
 from harness.deprecated.fault_methods import (
     DiskAliases,
     GarbageCollectionAliases,
@@ -588,7 +590,7 @@ class Cluster(Processes, Links, Disks, GarbageCollections, ClusterMetadata, Prot
         """Stop counting a broker among the nodes, and send it SIGTERM. No lease restarts it."""
 
     @property
-    def operations(self) -> OperationsClient:
+    def operations(self) -> "OperationsClient":
         """The admin client of operations."""
 
     def leased(self, lease: Lease) -> "Cluster":

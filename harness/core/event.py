@@ -42,5 +42,5 @@ def topics_of(event: Event) -> frozenset[str]:
     return topics if topic is None else topics | {topic}
 
 
-EVENTS: Registry[Callable[..., Event]] = Registry("event", "faults", is_replaceable=True)
+EVENTS: Registry[Callable[..., Event]] = Registry("event", "faults.scheduling", is_replaceable=True)
 event = EVENTS.register

@@ -55,8 +55,8 @@ class FaultTraits:
         doctor_check: the optional check of the fault agent that the machine must pass.
         ends_lead_by: how a victim loses leadership; "shutdown" is a controlled shutdown.
         needs_container: the victims must run in containers that the fault agent can reach.
-        is_operation: it is administrative work (`harness.core.operation.Operation`), which other
-            faults may overlap. Its victims stay healthy.
+        is_operation: it is administrative work (`harness.operations`), which other faults may
+            overlap. Its victims stay healthy.
         once_per_run: a mix plans this operation once, with a hold of most of the run.
         moves_partitions: brokers gain or lose partitions, so a client may ask the wrong one.
         proof: what confirms the fault, as a clause that follows "To count,".
@@ -279,6 +279,8 @@ def brief(thing: object) -> str:
 
 
 FAULTS: Registry[Callable[..., Fault]] = Registry("fault", "faults", is_replaceable=True)
-TARGETS: Registry[Callable[..., Target]] = Registry("target", "faults", is_replaceable=True)
+TARGETS: Registry[Callable[..., Target]] = Registry(
+    "target", "faults.scheduling", is_replaceable=True
+)
 fault = FAULTS.register
 target = TARGETS.register

@@ -196,7 +196,7 @@ def _is_abrupt(thing: object) -> bool:
 _NAMES = {"topic": "orders", "group": "orders-group"}
 """Fixed substitutes for a run's own names in stream keys."""
 
-PATTERNS: Registry[Callable[..., Pattern]] = Registry("pattern", "faults")
+PATTERNS: Registry[Callable[..., Pattern]] = Registry("pattern", "faults.scheduling")
 pattern = PATTERNS.register
 
 

@@ -64,7 +64,9 @@ class ClusterAliases:
 
     def await_serving(self, broker: object, *, timeout_s: float) -> None:
         warn("Cluster.await_serving", "kafka_chaos.await_answers")
-        importlib.import_module("faults.checks").await_answers(self, [broker], timeout_s=timeout_s)
+        importlib.import_module("faults.support.checks").await_answers(
+            self, [broker], timeout_s=timeout_s
+        )
 
 
 def lab_aliases(cls: T) -> T:

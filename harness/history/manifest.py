@@ -6,7 +6,7 @@ from pathlib import Path
 from crc32c import crc32c
 
 from harness.core.errors import HistoryUnreadable
-from harness.core.run_dir import RunDir, canonical_json, write_atomically
+from harness.journals.run_dir import RunDir, canonical_json, write_atomically
 
 MANIFEST = "manifest.json"
 

@@ -12,9 +12,9 @@ from typing import Any
 
 import orjson
 
-from harness.core.clock import clock_name
 from harness.core.errors import UsageError
 from harness.core.producer_settings import ProducerGuarantees
+from harness.journals.clock import clock_name
 
 Event = dict[str, Any]
 """One line of an op history."""

@@ -9,10 +9,10 @@ from typing import Any, Protocol
 
 import pyarrow as pa
 
-from harness.core.clock import clock_name
 from harness.core.errors import KafkaChaosError
 from harness.core.workload import Role
 from harness.history.format import RAW_SCHEMAS, Table, pack_frame
+from harness.journals.clock import clock_name
 
 FLUSH_S = 0.5
 """The default interval between flushes to the operating system."""

@@ -13,7 +13,6 @@ import pyarrow.parquet as pq
 
 from harness.core.errors import HistoryUnreadable
 from harness.core.op import OpType, value_of
-from harness.core.run_dir import canonical_json, write_atomically
 from harness.history.format import (
     EVENT_SCHEMA,
     POLL_SCHEMA,
@@ -23,6 +22,7 @@ from harness.history.format import (
     read_frames,
 )
 from harness.history.pending import Int64s
+from harness.journals.run_dir import canonical_json, write_atomically
 
 Dataset = Literal["send", "txn", "poll", "final", "event"]
 

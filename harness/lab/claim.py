@@ -13,7 +13,7 @@ from harness.deprecated.members import renamed_field
 from harness.lab.finding import Test
 from harness.lab.lab import Lab
 from harness.lab.variation import Variation
-from workloads.client_config import Isolation
+from workloads.clients.client_config import Isolation
 
 log = logging.getLogger(__name__)
 

@@ -9,8 +9,8 @@ from harness.cluster.pool import ClusterPool
 from harness.core.cluster import ClusterSpec, TopicSpec
 from harness.core.contract import Contract
 from harness.core.errors import PreconditionUnmet, WaitTimeout
-from harness.core.run_dir import SCHEMA, canonical_json
 from harness.core.workload import ClientSpec
+from harness.journals.run_dir import SCHEMA, canonical_json
 from harness.lab.claim import Claim
 from harness.lab.lab import Lab
 from harness.run.context import RunContext

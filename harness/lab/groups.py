@@ -15,8 +15,8 @@ from harness.lab.clients import WAIT_S, await_precondition, start_client
 from harness.machine.engine import ENGINE_ERRORS, connect
 from harness.run.client_process import ClientProcess
 from harness.run.context import RunContext
-from workloads.client_config import Config
-from workloads.group_config import SESSION_MS, member_config
+from workloads.clients.client_config import Config
+from workloads.clients.group_config import SESSION_MS, member_config
 from workloads.send_poll import FIRST_SUBSCRIBER
 
 _COMMITTED_POLL_S = 0.1

@@ -25,9 +25,9 @@ from harness.lab.script_context import letter
 from harness.lab.transactions import TIMEOUT_S, LabTransactor, last_stable_offsets
 from harness.machine.client_packages import ensure_client
 from harness.run.context import RunContext
-from workloads.client_config import Isolation, consumer_config, producer_config
-from workloads.outcome import single_attempt
-from workloads.record import HEADER_BYTES
+from workloads.clients.client_config import Isolation, consumer_config, producer_config
+from workloads.clients.outcome import single_attempt
+from workloads.clients.record import HEADER_BYTES
 from workloads.send_poll import FIRST_CONSUMER, FIRST_PRODUCER
 
 __all__ = ["Lab", "letter"]
@@ -92,7 +92,7 @@ class Lab(FaultActions):
                 "config": {**producer_config(effective), **(config or {})},
             }
             client = start_client(
-                self._context, FIRST_PRODUCER, "workloads.scripted_producer", settings
+                self._context, FIRST_PRODUCER, "workloads.clients.scripted_producer", settings
             )
             self._producers[key] = LabProducer(client, self._note, self._before)
         return self._producers[key]
@@ -112,7 +112,7 @@ class Lab(FaultActions):
             "interval_s": 0.5,
             "config": consumer_config(isolation),
         }
-        client = start_client(self._context, FIRST_CONSUMER, "workloads.consumer", settings)
+        client = start_client(self._context, FIRST_CONSUMER, "workloads.clients.consumer", settings)
         if self._has_transactions:
             # The checkers must know which consumers may receive aborted records.
             entry = {"process": client.spec.process, "role": "consumer", "isolation": isolation}
@@ -145,7 +145,9 @@ class Lab(FaultActions):
         }
         return LabTransactor(
             transactional_id=f"{context.run_id}-{name}",
-            client=start_client(context, FIRST_PRODUCER, "workloads.scripted_transactor", settings),
+            client=start_client(
+                context, FIRST_PRODUCER, "workloads.clients.scripted_transactor", settings
+            ),
             context=context,
             note=self._note,
             before=self._before,
@@ -169,7 +171,7 @@ class Lab(FaultActions):
 
         Args:
             name: the end of the group id.
-            commits: the commit mode; see `workloads.group_member`.
+            commits: the commit mode; see `workloads.clients.group_member`.
             poll_records: the maximum number of records per poll.
             commit_every: the records between commits, when committing after processing.
             process_s: the processing time per record.

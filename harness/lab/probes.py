@@ -9,8 +9,8 @@ from collections.abc import Mapping, Sequence
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, TopicPartition
 
-from harness.core.access import Access
 from harness.core.view import Partition
+from harness.security.access import Access
 
 ACKNOWLEDGED = "acknowledged"
 

@@ -7,7 +7,7 @@ from typing import Any
 
 import pyarrow.parquet as pq
 
-from harness.core.run_dir import RunDir
+from harness.journals.run_dir import RunDir
 from verifiers.run_folder.folder import read_ends
 from verifiers.run_folder.run_info import RunInfo, read_info
 

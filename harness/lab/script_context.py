@@ -7,9 +7,9 @@ from typing import Any, cast
 from harness.cluster.docker_cluster import DockerCluster
 from harness.core.cluster import FIRST_CONTROLLER, FIRST_ZOOKEEPER, Broker
 from harness.core.errors import PreconditionUnmet
-from harness.core.run_dir import Journal
 from harness.core.version import Versions
 from harness.core.wait import pause, waiting_for
+from harness.journals.run_dir import Journal
 from harness.lab.clients import (
     POLL_S,
     WAIT_S,

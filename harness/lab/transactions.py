@@ -8,7 +8,7 @@ from typing import Any
 
 from confluent_kafka import Consumer, KafkaException, TopicPartition
 
-from faults.targets import TransactionCoordinatorOf
+from faults.scheduling.targets import TransactionCoordinatorOf
 from harness.cluster.admin import CLIENT_CONFIG
 from harness.core.cluster import Broker
 from harness.core.errors import PreconditionUnmet

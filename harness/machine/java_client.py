@@ -16,8 +16,8 @@ from harness.machine.programs import run_checked, run_logged
 _LIMIT_S = 600.0
 _CLASS = "KafkaChaosClient"
 _FLAGS = (
-    # Enough for all in-flight records (workloads.foreign_client) in base64, plus the producer's
-    # buffer.
+    # Enough for all in-flight records (workloads.clients.foreign_client) in base64, plus the
+    # producer's buffer.
     "-Xmx256m",
     # Otherwise only one thread would die, and the client would stop responding.
     "-XX:+ExitOnOutOfMemoryError",

@@ -14,10 +14,10 @@ from random import Random
 from typing import Any
 
 from harness.core.errors import KafkaChaosError, WaitTimeout
-from harness.core.membership import Membership
-from harness.core.run_dir import Journal
 from harness.core.wait import pause, wait_until
 from harness.core.workload import ClientSpec, Grouped, Move
+from harness.journals.membership import Membership
+from harness.journals.run_dir import Journal
 from harness.run.client_process import ClientProcess
 from harness.run.context import RunContext
 from harness.run.group_progress import CommittedOffsets, GroupProgress

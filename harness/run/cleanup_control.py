@@ -10,8 +10,8 @@ from harness.cluster.docker_cluster import DockerCluster
 from harness.cluster.tiered_storage import copy_remote_segments
 from harness.core.cluster import TopicSpec
 from harness.core.errors import KafkaChaosError
-from harness.core.run_dir import Journal
-from harness.core.topic_cleanup import LOG_STARTS, TopicCleanup
+from harness.journals.run_dir import Journal
+from harness.journals.topic_cleanup import LOG_STARTS, TopicCleanup
 from harness.run.context import RunContext
 from harness.run.log_starts import LogStarts
 from harness.run.watcher import Watcher

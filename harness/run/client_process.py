@@ -15,9 +15,10 @@ from typing import IO, Any
 
 from harness.core.client_library import CLIENT_COMMAND, ClientLibrary, ClientRuntime
 from harness.core.errors import ClusterBroken, EnvironmentBroken, WaitTimeout
-from harness.core.run_dir import RunDir, write_atomically
 from harness.core.wait import wait_until
 from harness.core.workload import ClientSpec
+from harness.deprecated.moved_modules import MOVED_MODULES
+from harness.journals.run_dir import RunDir, write_atomically
 
 log = logging.getLogger(__name__)
 
@@ -55,10 +56,11 @@ class ClientProcess:
         settings_file = run_dir.path / "clients" / f"{name}.json"
         write_atomically(settings_file, json.dumps(settings, indent=2) + "\n")
         self._runtime = runtime or ClientRuntime()
-        adapter = ["workloads.foreign_client"] if self._runtime.command else []
+        module = MOVED_MODULES.get(spec.module, spec.module)
+        adapter = ["workloads.clients.foreign_client"] if self._runtime.command else []
         with self.log_file.open("wb") as errors:
             self._process = subprocess.Popen(  # noqa: S603 (our own interpreter and module)
-                [sys.executable, "-m", *adapter, spec.module, str(settings_file)],
+                [sys.executable, "-m", *adapter, module, str(settings_file)],
                 cwd=_ROOT,
                 env=_environment(self._runtime),
                 stdin=subprocess.PIPE,

@@ -15,9 +15,9 @@ from harness.core.cluster import ClusterSpec, TopicSpec
 from harness.core.contract import Contract
 from harness.core.errors import ClusterBroken
 from harness.core.progress import Progress
-from harness.core.run_dir import Journal, RunDir
 from harness.core.wait import waiting_for
 from harness.core.workload import ClientSpec
+from harness.journals.run_dir import Journal, RunDir
 from harness.run.client_process import ClientProcess, stop_all
 
 _WAITS_FOR = {

@@ -9,7 +9,7 @@ from typing import Any
 
 from harness.core.fault import phrase
 from harness.core.hit import without_hits
-from harness.core.run_dir import Journal
+from harness.journals.run_dir import Journal
 
 COLUMNS = ("utc", "id", "event", "fault", "target", "victims", "hold_s", "observed", "details")
 """The columns of faults.csv. `event` is decided, injected, healed, skipped or failed; `victims` is

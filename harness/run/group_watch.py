@@ -23,9 +23,9 @@ from confluent_kafka.admin import AdminClient
 
 from harness.cluster.admin import CLIENT_CONFIG
 from harness.cluster.share_groups import describe_share_group
-from harness.core.access import Access
 from harness.core.wait import pause
 from harness.run.watcher import Watcher
+from harness.security.access import Access
 
 log = logging.getLogger(__name__)
 

@@ -29,9 +29,9 @@ from harness.core.fault import (
     unmet_requirement,
 )
 from harness.core.hit import has_missed, recorded_hits
-from harness.core.operation import HOST, RUN, OperationHost
-from harness.core.run_dir import Journal
 from harness.core.wait import wait_until
+from harness.journals.run_dir import Journal
+from harness.operations.operation import HOST, RUN, OperationHost
 
 log = logging.getLogger(__name__)
 

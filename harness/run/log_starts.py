@@ -8,7 +8,7 @@ from random import Random
 from harness.cluster.log_offsets import EARLIEST, LATEST, LogOffsets
 from harness.cluster.pool import RunCluster
 from harness.core.cluster import TopicSpec
-from harness.core.run_dir import Journal
+from harness.journals.run_dir import Journal
 from harness.run.watcher import Watcher
 
 _SAMPLE_EVERY_S = 0.5

@@ -4,9 +4,9 @@ import time
 from collections.abc import Mapping, Sequence
 
 from harness.cluster.metadata import MetadataSource
-from harness.core.internal_topics import INTERNAL_TOPICS
-from harness.core.run_dir import Journal
 from harness.core.view import PartitionState
+from harness.journals.internal_topics import INTERNAL_TOPICS
+from harness.journals.run_dir import Journal
 from harness.run.watcher import Watcher
 
 _EVERY_S = 0.25

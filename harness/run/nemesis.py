@@ -14,9 +14,9 @@ from harness.core.errors import HealFailed, KafkaChaosError, WaitTimeout
 from harness.core.event import Awaited, Event
 from harness.core.fault import Evidence, Fault, Lane, describe, fault_traits, phrase
 from harness.core.hit import HIT_COUNT
-from harness.core.run_dir import SCHEMA, canonical_json
 from harness.core.scenario import Scenario, Step
 from harness.core.wait import pause, wait_until
+from harness.journals.run_dir import SCHEMA, canonical_json
 from harness.run.injector import Active, Header, Injector
 from harness.run.overlaps import can_overlap, keeps_quorum, keeps_writing
 from harness.run.step_limits import AFTER_SKIPPED, NO_TARGET, StepLimits

@@ -9,9 +9,9 @@ from random import Random
 from harness.core.cluster import Broker
 from harness.core.errors import WaitTimeout
 from harness.core.fault import Fault, fault_traits
-from harness.core.operation import Interrupted, OperationHost
 from harness.core.scenario import Step
 from harness.core.wait import pause, wait_until
+from harness.operations.operation import Interrupted, OperationHost
 from harness.run.context import RunContext
 from harness.run.injector import Header, Injector, who
 from harness.run.nemesis import Nemesis

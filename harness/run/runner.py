@@ -16,28 +16,28 @@ from typing import Any, Literal
 
 from harness.cluster.metadata import Shortfall
 from harness.cluster.pool import ClusterPool, RunCluster
-from harness.core.change_checks import HEALTHY_BOUND_S, check_at_end
-from harness.core.change_history import OPERATIONS_JOURNAL
 from harness.core.client_library import ClientRuntime
-from harness.core.clock import clock_name
 from harness.core.cluster import ClusterSpec, TopicSpec
 from harness.core.errors import KafkaChaosError, WaitTimeout
-from harness.core.internal_topics import INTERNAL_TIMELINE
 from harness.core.progress import Progress
-from harness.core.run_dir import (
+from harness.core.wait import StopOf, pause, wait_until
+from harness.core.workload import ClientSpec
+from harness.history.manifest import write_manifest
+from harness.history.seal import seal
+from harness.journals.clock import clock_name
+from harness.journals.internal_topics import INTERNAL_TIMELINE
+from harness.journals.operations import OPERATIONS_JOURNAL
+from harness.journals.run_dir import (
     FOLDER_SCHEMA,
     REPLICA_LIMIT_BYTES,
     Journal,
     RunDir,
     write_atomically,
 )
-from harness.core.wait import StopOf, pause, wait_until
-from harness.core.workload import ClientSpec
-from harness.history.manifest import write_manifest
-from harness.history.seal import seal
 from harness.machine.agent_check import require_checks
 from harness.machine.client_packages import ensure_client
 from harness.machine.versions import reject_unknown_versions
+from harness.operations.change_checks import HEALTHY_BOUND_S, check_at_end
 from harness.run.broker_exits import BrokerExits
 from harness.run.context import Phases, Run, RunContext
 from harness.run.monitor import Monitor

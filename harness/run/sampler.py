@@ -10,8 +10,8 @@ from collections.abc import Callable, Mapping, Sequence
 
 from harness.cluster.pool import RunCluster
 from harness.core.errors import KafkaChaosError
-from harness.core.run_dir import Journal
 from harness.core.view import Partition, PartitionState
+from harness.journals.run_dir import Journal
 from harness.run.watcher import Watcher
 
 log = logging.getLogger(__name__)

@@ -2,7 +2,7 @@
 
 from faults.broker_kill import BrokerKill
 from faults.partition import Partition
-from faults.targets import LeaderOf
+from faults.scheduling.targets import LeaderOf
 from harness.core.cluster import ClusterSpec
 from harness.core.contract import Contract
 from harness.core.scenario import Scenario, Step, scenario

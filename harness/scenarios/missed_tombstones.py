@@ -1,7 +1,7 @@
 """The scenario in which a follower of a compacted topic misses tombstones."""
 
 from faults.broker_kill import BrokerKill
-from faults.targets import BrokerOfId
+from faults.scheduling.targets import BrokerOfId
 from harness.core.cluster import ClusterSpec
 from harness.core.contract import Contract
 from harness.core.scenario import Scenario, Step, scenario

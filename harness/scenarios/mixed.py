@@ -4,7 +4,13 @@ from faults.broker_kill import BrokerKill
 from faults.broker_pause import BrokerPause
 from faults.gc_pause import GcPause
 from faults.partition import Partition
-from faults.targets import Controller, FollowerOf, LeaderAndFollower, LeaderOf, RandomBroker
+from faults.scheduling.targets import (
+    Controller,
+    FollowerOf,
+    LeaderAndFollower,
+    LeaderOf,
+    RandomBroker,
+)
 from harness.core.cluster import ClusterSpec
 from harness.core.contract import Contract
 from harness.core.scenario import Scenario, scenario

@@ -8,7 +8,8 @@ from faults.fetch_stall import FetchStall
 from faults.gc_pause import GcPause
 from faults.link import Link
 from faults.partition import Partition
-from faults.patterns import (
+from faults.power_loss import PowerLoss
+from faults.scheduling.patterns import (
     Alternation,
     Blackout,
     Divided,
@@ -20,8 +21,7 @@ from faults.patterns import (
     StaleLeader,
     Successor,
 )
-from faults.power_loss import PowerLoss
-from faults.targets import (
+from faults.scheduling.targets import (
     Controller,
     CoordinatorOf,
     FollowerOf,

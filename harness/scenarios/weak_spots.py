@@ -4,7 +4,7 @@ from faults.broker_kill import BrokerKill
 from faults.client_link import ClientLink
 from faults.partition import Partition
 from faults.power_loss import PowerLoss
-from faults.targets import LeaderOf
+from faults.scheduling.targets import LeaderOf
 from harness.core.cluster import ClusterSpec
 from harness.core.contract import Contract
 from harness.core.scenario import Scenario, Step, scenario

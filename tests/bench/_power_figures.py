@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any
 
 from harness.configuration.field_values import read_dataclass
-from harness.core.run_dir import SCHEMA, read_lines
+from harness.journals.run_dir import SCHEMA, read_lines
 from tests.bench._bugs import Bug, Side
 from tests.bench._goals import Goal
 

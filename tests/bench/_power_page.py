@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from pathlib import Path
 
-from harness.core.run_dir import write_atomically
+from harness.journals.run_dir import write_atomically
 from tests.bench._power_figures import GOAL_MIN, GOAL_PERCENT, Contribution, Figures
 
 NOTES_BEGIN = "<!-- Notes begin: the command keeps the text between these two markers. -->"

@@ -10,8 +10,8 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
-from faults.checks import await_answers
 from faults.gc_pause import logged_pauses_s, start_collections
+from faults.support.checks import await_answers
 from harness.cluster.docker_cluster import DockerCluster
 from harness.cluster.launch import launch
 from harness.core.cluster import Broker, ClusterSpec, Lease

@@ -34,7 +34,6 @@ from harness.cli.process import INTERRUPTED, stoppable
 from harness.configuration.overrides import Overrides, configure
 from harness.core.client_library import ClientLibrary
 from harness.core.cluster import ClusterSpec
-from harness.core.duration import parse_duration_s
 from harness.core.errors import (
     EnvironmentBroken,
     HealFailed,
@@ -43,9 +42,10 @@ from harness.core.errors import (
     UsageError,
 )
 from harness.core.fault import describe, phrase
-from harness.core.run_dir import SCHEMA, Journal, canonical_json, write_atomically
 from harness.core.schedule import Mix
 from harness.core.verdict import Verdict
+from harness.inputs.duration import parse_duration_s
+from harness.journals.run_dir import SCHEMA, Journal, canonical_json, write_atomically
 from harness.machine.client_packages import ensure_client
 from harness.machine.images import ensure_agent_image, ensure_broker_image
 from tests.bench._bugs import BUGS, Bug, Side, bugs_of

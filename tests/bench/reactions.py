@@ -23,9 +23,9 @@ from harness.cli.settings import scenario_of
 from harness.configuration.descriptions import parse_event
 from harness.core.errors import UsageError
 from harness.core.progress import Progress
-from harness.core.run_dir import RunDir
 from harness.core.version import DEFAULT_KAFKA
 from harness.core.view import PartitionState, View
+from harness.journals.run_dir import RunDir
 from harness.run.runner import Runner
 from harness.run.scenario_run import ScenarioRun
 from tests.bench._goals import Goal, exit_code

@@ -29,9 +29,9 @@ from harness.core.contract import Contract
 from harness.core.wait import wait_until
 from harness.history.sends import SendRecorder
 from tests.bench._goals import Goal, exit_code
-from workloads.client_config import producer_config
-from workloads.control import reduce_gc
-from workloads.producer import ProducerProcessSettings, SendingProducer
+from workloads.clients.client_config import producer_config
+from workloads.clients.control import reduce_gc
+from workloads.clients.producer import ProducerProcessSettings, SendingProducer
 
 RUN_ID = "00000000000000be"
 BATCH = 500

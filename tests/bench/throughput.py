@@ -37,7 +37,7 @@ from harness.core.niceness import lower_priority
 from harness.machine.images import broker_image
 from tests.bench._goals import Goal, exit_code
 from tests.bench.recording import BATCH, open_recorded
-from workloads.client_config import PRODUCER_NICENESS
+from workloads.clients.client_config import PRODUCER_NICENESS
 
 TOPIC = "throughput-bench"
 PARTITIONS = 3

@@ -15,7 +15,7 @@ from confluent_kafka import Producer
 
 from harness.core.wait import wait_until
 from harness.core.workload import ClientSpec
-from workloads.librdkafka import handle_of, library
+from workloads.clients.librdkafka import handle_of, library
 
 RUN_ID = "00112233445566ff"
 TOPIC = "orders"

@@ -11,20 +11,20 @@ import pyarrow.parquet as pq
 import pytest
 
 from harness.cluster.docker_cluster import DockerCluster
-from harness.core.access import Access
 from harness.core.client_library import ClientLibrary
 from harness.core.contract import Contract
 from harness.core.errors import EnvironmentBroken
 from harness.core.progress import Progress
-from harness.core.run_dir import RunDir
 from harness.core.wait import wait_until
 from harness.history.seal import seal
+from harness.journals.run_dir import RunDir
 from harness.machine.client_packages import ensure_client, reject_unknown_client
 from harness.run.context import Phases, RunContext
+from harness.security.access import Access
 from tests.clients.mock_kafka import RUN_ID, TOPIC, MockKafka
+from workloads.clients.group_config import Commits
+from workloads.clients.record import encoder
 from workloads.consumer_group import ConsumerGroup
-from workloads.group_config import Commits
-from workloads.record import encoder
 
 RECORDS = 40
 ENCODE = encoder(run_id=RUN_ID, topic=TOPIC, size_bytes=100)

@@ -10,8 +10,8 @@ from harness.core.contract import Contract
 from harness.history.recorder import Identity, RawRecorder
 from harness.history.seal import seal
 from tests.clients.mock_kafka import PARTITIONS, RUN_ID, TOPIC, Run, mock_run
-from workloads.consumer import RecordingConsumer
-from workloads.record import decoder, encoder
+from workloads.clients.consumer import RecordingConsumer
+from workloads.clients.record import decoder, encoder
 from workloads.send_poll import SendPoll
 
 WORKLOAD = SendPoll(partitions=PARTITIONS, producers=1, consumers=1, subscribers=1)

@@ -14,9 +14,9 @@ from harness.run.scenario_run import ScenarioRun
 from tests.clients.mock_kafka import PRODUCE, TOPIC, MockKafka
 from verifiers.oracle.circumstances import Circumstances
 from verifiers.oracle.table import rule
-from workloads.client_config import producer_config
-from workloads.foreign_pipe import kafka_config
-from workloads.librdkafka import settings_of
+from workloads.clients.client_config import producer_config
+from workloads.clients.foreign_pipe import kafka_config
+from workloads.clients.librdkafka import settings_of
 
 INT32_MAX = 2**31 - 1
 # Settings constrain each other only within a group. Each has values on both sides of every limit.

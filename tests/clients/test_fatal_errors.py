@@ -14,10 +14,10 @@ from tests.clients.mock_kafka import END_TXN, PRODUCE, TOPIC, MockKafka, mock_ru
 from tests.clients.test_producer import here, rows_here
 from tests.clients.test_recorder import lines_of
 from tests.clients.test_transactor import SENDING
-from workloads import foreign_client
-from workloads.control import Control
-from workloads.errors import underlying_error
-from workloads.librdkafka import fatal_error_of
+from workloads.clients import foreign_client
+from workloads.clients.control import Control
+from workloads.clients.errors import underlying_error
+from workloads.clients.librdkafka import fatal_error_of
 
 OUT_OF_ORDER = KafkaError.OUT_OF_ORDER_SEQUENCE_NUMBER
 JOIN_GROUP = 11
@@ -55,7 +55,7 @@ def fatal_names(rows):
 def test_a_producer_records_the_cause(kafka, tmp_path, monkeypatch, path):
     producer = failed_producer(kafka, tmp_path)
     if "unknown library" in path:
-        monkeypatch.setattr("workloads.librdkafka._KNOWN_MAJOR_VERSION", "0")
+        monkeypatch.setattr("workloads.clients.librdkafka._KNOWN_MAJOR_VERSION", "0")
 
     if path.startswith("produce"):
         producer.send(1)

@@ -13,9 +13,9 @@ from confluent_kafka import KafkaError, KafkaException, TopicPartition
 from harness.core.client_library import CLIENT_COMMAND
 from harness.core.wait import wait_until
 from tests.clients.mock_kafka import PARTITIONS, TOPIC, MockKafka
-from workloads import foreign_client
-from workloads.foreign_client import Consumer, Producer
-from workloads.foreign_pipe import Message, kafka_config
+from workloads.clients import foreign_client
+from workloads.clients.foreign_client import Consumer, Producer
+from workloads.clients.foreign_pipe import Message, kafka_config
 
 REFERENCE = Path(__file__).parents[2] / "examples" / "clients" / "reference.py"
 

@@ -16,8 +16,8 @@ from confluent_kafka import KafkaError, KafkaException, TopicPartition
 from harness.core.client_library import CLIENT_COMMAND
 from tests.clients.mock_kafka import PARTITIONS, TOPIC, MockKafka
 from tests.clients.mock_proxy import CORRUPTED_PAYLOAD, proxy
-from workloads.foreign_client import Consumer, Producer
-from workloads.foreign_pipe import Message, Pipe
+from workloads.clients.foreign_client import Consumer, Producer
+from workloads.clients.foreign_pipe import Message, Pipe
 
 # Its build fetches franz-go.
 pytestmark = pytest.mark.nightly

@@ -20,11 +20,11 @@ from tests.clients.mock_kafka import (
     RunningClient,
     mock_run,
 )
-from workloads.client_config import subscriber_config
-from workloads.control import Control
-from workloads.group_member import MemberSettings, ProcessingMember
-from workloads.record import encoder
-from workloads.settings import read_settings
+from workloads.clients.client_config import subscriber_config
+from workloads.clients.control import Control
+from workloads.clients.group_member import MemberSettings, ProcessingMember
+from workloads.clients.record import encoder
+from workloads.clients.settings import read_settings
 
 RECORDS = 40
 ENCODE = encoder(run_id=RUN_ID, topic=TOPIC, size_bytes=100)
@@ -52,7 +52,7 @@ def member(commits: str, *, process: int = 200, **changes: Any) -> ClientSpec:
     return ClientSpec(
         process=process,
         role="consumer",
-        module="workloads.group_member",
+        module="workloads.clients.group_member",
         settings={**settings, **changes},
     )
 
@@ -267,7 +267,7 @@ class FakeRecord:
 def faked(
     tmp_path: Path, commits: str, consumer: FakeConsumer, monkeypatch: pytest.MonkeyPatch
 ) -> tuple[ProcessingMember, RawRecorder]:
-    monkeypatch.setattr("workloads.consumer.Consumer", lambda config: consumer)
+    monkeypatch.setattr("workloads.clients.consumer.Consumer", lambda config: consumer)
     (tmp_path / "history" / "raw").mkdir(parents=True)
     settings = {
         **member(commits, poll_records=4).settings,

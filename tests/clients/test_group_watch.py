@@ -5,9 +5,9 @@ import signal
 
 import pytest
 
-from harness.core.access import Access
 from harness.core.wait import wait_until
 from harness.run.group_watch import GroupWatch
+from harness.security.access import Access
 
 
 def test_a_process_that_dies_is_begun_anew_and_none_is_left_at_the_end() -> None:

@@ -10,7 +10,7 @@ from harness.core.wait import wait_until
 from harness.machine.java_client import java_command
 from tests.clients.mock_kafka import END_TXN, PRODUCE, TOPIC, MockKafka
 from tests.clients.mock_proxy import CORRUPTED_PAYLOAD, proxy
-from workloads.foreign_client import Consumer, Producer
+from workloads.clients.foreign_client import Consumer, Producer
 
 # Its jars come from a broker image.
 pytestmark = [pytest.mark.docker, pytest.mark.nightly]

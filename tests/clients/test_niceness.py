@@ -10,7 +10,7 @@ from harness.core.wait import wait_until
 from harness.core.workload import ClientSpec
 from tests.clients import test_scripted_producer
 from tests.clients.mock_kafka import PARTITIONS, mock_run
-from workloads.client_config import PRODUCER_NICENESS
+from workloads.clients.client_config import PRODUCER_NICENESS
 from workloads.send_poll import SendPoll
 from workloads.transactional import Transactional
 

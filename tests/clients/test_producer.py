@@ -10,9 +10,9 @@ from harness.core.contract import Contract
 from harness.history.format import read_frames
 from harness.history.seal import seal
 from tests.clients.mock_kafka import PARTITIONS, RUN_ID, TOPIC, Run, mock_run
-from workloads.client_config import producer_config
-from workloads.producer import _CATCH_UP_S as CATCH_UP_S
-from workloads.producer import Pace, ProducerProcessSettings, SendingProducer
+from workloads.clients.client_config import producer_config
+from workloads.clients.producer import _CATCH_UP_S as CATCH_UP_S
+from workloads.clients.producer import Pace, ProducerProcessSettings, SendingProducer
 from workloads.send_poll import SendPoll
 
 WORKLOAD = SendPoll(partitions=PARTITIONS, producers=1, consumers=0, subscribers=0, rate_per_s=2000)
@@ -274,7 +274,7 @@ def test_each_partition_is_quiet_in_its_turn(
 def test_a_producer_whose_time_is_over_is_replaced_when_its_records_are_sent(
     run: Run, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("workloads.producer._RENEW_DRAIN_S", 60.0)
+    monkeypatch.setattr("workloads.clients.producer._RENEW_DRAIN_S", 60.0)
     producer = here(run.kafka.bootstrap, tmp_path, life_s=1e-9)
     first = producer._producer
     assert producer.send(50) == 50
@@ -298,7 +298,7 @@ def test_a_producer_whose_time_is_over_is_replaced_when_its_records_are_sent(
 def test_a_producer_that_does_not_get_rid_of_its_records_is_kept(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("workloads.producer._RENEW_DRAIN_S", 0.05)
+    monkeypatch.setattr("workloads.clients.producer._RENEW_DRAIN_S", 0.05)
     producer = here("127.0.0.1:9", tmp_path, life_s=1e-9)
     first = producer._producer
     producer.send(1)
@@ -312,7 +312,7 @@ def test_a_producer_that_does_not_get_rid_of_its_records_is_kept(
 def test_the_order_of_sends_is_not_promised_across_a_new_producer_if_one_is_in_doubt(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("workloads.producer._RENEW_DRAIN_S", 60.0)
+    monkeypatch.setattr("workloads.clients.producer._RENEW_DRAIN_S", 60.0)
     config = {"delivery.timeout.ms": 300, "request.timeout.ms": 100}
     producer = here("127.0.0.1:9", tmp_path, life_s=1e-9, **config)
     first = producer._producer

@@ -12,7 +12,7 @@ from kafka_chaos import Contract, Recorder, UsageError, Verdict, verify
 from kafka_chaos.recorded_contract import effective_contract, without_unearned_valid
 from kafka_chaos.recorder import merge
 from verifiers.op_history.verdict import HistoryVerdict, OpFinding, OpOptions
-from workloads.librdkafka import settings_of
+from workloads.clients.librdkafka import settings_of
 
 ENDLESS = 2**31 - 1
 PLAIN = ProducerGuarantees(acks="all", idempotence=False, retries=ENDLESS, max_in_flight=1_000_000)

@@ -12,12 +12,12 @@ from harness.core.wait import wait_until
 from harness.core.workload import ClientSpec
 from harness.history.seal import seal
 from tests.clients.mock_kafka import TOPIC, Run, RunningClient, mock_run
-from workloads.client_config import producer_config
+from workloads.clients.client_config import producer_config
 
 SPEC = ClientSpec(
     process=7,
     role="producer",
-    module="workloads.scripted_producer",
+    module="workloads.clients.scripted_producer",
     settings={
         "topic": TOPIC,
         "partitions": 1,

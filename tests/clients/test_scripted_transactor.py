@@ -18,7 +18,7 @@ def test_a_transaction_spans_commands_and_its_reply_lists_its_records(tmp_path):
         {"do": "send", "count": 1},
     ]
     with mock_run(tmp_path) as run:
-        client = run.start(replace(SENDING, module="workloads.scripted_transactor"))
+        client = run.start(replace(SENDING, module="workloads.clients.scripted_transactor"))
         for number, command in enumerate(commands):
             order(client, order=number, **command)
         replies = [reply(client, number) for number in range(len(commands))]

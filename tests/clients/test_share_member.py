@@ -6,7 +6,7 @@ from itertools import count, islice
 from harness.core.wait import wait_until
 from harness.history.seal import seal
 from tests.clients.mock_kafka import RUN_ID, TOPIC, mock_run
-from workloads.record import encoder
+from workloads.clients.record import encoder
 from workloads.share_group import ShareGroup
 
 RECORDS = 100

@@ -11,10 +11,10 @@ from confluent_kafka import KafkaError, Message
 from harness.core.contract import Contract
 from harness.history.seal import seal
 from tests.clients.mock_kafka import PARTITIONS, RUN_ID, TOPIC, MockKafka, Run, mock_run
-from workloads.control import Control
-from workloads.transaction import ProducerCallbacks, TransactionFailed
+from workloads.clients.control import Control
+from workloads.clients.transaction import ProducerCallbacks, TransactionFailed
+from workloads.clients.transactor import MAX_WAIT_S, Transactor, TransactorSettings
 from workloads.transactional import Transactional
-from workloads.transactor import MAX_WAIT_S, Transactor, TransactorSettings
 
 WORKLOAD = Transactional(
     partitions=PARTITIONS, producers=1, transformers=1, consumers=0, uncommitted=0, subscribers=0,
@@ -223,7 +223,7 @@ def test_a_commit_after_a_takeover_has_failed_for_certain_if_it_is_refused(
     monkeypatch.setattr(Scripted, "made", [])
     monkeypatch.setattr(Scripted, "zombie_is_fenced", is_fenced)
     monkeypatch.setattr(Scripted, "successor_gets_the_id", gets_the_id)
-    monkeypatch.setattr("workloads.transactor.TransactionalProducer", Scripted)
+    monkeypatch.setattr("workloads.clients.transactor.TransactionalProducer", Scripted)
     transactor = here(tmp_path, Control(), takeover_share=1.0)
 
     transactor.transact()
@@ -243,7 +243,9 @@ def test_a_client_that_is_abandoned_in_an_abort_may_still_take_the_id(tmp_path, 
         return Mock(side_effect=TransactionFailed(KafkaError(KafkaError._TIMED_OUT), remedy))
 
     producer = Mock(commit=fails("abort"), abort=fails("replace"))
-    monkeypatch.setattr("workloads.transactor.TransactionalProducer", Mock(return_value=producer))
+    monkeypatch.setattr(
+        "workloads.clients.transactor.TransactionalProducer", Mock(return_value=producer)
+    )
     transactor = here(tmp_path, Control())
 
     transactor.transact()
@@ -277,7 +279,7 @@ def test_one_transaction_in_ten_rests_until_the_client_is_told_to_stop(
             self._sent.clear()
 
     monkeypatch.setattr(Scripted, "made", [])
-    monkeypatch.setattr("workloads.transactor.TransactionalProducer", Waiting)
+    monkeypatch.setattr("workloads.clients.transactor.TransactionalProducer", Waiting)
     transactor = here(tmp_path, control, think_s=10.0)
 
     for _ in range(300):

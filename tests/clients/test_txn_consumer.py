@@ -13,9 +13,9 @@ from harness.history.recorder import Identity
 from harness.history.seal import seal
 from harness.history.transactions import TxnRecorder
 from tests.clients.mock_kafka import PARTITIONS, RUN_ID, TOPIC, MockKafka
-from workloads.client_config import consumer_config
-from workloads.record import decoder, encoder, values_of
-from workloads.txn_consumer import TxnConsumer
+from workloads.clients.client_config import consumer_config
+from workloads.clients.record import decoder, encoder, values_of
+from workloads.clients.txn_consumer import TxnConsumer
 
 GROUP = "transformers"
 RECORDS = 8

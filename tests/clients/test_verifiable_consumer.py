@@ -39,7 +39,7 @@ def member(command: list[str], stall_after: int | None = None) -> ClientSpec:
     return ClientSpec(
         process=200,
         role="consumer",
-        module="workloads.verifiable_consumer",
+        module="workloads.clients.verifiable_consumer",
         settings={
             "command": command,
             "topic": TOPIC,

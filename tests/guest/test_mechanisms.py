@@ -7,8 +7,8 @@ import pytest
 from faults.cpu_limit import CpuLimit
 from faults.disk_slow import DiskSlow
 from faults.latency import Latency
-from faults.loop_disks import try_writes
 from faults.packet_loss import PacketLoss
+from faults.support.loop_disks import try_writes
 from harness.core.cluster import Lease
 from harness.core.wait import wait_until
 from harness.machine.agent_check import try_agent

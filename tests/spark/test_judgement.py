@@ -11,7 +11,7 @@ import pytest
 from harness.core.verdict import Verdict
 from tests.spark.ops import PROVEN, Folder, fault, witnessed
 from verifiers.checks.execution import CheckResults
-from verifiers.facts.situations.effects import Effect
+from verifiers.facts.causes.effects import Effect
 from verifiers.run_folder.folder import read_run
 from verifiers.run_folder.result import AnomalyFinding
 from verifiers.verdict.adequacy.rule import RuleResult, not_applicable, rule_result

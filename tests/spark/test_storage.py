@@ -8,8 +8,8 @@ import pytest
 from pyspark.sql import SparkSession
 
 from harness.campaigns.shared.single_run import verify_and_report
-from harness.core.run_dir import RunDir
 from harness.core.verdict import Verdict
+from harness.journals.run_dir import RunDir
 from tests.spark.everything import write_everything
 from verifiers.op_history.job import verify_histories
 from verifiers.run_folder.remote import archive_run, fetch_run

@@ -12,12 +12,18 @@ from random import Random
 import pytest
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 
-from faults.checks import await_answers
 from faults.crash_at import CrashAt
 from faults.failpoints.catalog import built_in_failpoints
 from faults.io_error_at import IoErrorAt
 from faults.pause_at import PauseAt
-from faults.targets import Controller, CoordinatorOf, FollowerOf, LeaderOf, TransactionCoordinatorOf
+from faults.scheduling.targets import (
+    Controller,
+    CoordinatorOf,
+    FollowerOf,
+    LeaderOf,
+    TransactionCoordinatorOf,
+)
+from faults.support.checks import await_answers
 from harness.core.cluster import ClusterSpec, Lease, TopicSpec
 from harness.core.errors import ClusterBroken, WaitTimeout
 from harness.core.time_limits import lag_and_session

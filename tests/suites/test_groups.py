@@ -12,8 +12,8 @@ import pyarrow.parquet as pq
 import pytest
 
 from harness.campaigns.shared.single_run import RunResult
-from harness.core.run_dir import RunDir
 from harness.core.verdict import Verdict
+from harness.journals.run_dir import RunDir
 from verifiers.verdict.job import verify
 
 pytestmark = [pytest.mark.docker, pytest.mark.nightly]

@@ -17,7 +17,7 @@ from faults.host_vanish import HostVanish
 from faults.latency import Latency
 from faults.packet_loss import PacketLoss
 from faults.partition import Partition
-from faults.racks import Rack
+from faults.scheduling.racks import Rack
 from harness.core.cluster import Answer, ClusterSpec, Lease, TopicSpec
 from harness.core.errors import ClusterBroken
 from harness.core.wait import wait_until
@@ -30,7 +30,7 @@ from tests.suites.network_checks import (
     request_s,
 )
 from tests.suites.witnesses import shell
-from workloads.fetch_sources import FetchSources
+from workloads.clients.fetch_sources import FetchSources
 
 pytestmark = [pytest.mark.docker, pytest.mark.nightly]
 

@@ -92,7 +92,7 @@ def test_what_is_lost_is_found(cluster: DockerCluster, tmp_path: Path) -> None:
     script.write_text(
         "from kafka_chaos import TopicSpec\n"
         "from harness.cluster.admin import Admin\n"
-        "from harness.core.access import Access\n"
+        "from harness.security.access import Access\n"
         "from harness.core.wait import wait_until\n"
         f"admin = Admin(Access({cluster.bootstrap!r}))\n"
         "admin.delete_topics(['kafka-chaos-orders'])\n"

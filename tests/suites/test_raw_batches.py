@@ -9,7 +9,7 @@ from dataclasses import dataclass, replace
 import pytest
 from confluent_kafka.admin import AdminClient
 
-from faults.targets import LeaderOf
+from faults.scheduling.targets import LeaderOf
 from harness.core.cluster import Broker, Cluster, ClusterSpec
 from harness.core.fault import Evidence, fault
 from harness.core.scenario import SCENARIOS, Step

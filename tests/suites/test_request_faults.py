@@ -17,7 +17,7 @@ from faults.fetch_stall import FetchStall
 from faults.request_hold import RequestHold
 from faults.response_delay import ResponseDelay
 from faults.response_drop import ResponseDrop
-from faults.targets import Receivers
+from faults.scheduling.targets import Receivers
 from harness.configuration.overrides import Overrides, configure
 from harness.core.cluster import ClusterSpec, Lease, TopicSpec
 from harness.core.errors import ClusterBroken

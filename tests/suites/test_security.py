@@ -9,10 +9,10 @@ from pathlib import Path
 
 import pytest
 
-from harness.core.client_properties import read_client_properties
 from harness.core.verdict import Verdict
 from harness.core.version import DEFAULT_KAFKA
 from harness.core.wait import wait_until
+from harness.security.client_properties import read_client_properties
 from tests.key_stores import KEY_PASSWORD, STORE_PASSWORD, write_stores
 from tests.suites.verdicts import assert_nothing_new
 

@@ -2,8 +2,8 @@
 
 import pytest
 
-from harness.core.run_dir import RunDir
 from harness.core.verdict import Verdict
+from harness.journals.run_dir import RunDir
 from harness.run import scenario_run
 from verifiers.run_folder.result import read_verdict
 from verifiers.self_test.runner import self_test

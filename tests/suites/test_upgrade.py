@@ -8,18 +8,18 @@ import sys
 import docker
 import pytest
 
-from faults.node_version import running_version, version_of
 from faults.operations.node_upgrade import NodeUpgrade
 from faults.operations.rolling_restart import RollingRestart
 from faults.operations.upgrade import Upgrade
-from faults.targets import AllBrokers
+from faults.scheduling.targets import AllBrokers
+from faults.support.node_version import running_version, version_of
 from harness.cluster import cleanup
 from harness.cluster.agent import Agent
 from harness.core.cluster import ClusterSpec, Lease
 from harness.core.distribution import read_distribution
-from harness.core.run_dir import read_lines
 from harness.core.version import DEFAULT_KAFKA
 from harness.core.wait import wait_until
+from harness.journals.run_dir import read_lines
 from kafka_chaos import Chaos, launch
 from tests.suites.leftovers import labels_of
 from tests.suites.release_tarball import release_tarball

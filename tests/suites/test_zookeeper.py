@@ -300,7 +300,7 @@ def test_a_broker_that_cannot_load_its_logs_is_named_by_the_healing(
 
         wait_until(has_failed_thrice, timeout_s=120, interval_s=1, what="three starts to fail")
         with monkeypatch.context() as patch:
-            patch.setattr("faults.checks._RESTART_S", 5.0)
+            patch.setattr("faults.support.checks._RESTART_S", 5.0)
             healed = BrokerKill().heal(leased, [victim])
     finally:
         shell(victim.container, f"rmdir {stray}")

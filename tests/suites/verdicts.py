@@ -1,7 +1,7 @@
 """Assertions on the verdict of a real run, which may meet a defect of docs/findings.md."""
 
-from harness.core.run_dir import RunDir
 from harness.core.verdict import Verdict
+from harness.journals.run_dir import RunDir
 from verifiers.run_folder.causes import ReasonCode
 from verifiers.run_folder.result import read_verdict
 

@@ -8,8 +8,8 @@ import pytest
 
 from harness.campaigns.shared.single_run import RunResult
 from harness.core.errors import KafkaChaosError
-from harness.core.run_dir import RunDir
 from harness.core.verdict import Verdict
+from harness.journals.run_dir import RunDir
 from harness.run.runner import Runner
 from verifiers.run_folder.old_sentences import old_reasons
 from verifiers.run_folder.result import AnomalyFinding, Counts, Report, VerifiedFault

@@ -9,16 +9,16 @@ from typing import Any
 import pyarrow as pa
 import pyarrow.parquet as pq
 
-from harness.core.change_history import ChangeHistory
 from harness.core.changes import Change
 from harness.core.contract import Contract
 from harness.core.fault import FaultTraits
-from harness.core.run_dir import RunDir
 from harness.history.format import EVENT_SCHEMA, SEND_SCHEMA, TXN_SCHEMA
+from harness.journals.operations import ChangeHistory
+from harness.journals.run_dir import RunDir
 from tests.operation_lines import requested, seen
 from tests.parsed import info_of
+from verifiers.facts.causes.run_events import RunEvents
 from verifiers.facts.replicas.truncations import truncations_of
-from verifiers.facts.situations.events import RunEvents
 from verifiers.facts.timeline.clock import BrokerClock
 from verifiers.facts.timeline.metadata_log import MetadataLog, NodeChange
 from verifiers.facts.timeline.partition_states import CommittedState, Timeline

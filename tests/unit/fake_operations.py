@@ -6,10 +6,10 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
-from harness.core.change_history import OPERATIONS_JOURNAL, ChangeJournal
 from harness.core.changes import Change, Reading, Subject, Value
 from harness.core.cluster import ClusterSpec, Lease
 from harness.core.view import Partition, PartitionState
+from harness.journals.operations import OPERATIONS_JOURNAL, ChangeJournal
 from tests.unit.fake_cluster import FakeCluster
 
 

@@ -7,7 +7,7 @@ from typing import Any
 import pyarrow as pa
 import pyarrow.parquet as pq
 
-from harness.core.run_dir import RunDir
+from harness.journals.run_dir import RunDir
 from harness.lab.recorded import RecordedRun
 from tests.unit.report_fixture import run_document, verdict_document, write_json, write_lines
 

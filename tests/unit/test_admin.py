@@ -11,9 +11,9 @@ from confluent_kafka import KafkaError, KafkaException
 
 import harness.cluster.admin
 from harness.cluster.admin import Admin
-from harness.core.access import Access
 from harness.core.cluster import TopicSpec
 from harness.core.errors import ClusterBroken, UsageError
+from harness.security.access import Access
 
 NOWHERE = Access("127.0.0.1:1")
 

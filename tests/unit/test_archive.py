@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from harness.core.errors import EnvironmentBroken, UsageError
-from harness.core.run_dir import RunDir
+from harness.journals.run_dir import RunDir
 from verifiers.run_folder import remote
 from verifiers.run_folder.large_files import LargeFiles
 from verifiers.run_folder.remote import archive_run, fetch_run, publish

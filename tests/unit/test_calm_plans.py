@@ -7,8 +7,8 @@ import pytest
 
 from harness.configuration.overrides import Overrides, configure, repeated
 from harness.core.errors import UsageError
-from harness.core.run_dir import RunDir
 from harness.core.schedule import longest_outage_s
+from harness.journals.run_dir import RunDir
 from harness.run.scenario_run import ScenarioRun
 
 WORKLOADS = ("consumer_group", "share_group", "compacted", "retention")

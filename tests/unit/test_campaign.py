@@ -32,7 +32,7 @@ from harness.core.errors import (
     SparkEnded,
     UsageError,
 )
-from harness.core.run_dir import RunDir
+from harness.journals.run_dir import RunDir
 from harness.run.runner import Runner
 from tests.unit.campaign_fixture import Machine, Queue, machine, report
 

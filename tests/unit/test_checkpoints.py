@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.core.run_dir import RunDir
+from harness.journals.run_dir import RunDir
 from verifiers.facts.replicas.checkpoints import epochs_in, offsets_in
 from verifiers.facts.replicas.truncations import read_truncations, truncations_of
 

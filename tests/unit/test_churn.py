@@ -12,8 +12,8 @@ import pytest
 
 from harness.core.errors import ClusterBroken
 from harness.core.progress import Progress
-from harness.core.run_dir import RunDir
 from harness.core.workload import ClientSpec, Move, MoveKind
+from harness.journals.run_dir import RunDir
 from harness.run.churn import Churn, client_id
 from harness.run.context import RunContext
 from harness.run.group_watch import GroupView, GroupWatch

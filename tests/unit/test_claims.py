@@ -19,8 +19,8 @@ from harness.campaigns.shared.claim_result import (
 from harness.campaigns.shared.single_run import RunResult
 from harness.core.contract import Contract
 from harness.core.errors import ClusterBroken, UsageError
-from harness.core.run_dir import RunDir
 from harness.core.version import Versions
+from harness.journals.run_dir import RunDir
 from harness.lab.claim import CLAIMS, Claim, Expectation, find_claim
 from harness.lab.claim_run import ClaimRun
 from harness.lab.expectations import keeps_all, loses

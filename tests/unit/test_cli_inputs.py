@@ -8,10 +8,10 @@ import pytest
 import yaml
 
 from harness.cli.settings import BY_NAME, scenario_of
-from harness.core.client_properties import read_client_properties
-from harness.core.duration import parse_range_s
 from harness.core.errors import UsageError
+from harness.inputs.duration import parse_range_s
 from harness.run.scenario_run import settings_of
+from harness.security.client_properties import read_client_properties
 from tests.unit.campaign_commands import COMMANDS, run_until_interrupted
 from tests.unit.campaign_fixture import any_version, machine  # noqa: F401 (fixtures)
 

@@ -12,7 +12,7 @@ import pytest
 from harness.cli import main as cli
 from harness.cli.settings import SETTINGS
 from harness.configuration.overrides import Overrides, configure
-from harness.core.run_dir import RunDir
+from harness.journals.run_dir import RunDir
 from harness.lab.claim import find_claim
 from harness.lab.claim_run import ClaimRun
 from harness.run.scenario_run import ScenarioRun

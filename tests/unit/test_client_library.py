@@ -12,17 +12,17 @@ import pytest
 from harness.campaigns.nightly.campaign import Night
 from harness.cluster.docker_cluster import DockerCluster
 from harness.configuration.overrides import Overrides, configure
-from harness.core.access import Access
 from harness.core.client_library import ClientLibrary, ClientRuntime
 from harness.core.cluster import ClusterSpec
 from harness.core.errors import EnvironmentBroken, UsageError
 from harness.core.progress import Progress
-from harness.core.run_dir import RunDir
 from harness.core.workload import ClientSpec
+from harness.journals.run_dir import RunDir
 from harness.machine import client_packages
 from harness.machine.versions import reject_unknown_versions
 from harness.run.context import Phases, RunContext
-from workloads.control import loaded_library
+from harness.security.access import Access
+from workloads.clients.control import loaded_library
 
 LIBRARY = ClientLibrary(version="2.13.0")
 LOADED = {"confluent-kafka": "2.13.0", "librdkafka": "2.13.0"}

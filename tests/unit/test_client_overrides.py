@@ -7,11 +7,11 @@ from confluent_kafka import Consumer, Producer
 
 from harness.cli.settings import flags_of, scenario_of
 from harness.configuration.overrides import Overrides, configure
-from harness.core.client_overrides import KEYS
 from harness.core.errors import UsageError
+from harness.inputs.client_overrides import KEYS
 from harness.run.scenario_run import settings_of
-from workloads.client_config import overridden, producer_config, subscriber_config
-from workloads.foreign_pipe import kafka_config
+from workloads.clients.client_config import overridden, producer_config, subscriber_config
+from workloads.clients.foreign_pipe import kafka_config
 
 
 @pytest.mark.parametrize("workload", ["send_poll", "transactional", "consumer_group"])

@@ -7,10 +7,10 @@ import pytest
 from hypothesis import given, seed, settings
 from hypothesis import strategies as st
 
-from harness.core.access import Access
-from harness.core.client_properties import read_client_properties, summarize_client_properties
 from harness.core.errors import UsageError
-from harness.core.jaas import format_login, parse_login
+from harness.security.access import Access
+from harness.security.client_properties import read_client_properties, summarize_client_properties
+from harness.security.jaas import format_login, parse_login
 
 SCRAM = "org.apache.kafka.common.security.scram.ScramLoginModule"
 INPUTS = Path(__file__).parents[1] / "inputs" / "client"

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from faults.events import (
+from faults.scheduling.events import (
     BrokerAnswers,
     CommitsRest,
     CoordinatorElected,

@@ -32,8 +32,8 @@ from harness.campaigns.shared.single_run import RunResult
 from harness.configuration.overrides import Overrides, configure
 from harness.core.contract import Contract
 from harness.core.errors import HistoryUnreadable, UsageError
-from harness.core.run_dir import RunDir
 from harness.core.verdict import Verdict
+from harness.journals.run_dir import RunDir
 from harness.run.nemesis import plan_json
 from harness.run.scenario_run import ScenarioRun
 from tests.unit.test_night_index import tree_of

@@ -11,7 +11,7 @@ from typer.testing import CliRunner
 
 from harness.cli import console
 from harness.cli.main import app
-from harness.core.run_dir import RunDir
+from harness.journals.run_dir import RunDir
 from harness.run.context import Phases, RunContext
 
 

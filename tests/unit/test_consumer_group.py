@@ -13,8 +13,8 @@ from harness.core.contract import Contract
 from harness.core.errors import UsageError
 from harness.core.workload import WORKLOADS, Grouped, Move
 from harness.run.nemesis import plan_json
+from workloads.clients.group_config import SESSION_MS
 from workloads.consumer_group import ConsumerGroup
-from workloads.group_config import SESSION_MS
 from workloads.send_poll import SendPoll
 from workloads.transactional import Transactional
 

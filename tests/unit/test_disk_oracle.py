@@ -5,12 +5,12 @@ import json
 import pytest
 
 from harness.core.contract import Contract
-from harness.core.run_dir import REPLICAS_MANIFEST
+from harness.journals.run_dir import REPLICAS_MANIFEST
 from tests.parsed import info_of
 from tests.unit.event_story import Story
 from verifiers.checks.checker import CHECKERS
+from verifiers.facts.causes.loss_causes import copies_destroyed, loss_causes
 from verifiers.facts.replicas.copied import read_copied
-from verifiers.facts.situations.loss_causes import copies_destroyed, loss_causes
 from verifiers.facts.timeline.clock import BrokerClock
 from verifiers.facts.timeline.processes import read_processes
 from verifiers.oracle.circumstances import Circumstances

@@ -20,8 +20,8 @@ from harness.configuration.overrides import Overrides, configure, repeated
 from harness.core.cluster import ClusterSpec
 from harness.core.distribution import read_distribution
 from harness.core.errors import UsageError
-from harness.core.run_dir import RunDir
 from harness.core.version import numbers
+from harness.journals.run_dir import RunDir
 from harness.machine import derived_images
 from harness.machine.versions import reject_unknown_versions
 from harness.run.scenario_run import settings_of

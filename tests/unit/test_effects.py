@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from tests.unit.event_story import S, Story
-from verifiers.facts.situations.effects import Effect, Latency, effects
+from verifiers.facts.causes.effects import Effect, Latency, effects
 
 SIGNS: dict[str, tuple[Callable[[Story], object], str]] = {
     "leader": (

@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from faults.events import (
+from faults.scheduling.events import (
     BrokerAnswers,
     CaughtUp,
     CommitsRest,

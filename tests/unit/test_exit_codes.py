@@ -25,8 +25,8 @@ from harness.core.errors import (
     PreconditionUnmet,
     WaitTimeout,
 )
-from harness.core.run_dir import RunDir
 from harness.core.verdict import Verdict
+from harness.journals.run_dir import RunDir
 from harness.lab.claim import find_claim
 from harness.lab.claim_run import ClaimRun
 from harness.lab.finding import Outcome

@@ -16,9 +16,9 @@ from harness.core.cluster import Broker
 from harness.core.errors import UsageError
 from harness.core.fault import FAULTS, TARGETS
 from harness.core.registry import Registry
-from harness.core.run_dir import Journal, RunDir
 from harness.core.scenario import SCENARIOS
 from harness.core.workload import WORKLOADS
+from harness.journals.run_dir import Journal, RunDir
 from harness.lab.claim import CLAIMS
 from harness.run.injector import Header, Injector
 from harness.run.nemesis import plan_json

@@ -10,7 +10,7 @@ from typer.testing import CliRunner
 
 from faults.failpoints.catalog import built_in_failpoints
 from faults.pause_at import PauseAt
-from faults.targets import Controller, FollowerOf, LeaderOf, TransactionCoordinatorOf
+from faults.scheduling.targets import Controller, FollowerOf, LeaderOf, TransactionCoordinatorOf
 from harness.cli.main import app
 from harness.cli.scenario_file import read_scenario_file, scenario_text
 from harness.configuration.descriptions import parse_fault, parse_step

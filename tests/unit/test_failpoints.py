@@ -11,11 +11,11 @@ from faults.broker_stop import BrokerStop
 from faults.crash_at import CrashAt
 from faults.io_error_at import IoErrorAt
 from faults.pause_at import PauseAt
-from faults.targets import BrokerOfId
+from faults.scheduling.targets import BrokerOfId
 from harness.core.cluster import Answer, Broker, ClusterSpec, Lease, NodeLayout
 from harness.core.fault import fault_traits
-from harness.core.run_dir import Journal
 from harness.core.scenario import Step
+from harness.journals.run_dir import Journal
 from harness.run.injector import Injector
 from harness.run.nemesis import Nemesis
 from harness.run.overlaps import can_overlap

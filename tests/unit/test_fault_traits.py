@@ -19,7 +19,7 @@ from faults.link import Link
 from faults.own_command import OwnCommand
 from faults.partition import Partition
 from faults.power_loss import PowerLoss
-from faults.targets import (
+from faults.scheduling.targets import (
     CoordinatorOf,
     FollowerOf,
     LeaderAndFollower,
@@ -39,7 +39,7 @@ from harness.core.fault import (
     recorded_traits,
     target_traits,
 )
-from harness.core.run_dir import Journal, RunDir
+from harness.journals.run_dir import Journal, RunDir
 from harness.run.injector import Header, Injector
 from tests.unit.fake_cluster import FakeCluster
 from verifiers.run_folder.folder import read_run

@@ -13,14 +13,14 @@ from faults.broker_kill import BrokerKill
 from faults.broker_pause import BrokerPause
 from faults.broker_stop import BrokerStop
 from faults.client_link import ClientLink
-from faults.events import CoordinatorElected, TransactionCoordinatorElected
 from faults.fetch_stall import FetchStall
 from faults.gc_pause import GcPause
 from faults.link import Link
 from faults.own_command import OwnCommand
 from faults.partition import Partition
 from faults.power_loss import PowerLoss
-from faults.targets import (
+from faults.scheduling.events import CoordinatorElected, TransactionCoordinatorElected
+from faults.scheduling.targets import (
     AllBrokers,
     BrokerOfId,
     Controller,

@@ -12,7 +12,7 @@ from harness.campaigns.narrowing.trials import TargetFinding
 from harness.core.contract import Contract
 from harness.core.verdict import Verdict
 from tests.unit.event_story import Story
-from verifiers.facts.situations.loss_causes import counted_causes, loss_causes
+from verifiers.facts.causes.loss_causes import counted_causes, loss_causes
 from verifiers.run_folder.result import (
     AnomalyFinding,
     Counts,

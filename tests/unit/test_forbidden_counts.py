@@ -10,8 +10,8 @@ from junitparser import JUnitXml
 from harness.campaigns.shared.scenario_result import AnomalyCount
 from harness.configuration.field_values import read_dataclass
 from harness.core.contract import Contract
-from harness.core.run_dir import canonical_json
 from harness.core.verdict import Verdict
+from harness.journals.run_dir import canonical_json
 from tests.unit import report_fixture as fixture
 from verifiers.checks.checker import CHECKERS
 from verifiers.checks.execution import MAX_EXAMPLES, CheckResults, _summary

@@ -12,7 +12,7 @@ from harness.history.format import EVENT_SCHEMA, POLL_SCHEMA, SEND_SCHEMA, pack_
 from harness.history.recorder import Identity, RawRecorder
 from harness.history.seal import seal
 from harness.history.sends import SendRecorder
-from workloads.record import decoder, encoder, values_of
+from workloads.clients.record import decoder, encoder, values_of
 
 RUN = "00112233445566ff"
 ENCODE = encoder(run_id=RUN, topic="orders", size_bytes=40)

@@ -5,9 +5,9 @@ from dataclasses import dataclass, field
 import pytest
 
 from faults.broker_kill import BrokerKill
-from faults.events import FaultHit
 from faults.response_drop import ResponseDrop
-from faults.targets import RandomBroker
+from faults.scheduling.events import FaultHit
+from faults.scheduling.targets import RandomBroker
 from harness.campaigns.narrowing.shrink import _with_steps, steps_of
 from harness.configuration.fault_requirements import with_supported_faults
 from harness.core.cluster import ClusterSpec
@@ -15,10 +15,10 @@ from harness.core.errors import ClusterBroken, UsageError
 from harness.core.evidence import format_details
 from harness.core.fault import Evidence
 from harness.core.hit import Hit, hit_details, recorded_hits
-from harness.core.run_dir import read_lines
 from harness.core.scenario import SCENARIOS, After, Step
 from harness.core.schedule import Script
 from harness.core.wait import wait_until
+from harness.journals.run_dir import read_lines
 from harness.run.cluster_watch import ClusterWatch
 from harness.run.fault_journal import FaultJournal
 from harness.run.injector import Header, Injector

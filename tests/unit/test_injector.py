@@ -11,7 +11,7 @@ import pytest
 from harness.core.cluster import Broker, Cluster
 from harness.core.errors import ClusterBroken, HealFailed
 from harness.core.fault import Evidence
-from harness.core.run_dir import Journal
+from harness.journals.run_dir import Journal
 from harness.run.injector import Header, Injector
 from tests.unit.fake_cluster import FakeCluster
 

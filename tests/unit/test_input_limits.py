@@ -11,8 +11,8 @@ from harness.cli.night_file import read_night
 from harness.cli.scenario_file import read_scenario_file
 from harness.cluster.compose_files.read import read_compose_file
 from harness.core import input_limits as limits
-from harness.core.client_properties import read_client_properties
 from harness.core.errors import UsageError
+from harness.security.client_properties import read_client_properties
 
 ALIAS_BOMB = "a0: &a0 [x, x]\n" + "".join(
     f"a{n}: &a{n} [{', '.join([f'*a{n - 1}'] * 9)}]\n" for n in range(1, 10)

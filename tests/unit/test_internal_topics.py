@@ -9,14 +9,14 @@ import pytest
 from harness.cluster.kafka_cluster import KafkaCluster
 from harness.core.coordinators import OFFSETS_TOPIC, TRANSACTIONS_TOPIC
 from harness.core.errors import ClusterBroken, HistoryUnreadable
-from harness.core.internal_topics import INTERNAL_TIMELINE, ReplicationSettings
 from harness.core.view import PartitionState
+from harness.journals.internal_topics import INTERNAL_TIMELINE, ReplicationSettings
 from tests.parsed import info_of
 from tests.unit.event_story import S, Story
+from verifiers.facts.causes.internal_topics import internal_topics
+from verifiers.facts.causes.loss_causes import copies_destroyed, loss_causes, taken_notes
 from verifiers.facts.causes.windows import cause_windows
 from verifiers.facts.situations.clients import group_coordinator_lost
-from verifiers.facts.situations.internal_topics import internal_topics
-from verifiers.facts.situations.loss_causes import copies_destroyed, loss_causes, taken_notes
 from verifiers.facts.timeline.partition_states import read_timeline
 from verifiers.oracle.table import rule
 from verifiers.run_folder.folder import read_run

@@ -9,8 +9,8 @@ from confluent_kafka import Producer
 from cryptography.hazmat.primitives import serialization
 
 from harness.cluster.broker_socket import tls_context
-from harness.core.client_properties import read_client_properties
 from harness.core.errors import UsageError
+from harness.security.client_properties import read_client_properties
 from tests.key_stores import KEY_PASSWORD, STORE_PASSWORD, write_stores
 
 JKS = {

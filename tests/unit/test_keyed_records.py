@@ -9,9 +9,9 @@ from tests.batches import GZIP, RUN_ID, emptied, keyed, marker, value_of
 from verifiers.facts.replicas.keyed_records import read_keyed_records
 from verifiers.facts.replicas.segments import parse
 from verifiers.self_test.keyed_batches import data_batch, marker_batch
-from workloads.foreign_pipe import Message
-from workloads.keyed_records import payload_of, with_keys
-from workloads.record import encoder
+from workloads.clients.foreign_pipe import Message
+from workloads.clients.keyed_records import payload_of, with_keys
+from workloads.clients.record import encoder
 
 KEYS = KeySpace(hot_keys=10, tombstone_percent=20, stride=5)
 ENCODE = encoder(run_id=RUN_ID, topic="orders", size_bytes=40)

@@ -12,7 +12,7 @@ from verifiers.facts.timeline.late_requests import late_requests
 from verifiers.oracle.circumstances import Circumstances
 from verifiers.oracle.table import rule
 from verifiers.run_folder.journal import FOR_EVER_NS, parse_faults
-from workloads.settings import ClientSettings
+from workloads.clients.settings import ClientSettings
 
 ENTRY = {"node": 1, "client_id": "member-200", "api_key": 8, "hit_ns": 3, "delivered_ns": 5}
 

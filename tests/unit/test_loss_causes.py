@@ -6,8 +6,8 @@ from pathlib import Path
 import pytest
 
 from tests.unit.event_story import S, Story
+from verifiers.facts.causes.loss_causes import copies_destroyed, loss_causes, taken_notes
 from verifiers.facts.replicas.copied import Replica
-from verifiers.facts.situations.loss_causes import copies_destroyed, loss_causes, taken_notes
 
 ALL = (1, 2, 3)
 State = tuple[float, int | None, tuple[int, ...]]

@@ -7,7 +7,7 @@ import pytest
 from harness.configuration.overrides import Overrides, configure
 from harness.core.errors import UsageError
 from workloads.consumer_group import ConsumerGroup
-from workloads.group_moves import MAX_MEMBERS
+from workloads.support.group_moves import MAX_MEMBERS
 
 
 def configs(workload):

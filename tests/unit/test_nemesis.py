@@ -14,17 +14,23 @@ import pytest
 from faults.broker_kill import BrokerKill
 from faults.broker_pause import BrokerPause
 from faults.broker_stop import BrokerStop
-from faults.events import Healed
 from faults.gc_pause import GcPause
 from faults.link import Link
 from faults.power_loss import PowerLoss
-from faults.targets import AllBrokers, BrokerOfId, LeaderAndFollower, LeaderOf, RandomBroker
+from faults.scheduling.events import Healed
+from faults.scheduling.targets import (
+    AllBrokers,
+    BrokerOfId,
+    LeaderAndFollower,
+    LeaderOf,
+    RandomBroker,
+)
 from harness.core.cluster import Broker, Cluster, Lease
 from harness.core.errors import ClusterBroken, HealFailed
 from harness.core.event import Awaited, Event
 from harness.core.fault import Evidence, FaultTraits
-from harness.core.run_dir import Journal
 from harness.core.scenario import After, Step
+from harness.journals.run_dir import Journal
 from harness.run.injector import Injector
 from harness.run.nemesis import Nemesis
 from tests.unit.fake_cluster import FakeCluster

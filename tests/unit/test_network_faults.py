@@ -15,7 +15,7 @@ from faults.host_vanish import HostVanish
 from faults.latency import Latency
 from faults.packet_loss import PacketLoss
 from faults.partition import Partition
-from faults.partition_shapes import shaped_pairs
+from faults.support.partition_shapes import shaped_pairs
 from harness.configuration.descriptions import call, parse_fault
 from harness.configuration.overrides import Overrides, configure
 from harness.core.cluster import Answer, Broker, ClusterSpec, Lease, NodeLayout

@@ -14,14 +14,14 @@ import pytest
 
 import fault_agent
 from faults.partition import Partition
-from faults.targets import RandomBroker
+from faults.scheduling.targets import RandomBroker
 from harness.configuration.fault_requirements import with_supported_faults
 from harness.configuration.overrides import Overrides, configure
 from harness.core.cluster import ClusterSpec
 from harness.core.errors import EnvironmentBroken, UsageError
 from harness.core.fault import FAULTS
-from harness.core.run_dir import Journal
 from harness.core.schedule import Mix
+from harness.journals.run_dir import Journal
 from harness.machine.agent_check import summarize_checks
 from harness.run.injector import Header, Injector
 from tests.unit.fake_cluster import FakeCluster
@@ -107,7 +107,7 @@ from harness.configuration.fault_reference import updated_page
 from harness.configuration.overrides import Overrides, configure
 from harness.core.cluster import Broker, Lease
 from harness.core.errors import UsageError
-from harness.core.run_dir import Journal
+from harness.journals.run_dir import Journal
 from harness.run.injector import Header, Injector
 
 leases.FOLDER = folder / "run"

@@ -20,8 +20,8 @@ from harness.cli import main as cli
 from harness.cli.night_file import TEMPLATE, read_night
 from harness.configuration.overrides import Overrides, configure
 from harness.core.errors import UsageError
-from harness.core.run_dir import canonical_json
 from harness.core.verdict import Verdict
+from harness.journals.run_dir import canonical_json
 from harness.run.runner import Runner
 from harness.run.scenario_run import ScenarioRun, settings_of
 from tests.unit.campaign_fixture import Machine, machine

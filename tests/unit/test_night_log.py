@@ -12,8 +12,8 @@ from harness.campaigns.nightly.run_log import CONTROL, NIGHTS, NightLog, NightRu
 from harness.campaigns.shared.campaign import Session
 from harness.campaigns.shared.measurements import FaultCounts
 from harness.core.errors import ClusterBroken
-from harness.core.run_dir import RunDir
 from harness.core.verdict import Verdict
+from harness.journals.run_dir import RunDir
 from harness.run.runner import Runner
 from tests.unit.campaign_fixture import Machine, machine, report
 from verifiers.run_folder.result import Report, VerifiedFault

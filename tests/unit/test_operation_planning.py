@@ -13,27 +13,27 @@ from faults.broker_kill import BrokerKill
 from faults.operations.add_partitions import AddPartitions
 from faults.operations.broker_replace import BrokerReplace
 from faults.operations.reassign import Reassign
-from faults.targets import AllBrokers, BrokerOfId, LeaderOf
+from faults.scheduling.targets import AllBrokers, BrokerOfId, LeaderOf
 from harness.cluster.kafka_python import client_config, conflicting
 from harness.cluster.operation_undo import BrokerProcess, UndoRequest, undo
 from harness.cluster.operations_admin import ClusterState, OperationsAdmin
 from harness.cluster.security import make_security
 from harness.cluster.topology import render
 from harness.configuration.overrides import Overrides, configure
-from harness.core.access import Access
 from harness.core.changes import Change
 from harness.core.cluster import ClusterSpec, TopicSpec
 from harness.core.errors import UsageError
 from harness.core.fault import FaultTraits
-from harness.core.operation import Operation
-from harness.core.run_dir import Journal
 from harness.core.scenario import Step
 from harness.core.schedule import Mix
 from harness.core.workload import ClientSpec
+from harness.journals.run_dir import Journal
+from harness.operations.operation import Operation
 from harness.run.injector import Injector
 from harness.run.nemesis import Nemesis, plan
 from harness.run.operation_hosting import host_operations
 from harness.run.runner import with_added_partitions
+from harness.security.access import Access
 from tests.unit.fake_operations import operated
 
 KILLS = Mix(faults=(BrokerKill(),), targets=(LeaderOf("orders"),))

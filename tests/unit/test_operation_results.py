@@ -5,19 +5,19 @@ from dataclasses import replace
 
 import pytest
 
-from harness.core.change_history import OPERATIONS_JOURNAL, ChangeHistory
 from harness.core.changes import Change
 from harness.core.contract import Contract
 from harness.core.errors import HistoryUnreadable
+from harness.journals.operations import OPERATIONS_JOURNAL, ChangeHistory
 from tests.operation_lines import MOVE, requested, seen
 from tests.spark.disks import alike, whole, write_disks
 from tests.spark.everything import write_everything
 from tests.spark.ops import Folder
 from tests.unit.event_story import S, Story
+from verifiers.facts.causes.effects import effects
+from verifiers.facts.causes.loss_causes import loss_causes
 from verifiers.facts.features.operations import OPERATIONS, outcome_of
 from verifiers.facts.replicas.copied import read_copied
-from verifiers.facts.situations.effects import effects
-from verifiers.facts.situations.loss_causes import loss_causes
 from verifiers.facts.timeline.explanations import explanations
 from verifiers.facts.timeline.windows import demands
 from verifiers.run_folder.folder import read_run

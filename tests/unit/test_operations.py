@@ -9,13 +9,13 @@ from faults.operations.add_partitions import AddPartitions
 from faults.operations.config_change import ConfigChange
 from faults.operations.leader_election import LeaderElection
 from faults.operations.reassign import Reassign
-from harness.core import change_checks, operation
-from harness.core.change_history import OPERATIONS_JOURNAL, ChangeHistory
 from harness.core.changes import Change
 from harness.core.cluster import Lease
 from harness.core.errors import ClusterBroken, KafkaChaosError, UsageError
-from harness.core.operation import HOST, OperationHost
-from harness.core.run_dir import read_lines
+from harness.journals.operations import OPERATIONS_JOURNAL, ChangeHistory
+from harness.journals.run_dir import read_lines
+from harness.operations import change_checks, operation
+from harness.operations.operation import HOST, OperationHost
 from tests.unit.fake_operations import RecordedGuard, operated
 
 LEASE = Lease(fault_id="1", hold_s=5.0, limit_s=35.0)

@@ -3,7 +3,7 @@ from confluent_kafka import KafkaError
 
 from harness.core.contract import Contract
 from harness.core.op import OpType
-from workloads.outcome import DEFINITE, outcome_of, single_attempt
+from workloads.clients.outcome import DEFINITE, outcome_of, single_attempt
 
 CODES = {
     name: code

@@ -14,8 +14,8 @@ from harness.cluster.pool import ClusterPool
 from harness.configuration.overrides import Overrides, configure, repeated
 from harness.core.cluster import Broker, ClusterSpec, TopicSpec
 from harness.core.errors import ClusterBroken, UsageError
-from harness.core.run_dir import RunDir
 from harness.core.view import PartitionState
+from harness.journals.run_dir import RunDir
 from harness.run.nemesis import plan
 from harness.run.scenario_run import ScenarioRun
 

@@ -13,7 +13,9 @@ from faults.client_link import ClientLink
 from faults.fetch_stall import FetchStall
 from faults.link import Link
 from faults.partition import Partition
-from faults.patterns import (
+from faults.power_loss import PowerLoss
+from faults.response_drop import ResponseDrop
+from faults.scheduling.patterns import (
     Alternation,
     Blackout,
     BriefLeader,
@@ -26,9 +28,7 @@ from faults.patterns import (
     StaleLeader,
     Successor,
 )
-from faults.power_loss import PowerLoss
-from faults.response_drop import ResponseDrop
-from faults.targets import (
+from faults.scheduling.targets import (
     AllBrokers,
     Controller,
     CoordinatorOf,

@@ -9,11 +9,15 @@ from pathlib import Path
 import pytest
 
 from faults.broker_kill import BrokerKill
-from faults.events import CoordinatorElected, GroupRebalances, TransactionCoordinatorElected
 from faults.link import Link
 from faults.partition import Partition
 from faults.power_loss import PowerLoss
-from faults.targets import (
+from faults.scheduling.events import (
+    CoordinatorElected,
+    GroupRebalances,
+    TransactionCoordinatorElected,
+)
+from faults.scheduling.targets import (
     BrokerOfId,
     CoordinatorOf,
     FollowerOf,

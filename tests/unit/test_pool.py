@@ -9,7 +9,7 @@ from harness.cluster import pool as pool_module
 from harness.cluster.pool import ClusterPool
 from harness.core.cluster import ClusterSpec
 from harness.core.errors import ClusterBroken
-from harness.core.run_dir import RunDir
+from harness.journals.run_dir import RunDir
 
 
 class Cluster:

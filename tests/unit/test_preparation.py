@@ -3,7 +3,7 @@
 from dataclasses import dataclass, replace
 
 from faults.broker_kill import BrokerKill
-from faults.targets import RandomBroker
+from faults.scheduling.targets import RandomBroker
 from harness.core.cluster import ClusterSpec
 from harness.core.scenario import SCENARIOS, Step
 from harness.core.schedule import Script

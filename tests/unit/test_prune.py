@@ -15,9 +15,9 @@ from harness.campaigns.shared.single_run import verify_and_report_all
 from harness.cli import main as cli
 from harness.cluster import cleanup
 from harness.core.errors import HistoryUnreadable, UsageError
-from harness.core.run_dir import RunDir
-from harness.core.size import parse_size_bytes, size_text
 from harness.core.verdict import Verdict
+from harness.inputs.size import parse_size_bytes, size_text
+from harness.journals.run_dir import RunDir
 from harness.run.runner import Runner
 from tests.unit.campaign_fixture import Machine, machine, report
 

@@ -6,13 +6,13 @@ from random import Random
 import pytest
 import yaml
 
-from faults.racks import Rack
+from faults.scheduling.racks import Rack
 from harness.cluster.topology import render
 from harness.configuration.overrides import Overrides, configure
 from harness.core.cluster import ClusterSpec
 from harness.core.errors import UsageError
 from tests.unit.fake_cluster import FakeCluster
-from workloads.fetch_sources import FetchSources
+from workloads.clients.fetch_sources import FetchSources
 
 
 def rendered(**spec):

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.core.run_dir import RunDir
+from harness.journals.run_dir import RunDir
 from tests.bench import reactions
 from verifiers.facts.timeline.clock import BrokerClock
 from verifiers.facts.timeline.partition_states import CommittedState, Timeline

@@ -4,7 +4,7 @@ from hypothesis import strategies as st
 
 from harness.core.errors import UsageError
 from harness.core.op import value_of
-from workloads.record import HEADER_BYTES, block_encoder, decoder, encoder
+from workloads.clients.record import HEADER_BYTES, block_encoder, decoder, encoder
 
 RUN = "00112233445566ff"
 

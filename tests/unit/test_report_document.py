@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 
 from harness.core.errors import HistoryUnreadable, UsageError
-from harness.core.run_dir import RunDir, canonical_json
 from harness.core.verdict import Verdict
+from harness.journals.run_dir import RunDir, canonical_json
 from verifiers.run_folder.result import (
     AnomalyFinding,
     Counts,

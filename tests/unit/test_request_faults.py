@@ -7,10 +7,10 @@ from types import SimpleNamespace
 
 import pytest
 
-from faults.kafka_apis import api_key
 from faults.response_delay import ResponseDelay
 from faults.response_drop import ResponseDrop
-from faults.targets import Receivers
+from faults.scheduling.targets import Receivers
+from faults.support.kafka_apis import api_key
 from harness.campaigns.narrowing.shrink import _with_steps
 from harness.cli.scenario_file import read_scenario_file, scenario_text
 from harness.cluster.compose_files.nodes import ServiceNode
@@ -19,7 +19,7 @@ from harness.configuration.overrides import Overrides, configure, repeated
 from harness.core.cluster import Broker, ClusterSpec
 from harness.core.errors import UsageError
 from harness.core.fault import Evidence
-from harness.core.run_dir import Journal, RunDir
+from harness.journals.run_dir import Journal, RunDir
 from harness.run.injector import Active, Header, Injector
 from harness.run.nemesis import plan
 from harness.run.scenario_run import settings_of
@@ -72,7 +72,7 @@ def test_the_seed_chooses_an_api_of_the_workload_and_only_request_faults_hit_all
 def test_a_heal_needs_a_hit_a_reaction_and_an_idle_proxy(
     monkeypatch, reaction, changes, is_confirmed
 ):
-    monkeypatch.setattr("faults.request_proxy._REACTION_S", 0.01)
+    monkeypatch.setattr("faults.support.request_proxy._REACTION_S", 0.01)
     hit = {"node": 1, "client_id": "app", "api_key": 0, "hit_ns": 1, **reaction}
     journal = {"nodes": [], "matched": 1, "hit_count": 1, "pending": 0, "unanswered": 0}
     cluster = SimpleNamespace(

@@ -11,7 +11,7 @@ import pytest
 from fault_agent.proxy.framing import REQUEST_HEAD_BYTES, Framer, Request, parse_request
 from fault_agent.proxy.rules import Rule, Settings
 from fault_agent.proxy.server import Proxy
-from harness.core.access import OBSERVER_CIPHERS
+from harness.security.access import OBSERVER_CIPHERS
 
 PRODUCE, END_TXN = 0, 26
 

@@ -11,8 +11,8 @@ from harness.campaigns.shared import single_run
 from harness.campaigns.shared.scenario_result import stored_result
 from harness.cli.main import app
 from harness.core.errors import HistoryUnreadable
-from harness.core.run_dir import RunDir
 from harness.core.verdict import Verdict
+from harness.journals.run_dir import RunDir
 from tests.stored_runs import NAMES, unpack
 from verifiers.report import write_report
 from verifiers.run_folder.first_layout import is_first_layout

@@ -14,7 +14,7 @@ from typing import Any, cast
 import pytest
 
 from faults.broker_kill import BrokerKill
-from faults.targets import LeaderOf
+from faults.scheduling.targets import LeaderOf
 from harness.cluster.docker_cluster import DockerCluster
 from harness.cluster.metadata import Shortfall
 from harness.cluster.pool import ClusterPool
@@ -23,12 +23,12 @@ from harness.core.cluster import Broker, ClusterSpec, TopicSpec
 from harness.core.contract import Contract
 from harness.core.errors import ClusterBroken, HealFailed, WaitTimeout
 from harness.core.fault import Evidence
-from harness.core.internal_topics import ReplicationSettings
 from harness.core.progress import Progress
-from harness.core.run_dir import RunDir
 from harness.core.scenario import SCENARIOS, Scenario, Step
 from harness.core.schedule import Script
 from harness.core.view import PartitionState
+from harness.journals.internal_topics import ReplicationSettings
+from harness.journals.run_dir import RunDir
 from harness.run.context import RunContext
 from harness.run.runner import KeepCluster, Runner
 from harness.run.scenario_run import ScenarioRun, _await_read, _await_working

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from faults.targets import Controller
+from faults.scheduling.targets import Controller
 from harness.campaigns.search.campaign import Search, SearchSummary
 from harness.campaigns.search.sampled_settings import BROKER_SAMPLES, sample_flags
 from harness.campaigns.shared.measurements import Measured

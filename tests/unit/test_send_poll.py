@@ -8,7 +8,7 @@ from confluent_kafka import Consumer, Producer
 from harness.core.contract import Contract
 from harness.core.errors import UsageError
 from harness.core.workload import WORKLOADS
-from workloads.client_config import consumer_config, producer_config, subscriber_config
+from workloads.clients.client_config import consumer_config, producer_config, subscriber_config
 from workloads.consumer_group import ConsumerGroup
 from workloads.send_poll import SendPoll
 from workloads.transactional import Transactional

@@ -12,7 +12,7 @@ from harness.configuration.field_values import field_values
 from harness.configuration.overrides import Overrides, configure, repeated
 from harness.core.contract import Contract
 from harness.core.errors import UsageError
-from harness.core.run_dir import RunDir
+from harness.journals.run_dir import RunDir
 from harness.lab.claim import find_claim
 from harness.lab.claim_run import ClaimRun
 from harness.run.context import Run

@@ -6,13 +6,13 @@ from types import SimpleNamespace
 
 import pytest
 
-from faults.targets import ShareCoordinatorOf
+from faults.scheduling.targets import ShareCoordinatorOf
 from harness.cluster.share_groups import parse_description
 from harness.configuration.overrides import Overrides, configure
 from harness.core.coordinators import SHARE_TOPIC, coordinating_partition
 from harness.core.errors import UsageError
-from harness.core.run_dir import RunDir
 from harness.history.recorder import Identity, RawRecorder
+from harness.journals.run_dir import RunDir
 from harness.run import share_progress
 from harness.run.scenario_run import ScenarioRun
 from harness.run.share_progress import ShareProgress, configure_share_group

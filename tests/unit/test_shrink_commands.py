@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 
 from harness.cli.settings import scenario_of
-from harness.core.run_dir import RunDir
 from harness.core.verdict import Verdict
+from harness.journals.run_dir import RunDir
 from harness.run.nemesis import plan, plan_json
 from harness.run.runner import Runner
 from harness.run.scenario_run import ScenarioRun

@@ -18,9 +18,9 @@ from harness.cli.settings import scenario_of
 from harness.cluster.agent import Agent
 from harness.core.errors import HealFailed, NotInjected
 from harness.core.fault import FaultTraits, describe
-from harness.core.run_dir import RunDir, read_lines
 from harness.core.schedule import scheduled_faults
 from harness.core.verdict import Verdict
+from harness.journals.run_dir import RunDir, read_lines
 from harness.run.fault_journal import FaultJournal
 from harness.run.injector import Header, Injector
 from harness.run.preparation import prepare_faults

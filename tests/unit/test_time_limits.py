@@ -11,7 +11,7 @@ import pytest
 from faults.broker_kill import BrokerKill
 from faults.broker_stop import BrokerStop
 from faults.response_drop import ResponseDrop
-from faults.targets import AllBrokers, BrokerOfId
+from faults.scheduling.targets import AllBrokers, BrokerOfId
 from harness.campaigns.shared.budget import Budget
 from harness.cli.scenario_file import scenario_text
 from harness.cli.settings import scenario_of

@@ -6,9 +6,9 @@ from harness.cli.scenario_file import read_scenario_file
 from harness.cli.settings import flags_of, scenario_of
 from harness.configuration.overrides import Overrides, configure
 from harness.core.errors import UsageError
-from harness.core.topic_cleanup import TopicCleanup
 from harness.core.workload import WORKLOADS
 from harness.core.workload_settings import declared_samples
+from harness.journals.topic_cleanup import TopicCleanup
 from harness.run.scenario_run import ScenarioRun, settings_of
 
 

@@ -7,9 +7,13 @@ from typing import Any
 import pytest
 from confluent_kafka import KafkaError, KafkaException
 
-from workloads.client_config import Config
-from workloads.transaction import ProducerCallbacks, TransactionalProducer, TransactionFailed
-from workloads.txn_outcome import Remedy
+from workloads.clients.client_config import Config
+from workloads.clients.transaction import (
+    ProducerCallbacks,
+    TransactionalProducer,
+    TransactionFailed,
+)
+from workloads.clients.txn_outcome import Remedy
 
 CONFIG: Config = {"bootstrap.servers": "127.0.0.1:9", "transactional.id": "one", "log_level": 0}
 

@@ -4,7 +4,7 @@ import pytest
 from confluent_kafka import KafkaError
 
 from harness.core.op import OpType
-from workloads.txn_outcome import Remedy, remedy_of, txn_outcome
+from workloads.clients.txn_outcome import Remedy, remedy_of, txn_outcome
 
 
 @pytest.mark.parametrize(

@@ -13,7 +13,7 @@ from harness.history.recorder import Identity
 from harness.history.seal import seal
 from harness.history.transactions import Delivery, TxnRecorder
 from tests.unit.test_history import ENCODE, RUN, Stored
-from workloads.record import decoder, values_of
+from workloads.clients.record import decoder, values_of
 
 
 @pytest.fixture

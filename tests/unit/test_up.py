@@ -12,14 +12,14 @@ import pytest
 
 from faults.broker_kill import BrokerKill
 from faults.partition import Partition
-from harness.core.access import Access
 from harness.core.fault import Evidence
-from harness.core.run_dir import RunDir, read_lines
+from harness.journals.run_dir import RunDir, read_lines
 from harness.run.fault_journal import COLUMNS, FaultJournal
 from harness.run.injector import Header, Injector
 from harness.run.nemesis import plan
 from harness.run.runner import Runner
 from harness.run.up_run import OpenRun
+from harness.security.access import Access
 from tests.unit.fake_cluster import FakeCluster
 
 Ended = tuple[int, str, str]

@@ -7,9 +7,9 @@ import pytest
 
 from fault_agent import AgentError, installation
 from fault_agent.arguments import call
-from faults.node_version import version_of
 from faults.operations.rolling_restart import RollingRestart
 from faults.operations.upgrade import Upgrade
+from faults.support.node_version import version_of
 from harness.configuration.overrides import Overrides, configure
 from harness.core.changes import FeatureLevels
 from harness.core.cluster import ClusterSpec, Lease

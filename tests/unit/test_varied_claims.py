@@ -14,7 +14,7 @@ from harness.campaigns.shared.single_run import RunResult
 from harness.cli import main as cli
 from harness.core.cluster import Broker
 from harness.core.contract import Contract
-from harness.core.run_dir import RunDir
+from harness.journals.run_dir import RunDir
 from harness.lab.claim_run import ClaimRun
 from harness.lab.finding import Outcome
 from harness.lab.lab import Lab

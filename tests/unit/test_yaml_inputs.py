@@ -10,8 +10,8 @@ from harness.cli.known_file import read_known
 from harness.cli.night_file import read_night
 from harness.cli.scenario_file import is_scenario_file, read_scenario_file
 from harness.cli.settings import BY_NAME, as_given, scenario_of
-from harness.core.duration import parse_duration_s
 from harness.core.errors import UsageError
+from harness.inputs.duration import parse_duration_s
 
 INPUTS = Path(__file__).parents[1] / "inputs" / "yaml"
 SCENARIO = """\

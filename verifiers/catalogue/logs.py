@@ -4,7 +4,7 @@ import re
 from collections.abc import Iterator
 from pathlib import Path
 
-from harness.core.run_dir import RunDir
+from harness.journals.run_dir import RunDir
 from verifiers.catalogue.evidence import Event, Place, RunEvidence, in_order, once
 from verifiers.run_folder.broker_logs import broker_logs, logged_ms, utc_offset_of
 

@@ -7,7 +7,7 @@ from verifiers.catalogue.defect import Defect, Sign
 from verifiers.catalogue.evidence import Event, RunEvidence
 from verifiers.catalogue.fixed_defects import FIXED_DEFECTS
 from verifiers.catalogue.tiered_defects import TIERED_DEFECTS
-from verifiers.facts.situations.events import RunEvents
+from verifiers.facts.causes.run_events import RunEvents
 from verifiers.run_folder.result import DefectMatch, Report, ViolationExample
 from verifiers.run_folder.versions import VersionHistory
 

@@ -5,8 +5,8 @@ from dataclasses import asdict, dataclass, field, replace
 from typing import Any
 
 from harness.core.contract import Contract
-from harness.core.run_dir import SCHEMA
 from harness.core.verdict import Verdict
+from harness.journals.run_dir import SCHEMA
 from verifiers.checks.execution import MAX_EXAMPLES
 from verifiers.op_history.adequacy import LOSSES, answers
 from verifiers.op_history.checking import BatchResults, HistoryResults, OpExample

@@ -5,8 +5,8 @@ from dataclasses import dataclass, replace
 
 from harness.core.contract import Contract
 from harness.core.coordinators import OFFSETS_TOPIC, SHARE_TOPIC, TRANSACTIONS_TOPIC
-from harness.core.internal_topics import ReplicationSettings, settings_at_creation
 from harness.core.version import FIRST_RENEWED_EPOCHS, numbers
+from harness.journals.internal_topics import ReplicationSettings, settings_at_creation
 from verifiers.oracle.causes import Cause
 
 

@@ -2,8 +2,8 @@
 
 from pathlib import Path
 
-from harness.core.run_dir import write_atomically
 from harness.core.wait import waiting_for
+from harness.journals.run_dir import write_atomically
 from verifiers.report.junit import write_junit
 from verifiers.report.page import render
 from verifiers.report.record_reading import read_record

@@ -5,8 +5,8 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 
 from harness.core.grouping import by_key
-from harness.core.run_dir import RunDir
-from harness.core.topic_cleanup import LOG_STARTS
+from harness.journals.run_dir import RunDir
+from harness.journals.topic_cleanup import LOG_STARTS
 from verifiers.report import fields, units
 from verifiers.report.model import CleanupSample, Partition
 from verifiers.report.svg import (

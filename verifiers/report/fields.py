@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
-from harness.core.run_dir import read_object
+from harness.journals.run_dir import read_object
 from verifiers.report.units import visible
 
 Json = Mapping[str, Any]

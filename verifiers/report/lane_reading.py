@@ -8,7 +8,7 @@ from operator import attrgetter
 from pathlib import Path
 from typing import Literal
 
-from harness.core.run_dir import RunDir
+from harness.journals.run_dir import RunDir
 from verifiers.report import fields
 from verifiers.report.fields import Json
 from verifiers.report.model import GroupState, LogSample, Partition, Pause, ScriptStep

@@ -9,7 +9,7 @@ from operator import attrgetter
 from pathlib import Path
 from statistics import median_low
 
-from harness.core.run_dir import RunDir
+from harness.journals.run_dir import RunDir
 from verifiers.report.fields import Json
 from verifiers.report.model import FaultRecord, LogLine, Partition
 from verifiers.report.units import visible

@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from datetime import UTC, datetime
 from pathlib import Path
 
-from harness.core.run_dir import REPLICAS_MANIFEST, RunDir
+from harness.journals.run_dir import REPLICAS_MANIFEST, RunDir
 from verifiers.run_folder.run_info import salvage_info
 
 _TIME = re.compile(r"\[(\d{4}-\d\d-\d\d \d\d:\d\d:\d\d(?:[,.]\d{3})?)\]")

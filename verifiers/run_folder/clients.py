@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from harness.core.run_dir import RunDir
+from harness.journals.run_dir import RunDir
 from verifiers.run_folder.parsing import as_unreadable
 
 

@@ -4,11 +4,11 @@ import json
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
-from harness.core.change_history import OPERATIONS_JOURNAL, ChangeHistory, RequestedChange
 from harness.core.client_library import ClientLibrary
 from harness.core.contract import Contract
 from harness.core.errors import HistoryUnreadable
-from harness.core.run_dir import RunDir
+from harness.journals.operations import OPERATIONS_JOURNAL, ChangeHistory, RequestedChange
+from harness.journals.run_dir import RunDir
 from verifiers.run_folder.group import GroupRecord, read_group
 from verifiers.run_folder.journal import RecordedFault, by_decision, read_faults
 from verifiers.run_folder.parsing import as_unreadable, parse

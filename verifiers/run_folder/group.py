@@ -6,8 +6,8 @@ from dataclasses import dataclass, field
 from itertools import accumulate
 from typing import Any
 
-from harness.core.membership import Membership
 from harness.core.share import ShareLimits
+from harness.journals.membership import Membership
 from verifiers.run_folder.journal import Line, seconds_since
 from verifiers.run_folder.parsing import as_unreadable
 from verifiers.run_folder.run_info import GroupInfo

@@ -3,8 +3,8 @@
 from collections.abc import Mapping, Sequence
 
 from harness.core.coordinators import OFFSETS_TOPIC
-from harness.core.internal_topics import ReplicationSettings, settings_at_creation
-from harness.core.run_dir import read_object
+from harness.journals.internal_topics import ReplicationSettings, settings_at_creation
+from harness.journals.run_dir import read_object
 from verifiers.run_folder.folder import RunInput
 from verifiers.run_folder.parsing import as_unreadable
 

@@ -9,7 +9,7 @@ from typing import Any
 from harness.core.errors import HistoryUnreadable
 from harness.core.fault import ALSO_AFFECTED, FaultTraits, recorded_traits
 from harness.core.hit import Hit, recorded_hits, without_hits
-from harness.core.run_dir import read_lines
+from harness.journals.run_dir import read_lines
 from verifiers.run_folder.parsing import as_unreadable, parse
 from verifiers.run_folder.result import VerifiedFault
 

@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Self
 
-from harness.core.run_dir import canonical_json
+from harness.journals.run_dir import canonical_json
 from verifiers.spark import storage
 
 NOTE = ".home.json"

@@ -4,8 +4,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Literal
 
-from harness.core.run_dir import read_lines
-from harness.core.topic_cleanup import LOG_STARTS
+from harness.journals.run_dir import read_lines
+from harness.journals.topic_cleanup import LOG_STARTS
 from verifiers.run_folder.parsing import as_unreadable, parse
 
 

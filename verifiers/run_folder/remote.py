@@ -6,8 +6,8 @@ Spark tasks read the history and the segments in place (`verifiers.run_folder.la
 from pathlib import Path
 
 from harness.core.errors import EnvironmentBroken, UsageError
-from harness.core.run_dir import RunDir
 from harness.history.seal import is_sealed
+from harness.journals.run_dir import RunDir
 from verifiers.run_folder.large_files import LargeFiles, is_history, is_large
 from verifiers.run_folder.run_info import read_info
 from verifiers.spark import storage

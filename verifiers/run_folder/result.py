@@ -9,8 +9,8 @@ from typing import Any
 
 from harness.core.errors import HistoryUnreadable, UsageError
 from harness.core.grouping import by_key
-from harness.core.run_dir import SCHEMA, RunDir, canonical_json, write_atomically
 from harness.core.verdict import Verdict
+from harness.journals.run_dir import SCHEMA, RunDir, canonical_json, write_atomically
 from verifiers.run_folder.causes import LossCause, VerdictReason
 from verifiers.run_folder.old_sentences import old_loss_causes, old_reasons
 from verifiers.run_folder.run_info import SkippedStep

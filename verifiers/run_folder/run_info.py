@@ -8,12 +8,12 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from harness.core.internal_topics import ReplicationSettings
 from harness.core.keys import KeySpace
-from harness.core.membership import Membership
-from harness.core.run_dir import RunDir
 from harness.core.share import ShareLimits
-from harness.core.topic_cleanup import TopicCleanup
+from harness.journals.internal_topics import ReplicationSettings
+from harness.journals.membership import Membership
+from harness.journals.run_dir import RunDir
+from harness.journals.topic_cleanup import TopicCleanup
 from verifiers.run_folder.parsing import InvalidFieldsError, as_unreadable, parse
 
 

@@ -8,8 +8,8 @@ changed bytes, or one missing segment of several in a run that was never verifie
 from collections.abc import Iterator
 
 from harness.core.errors import HistoryUnreadable, UsageError
-from harness.core.run_dir import REPLICAS_MANIFEST, RunDir
 from harness.history.manifest import reject_changed
+from harness.journals.run_dir import REPLICAS_MANIFEST, RunDir
 from verifiers.run_folder.large_files import LargeFiles
 from verifiers.run_folder.result import Report, read_verdict
 from verifiers.run_folder.run_info import RunInfo, read_info

@@ -18,8 +18,8 @@ import pyarrow.parquet as pq
 from pyspark.sql.pandas.types import to_arrow_schema
 
 from harness.core.op import producer_of
-from harness.core.run_dir import RunDir
 from harness.deprecated.members import renamed_members
+from harness.journals.run_dir import RunDir
 from verifiers.facts.replicas.copied import Replica, read_copied
 from verifiers.facts.replicas.truncations import Truncation, truncations_by_faults
 from verifiers.facts.timeline.builder import read_rows

@@ -14,9 +14,9 @@ from typing import Any
 
 from harness.core.errors import KafkaChaosError, UsageError
 from harness.core.grouping import by_key
-from harness.core.run_dir import SCHEMA, RunDir
 from harness.core.verdict import Verdict
 from harness.history.seal import seal
+from harness.journals.run_dir import SCHEMA, RunDir
 from verifiers.checks.checker import checkers_of_runs
 from verifiers.facts.features.feature import FEATURES
 from verifiers.run_folder.folder import RunInput, read_run

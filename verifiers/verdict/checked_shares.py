@@ -4,8 +4,8 @@ from collections.abc import Iterable, Sequence
 
 from verifiers.checks.checker import CHECKERS
 from verifiers.facts.causes.coverage import uncovered_share
+from verifiers.facts.causes.run_events import RunEvents
 from verifiers.facts.causes.window import CauseWindow, later, tested_partitions
-from verifiers.facts.situations.events import RunEvents
 from verifiers.oracle.causes import Cause
 from verifiers.oracle.circumstances import Circumstances
 from verifiers.oracle.rules import RuleSet

@@ -7,7 +7,7 @@ from harness.core.hit import has_missed
 from harness.core.verdict import Verdict
 from verifiers.checks.checker import CHECKERS
 from verifiers.checks.execution import CheckResults
-from verifiers.facts.situations.effects import Effect
+from verifiers.facts.causes.effects import Effect
 from verifiers.oracle.circumstances import Circumstances
 from verifiers.run_folder.causes import LossCause, ReasonCode, VerdictReason
 from verifiers.run_folder.folder import RunInput

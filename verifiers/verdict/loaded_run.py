@@ -6,17 +6,17 @@ from pathlib import Path
 from typing import Any
 
 from harness.history.seal import seal
-from verifiers.facts.causes.window import CauseWindow
-from verifiers.facts.causes.windows import cause_windows
-from verifiers.facts.replicas.copied import CopiedReplicas, read_copied
-from verifiers.facts.situations.events import RunEvents
-from verifiers.facts.situations.internal_topics import internal_topics
-from verifiers.facts.situations.loss_causes import (
+from verifiers.facts.causes.internal_topics import internal_topics
+from verifiers.facts.causes.loss_causes import (
     copies_destroyed,
     loss_causes,
     taken_commits,
     taken_notes,
 )
+from verifiers.facts.causes.run_events import RunEvents
+from verifiers.facts.causes.window import CauseWindow
+from verifiers.facts.causes.windows import cause_windows
+from verifiers.facts.replicas.copied import CopiedReplicas, read_copied
 from verifiers.facts.timeline.builder import TimelineRows, read_rows
 from verifiers.oracle.causes import Cause
 from verifiers.oracle.circumstances import Circumstances

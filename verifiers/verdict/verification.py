@@ -19,6 +19,8 @@ from verifiers.checks.execution import (
     run_checkers,
 )
 from verifiers.checks.shared_frames import SharedFrames, build
+from verifiers.facts.causes.effects import Latency, effects
+from verifiers.facts.causes.loss_causes import counted_causes
 from verifiers.facts.causes.matching import RunWindows, windows_frame
 from verifiers.facts.features.feature import (
     FeatureFrames,
@@ -34,8 +36,6 @@ from verifiers.facts.replicas.comparison import ReplicaComparison, compare, loca
 from verifiers.facts.scanning.causes import METRIC, Unknown, causes, unknown_txns
 from verifiers.facts.scanning.sends import Sends
 from verifiers.facts.scanning.throughput import Throughput, throughputs
-from verifiers.facts.situations.effects import Latency, effects
-from verifiers.facts.situations.loss_causes import counted_causes
 from verifiers.facts.situations.situation import reached
 from verifiers.facts.timeline.builder import SCHEMAS, frames_of, merged_rows
 from verifiers.run_folder.folder import RunInput

@@ -24,8 +24,8 @@ from harness.campaigns.nightly.known_findings import KnownFindings
 from harness.campaigns.shared.pages import render
 from harness.campaigns.shared.scenario_result import ScenarioResult
 from harness.core.errors import UsageError
-from harness.core.run_dir import SCHEMA, write_atomically
 from harness.core.verdict import Verdict
+from harness.journals.run_dir import SCHEMA, write_atomically
 from verifiers.report import units
 
 Shown = Literal["only B", "no such runs of A", "both", "only A", "no such runs of B"]

@@ -12,9 +12,9 @@ from harness.campaigns.shared.repetitions import AGAIN
 from harness.campaigns.shared.scenario_result import ScenarioResult, stored_result, tally_of
 from harness.core.distribution import read_distribution
 from harness.core.errors import HistoryUnreadable, UsageError
-from harness.core.run_dir import RunDir, read_lines
 from harness.core.verdict import Verdict
 from harness.core.version import BUILD_MARK, numbers
+from harness.journals.run_dir import RunDir, read_lines
 from verifiers.report import units
 from verifiers.verdict.fingerprint import contract_class
 

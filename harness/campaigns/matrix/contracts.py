@@ -23,9 +23,9 @@ from harness.campaigns.shared.scenario_result import HEADLINES, ScenarioResult, 
 from harness.core.contract import Contract
 from harness.core.errors import UsageError
 from harness.core.input_limits import check_combinations
-from harness.core.run_dir import SCHEMA, write_atomically
 from harness.core.scenario import Scenario
 from harness.core.verdict import Verdict
+from harness.journals.run_dir import SCHEMA, write_atomically
 from harness.run.scenario_run import ScenarioRun
 
 DEFAULT_SCENARIO = "weak_spots"

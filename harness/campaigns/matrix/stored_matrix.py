@@ -10,9 +10,9 @@ from harness.configuration.descriptions import parse_step
 from harness.core.cluster import ClusterSpec
 from harness.core.contract import Contract
 from harness.core.errors import UsageError
-from harness.core.run_dir import SCHEMA
 from harness.core.scenario import Scenario
 from harness.core.workload import Move
+from harness.journals.run_dir import SCHEMA
 from harness.run.nemesis import step_json
 
 

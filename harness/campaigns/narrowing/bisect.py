@@ -18,7 +18,6 @@ from harness.campaigns.shared.campaign_state import CampaignState
 from harness.campaigns.shared.scenario_result import ScenarioResult, scenario_cell
 from harness.configuration.overrides import with_topic
 from harness.core.errors import UsageError
-from harness.core.run_dir import SCHEMA
 from harness.core.scenario import Scenario
 from harness.core.version import (
     BUILD_MARK,
@@ -28,6 +27,7 @@ from harness.core.version import (
     SMALLEST_SEGMENT,
     numbers,
 )
+from harness.journals.run_dir import SCHEMA
 
 MISSED = 0.05
 """The accepted probability of declaring a release good although it has the finding."""

@@ -15,9 +15,9 @@ from harness.configuration.fault_requirements import awaits_impossible_hit
 from harness.configuration.overrides import with_topic
 from harness.core.errors import UsageError
 from harness.core.fault import describe
-from harness.core.run_dir import SCHEMA, write_atomically
 from harness.core.scenario import SCENARIOS, Scenario, Step
 from harness.core.schedule import Script
+from harness.journals.run_dir import SCHEMA, write_atomically
 from harness.run.nemesis import ALONE, opens_pattern, plan, plan_json
 from verifiers.run_folder.result import Report
 from verifiers.verdict.fingerprint import covers

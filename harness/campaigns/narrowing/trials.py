@@ -10,8 +10,8 @@ from harness.campaigns.shared.campaign import Cell
 from harness.campaigns.shared.scenario_result import ScenarioResult
 from harness.core.errors import UsageError
 from harness.core.markdown import escape
-from harness.core.run_dir import RunDir, canonical_json, write_atomically
 from harness.core.verdict import Verdict
+from harness.journals.run_dir import RunDir, canonical_json, write_atomically
 from verifiers.run_folder.result import Report
 
 MISSED = 0.1

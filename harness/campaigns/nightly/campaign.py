@@ -44,9 +44,9 @@ from harness.campaigns.shared.time_spent import TimeSpent
 from harness.configuration.overrides import DEFAULT_SCENARIO, Overrides, configure
 from harness.core.distribution import read_distribution
 from harness.core.progress import Say
-from harness.core.run_dir import SCHEMA, canonical_json, write_atomically
 from harness.core.scenario import Scenario
 from harness.core.verdict import Verdict
+from harness.journals.run_dir import SCHEMA, canonical_json, write_atomically
 from verifiers.facts.situations.situation import SITUATIONS
 from verifiers.verdict.fingerprint import Fingerprint
 

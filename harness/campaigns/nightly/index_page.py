@@ -17,9 +17,9 @@ from harness.campaigns.nightly.sparklines import Point, sparkline
 from harness.campaigns.shared.pages import render
 from harness.campaigns.shared.scenario_result import tally_of
 from harness.core.errors import UsageError
-from harness.core.run_dir import write_atomically
 from harness.core.verdict import Verdict
 from harness.core.version import numbers
+from harness.journals.run_dir import write_atomically
 from verifiers.facts.situations.situation import SITUATIONS
 from verifiers.report import units
 

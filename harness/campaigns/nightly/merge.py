@@ -9,7 +9,7 @@ from pathlib import Path
 from harness.campaigns.nightly.run_log import NIGHTS, NightRun
 from harness.campaigns.shared.campaign import campaigns_in, runs_in
 from harness.core.errors import UsageError
-from harness.core.run_dir import read_lines, write_atomically
+from harness.journals.run_dir import read_lines, write_atomically
 
 SEARCHES = "*-search-*"
 _CAMPAIGNS = ("*-nightly-*", SEARCHES)

@@ -12,9 +12,9 @@ from typing import Any
 
 from harness.cluster import cleanup
 from harness.core.errors import HistoryUnreadable
-from harness.core.run_dir import RunDir, read_lines
-from harness.core.size import size_text
 from harness.core.verdict import Verdict
+from harness.inputs.size import size_text
+from harness.journals.run_dir import RunDir, read_lines
 
 KEPT = frozenset(
     {

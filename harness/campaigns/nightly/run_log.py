@@ -10,7 +10,7 @@ from typing import Any
 
 from harness.campaigns.shared.campaign_state import CampaignState
 from harness.campaigns.shared.scenario_result import ScenarioResult
-from harness.core.run_dir import SCHEMA, Journal, read_lines
+from harness.journals.run_dir import SCHEMA, Journal, read_lines
 
 NIGHTS = "nights.jsonl"
 

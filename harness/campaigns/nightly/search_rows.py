@@ -11,8 +11,8 @@ from harness.campaigns.shared.campaign import RESULTS, campaigns_in
 from harness.campaigns.shared.campaign_state import CampaignState
 from harness.campaigns.shared.outcomes import Outcomes
 from harness.campaigns.shared.scenario_result import ScenarioResult
-from harness.core.run_dir import read_lines, read_object
 from harness.core.verdict import Verdict
+from harness.journals.run_dir import read_lines, read_object
 from verifiers.verdict.fingerprint import Fingerprint
 
 

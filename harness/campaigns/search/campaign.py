@@ -33,9 +33,9 @@ from harness.campaigns.shared.repetitions import (
 )
 from harness.campaigns.shared.scenario_result import ScenarioResult, scenario_cell
 from harness.campaigns.shared.shard import WHOLE, Shard
-from harness.core.run_dir import SCHEMA
 from harness.core.scenario import Scenario
 from harness.core.verdict import Verdict
+from harness.journals.run_dir import SCHEMA
 from verifiers.catalogue.matching import DEFECTS
 
 SCENARIO = "search"

@@ -14,8 +14,8 @@ from harness.campaigns.shared.pages import render
 from harness.campaigns.shared.repetitions import firsts, repetitions
 from harness.campaigns.shared.scenario_result import ScenarioResult
 from harness.campaigns.shared.time_spent import TimeSpent
-from harness.core.run_dir import SCHEMA, canonical_json, write_atomically
 from harness.core.verdict import Verdict
+from harness.journals.run_dir import SCHEMA, canonical_json, write_atomically
 from verifiers.facts.situations.situation import SITUATIONS
 
 

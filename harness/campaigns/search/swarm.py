@@ -13,14 +13,14 @@ from random import Random
 
 from faults.failpoints.catalog import built_in_failpoints
 from faults.gc_pause import GcPause
-from faults.request_selection import busy_apis
+from faults.support.request_selection import busy_apis
 from harness.configuration.descriptions import call, parse_fault
-from harness.core.access import has_client_tls
 from harness.core.fault import FAULTS, Fault, describe, fault_traits, unmet_requirement
 from harness.core.rotation import cycled
 from harness.core.scenario import Scenario
 from harness.core.schedule import Mix
 from harness.core.workload import transactional_ids_of
+from harness.security.access import has_client_tls
 
 OUTAGES = (
     "broker_kill", "broker_stop", "broker_pause", "gc_pause", "partition",

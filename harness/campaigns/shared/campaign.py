@@ -36,7 +36,9 @@ from harness.core.errors import (
     UsageError,
 )
 from harness.core.progress import Progress
-from harness.core.run_dir import (
+from harness.core.version import DEFAULT_KAFKA
+from harness.core.wait import StopOf, pause
+from harness.journals.run_dir import (
     Journal,
     RunDir,
     canonical_json,
@@ -44,8 +46,6 @@ from harness.core.run_dir import (
     read_object,
     write_atomically,
 )
-from harness.core.version import DEFAULT_KAFKA
-from harness.core.wait import StopOf, pause
 from harness.run.context import Run
 from harness.run.runner import KeepCluster, Runner
 from verifiers.run_folder.run_info import salvage_info

@@ -8,7 +8,7 @@ from typing import Any
 from harness.campaigns.shared.campaign import RunFailure
 from harness.campaigns.shared.single_run import RunResult
 from harness.configuration.field_values import read_dataclass
-from harness.core.run_dir import SCHEMA, RunDir, canonical_json, read_lines, write_atomically
+from harness.journals.run_dir import SCHEMA, RunDir, canonical_json, read_lines, write_atomically
 from harness.lab.claim import CLAIMS, Claim
 from harness.lab.claim_run import ClaimRun
 from harness.lab.finding import Finding, Outcome, unknown

@@ -10,7 +10,7 @@ from typing import Generic, TypeVar
 from harness.cluster.pool import ClusterPool
 from harness.core.errors import KafkaChaosError
 from harness.core.progress import Say
-from harness.core.run_dir import RunDir
+from harness.journals.run_dir import RunDir
 
 _CORES_PER_JOB, _GIB_PER_JOB = 4, 8
 

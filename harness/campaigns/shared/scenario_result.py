@@ -14,10 +14,10 @@ from harness.configuration.field_values import read_dataclass
 from harness.core.contract import Contract
 from harness.core.errors import HistoryUnreadable, UsageError
 from harness.core.fault import fault_traits
-from harness.core.run_dir import SCHEMA, RunDir
 from harness.core.scenario import Scenario
 from harness.core.verdict import Verdict
 from harness.core.workload import WORKLOADS
+from harness.journals.run_dir import SCHEMA, RunDir
 from harness.run.nemesis import plan
 from harness.run.scenario_run import ScenarioRun
 from verifiers.oracle.circumstances import Circumstances

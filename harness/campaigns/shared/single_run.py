@@ -8,9 +8,9 @@ from functools import partial
 
 from harness.core.errors import KafkaChaosError
 from harness.core.progress import Progress
-from harness.core.run_dir import RunDir
 from harness.core.verdict import Verdict
 from harness.history.manifest import MANIFEST, check_manifest
+from harness.journals.run_dir import RunDir
 from harness.run.runner import Runner
 from verifiers.report import write_report
 from verifiers.run_folder.large_files import LargeFiles

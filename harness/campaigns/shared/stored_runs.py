@@ -5,7 +5,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from harness.core.errors import UsageError
-from harness.core.run_dir import RunDir
+from harness.journals.run_dir import RunDir
 
 if TYPE_CHECKING:
     from verifiers.op_history.formats.origin import ToolLogs

@@ -21,9 +21,9 @@ from typing import Generic, TypeVar
 from harness.campaigns.shared.single_run import RunResult, verify_and_report
 from harness.core.errors import EnvironmentBroken, KafkaChaosError, SparkEnded
 from harness.core.niceness import lower_priority
-from harness.core.run_dir import RunDir
 from harness.core.text import VisibleFormatter
 from harness.core.wait import waiting_for
+from harness.journals.run_dir import RunDir
 
 _NICENESS = 5
 """Gives a third of a normal process's CPU share. At 19 (a seventieth), two busy processes on two

@@ -20,12 +20,12 @@ from harness.cluster.compose_files.nodes import ServiceNode, find_nodes
 from harness.cluster.compose_files.roles import kafka_services
 from harness.cluster.compose_files.selection import expand_replicas, keep_services, needed_services
 from harness.cluster.compose_files.services import image_name, services_at, with_dependencies
-from harness.core.client_properties import summarize_client_properties
 from harness.core.cluster import ClusterSpec, NodeKind
 from harness.core.errors import EnvironmentBroken, UsageError
 from harness.core.input_limits import MAX_SETTINGS_FILE_BYTES
 from harness.machine.programs import last_error_line, run
 from harness.machine.user_yaml import read_yaml_text
+from harness.security.client_properties import summarize_client_properties
 
 _CONFIG_S = 60.0
 _UNSET_VARIABLE = re.compile(r'The \\?"?(\w+)\\?"? variable is not set')

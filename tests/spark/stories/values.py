@@ -4,7 +4,7 @@ from typing import Any
 
 from tests.spark.ops import TOPIC, Rec, end, fail, final, info, ok, poll
 from tests.spark.story import Row, Story, of, row
-from verifiers.facts.situations.loss_causes import FLAGS
+from verifiers.facts.causes.loss_causes import FLAGS
 
 A, B, C = (1, 0), (1, 1), (1, 2)
 

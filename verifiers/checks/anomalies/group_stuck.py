@@ -23,7 +23,7 @@ def group_stuck(group_ends: DataFrame, events: DataFrame, late_requests: DataFra
 
     The wait starts once all faults are healed and the producers have stopped. It ends when the
     group has made no progress for as long as a rebalance may take
-    (`workloads.group_config.stuck_after_s`).
+    (`workloads.clients.group_config.stuck_after_s`).
 
     One row per partition, at the committed offset if known. `end` is the log end offset, `still_s`
     the time without a commit, and `bound_s` its limit. `verifiers.run_folder.group.WHY_BEHIND`

@@ -4,10 +4,11 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from harness.core.coordinators import OFFSETS_TOPIC, coordinating_partition
-from harness.core.membership import Membership
-from harness.core.run_dir import RunDir
+from harness.journals.membership import Membership
+from harness.journals.run_dir import RunDir
 from verifiers.facts.causes.leaders import elections, isr_changes
 from verifiers.facts.causes.replicas import led_by_victims, replicas_of
+from verifiers.facts.causes.run_events import RunEvents
 from verifiers.facts.causes.window import (
     END_NS,
     CauseWindow,
@@ -19,7 +20,6 @@ from verifiers.facts.causes.window import (
     states_during,
     unknown_window,
 )
-from verifiers.facts.situations.events import RunEvents
 from verifiers.oracle.causes import Cause
 from verifiers.run_folder.clients import client_settings, read_clients
 from verifiers.run_folder.folder import RunInput, TopicPartition, partition_name

@@ -6,6 +6,7 @@ from itertools import pairwise
 
 from harness.core.cluster import ClusterSpec
 from harness.core.time_limits import detection_timeouts_s
+from verifiers.facts.causes.run_events import RunEvents
 from verifiers.facts.causes.window import (
     END_NS,
     METADATA_NS,
@@ -17,7 +18,6 @@ from verifiers.facts.causes.window import (
     later,
     node_faults,
 )
-from verifiers.facts.situations.events import RunEvents
 from verifiers.facts.timeline.partition_states import CommittedState
 from verifiers.oracle.causes import Cause
 from verifiers.run_folder.folder import TopicPartition, partition_name

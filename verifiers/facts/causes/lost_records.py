@@ -13,6 +13,8 @@ from typing import Any
 from harness.core.coordinators import OFFSETS_TOPIC
 from verifiers.facts.causes.groups import offsets_partitions
 from verifiers.facts.causes.leaders import elections
+from verifiers.facts.causes.loss_causes import destroyed_copies
+from verifiers.facts.causes.run_events import LeaderChange, RunEvents
 from verifiers.facts.causes.window import (
     END_NS,
     METADATA_NS,
@@ -25,8 +27,6 @@ from verifiers.facts.causes.window import (
     unknown_window,
 )
 from verifiers.facts.history.recorded import ANY_PARTITION
-from verifiers.facts.situations.events import LeaderChange, RunEvents
-from verifiers.facts.situations.loss_causes import destroyed_copies
 from verifiers.oracle.causes import INTERNAL_LOSSES, Cause
 from verifiers.run_folder.folder import TopicPartition, partition_name
 

@@ -10,9 +10,9 @@ from pyspark.sql import Column, DataFrame, SparkSession
 from pyspark.sql import functions as F
 from pyspark.sql.types import ArrayType
 
+from verifiers.facts.causes.run_events import RunEvents
 from verifiers.facts.causes.window import CauseWindow, tested_partitions
 from verifiers.facts.history.recorded import ANY_PARTITION
-from verifiers.facts.situations.events import RunEvents
 from verifiers.oracle.causes import Cause
 from verifiers.oracle.internal_topics import TRANSACTION_S
 from verifiers.run_folder.result import CAUSE, CAUSE_CODE

@@ -3,6 +3,7 @@
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
+from verifiers.facts.causes.run_events import RunEvents
 from verifiers.facts.causes.window import (
     END_NS,
     METADATA_NS,
@@ -14,7 +15,6 @@ from verifiers.facts.causes.window import (
     states_during,
     unknown_window,
 )
-from verifiers.facts.situations.events import RunEvents
 from verifiers.facts.timeline.partition_states import CommittedState
 from verifiers.oracle.causes import Cause
 from verifiers.run_folder.folder import TopicPartition

@@ -5,8 +5,8 @@ from dataclasses import replace
 
 from harness.core.grouping import by_key
 from harness.core.hit import HIT_COUNT, Hit
+from verifiers.facts.causes.run_events import RunEvents
 from verifiers.facts.causes.window import RECONNECT_NS, CauseWindow, S, at, fault_window
-from verifiers.facts.situations.events import RunEvents
 from verifiers.facts.timeline.late_requests import sender_of
 from verifiers.oracle.causes import Cause
 from verifiers.run_folder.causes import fault_text

@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from operator import attrgetter
 
-from verifiers.facts.situations.events import RunEvents
+from verifiers.facts.causes.run_events import RunEvents
 from verifiers.facts.timeline.partition_states import CommittedState
 from verifiers.oracle.causes import Cause
 from verifiers.run_folder.causes import fault_text

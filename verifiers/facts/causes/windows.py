@@ -8,8 +8,8 @@ from verifiers.facts.causes.leaders import elections, isr_changes, long_absences
 from verifiers.facts.causes.lost_records import lost_records, lost_state
 from verifiers.facts.causes.replicas import replica_faults
 from verifiers.facts.causes.requests import request_hits
+from verifiers.facts.causes.run_events import RunEvents
 from verifiers.facts.causes.window import CauseWindow, tested_partitions
-from verifiers.facts.situations.events import RunEvents
 
 
 def cause_windows(

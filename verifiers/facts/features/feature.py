@@ -6,10 +6,10 @@ from dataclasses import dataclass, field, replace
 from pyspark.sql import DataFrame, SparkSession
 
 from harness.core.registry import Registry
+from verifiers.facts.causes.run_events import RunEvents
 from verifiers.facts.causes.window import CauseWindow
 from verifiers.facts.history.recorded import History
 from verifiers.facts.replicas.comparison import ReplicaComparison
-from verifiers.facts.situations.events import RunEvents
 from verifiers.run_folder.folder import RunInput
 from verifiers.run_folder.shared_job import JobRun
 

@@ -2,9 +2,9 @@
 
 from dataclasses import asdict, dataclass, replace
 
-from harness.core.change_checks import HEALTHY_BOUND_S
-from harness.core.change_history import Check, RequestedChange
 from harness.core.changes import format_value
+from harness.journals.operations import Check, RequestedChange
+from harness.operations.change_checks import HEALTHY_BOUND_S
 from verifiers.facts.features.feature import FeatureFrames, FeatureInputs, feature
 from verifiers.run_folder.folder import RunInput
 from verifiers.spark.arrow import frame_of

@@ -4,7 +4,7 @@ from collections.abc import Iterator, Sequence
 
 import pyarrow.compute as pc
 
-from harness.core.topic_cleanup import REMOTE_SEGMENTS
+from harness.journals.topic_cleanup import REMOTE_SEGMENTS
 from verifiers.facts.replicas.copied import Replica
 from verifiers.facts.replicas.segments import read_headers
 from verifiers.run_folder.folder import RunInput

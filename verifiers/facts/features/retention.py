@@ -7,7 +7,7 @@ from pyspark.sql import DataFrame, Window
 from pyspark.sql import functions as F
 
 from harness.core.grouping import by_key
-from harness.core.run_dir import RunDir
+from harness.journals.run_dir import RunDir
 from verifiers.facts.features.delete_records import from_current_leader, undeleted
 from verifiers.facts.features.feature import FeatureFrames, FeatureInputs, Figures, feature
 from verifiers.facts.features.remote_tier import NOT_UPLOADED_SCHEMA, not_uploaded, remote_offsets

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from harness.core.grouping import by_key
-from harness.core.run_dir import REPLICA_EPOCHS, REPLICAS_MANIFEST, RunDir
+from harness.journals.run_dir import REPLICA_EPOCHS, REPLICAS_MANIFEST, RunDir
 from verifiers.facts.replicas.checkpoints import epochs_in, offsets_in
 from verifiers.facts.replicas.truncations import Truncation, truncations_of
 from verifiers.run_folder.folder import RunInput, TopicPartition

@@ -27,7 +27,7 @@ KEYED_RECORDS = pa.schema(
 
 _KEY_BYTES = 8
 _PAYLOAD_BYTES = 16
-"""A payload starts with a checksum, the mark and the value (workloads/record.py)."""
+"""A payload starts with a checksum, the mark and the value (workloads/clients/record.py)."""
 _MAX_VARINT_BYTES = 10
 
 Numbers = Any

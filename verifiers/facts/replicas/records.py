@@ -23,8 +23,8 @@ from verifiers.facts.replicas.segments import (
 )
 from verifiers.spark import storage
 
-# The payload layout of workloads/record.py: checksum, mark, value. The import layers forbid sharing
-# the constant, so a test keeps the two in step.
+# The payload layout of workloads/clients/record.py: checksum, mark, value. The import layers forbid
+# sharing the constant, so a test keeps the two in step.
 PAYLOAD_MARK = b"kch\x01"
 _VALUE = Struct("<4x4sq")
 _LENGTH = Struct(">i")

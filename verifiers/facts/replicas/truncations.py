@@ -34,7 +34,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from harness.core.run_dir import RunDir
+from harness.journals.run_dir import RunDir
 from verifiers.run_folder.broker_logs import broker_logs, in_utc, logged_ms, utc_offset_of
 from verifiers.run_folder.folder import TopicPartition
 from verifiers.run_folder.journal import RecordedFault, by_decision

@@ -22,7 +22,7 @@ from pyspark.sql import functions as F
 from pyspark.sql.types import StructType
 
 from harness.core.grouping import by_key
-from harness.core.run_dir import write_atomically
+from harness.journals.run_dir import write_atomically
 from verifiers.facts.history.recorded import History
 from verifiers.facts.scanning.bin_counts import (
     COUNTED_SCHEMA,

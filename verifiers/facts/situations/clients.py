@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from harness.core.coordinators import OFFSETS_TOPIC, TRANSACTIONS_TOPIC
-from verifiers.facts.situations.events import RunEvents, after_silence
+from verifiers.facts.causes.run_events import RunEvents, after_silence
 from verifiers.facts.situations.situation import Occurrence, situation
 
 _COMMIT_NS = 1_000_000_000

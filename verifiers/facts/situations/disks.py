@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from itertools import pairwise
 
-from verifiers.facts.situations.events import RunEvents, after_silence
+from verifiers.facts.causes.run_events import RunEvents, after_silence
 from verifiers.facts.situations.situation import Occurrence, situation
 from verifiers.run_folder.folder import partition_name
 

@@ -3,8 +3,8 @@
 from collections.abc import Iterator
 from itertools import pairwise
 
+from verifiers.facts.causes.run_events import LeaderChange, RunEvents
 from verifiers.facts.replicas.truncations import Truncation
-from verifiers.facts.situations.events import LeaderChange, RunEvents
 from verifiers.facts.situations.situation import Occurrence, situation
 from verifiers.run_folder.folder import partition_name
 

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from itertools import pairwise
 
-from verifiers.facts.situations.events import RunEvents
+from verifiers.facts.causes.run_events import RunEvents
 from verifiers.facts.situations.situation import Occurrence, situation
 
 _TOGETHER_NS = 5_000_000_000

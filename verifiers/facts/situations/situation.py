@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from harness.core.registry import Registry
-from verifiers.facts.situations.events import RunEvents
+from verifiers.facts.causes.run_events import RunEvents
 
 AFTERMATH_NS = 15_000_000_000
 """How long after a fault is healed a situation is still attributed to it."""

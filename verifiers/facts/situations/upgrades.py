@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from verifiers.facts.situations.events import RunEvents
+from verifiers.facts.causes.run_events import RunEvents
 from verifiers.facts.situations.situation import Occurrence, situation
 from verifiers.run_folder.versions import version_history
 

@@ -12,8 +12,8 @@ from typing import Any
 from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql.types import ArrayType
 
-from harness.core.run_dir import RunDir
 from harness.core.version import numbers
+from harness.journals.run_dir import RunDir
 from verifiers.facts.replicas.copied import Replica, epoch_starts
 from verifiers.facts.timeline.elections import read_elections
 from verifiers.facts.timeline.explanations import clients_of, explanations

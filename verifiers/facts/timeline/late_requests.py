@@ -9,7 +9,7 @@ from verifiers.run_folder.causes import fault_text
 from verifiers.run_folder.journal import FOR_EVER_NS, RecordedFault
 
 _CLIENT_ID = re.compile(r"(?:producer|transactor|member|consumer|reader)-(\d+)")
-"""The ids that `workloads.settings.ClientSettings.kafka_config` assigns."""
+"""The ids that `workloads.clients.settings.ClientSettings.kafka_config` assigns."""
 
 
 def sender_of(hit: Hit) -> int | None:

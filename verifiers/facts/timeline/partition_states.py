@@ -14,8 +14,8 @@ from operator import attrgetter, itemgetter
 from pathlib import Path
 
 from harness.core.grouping import by_key
-from harness.core.internal_topics import INTERNAL_TIMELINE
-from harness.core.run_dir import RunDir, write_atomically
+from harness.journals.internal_topics import INTERNAL_TIMELINE
+from harness.journals.run_dir import RunDir, write_atomically
 from verifiers.facts.timeline.clock import BrokerClock
 from verifiers.facts.timeline.metadata_log import MetadataLog, furthest, read_metadata_logs
 from verifiers.run_folder.folder import TopicPartition

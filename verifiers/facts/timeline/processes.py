@@ -6,7 +6,7 @@ from itertools import chain, pairwise
 from pathlib import Path
 from typing import Any
 
-from harness.core.run_dir import RunDir
+from harness.journals.run_dir import RunDir
 from verifiers.facts.timeline.clock import BrokerClock
 from verifiers.facts.timeline.disk_exits import may_exit
 from verifiers.run_folder.broker_logs import logged_ms, utc_offset_of

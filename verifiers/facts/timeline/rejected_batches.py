@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from harness.core.run_dir import RunDir
+from harness.journals.run_dir import RunDir
 from verifiers.run_folder.folder import RunInput
 
 _REFUSALS = "cluster/refusals.jsonl"

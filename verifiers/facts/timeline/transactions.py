@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from harness.core.run_dir import REPLICAS_MANIFEST, RunDir
+from harness.journals.run_dir import REPLICAS_MANIFEST, RunDir
 from verifiers.facts.replicas.coordinators import TransactionalId, read_transactional_ids
 from verifiers.facts.timeline.clock import BrokerClock
 from verifiers.run_folder.folder import RunInput

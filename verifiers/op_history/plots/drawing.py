@@ -5,7 +5,7 @@ from pathlib import Path
 
 import jinja2
 
-from harness.core.run_dir import write_atomically
+from harness.journals.run_dir import write_atomically
 from verifiers.checks.crashes import Crashes
 from verifiers.op_history.checking import BatchResults
 from verifiers.op_history.plots.file_names import safe_names

@@ -5,7 +5,7 @@ from typing import Any
 import numpy as np
 
 from harness.history.seal import INVENTORY
-from verifiers.facts.situations.events import RunEvents
+from verifiers.facts.causes.run_events import RunEvents
 from verifiers.run_folder.journal import RecordedFault
 from verifiers.self_test.injection import InjectedChange, injected, injection
 from verifiers.self_test.run_contents import NONE, NotInjectable, Numbers, RunContents, first_of

@@ -3,9 +3,9 @@
 from dataclasses import asdict
 from typing import Any
 
-from harness.core.change_checks import HEALTHY_BOUND_S
-from harness.core.change_history import OPERATIONS_JOURNAL, Check
 from harness.core.changes import Change, Reading
+from harness.journals.operations import OPERATIONS_JOURNAL, Check
+from harness.operations.change_checks import HEALTHY_BOUND_S
 from verifiers.facts.features.operations import OPERATIONS
 from verifiers.self_test.injection import InjectedChange, injected, injection
 from verifiers.self_test.run_contents import AnomalyRow, first_of

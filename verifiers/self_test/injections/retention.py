@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from harness.core.topic_cleanup import LOG_STARTS
+from harness.journals.topic_cleanup import LOG_STARTS
 from verifiers.facts.causes.window import RECONNECT_NS
 from verifiers.run_folder.folder import FinalReadRange, partition_name
 from verifiers.run_folder.retention import expiring_topics

@@ -7,7 +7,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 
 from harness.core.version import numbers
-from verifiers.facts.situations.events import RunEvents
+from verifiers.facts.causes.run_events import RunEvents
 from verifiers.facts.timeline.builder import MONOTONE_SINCE, acks_all_processes
 from verifiers.oracle.causes import Cause
 from verifiers.run_folder.first_layout import NEVER_RECORDED, NOT_CHECKED, is_first_layout

@@ -7,7 +7,7 @@ ClientHello, which is not encrypted (RFC 8446, section 4.1.2).
 HELLO_BYTES = 1024
 """Enough for the fields up to the end of the cipher suites."""
 _OBSERVERS_LAST_SUITE = b"\xc0\x2c"
-"""ECDHE-ECDSA-AES256-GCM-SHA384; see OBSERVER_CIPHERS in harness/core/access.py."""
+"""ECDHE-ECDSA-AES256-GCM-SHA384; see OBSERVER_CIPHERS in harness/security/access.py."""
 _RENEGOTIATION_SCSV = b"\x00\xff"
 """Not a cipher suite. OpenSSL may append it to the list (RFC 5746)."""
 _SESSION_ID_AT = 5 + 4 + 2 + 32

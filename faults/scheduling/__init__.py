@@ -1,0 +1,1 @@
+"""The built-in targets, events and patterns, which decide where and when a fault is injected."""

@@ -1,0 +1,1 @@
+"""The base classes and checks that several faults share."""

@@ -1,0 +1,1 @@
+"""Parsers for the values that users give: durations, sizes, and Kafka settings."""

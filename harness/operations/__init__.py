@@ -1,0 +1,1 @@
+"""Administrative operations: the changes that they request, and how those are checked."""

@@ -1,0 +1,61 @@
+"""The protocol of the admin client that operations use."""
+
+import threading
+from collections.abc import Mapping, Sequence
+from typing import Protocol
+
+from harness.core.changes import Change, FeatureLevels, Reading
+from harness.core.view import Partition, PartitionState
+from harness.journals.operations import ChangeJournal
+
+
+class OperationsClient(Protocol):
+    """The admin client of operations.
+
+    Methods raise UsageError if a request is certainly rejected, and ClusterBroken if it failed or
+    timed out. Every request is idempotent.
+    """
+
+    @property
+    def journal(self) -> ChangeJournal:
+        """The run's operations.jsonl."""
+
+    @property
+    def assignment_lock(self) -> "threading.Lock":
+        """Held by the one operation that may change replica assignments."""
+
+    def topics(self) -> tuple[str, ...]:
+        """Return the topics that operations work on: those that the run created."""
+
+    def partitions(self) -> Mapping[Partition, PartitionState]:
+        """Return the partitions of all topics; empty if no broker responds."""
+
+    def broker_ids(self) -> set[int]:
+        """Return the ids of the registered, unfenced brokers; empty if no broker responds."""
+
+    def min_isr(self, topic: str) -> int | None:
+        """Return a topic's effective min.insync.replicas; None if no broker responds."""
+
+    def is_replicated(self) -> bool:
+        """Return whether all brokers are registered and no partition is short of replicas.
+
+        Unlike a full ISR, this does not wait for the extra replicas of a reassignment.
+        """
+
+    def reassigning(self) -> frozenset[Partition]:
+        """Return the partitions that the controller lists as being reassigned (KIP-455)."""
+
+    def features(self) -> Mapping[str, FeatureLevels]:
+        """Return the features that a broker reports (KIP-584)."""
+
+    def update_features(self, levels: Mapping[str, int]) -> None:
+        """Raise finalized feature levels."""
+
+    def apply(self, changes: Sequence[Change]) -> None:
+        """Request the changes, and return once Kafka has acknowledged them."""
+
+    def read(self, changes: Sequence[Change]) -> Sequence[Reading | None]:
+        """Return the current value of each change's subject; None where there was no response."""
+
+    def undo_command(self, changes: Sequence[Change]) -> tuple[Sequence[str], Mapping[str, str]]:
+        """Return a command and its environment that apply the changes without the harness."""

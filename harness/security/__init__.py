@@ -1,0 +1,1 @@
+"""The security settings of clients: properties files, JAAS, and key stores."""

@@ -1,0 +1,173 @@
+"""The visible effects of each fault on Kafka and its clients."""
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+from itertools import pairwise
+from typing import Literal
+
+from harness.core.coordinators import OFFSETS_TOPIC, TRANSACTIONS_TOPIC
+from verifiers.facts.causes.run_events import RunEvents
+from verifiers.facts.timeline.metadata_log import CONTROLLER_REGISTERED
+from verifiers.run_folder.journal import RecordedFault
+
+Felt = Literal["felt", "unfelt", "unproven"]
+
+AFTERMATH_S = 10.0
+"""How long after a fault is healed an effect is still attributed to it."""
+SLOW_FACTOR = 5
+SLOW_S = 0.5
+"""Sends are slow if they take longer than this, and SLOW_FACTOR times longer than before faults."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Effect:
+    """The effect of one fault.
+
+    `felt` is "unproven" if the fault was not confirmed, else "felt" if it has any `signs` and
+    "unfelt" if not. `signs` has at most one sentence for each kind of effect.
+    """
+
+    felt: Felt
+    signs: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Latency:
+    """The p99 latency of the sends acknowledged in the interval that starts at `at_ns`."""
+
+    at_ns: int
+    p99_s: float
+
+
+def effects(
+    events: RunEvents, latencies: Sequence[Latency], proven: Mapping[str, bool]
+) -> dict[str, Effect]:
+    """Return the effect of every fault by id. `proven` is whether each one was confirmed."""
+    by_id = {
+        fault_id: Effect(felt="unproven") for fault_id, is_proven in proven.items() if not is_proven
+    }
+    for number, fault in enumerate(events.faults):
+        if not proven.get(fault.id):
+            continue
+        later = [
+            other.decided_ns
+            for other in events.faults[number + 1 :]
+            if fault.traits.hits_requests or not other.traits.hits_requests
+        ]
+        until_ns = fault.end_ns + round(AFTERMATH_S * 1e9)
+        # Anything after the next fault starts is attributed to that fault. A request fault does not
+        # end the aftermath of another kind.
+        until_ns = min([until_ns, *(at_ns for at_ns in later if at_ns > fault.end_ns)])
+        signs = tuple(_signs(events, replace(fault, end_ns=until_ns), latencies))
+        by_id[fault.id] = Effect(felt="felt" if signs else "unfelt", signs=signs)
+    for operation in events.run.operations:
+        if proven.get(operation.id):
+            signs = tuple(_of_operation(events, operation, by_id))
+            by_id[operation.id] = Effect(felt="felt" if signs else "unfelt", signs=signs)
+    # A confirmed fault always has victims, so one that is missing here had no recorded effect.
+    return {fault_id: by_id.get(fault_id, Effect(felt="unfelt")) for fault_id in proven}
+
+
+def _signs(events: RunEvents, fault: RecordedFault, latencies: Sequence[Latency]) -> Iterator[str]:
+    """Yield the signs of a fault whose span has been extended by the aftermath."""
+    if not fault.traits.hits_requests or _may_change_cluster(events, fault):
+        yield from _of_partitions(events, fault)
+        yield from _of_nodes(events, fault)
+    yield from _of_clients(events, fault, latencies)
+    # A retry takes milliseconds and leaves no trace in the history. The fault was confirmed only
+    # if a sender or a broker reacted to a hit.
+    if fault.traits.hits_requests and (count := fault.details("heal").get("hit_count")):
+        yield f"requests or connections hit: {count:,}"
+
+
+def _may_change_cluster(events: RunEvents, request_fault: RecordedFault) -> bool:
+    """Return whether it hits traffic between nodes while no other kind of fault has an effect."""
+    return request_fault.traits.takes_roles and not any(
+        other.decided_ns <= request_fault.end_ns
+        and request_fault.decided_ns <= other.end_ns + round(AFTERMATH_S * 1e9)
+        for other in events.faults
+        if not other.traits.hits_requests
+    )
+
+
+def _of_nodes(events: RunEvents, fault: RecordedFault) -> Iterator[str]:
+    for (_, old), (at_ns, new) in pairwise(events.elected_controllers):
+        if old.node_id in fault.victims and new.node_id != old.node_id and fault.covers(at_ns):
+            yield f"node {new.node_id} became the controller {_after(fault, at_ns)}"
+            break
+    for at_ns, event in events.registrations:
+        if event.node_id in fault.victims and fault.covers(at_ns):
+            role = "node" if event.state == CONTROLLER_REGISTERED else "broker"
+            yield f"{role} {event.node_id} was {event.state} {_after(fault, at_ns)}"
+            break
+    for at_ns, cut in events.cuts:
+        if cut.broker in fault.victims and fault.covers(at_ns):
+            place = f"{cut.topic}-{cut.partition} to offset {cut.to:,}"
+            yield f"broker {cut.broker} truncated {place} {_after(fault, at_ns)}"
+            break
+
+
+def _of_operation(
+    events: RunEvents, operation: RecordedFault, by_id: Mapping[str, Effect]
+) -> Iterator[str]:
+    own = (each for each in events.run.changes if each.fault_id == operation.id)
+    if changed := list(dict.fromkeys(each.change.what for each in own if each.completed_ns)):
+        yield f"Kafka changed the {_and_more(changed[0], changed)}"
+    children = (by_id.get(fault.id) for fault in events.faults if fault.parent == operation.id)
+    yield from next((child.signs for child in children if child and child.signs), ())
+
+
+def _of_partitions(events: RunEvents, fault: RecordedFault) -> Iterator[str]:
+    topics = events.tested | {OFFSETS_TOPIC, TRANSACTIONS_TOPIC}
+    shrunk = []
+    for (topic, number), states in events.states(of=topics):
+        for before, after in pairwise(states):
+            if not fault.covers(after.from_ns):
+                continue
+            left = fault.victims & set(before.isr) - set(after.isr)
+            if left:
+                shrunk.append((after.from_ns, f"{topic}-{number}", min(left)))
+    led = [
+        (change.at_ns, change.where, change.before.leader)
+        for change in events.leader_changes
+        if change.before.leader in fault.victims and fault.covers(change.at_ns)
+    ]
+    if led:
+        at_ns, partition, broker = min(led)
+        partitions = _and_more(partition, led)
+        yield f"broker {broker} lost leadership of {partitions} {_after(fault, at_ns)}"
+    if shrunk:
+        at_ns, partition, broker = min(shrunk)
+        partitions = _and_more(partition, shrunk)
+        yield f"broker {broker} left the ISR of {partitions} {_after(fault, at_ns)}"
+
+
+def _of_clients(
+    events: RunEvents, fault: RecordedFault, latencies: Sequence[Latency]
+) -> Iterator[str]:
+    failed = [send for send in events.sends.failed if fault.covers(send["complete_ns"])]
+    errors = [send["error"] for send in failed if send["error"]]
+    if errors:
+        yield f"{len(errors):,} sends ended in {errors[0]}"
+    first_ns = min(other.decided_ns for other in events.faults)
+    quiet = [
+        latency.p99_s for latency in latencies if events.run.origin_ns < latency.at_ns < first_ns
+    ]
+    during = [latency.p99_s for latency in latencies if fault.covers(latency.at_ns)]
+    if quiet and during:
+        # Use the median, because the first sends wait for metadata and connections.
+        usual_s = sorted(quiet)[len(quiet) // 2]
+        if max(during) > max(SLOW_S, SLOW_FACTOR * usual_s):
+            yield f"sends took up to {max(during):.1f} s, against {usual_s:.3f} s before any fault"
+    for event in events.lost_partitions:
+        if fault.covers(event["time_ns"]):
+            yield f"the session of consumer {event['process']} expired"
+            break
+
+
+def _and_more(partition: str, entries: Sequence[object]) -> str:
+    return partition if len(entries) == 1 else f"{partition} and {len(entries) - 1} more"
+
+
+def _after(fault: RecordedFault, at_ns: int) -> str:
+    return f"after {max(0, at_ns - fault.decided_ns) / 1e9:.1f} s"

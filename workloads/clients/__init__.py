@@ -1,0 +1,1 @@
+"""The client processes of the workloads, and the modules that they share."""

@@ -1,0 +1,125 @@
+"""The settings file of a client process, and its validation."""
+
+from collections.abc import Mapping
+from dataclasses import MISSING, dataclass, field, fields
+from functools import partial
+from pathlib import Path
+from types import UnionType
+from typing import Any, Literal, TypeVar, get_args, get_origin, get_type_hints
+
+from harness.core.errors import UsageError
+from harness.core.keys import KeySpace
+from harness.core.workload import Role
+from harness.history.recorder import Identity, RawRecorder
+from harness.history.sends import SendRecorder
+from harness.security.access import Access
+from workloads.clients.client_config import Config
+from workloads.clients.keyed_records import KeyedRecorder
+from workloads.clients.record import decoder, values_of
+
+T = TypeVar("T")
+R = TypeVar("R", bound=SendRecorder)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ClientSettings:
+    """The settings of every client.
+
+    Attributes:
+        run_id: 16 hexadecimal digits.
+        history: the file to write, which must not exist yet.
+        properties: a file of Kafka client security settings, if the cluster needs one.
+        cwd: the harness's working directory, for relative paths.
+        interval_s: time between progress lines. The history is flushed twice as often.
+        config: librdkafka settings (`workloads.clients.client_config`).
+        keys: the fields of `KeySpace`, if the topic is compacted.
+    """
+
+    run_id: str
+    seed: int
+    process: int
+    history: str
+    bootstrap: str
+    topic: str
+    properties: str | None = None
+    cwd: str = "."
+    interval_s: float = 1.0
+    config: Config = field(default_factory=dict)
+    keys: dict[str, int] | None = None
+
+    @property
+    def key_space(self) -> KeySpace | None:
+        return None if self.keys is None else KeySpace(**self.keys)
+
+    def identity(self, role: Role) -> Identity:
+        """Return the identity in the history's header."""
+        topic = self.topic if role == "producer" else ""
+        return Identity(process=self.process, role=role, run_id=self.run_id, topic=topic)
+
+    def begin_polls(self, role: Role) -> RawRecorder:
+        """Open the history of a consumer or reader."""
+        keys = self.key_space
+        kind = RawRecorder if keys is None else partial(KeyedRecorder, keys)
+        return kind(
+            Path(self.history),
+            self.identity(role),
+            decode=decoder(run_id=self.run_id),
+            flush_s=self.interval_s / 2,
+        )
+
+    def kafka_config(self, name: str) -> Config:
+        """Return the complete librdkafka settings, with a `client.id` that starts with `name`."""
+        access: Config = {**Access(self.bootstrap, self.properties, self.cwd).config()}
+        return self.config | access | {"client.id": f"{name}-{self.process}"}
+
+    def consumer_config(self, name: str) -> Config:
+        """Return `kafka_config` with a `group.id`, which librdkafka needs even for assign."""
+        return {"group.id": f"unused-{self.run_id}-{self.process}", **self.kafka_config(name)}
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class SendingSettings(ClientSettings):
+    """The settings of every producing client. A `rate_per_s` of 0 is unthrottled."""
+
+    partitions: int
+    rate_per_s: float = 0.0
+    record_size_bytes: int
+
+    def begin_sends(self, kind: type[R]) -> R:
+        """Open the history of a producer."""
+        return kind(
+            Path(self.history),
+            self.identity("producer"),
+            values_of=values_of,
+            decode=decoder(run_id=self.run_id),
+            flush_s=self.interval_s / 2,
+        )
+
+
+def read_settings(kind: type[T], document: Mapping[str, Any]) -> T:
+    """Build settings from a document, ignoring unknown keys. Raises UsageError for a bad value."""
+    hints = get_type_hints(kind)
+    values = {}
+    for each in fields(kind):  # type: ignore[arg-type]  # a dataclass, as all settings are
+        required = each.default is MISSING and each.default_factory is MISSING
+        if not required and each.name not in document:
+            continue
+        value, hint = document.get(each.name), hints[each.name]
+        if not _has_type(value, hint):
+            raise UsageError(
+                f"The client's setting {each.name!r} is {value!r} and should be a "
+                f"{getattr(hint, '__name__', hint)}: correct the settings file."
+            )
+        values[each.name] = value
+    return kind(**values)
+
+
+def _has_type(value: object, hint: Any) -> bool:  # noqa: ANN401 (a type)
+    if isinstance(hint, UnionType):
+        return any(_has_type(value, each) for each in get_args(hint))
+    if get_origin(hint) is Literal:
+        return value in get_args(hint)
+    if isinstance(value, bool):
+        return hint is bool
+    kind = get_origin(hint) or hint
+    return isinstance(value, int | float if kind is float else kind)

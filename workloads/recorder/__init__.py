@@ -1,0 +1,1 @@
+"""Records a user's own confluent-kafka clients as an op history."""

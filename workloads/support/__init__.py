@@ -1,0 +1,1 @@
+"""The base classes and schedules that workloads share."""

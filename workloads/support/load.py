@@ -1,0 +1,173 @@
+"""The base class of workloads that use a single topic."""
+
+from dataclasses import dataclass, fields
+from typing import Any, ClassVar, Self
+
+from harness.core.cluster import TopicSpec
+from harness.core.contract import Contract
+from harness.core.errors import UsageError
+from harness.core.workload import WORKLOADS
+from harness.core.workload_settings import Flag
+from harness.inputs.client_overrides import FLAG_OF_PRODUCER_KEY, Pairs, parse_overrides
+from harness.inputs.topic_config import parse_topic_config, reject_unusable
+from harness.journals.topic_cleanup import Removal, TopicCleanup
+from workloads.clients.client_config import Compression
+
+_OVERHEAD_BYTES = 128
+"""A batch header (61 bytes), a record header, a key, and a codec's framing."""
+_OVERRUN_S = 1800.0
+"""Bounds the time that a run takes beyond its duration."""
+_UNTHROTTLED_PER_S = 1_000_000
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Load:
+    """One topic, its clients and their load.
+
+    Attributes:
+        consumers: processes that each assign themselves all partitions, so that the log is
+            observed several times independently.
+        subscribers: members of one consumer group.
+        rate_per_s: records per second across all producers; 0 is unthrottled.
+        record_size_bytes: size of a record's value.
+        read_limit_s: time limit of the final read.
+        consumer_config: never applies to the final read.
+    """
+
+    removal: ClassVar[Removal] = "none"
+    cli_flags: ClassVar[tuple[Flag, ...]] = (
+        Flag("topic_partitions", "Number of partitions of the topic.", field="partitions"),
+        Flag("topic_config", "Topic setting KEY=VALUE, such as segment.ms=1000. Repeatable."),
+        Flag(
+            "rate",
+            "Records per second across all producers; 0 is unthrottled.",
+            field="rate_per_s",
+        ),
+        Flag("record_size", "Size of each record's value in bytes.", field="record_size_bytes"),
+        Flag("compression", "The producers' compression.type."),
+        Flag("producers", "Number of producer processes."),
+        Flag("consumers", "Number of consumers that each read all partitions (assign)."),
+        Flag("subscribers", "Number of consumers in a group (subscribe)."),
+        Flag("producer_config", "Producer setting, by Java's or librdkafka's name. Repeatable."),
+        Flag("consumer_config", "Consumer setting, by Java's or librdkafka's name. Repeatable."),
+    )
+
+    topic: str = "orders"
+    partitions: int = 3
+    producers: int = 2
+    consumers: int = 2
+    subscribers: int = 1
+    rate_per_s: float = 1000
+    record_size_bytes: int = 100
+    compression: Compression = "none"
+    read_limit_s: float = 300.0
+    producer_config: Pairs = ()
+    consumer_config: Pairs = ()
+    topic_config: Pairs = ()
+
+    @classmethod
+    def like(cls, other: object, **changes: Any) -> Self:  # noqa: ANN401 (any field's)
+        """Return a workload with the fields that it shares with `other`, plus `changes`."""
+        shared = {
+            field.name: getattr(other, field.name)
+            for field in fields(cls)
+            if hasattr(other, field.name)
+        }
+        return cls(**{**shared, **changes})
+
+    def reject_client_settings(self) -> None:
+        """Raise UsageError for a key or value that the clients cannot use."""
+        for key in parse_overrides("producer", self.producer_config):
+            if key in FLAG_OF_PRODUCER_KEY:
+                raise UsageError(
+                    f"A workload's producer_config cannot set {key}: set the field of the contract "
+                    f"or workload that {FLAG_OF_PRODUCER_KEY[key]} sets."
+                )
+        parse_overrides("consumer", self.consumer_config)
+
+    @property
+    def offset_reset(self) -> str:
+        """The `auto.offset.reset` of consumers that assign their partitions."""
+        return parse_overrides("consumer", self.consumer_config).get(
+            "auto.offset.reset", "earliest"
+        )
+
+    def reject_beyond(self, **bounds: tuple[int, int]) -> None:
+        """Raise UsageError if a field is outside its inclusive (minimum, maximum)."""
+        for name, (minimum, maximum) in bounds.items():
+            if not minimum <= getattr(self, name) <= maximum:
+                raise UsageError(f"{getattr(self, name)} {name}: choose {minimum} to {maximum}.")
+
+    def reject_unlisted(self, **choices: tuple[str, ...]) -> None:
+        """Raise UsageError if a field is not one of its choices."""
+        for name, allowed in choices.items():
+            if (value := getattr(self, name)) not in allowed:
+                raise UsageError(f"{name} {value!r} is not one of {', '.join(allowed)}.")
+
+    def topic_defaults(self) -> dict[str, str]:
+        """Return the settings that `topic_config` overrides.
+
+        They include every setting that the verifier relies on, so no broker default applies.
+        """
+        return {"cleanup.policy": "delete", "retention.ms": "-1", "retention.bytes": "-1"}
+
+    def topic_settings(self) -> dict[str, str]:
+        return self.topic_defaults() | parse_topic_config(self.topic_config)
+
+    @property
+    def record_bytes(self) -> int:
+        """The most bytes that a record takes in the log, even alone in a compressed batch."""
+        return self.record_size_bytes + self.record_size_bytes // 100 + _OVERHEAD_BYTES
+
+    def topics(self, contract: Contract) -> tuple[TopicSpec, ...]:
+        """Return the one topic."""
+        config = {
+            "min.insync.replicas": str(contract.min_isr),
+            "unclean.leader.election.enable": str(contract.unclean_election).lower(),
+            **self.topic_settings(),
+        }
+        spec = TopicSpec(
+            name=self.topic,
+            partitions=self.partitions,
+            replication_factor=contract.replication_factor,
+            config=tuple(config.items()),
+            record_bytes=self.record_bytes,
+        )
+        return (spec,)
+
+    def check_topic(self, contract: Contract, *, kafka: str, duration_s: float) -> None:
+        """Raise UsageError if the topic's settings do not work, or cannot be verified."""
+        config = self.topic_settings()
+        reject_unusable(config, contract, kafka=kafka, record_size_bytes=self.record_size_bytes)
+        cleanup, name = TopicCleanup.of(config), WORKLOADS.name_of(self)
+        if cleanup.compacts != (self.removal == "compaction"):
+            advice = "use --workload compacted" if cleanup.compacts else "it needs compact"
+            raise UsageError(
+                f"The workload {name} cannot be verified with cleanup.policy="
+                f"{config['cleanup.policy']}: {advice}."
+            )
+        if not cleanup.is_tiered and any(key.startswith("local.retention.") for key in config):
+            raise UsageError("local.retention.* needs --workload retention --tiered on.")
+        if not (limit := self._reachable_limit(cleanup, duration_s)):
+            return
+        if self.removal != "retention":
+            raise UsageError(
+                f"With {limit}={config[limit]}, records may expire during the run, which the "
+                f"workload {name} cannot verify: raise it, or use --workload retention."
+            )
+        if contract.acks == "0":
+            raise UsageError(
+                f"With acks=0, a record that {limit} deleted cannot be told from a lost one: "
+                "choose --acks 1 or all."
+            )
+
+    def _reachable_limit(self, cleanup: TopicCleanup, duration_s: float) -> str | None:
+        """Return the name of a retention limit that the run may reach."""
+        longest_s = duration_s + _OVERRUN_S
+        if cleanup.retention_ms is not None and cleanup.retention_ms < longest_s * 1000:
+            return "retention.ms"
+        # Each record may have a transaction marker, and all may go to one partition.
+        rate = 2 * (self.rate_per_s or _UNTHROTTLED_PER_S) * self.record_bytes
+        if cleanup.retention_bytes is not None and cleanup.retention_bytes < longest_s * rate:
+            return "retention.bytes"
+        return None
