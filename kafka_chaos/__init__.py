@@ -167,6 +167,7 @@ if TYPE_CHECKING:
     from harness.core.workload import ClientSpec as ClientSpec
     from harness.core.workload import Workload as Workload
     from harness.core.workload import workload as workload
+    from harness.journals.verdict import Report as Report
     from harness.lab.claim import Claim as Claim
     from harness.lab.claim import Expectation as Expectation
     from harness.lab.claim import claim as claim
@@ -183,7 +184,6 @@ if TYPE_CHECKING:
     from verifiers.checks.checker import Severity as Severity
     from verifiers.checks.checker import checker as checker
     from verifiers.checks.checker import offences as offences
-    from verifiers.run_folder.result import Report as Report
     from workloads.compacted import Compacted as Compacted
     from workloads.consumer_group import ConsumerGroup as ConsumerGroup
     from workloads.retention import Retention as Retention

@@ -24,11 +24,11 @@ from kafka_chaos.deprecated_pytest import (
 )
 
 if TYPE_CHECKING:
-    from harness.campaigns.shared.claim_result import ClaimResult
     from harness.campaigns.shared.single_run import RunResult
     from harness.cluster.docker_cluster import DockerCluster
     from harness.cluster.pool import ClusterPool
     from harness.core.cluster import ClusterSpec
+    from harness.journals.claim import ClaimResult
     from kafka_chaos.clusters import Chaos
     from kafka_chaos.shared_clusters import BackgroundRun, Clusters
 

@@ -22,9 +22,9 @@ from kafka_chaos.recorded_contract import effective_contract, without_unearned_v
 from kafka_chaos.records import Read, RecordHistory, Sent
 
 if TYPE_CHECKING:
+    from harness.journals.verdict import Report
     from verifiers.op_history.formats.origin import HistoryInput
     from verifiers.op_history.verdict import HistoryVerdict
-    from verifiers.run_folder.result import Report
 
 _LOG = logging.getLogger(__name__)
 

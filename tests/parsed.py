@@ -1,8 +1,8 @@
 """The typed records of a run folder, built from JSON data."""
 
-from verifiers.run_folder.journal import by_decision, parse_faults
-from verifiers.run_folder.parsing import parse
-from verifiers.run_folder.run_info import RunInfo
+from harness.journals.faults import FAULT_EVENTS, by_decision, combined
+from harness.journals.parsing import parse
+from harness.journals.run_info import RunInfo
 
 
 def info_of(document):
@@ -11,3 +11,7 @@ def info_of(document):
 
 def decided_faults(lines):
     return by_decision(parse_faults(lines))
+
+
+def parse_faults(lines):
+    return combined(FAULT_EVENTS.parse(lines))

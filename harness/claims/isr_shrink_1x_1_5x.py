@@ -69,11 +69,9 @@ def _removed_ns(lab: Lab, leader: Broker, follower: Broker, since_ns: int) -> in
     """Return when the timeline first shows a leader's partition without a follower."""
     number = lab.brokers.index(leader)
     shown = (
-        int(line["time_ns"])
-        for line in lab.timeline()
-        if line["time_ns"] > since_ns
-        and line["partition"] == number
-        and follower.node_id not in line["isr"]
+        line.time_ns
+        for line in lab.polled_states()
+        if line.time_ns > since_ns and line.partition == number and follower.node_id not in line.isr
     )
     return next(shown, None)
 

@@ -38,8 +38,8 @@ def bisect(
     from harness.campaigns.narrowing.bisect import Bisect, on_release, run_bisect
     from harness.campaigns.narrowing.trials import TargetFinding
     from harness.configuration.overrides import repeated
+    from harness.journals.verdict import read_verdict
     from harness.machine.images import kafka_versions
-    from verifiers.run_folder.result import read_verdict
 
     run_dir = RunDir.open(path)
     scenario, seed = repeated(run_dir)

@@ -51,7 +51,8 @@ from harness.configuration.versions import reject_misspelt_versions
 from harness.core.errors import KafkaChaosError, UsageError
 from harness.core.registry import Registry, first_sentence
 from harness.core.scenario import Scenario
-from harness.journals.run_dir import REPLICA_LIMIT_BYTES, RunDir, canonical_json
+from harness.journals.replicas import REPLICA_LIMIT_BYTES
+from harness.journals.run_dir import RunDir, canonical_json
 
 app = typer.Typer(
     name="kafka-chaos",

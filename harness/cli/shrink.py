@@ -8,6 +8,7 @@ from harness.cli.session import campaign_session, end
 from harness.cli.settings import option
 from harness.core.verdict import Verdict
 from harness.journals.run_dir import RunDir, write_atomically
+from harness.journals.run_info import read_info
 
 
 def shrink(
@@ -29,7 +30,7 @@ def shrink(
     from harness.campaigns.narrowing.trials import TargetFinding
     from harness.cli.scenario_file import scenario_text
     from harness.configuration.overrides import repeated
-    from verifiers.run_folder.result import read_verdict
+    from harness.journals.verdict import read_verdict
 
     run_dir = RunDir.open(path)
     scenario, seed = repeated(run_dir)
@@ -38,7 +39,7 @@ def shrink(
     console.say(f"shrinking the run while it still shows {finding}")
     shrunk = Shrink(
         scenario=scenario, seed=seed, finding=finding,
-        suspects=suspects(report, finding, run_dir.meta().get("origin_ns")),
+        suspects=suspects(report, finding, read_info(run_dir).origin_ns),
     )  # fmt: skip
     with campaign_session(store=store, resume=resume, master=master, budget=budget) as session:
         summary, folder = run_shrink(shrunk, run_dir.name, session)

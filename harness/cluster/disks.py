@@ -12,19 +12,19 @@ import time
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path, PurePosixPath
-from typing import IO, Any, cast
+from typing import IO, cast
 
 from tenacity import before_sleep_log, retry, retry_if_exception_type, stop_after_attempt
 
 from harness.cluster.agent import Agent
 from harness.core.errors import KafkaChaosError
-from harness.journals.run_dir import (
+from harness.journals.replicas import (
+    COPIED_LOGS,
     REPLICA_EPOCHS,
     REPLICA_LIMIT_BYTES,
-    REPLICAS_MANIFEST,
-    SCHEMA,
-    canonical_json,
-    write_atomically,
+    BrokerCopy,
+    CopiedLogs,
+    TransactionsCopy,
 )
 from harness.machine.engine import ENGINE_ERRORS
 
@@ -81,7 +81,7 @@ def copy_replicas(
     folder: Path,
     *,
     limit_bytes: int = REPLICA_LIMIT_BYTES,
-    transactions: Mapping[str, Any] | None = None,
+    transactions: TransactionsCopy | None = None,
 ) -> None:
     """Copy the replicas of `topics` to `folder/<service>/data/`, and write the manifest.
 
@@ -110,37 +110,31 @@ def copy_replicas(
             f"The replicas were not copied: they take {total_bytes / 1024**2:,.0f} MiB, and the "
             f"limit is {limit_bytes / 1024**2:,.0f} MiB; raise --replica-limit-mib."
         )
-    brokers: dict[str, Any] = {}
+    brokers = {}
     for source in sources:
         error_text = failed.get(source.node_id)
         if error_text is None and not reasons:
             error_text = _copy_all(agent, source, listed[source.node_id], folder / source.service)
         paths = [path for _, sizes in listed.get(source.node_id, ()) for path in sizes]
         logs = {str(PurePosixPath(path).parent) for path in paths} & wanted
-        brokers[str(source.node_id)] = {
-            "service": source.service,
-            "copied": error_text is None and not reasons,
-            "why": error_text,
-            "partitions": sorted(logs),
-        }
-    document = {
-        "schema": SCHEMA,
-        "reasons": reasons,
-        "brokers": brokers,
-        "bytes": total_bytes,
-        "from_ns": begin_ns,
-        "to_ns": time.monotonic_ns(),
-        "transactions": transactions,
-    }
+        brokers[str(source.node_id)] = BrokerCopy(
+            service=source.service,
+            copied=error_text is None and not reasons,
+            why=error_text,
+            partitions=tuple(sorted(logs)),
+        )
+    copied = CopiedLogs(
+        reasons=tuple(reasons), brokers=brokers, bytes=total_bytes, from_ns=begin_ns,
+        to_ns=time.monotonic_ns(), transactions=transactions,
+    )  # fmt: skip
     folder.mkdir(parents=True, exist_ok=True)
-    write_atomically(folder / REPLICAS_MANIFEST, canonical_json(document))
+    COPIED_LOGS.write(folder.parent, copied)
 
 
-def copy_transactions(agent: Agent, sources: Sequence[BrokerDisk], folder: Path) -> dict[str, Any]:
-    """Copy the transaction state logs to `folder/<service>/transactions/`.
-
-    Returns the manifest entry: `asked_ns` is the start time, and `why` describes any failures.
-    """
+def copy_transactions(
+    agent: Agent, sources: Sequence[BrokerDisk], folder: Path
+) -> TransactionsCopy:
+    """Copy the transaction state logs to `folder/<service>/transactions/`."""
     asked_ns, failures = time.monotonic_ns(), []
     for source in sources:
         try:
@@ -152,7 +146,7 @@ def copy_transactions(agent: Agent, sources: Sequence[BrokerDisk], folder: Path)
                     _copy(agent, _root(source, log_dir), logs, folder / source.service / name)
         except (*_FAILURES, _Incomplete) as error:
             failures.append(f"{source.service}: {_error_message(error)}")
-    return {"asked_ns": asked_ns, "why": "; ".join(failures) or None}
+    return TransactionsCopy(asked_ns=asked_ns, why="; ".join(failures) or None)
 
 
 def _is_transaction_segment(path: PurePosixPath) -> bool:

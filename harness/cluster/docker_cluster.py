@@ -5,7 +5,7 @@ import re
 import shutil
 import time
 from collections.abc import Mapping, Sequence
-from contextlib import closing, suppress
+from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -20,8 +20,8 @@ from harness.cluster.links import NodeLink, client_ports, client_rule, link_rule
 from harness.cluster.logs import ClusterLogs, shuts_down
 from harness.cluster.metadata import ReplicaEnd
 from harness.cluster.operation_undo import BrokerProcess
-from harness.cluster.processes import PROCESSES, processes
-from harness.cluster.rejected_batches import REFUSALS, refusals
+from harness.cluster.processes import processes
+from harness.cluster.rejected_batches import refusals
 from harness.cluster.security import Security
 from harness.cluster.start_priority import StartPriority
 from harness.cluster.topology import Node, Topology
@@ -37,7 +37,9 @@ from harness.core.cluster import (
     ProcessState,
 )
 from harness.core.errors import ClusterBroken
-from harness.journals.run_dir import REPLICA_LIMIT_BYTES, Journal, canonical_json, write_atomically
+from harness.journals.processes import PROCESSES
+from harness.journals.refusals import REFUSALS
+from harness.journals.replicas import REPLICA_LIMIT_BYTES
 from harness.machine.engine import ENGINE_ERRORS
 
 log = logging.getLogger(__name__)
@@ -413,17 +415,15 @@ class DockerCluster(KafkaCluster):
         except ClusterBroken as error:
             log.warning("Cannot save the exit statuses of the processes: %s", error)
             return
-        write_atomically(self._folder / "cluster" / PROCESSES, canonical_json(document))
+        PROCESSES.write(self._folder, document)
 
     def save_refusals(self) -> None:
         """Record how many batches each broker rejected for a bad checksum."""
         # Read first: another run may have the cluster by the time a frozen broker times out.
-        folder = self._folder / "cluster"
-        folder.mkdir(exist_ok=True)
+        folder = self._folder
+        (folder / "cluster").mkdir(exist_ok=True)
         containers = {broker.node_id: self._containers[broker.node_id] for broker in self.brokers}
-        counts = refusals(containers, self.agent)
-        with closing(Journal(folder / REFUSALS)) as journal:
-            journal.append(counts)
+        REFUSALS.append(folder, [refusals(containers, self.agent)])
 
     def copy_replicas(
         self, topics: Mapping[str, int], *, limit_bytes: int = REPLICA_LIMIT_BYTES

@@ -26,7 +26,8 @@ from harness.core.wait import wait_until
 from harness.deprecated.fault_methods import FaultMethodAliases
 from harness.deprecated.members import ClusterAliases
 from harness.journals.internal_topics import INTERNAL_TOPICS, ReplicationSettings
-from harness.journals.run_dir import Journal, canonical_json, write_atomically
+from harness.journals.run_dir import canonical_json, write_atomically
+from harness.journals.topic_settings import TOPIC_SETTINGS, SettingsChange
 from harness.security.access import Access
 
 log = logging.getLogger(__name__)
@@ -258,12 +259,8 @@ class KafkaCluster(ClusterAliases, FaultMethodAliases, ABC):
             ClusterBroken: the change did not take effect.
         """
         # Journal first: the change may take effect before the response arrives.
-        line = {"time_ns": time.monotonic_ns(), "topic": topic, "settings": dict(settings)}
-        journal = Journal(self._folder / "settings.jsonl")
-        try:
-            journal.append(line)
-        finally:
-            journal.close()
+        change = SettingsChange(time_ns=time.monotonic_ns(), topic=topic, settings=settings)
+        TOPIC_SETTINGS.append(self._folder, [change])
         self.admin.alter_topic_config(topic, settings)
 
     # -- operations --------------------------------------------------------------------------------

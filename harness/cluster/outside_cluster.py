@@ -11,7 +11,7 @@ from harness.core.cluster import Answer, Broker, ClusterSpec, TopicSpec
 from harness.core.errors import ClusterBroken, UsageError
 from harness.core.progress import Say
 from harness.core.wait import wait_until
-from harness.journals.run_dir import REPLICA_LIMIT_BYTES
+from harness.journals.replicas import REPLICA_LIMIT_BYTES
 from harness.security.access import Access
 
 _CONNECT_TIMEOUT_S = 30.0

@@ -6,18 +6,15 @@ monotonic clock maps each exit to an interval on that clock.
 
 import time
 from collections.abc import Mapping
-from typing import Any
+from dataclasses import replace
 
 from harness.cluster.agent import Agent
 from harness.cluster.containers import NodeContainer
 from harness.cluster.logs import ClusterLogs
 from harness.cluster.topology import Topology
 from harness.core.errors import ClusterBroken
-from harness.journals.run_dir import SCHEMA
+from harness.journals.processes import ContainerState, NodeProcesses, Processes, ProcessExit
 from harness.machine.engine import ENGINE_ERRORS
-
-PROCESSES = "processes.json"
-"""A file in `cluster/`."""
 
 _EXIT_TOLERANCE_S = 0.2
 """Covers the supervisor's polling interval and the rounding of uptimes."""
@@ -28,45 +25,44 @@ def processes(
     containers: Mapping[int, NodeContainer],
     agent: Agent,
     logs: ClusterLogs,
-) -> dict[str, Any]:
+) -> Processes:
     """Return the content of processes.json (docs/run-folder.md); per-node errors go in `why`."""
     asked_ns = time.monotonic_ns()
     up_ns = agent.ask("clock")["up_ns"]
     answered_ns = time.monotonic_ns()
 
-    def exit_record(entry: Mapping[str, float]) -> dict[str, int]:
+    def exit_record(entry: Mapping[str, float]) -> ProcessExit:
         ago_ns = up_ns - round(float(entry["uptime_s"]) * 1e9)
-        return {
-            "pid": int(entry["pid"]),
-            "status": int(entry["status"]),
-            "from_ns": asked_ns - ago_ns - round(_EXIT_TOLERANCE_S * 1e9),
-            "to_ns": answered_ns - ago_ns + round(_EXIT_TOLERANCE_S * 1e9),
-        }
+        return ProcessExit(
+            pid=int(entry["pid"]),
+            status=int(entry["status"]),
+            from_ns=asked_ns - ago_ns - round(_EXIT_TOLERANCE_S * 1e9),
+            to_ns=answered_ns - ago_ns + round(_EXIT_TOLERANCE_S * 1e9),
+        )
 
     nodes = []
     for node in topology.nodes:
         container = containers[node.node_id]
-        record: dict[str, Any] = {"running": None, "exits": [], "container": None, "why": None}
+        record = NodeProcesses(node=node.node_id, service=node.service, kind=node.kind)
         try:
-            record["container"] = _state_of(container)
-            record["exits"] = [exit_record(entry) for entry in logs.exits(node)]
+            record = replace(record, container=_state_of(container))
+            record = replace(record, exits=tuple(map(exit_record, logs.exits(node))))
             state = agent.ask("state", container_pid=container.pid)
-            record["running"] = state["process"] is not None
+            record = replace(record, running=state["process"] is not None)
         except (ClusterBroken, *ENGINE_ERRORS) as error:
-            record["why"] = str(error)
-        nodes.append({"node": node.node_id, "service": node.service, "kind": node.kind, **record})
-    return {"schema": SCHEMA, "asked_ns": asked_ns, "answered_ns": answered_ns, "nodes": nodes}
+            record = replace(record, why=str(error))
+        nodes.append(record)
+    return Processes(asked_ns=asked_ns, answered_ns=answered_ns, nodes=tuple(nodes))
 
 
-def _state_of(container: NodeContainer) -> dict[str, Any]:
-    """Return a container's state; its timestamps use Docker's clock."""
+def _state_of(container: NodeContainer) -> ContainerState:
     container.container.reload()
     state = container.container.attrs["State"]
-    return {
-        "running": bool(state["Running"]),
-        "exit_code": int(state["ExitCode"]),
-        "oom_killed": bool(state.get("OOMKilled")),
-        "started_at": str(state["StartedAt"]),
-        "finished_at": str(state["FinishedAt"]),
-        "error": str(state.get("Error") or ""),
-    }
+    return ContainerState(
+        running=bool(state["Running"]),
+        exit_code=int(state["ExitCode"]),
+        oom_killed=bool(state.get("OOMKilled")),
+        started_at=str(state["StartedAt"]),
+        finished_at=str(state["FinishedAt"]),
+        error=str(state.get("Error") or ""),
+    )

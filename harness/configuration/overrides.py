@@ -47,6 +47,7 @@ from harness.core.workload import (
 )
 from harness.inputs.spellings import registered_spelling
 from harness.journals.run_dir import RunDir
+from harness.journals.run_info import salvage_info
 from harness.security.access import has_client_tls
 from harness.security.client_properties import read_client_properties
 
@@ -469,21 +470,17 @@ def _workload(scenario: Scenario, overrides: Overrides, contract: Contract) -> W
 
 def repeated(run_dir: RunDir) -> tuple[Scenario, int]:
     """Return the scenario and seed of a stored run. Raises UsageError for the run of a claim."""
-    run = run_dir.meta()
-    if "claim" in run:
+    run, _ = salvage_info(run_dir.meta())
+    if run.claim is not None:
+        raise UsageError(f"{run_dir.path} is the run of a claim: repeat it with `{run.command}`.")
+    if not run.scenario or run.seed is None or run.settings is None:
         raise UsageError(
-            f"{run_dir.path} is the run of a claim: repeat it with `{run['command']}`."
+            f"{run_dir.path} does not hold the settings of its run, so it cannot be repeated: give "
+            "the flags of the run instead."
         )
     owner = f"settings in {run_dir.path / 'run.json'}"
-    try:
-        name, seed, settings = run["scenario"], int(run["seed"]), dict(run["settings"])
-    except (KeyError, TypeError, ValueError) as error:
-        raise UsageError(
-            f"{run_dir.path} does not hold the settings of its run ({error!r}), so it cannot be "
-            "repeated: give the flags of the run instead."
-        ) from error
-    overrides = Overrides(**field_values(Overrides, settings, owner=owner))
-    return configure(name, _as_released(overrides)), seed
+    overrides = Overrides(**field_values(Overrides, run.settings, owner=owner))
+    return configure(run.scenario, _as_released(overrides)), run.seed
 
 
 def _as_released(stored: Overrides) -> Overrides:

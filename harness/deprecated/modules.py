@@ -60,6 +60,9 @@ REMOVED_MODULES: Mapping[str, Mapping[str, str]] = {
 """The current location of each name of a module that no longer exists."""
 
 REMOVED_NAMES: Mapping[str, Mapping[str, str]] = {
+    "harness.core.run_dir": _moved(
+        "harness.journals.replicas", "REPLICA_EPOCHS REPLICA_LIMIT_BYTES"
+    ),
     "harness.lab": _moved("harness.lab.lab", "Lab"),
     "verifiers.checking.polling": _moved("verifiers.checks.polling", poll_story="poll_details")
     | _moved(

@@ -7,6 +7,7 @@ from crc32c import crc32c
 
 from harness.core.errors import HistoryUnreadable
 from harness.journals.run_dir import RunDir, canonical_json, write_atomically
+from harness.journals.run_info import salvage_info
 
 MANIFEST = "manifest.json"
 
@@ -40,7 +41,7 @@ def check_manifest(run_dir: RunDir, remote_sizes: Mapping[str, int] | None = Non
     Raises:
         HistoryUnreadable: a file is missing or has changed; the message names it.
     """
-    if not run_dir.meta().get("manifest"):
+    if not salvage_info(run_dir.meta())[0].manifest:
         return
     has_raw = run_dir.raw_history.is_dir()
     problems = [

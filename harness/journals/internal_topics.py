@@ -14,8 +14,6 @@ from harness.core.version import numbers
 
 INTERNAL_TOPICS = (OFFSETS_TOPIC, TRANSACTIONS_TOPIC, SHARE_TOPIC)
 
-INTERNAL_TIMELINE = "internal-timeline.jsonl"
-"""In a run folder: the leaders and ISRs of the internal topics, in ZooKeeper mode only."""
 
 _MIN_ISR = "min.insync.replicas"
 _UNCLEAN = "unclean.leader.election.enable"

@@ -162,7 +162,7 @@ class ChangeJournal:
             self._write([{"event": "checked", "change": change.number, **asdict(check)}])
 
     def _write(self, lines: Iterable[Mapping[str, Any]]) -> None:
-        with closing(Journal(self._path)) as journal:
+        with closing(Journal[Mapping[str, Any]](self._path)) as journal:
             for line in lines:
                 timed = {"time_ns": time.monotonic_ns(), **line}
                 journal.append(timed)

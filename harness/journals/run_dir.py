@@ -3,13 +3,14 @@
 import json
 import os
 import threading
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import Any
+from typing import Any, Generic, TypedDict, TypeVar, Unpack
 
 from harness.core.errors import HistoryUnreadable, UsageError
+from harness.journals.records import as_json
 
 SCHEMA = 1
 """The format of verdicts, plans and the results of campaigns."""
@@ -17,17 +18,54 @@ SCHEMA = 1
 FOLDER_SCHEMA = 2
 """The format of a run folder, as `schema` in run.json. Every earlier format is still read."""
 
-REPLICAS_MANIFEST = "replicas.json"
-"""In `cluster/`: which replicas were copied from which brokers, and why any were not."""
-
-REPLICA_EPOCHS = "leader-epoch-checkpoint"
-"""In a replica's folder: the leader epochs and their start offsets."""
-
-REPLICA_LIMIT_BYTES = 4 * 1024**3
-"""The default limit on the total size of the broker logs that are copied."""
-
 _UPDATING = threading.Lock()
 """Serialises updates of run.json, which several threads make."""
+
+
+_Entry = TypeVar("_Entry")
+
+
+class RunFields(TypedDict, total=False):
+    """The keys of run.json that a run writes. `run_info.RunInfo` describes them."""
+
+    schema: int
+    run: str
+    run_id: str
+    scenario: str
+    claim: str
+    varied: Mapping[str, str]
+    workload: str
+    seed: int
+    kafka: str
+    client: str | None
+    command: str
+    started_utc: str
+    clock: str | None
+    origin_ns: int
+    ended_ns: int | None
+    duration_s: float
+    state: str
+    stopped: bool
+    pruned: bool
+    manifest: str
+    reasons: Sequence[str]
+    provokes: Sequence[str]
+    available_within_s: float | None
+    fewest_acked: int
+    contract: Mapping[str, object]
+    settings: Mapping[str, object]
+    cluster: object
+    cluster_timing_s: Mapping[str, float]
+    topics: Sequence[object]
+    internal_topics: Mapping[str, object]
+    partitions_at_end: Mapping[str, object]
+    clients: Sequence[object]
+    group: Mapping[str, object]
+    phases: Sequence[object]
+    recovery: object
+    skipped_steps: Sequence[object]
+    versions: Mapping[str, str]
+    client_versions: Mapping[str, str]
 
 
 def canonical_json(document: object) -> str:
@@ -101,12 +139,12 @@ class RunDir:
         """The folder that clients write their histories to."""
         return self.path / "history" / "raw"
 
-    def update(self, **fields: Any) -> None:  # noqa: ANN401 (JSON values of any shape)
+    def update(self, **fields: Unpack[RunFields]) -> None:
         """Merge fields into run.json, atomically."""
         path = self.path / "run.json"
         with _UPDATING:
             document = json.loads(path.read_text(encoding="utf-8")) if path.exists() else {}
-            write_atomically(path, canonical_json({**document, **fields}))
+            write_atomically(path, canonical_json({**document, **as_json(fields)}))
 
     def meta(self) -> dict[str, Any]:
         """Return run.json; raise HistoryUnreadable if it is corrupt."""
@@ -170,17 +208,18 @@ def read_lines(path: Path) -> Iterator[dict[str, Any]]:
             yield document
 
 
-class Journal:
+class Journal(Generic[_Entry]):
     """A thread-safe, append-only JSON-lines file. An appended line survives a process kill."""
 
     def __init__(self, path: Path) -> None:
         self._file = path.open("a", encoding="utf-8")
         self._lock = threading.Lock()
 
-    def append(self, entry: Mapping[str, Any], *, sync: bool = False) -> None:
+    def append(self, entry: _Entry, *, sync: bool = False) -> None:
         """Write a line; with `sync`, it is on the disk before this returns."""
+        line = json.dumps(as_json(entry), sort_keys=True, ensure_ascii=False)
         with self._lock:
-            self._file.write(json.dumps(entry, sort_keys=True, ensure_ascii=False) + "\n")
+            self._file.write(line + "\n")
             self._file.flush()
             if sync:
                 os.fsync(self._file.fileno())

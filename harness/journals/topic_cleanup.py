@@ -4,8 +4,6 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any, Literal
 
-LOG_STARTS = "log-starts.jsonl"
-"""In a run folder: samples of log start offsets, and DeleteRecords requests."""
 REMOTE_SEGMENTS = "remote"
 """In `cluster/`: the last segments of each partition in tiered storage."""
 

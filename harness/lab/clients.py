@@ -9,6 +9,8 @@ from typing import Any
 from harness.core.errors import ClusterBroken, PreconditionUnmet, WaitTimeout
 from harness.core.wait import wait_until
 from harness.core.workload import ClientSpec, Role
+from harness.journals.lab import BatchNote, LabNote
+from harness.journals.parsing import parse
 from harness.run.client_process import ClientProcess
 from harness.run.context import RunContext
 from workloads.send_poll import FIRST_PRODUCER
@@ -95,7 +97,7 @@ class PendingBatch:
         name: str,
         client: ClientProcess,
         order: int,
-        note: Callable[[dict[str, Any]], None],
+        note: Callable[[LabNote], None],
         *,
         begun_ns: int | None = None,
     ) -> None:
@@ -114,15 +116,16 @@ class PendingBatch:
         """Wait until every record has an outcome."""
         what = f"the batch {self.name!r}"
         reply = await_reply(self._client, self._order, timeout_s=timeout_s, what=what)
-        begun = {"begun_ns": self._begun_ns}
-        self._note({"event": "batch", "name": self.name, **begun, **reply})
-        acked = [(first, count) for _, first, count in reply["ok"] if first is not None]
+        note = parse(BatchNote, {**reply, "name": self.name, "begun_ns": self._begun_ns})
+        self._note(note)
+        acked = [(first, count) for _, first, count in note.ok if first is not None]
+        ok, info, fail = note.counts
         return Batch(
             name=self.name,
-            acked=sum(count for *_, count in reply["ok"]),
-            failed=sum(count for _, count in reply["fail"]),
-            unknown=sum(count for _, count in reply["info"]),
-            errors=reply["errors"],
+            acked=ok,
+            failed=fail,
+            unknown=info,
+            errors=dict(note.errors),
             first_offset=min((first for first, _ in acked), default=None),
             end_offset=max((first + count for first, count in acked), default=None),
         )
@@ -134,7 +137,7 @@ class LabProducer:
     def __init__(
         self,
         client: ClientProcess,
-        note: Callable[[dict[str, Any]], None],
+        note: Callable[[LabNote], None],
         before: Callable[[str], None] = lambda _: None,
     ) -> None:
         self._client = client

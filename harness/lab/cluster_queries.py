@@ -6,6 +6,8 @@ from typing import Any
 
 from harness.core.cluster import Broker
 from harness.core.errors import KafkaChaosError
+from harness.journals.records import as_json
+from harness.journals.timeline import TIMELINE, PolledState
 from harness.lab.clients import (
     WAIT_S,
 )
@@ -138,9 +140,13 @@ class ClusterQueries(ScriptContext):
         changes = isr_changes_in(self.cluster.said(leader))
         return [change for change in changes if change.topic == self.topic]
 
-    def timeline(self) -> list[Mapping[str, Any]]:
+    def polled_states(self) -> list[PolledState]:
         """Return timeline.jsonl: the leaders and ISRs, sampled about four times a second."""
-        return list(self._context.run_dir.lines("timeline.jsonl"))
+        return TIMELINE.read(self._context.run_dir.path)
+
+    def timeline(self) -> list[Mapping[str, Any]]:
+        """Return the `polled_states` as JSON objects."""
+        return [as_json(state) for state in self.polled_states()]
 
     def checkpoint(self, broker: Broker, name: str, partition: int = 0) -> int | None:
         """Return a partition's offset in a broker's checkpoint file; None if it has no entry.

@@ -13,13 +13,14 @@ from harness.core.cluster import Broker, Listener
 from harness.core.errors import PreconditionUnmet
 from harness.core.fault import Evidence, Fault, describe, fault_traits
 from harness.core.schedule import Mix
+from harness.journals.fault_table import FaultJournal
+from harness.journals.lab import LeftDownNote
 from harness.lab.clients import (
     WAIT_S,
 )
 from harness.lab.cluster_queries import ClusterQueries
 from harness.lab.script_context import letter
 from harness.run.context import RunContext
-from harness.run.fault_journal import FaultJournal
 from harness.run.injector import Active, Header, Injector
 from harness.run.operation_hosting import OperationHosting
 
@@ -140,7 +141,7 @@ class FaultActions(ClusterQueries):
         for active in self._faults_stopping(brokers):
             self._injector.active.remove(active)
         self._context.left_down |= {broker.node_id for broker in brokers}
-        self._note({"event": "left", "brokers": [broker.node_id for broker in brokers]})
+        self._note(LeftDownNote(brokers=tuple(broker.node_id for broker in brokers)))
 
     def finish(self) -> None:
         """Heal every active fault, and close the journals."""

@@ -2,24 +2,13 @@
 
 from collections.abc import Callable
 from dataclasses import dataclass
-from enum import StrEnum
 from functools import wraps
 from typing import Concatenate, ParamSpec
 
+from harness.journals.claim import Outcome as Outcome
 from harness.lab.recorded import RecordedRun
 
 P = ParamSpec("P")
-
-
-class Outcome(StrEnum):
-    """The result of a claim on one version of Kafka."""
-
-    CONFIRMED = "CONFIRMED"
-    """The run shows what was expected of this version."""
-    REFUTED = "REFUTED"
-    """The run shows the opposite."""
-    UNKNOWN = "UNKNOWN"
-    """A precondition was not met, or not everything could be checked."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

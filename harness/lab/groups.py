@@ -3,7 +3,7 @@
 import secrets
 from collections.abc import Callable, Mapping
 from dataclasses import asdict, dataclass
-from typing import Any
+from typing import Any, Literal
 
 from harness.cluster.topology import REPLICATION_PORT
 from harness.core.cluster import Broker
@@ -11,6 +11,8 @@ from harness.core.coordinators import OFFSETS_TOPIC, coordinating_partition
 from harness.core.errors import ClusterBroken, PreconditionUnmet, WaitTimeout
 from harness.core.version import numbers
 from harness.core.wait import wait_until
+from harness.journals.lab import LabNote, MemberNote
+from harness.journals.run_info import ClientInfo, add_client
 from harness.lab.clients import WAIT_S, await_precondition, start_client
 from harness.machine.engine import ENGINE_ERRORS, connect
 from harness.run.client_process import ClientProcess
@@ -53,9 +55,7 @@ class GroupMember:
     Its counters lag slightly. Waits raise PreconditionUnmet when they time out.
     """
 
-    def __init__(
-        self, client: ClientProcess, group: str, note: Callable[[dict[str, Any]], None]
-    ) -> None:
+    def __init__(self, client: ClientProcess, group: str, note: Callable[[LabNote], None]) -> None:
         self._client = client
         self._group = group
         self._note = note
@@ -115,9 +115,9 @@ class GroupMember:
         if not self._client.await_end(timeout_s=timeout_s):
             raise PreconditionUnmet(f"a member of {self._group} did not exit in {timeout_s:g} s")
 
-    def _note_event(self, what: str) -> None:
+    def _note_event(self, what: Literal["killed", "stopped"]) -> None:
         process = self._client.spec.process
-        self._note({"event": what, "group": self._group, "process": process})
+        self._note(MemberNote(event=what, group=self._group, process=process))
 
     def _command(self, what: Mapping[str, Any], timeout_s: float = WAIT_S) -> dict[str, Any]:
         order = self._client.order(what)
@@ -142,7 +142,7 @@ class JavaMember(GroupMember):
         self,
         client: ClientProcess,
         group: str,
-        note: Callable[[dict[str, Any]], None],
+        note: Callable[[LabNote], None],
         *,
         container: str,
         pid_file: str,
@@ -192,7 +192,7 @@ class LabGroup:
     context: RunContext
     settings: Mapping[str, Any]
     config: Config
-    note: Callable[[dict[str, Any]], None]
+    note: Callable[[LabNote], None]
 
     def join(self, *, hold: Hold | None = None, session_ms: int | None = None) -> GroupMember:
         """Start a member at the group's committed offsets, or at the beginning.
@@ -275,11 +275,12 @@ class LabGroup:
         return next((b for b in self.context.cluster.brokers if b.node_id == leader), None)
 
     def _start(self, module: str, settings: Mapping[str, Any]) -> ClientProcess:
-        client = start_client(self.context, FIRST_SUBSCRIBER, f"workloads.{module}", settings)
+        client = start_client(
+            self.context, FIRST_SUBSCRIBER, f"workloads.clients.{module}", settings
+        )
         # The checkers must know that rebalances can move this consumer's partitions.
-        clients = self.context.run_dir.meta()["clients"]
-        clients.append({"process": client.spec.process, "role": "consumer", "mode": "subscribe"})
-        self.context.run_dir.update(clients=clients)
+        entry = ClientInfo(process=client.spec.process, role="consumer", mode="subscribe")
+        add_client(self.context.run_dir, entry)
         return client
 
 

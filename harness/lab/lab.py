@@ -12,6 +12,7 @@ from typing import Any
 from harness.core.client_library import ClientLibrary
 from harness.core.contract import Contract
 from harness.deprecated.members import lab_aliases
+from harness.journals.run_info import ClientInfo, add_client
 from harness.lab.clients import (
     Batch,
     LabConsumer,
@@ -115,9 +116,10 @@ class Lab(FaultActions):
         client = start_client(self._context, FIRST_CONSUMER, "workloads.clients.consumer", settings)
         if self._has_transactions:
             # The checkers must know which consumers may receive aborted records.
-            entry = {"process": client.spec.process, "role": "consumer", "isolation": isolation}
-            run_dir = self._context.run_dir
-            run_dir.update(clients=[*run_dir.meta()["clients"], {**entry, "mode": "assign"}])
+            entry = ClientInfo(
+                process=client.spec.process, role="consumer", mode="assign", isolation=isolation
+            )
+            add_client(self._context.run_dir, entry)
         return LabConsumer(client)
 
     def probe(self, group: str, config: Mapping[str, object] | None = None) -> Probe:

@@ -1,15 +1,16 @@
 """Read the run folder of a claim."""
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Any
 
 import pyarrow.parquet as pq
 
+from harness.journals.final_read import read_ends
+from harness.journals.lab import LAB_NOTES, BatchNote, FactNote, UnmetNote
 from harness.journals.run_dir import RunDir
-from verifiers.run_folder.folder import read_ends
-from verifiers.run_folder.run_info import RunInfo, read_info
+from harness.journals.run_info import RunInfo, read_info
 
 Row = Mapping[str, Any]
 
@@ -29,19 +30,18 @@ class RecordedBatch:
     errors: Mapping[str, int] = field(default_factory=dict)
 
     @classmethod
-    def read(cls, entry: Row) -> "RecordedBatch":
-        """Parse a batch entry of lab.jsonl."""
+    def of(cls, note: BatchNote) -> "RecordedBatch":
         offsets = {
             value + step: None if offset is None else offset + step
-            for value, offset, count in entry["ok"]
+            for value, offset, count in note.ok
             for step in range(count)
         }
         return cls(
-            name=entry["name"],
+            name=note.name,
             offsets=offsets,
-            failed=frozenset(_values(entry["fail"])),
-            unknown=frozenset(_values(entry["info"])),
-            errors=entry["errors"],
+            failed=frozenset(_values(note.fail)),
+            unknown=frozenset(_values(note.info)),
+            errors=note.errors,
         )
 
     @property
@@ -54,7 +54,7 @@ class RecordedBatch:
         return self.acked | self.failed | self.unknown
 
 
-def _values(runs: list[list[int]]) -> list[int]:
+def _values(runs: Iterable[tuple[int, int]]) -> list[int]:
     return [first + step for first, count in runs for step in range(count)]
 
 
@@ -64,7 +64,7 @@ class RecordedRun:
     def __init__(self, run_dir: RunDir, verdict: Row) -> None:
         self._run_dir = run_dir
         self.verdict = verdict
-        self._lines = list(run_dir.lines("lab.jsonl"))
+        self._notes = LAB_NOTES.read(run_dir.path)
 
     @cached_property
     def meta(self) -> Row:
@@ -82,7 +82,7 @@ class RecordedRun:
     @property
     def unmet(self) -> list[str]:
         """A message for each unmet precondition and each unconfirmed fault."""
-        sentences = [str(line["what"]) for line in self._lines if line["event"] == "unmet"]
+        sentences = [note.what for note in self._notes if isinstance(note, UnmetNote)]
         if self.info.state != "complete":
             sentences += self.info.reasons or ["the run did not finish"]
         for fault in self.verdict["faults"]:
@@ -114,7 +114,7 @@ class RecordedRun:
 
     @cached_property
     def batches(self) -> Mapping[str, RecordedBatch]:
-        batches = (RecordedBatch.read(line) for line in self._lines if line["event"] == "batch")
+        batches = (RecordedBatch.of(note) for note in self._notes if isinstance(note, BatchNote))
         return {batch.name: batch for batch in batches}
 
     def facts(self, name: str) -> list[Any]:
@@ -124,9 +124,9 @@ class RecordedRun:
     @cached_property
     def all_facts(self) -> dict[str, list[Any]]:
         facts: dict[str, list[Any]] = {}
-        for line in self._lines:
-            if line["event"] == "fact":
-                facts.setdefault(str(line["name"]), []).append(line["value"])
+        for note in self._notes:
+            if isinstance(note, FactNote):
+                facts.setdefault(note.name, []).append(note.value)
         return facts
 
     def anomalies(self, name: str) -> list[Row]:

@@ -9,7 +9,7 @@ from harness.core.cluster import FIRST_CONTROLLER, FIRST_ZOOKEEPER, Broker
 from harness.core.errors import PreconditionUnmet
 from harness.core.version import Versions
 from harness.core.wait import pause, waiting_for
-from harness.journals.run_dir import Journal
+from harness.journals.lab import LAB_NOTES, FactNote, LabNote, UnmetNote, WaitNote
 from harness.lab.clients import (
     POLL_S,
     WAIT_S,
@@ -23,7 +23,7 @@ class ScriptContext:
 
     def __init__(self, context: RunContext) -> None:
         self._context = context
-        self._notes = Journal(context.run_dir.path / "lab.jsonl")
+        self._notes = LAB_NOTES.open(context.run_dir.path)
 
     @property
     def cluster(self) -> DockerCluster:
@@ -64,15 +64,15 @@ class ScriptContext:
 
     def observe(self, name: str, value: Any) -> None:  # noqa: ANN401 (a JSON value)
         """Record a JSON value for the claim's test. Repeating a name adds another sample."""
-        self._note({"event": "fact", "name": name, "value": value})
+        self._note(FactNote(name=name, value=value))
         self._context.progress.say(f"observed {name}: {value}")
 
     def note_unmet(self, what: str) -> None:
         """Record a precondition that was not met."""
-        self._note({"event": "unmet", "what": what})
+        self._note(UnmetNote(what=what))
 
-    def _note(self, entry: dict[str, Any]) -> None:
-        self._notes.append({"time_ns": time.monotonic_ns(), **entry})
+    def _note(self, note: LabNote) -> None:
+        self._notes.append(note)
 
     def wait_until(
         self,
@@ -94,7 +94,7 @@ class ScriptContext:
             )
             is_met = True
         finally:
-            self._note({"event": "wait", "what": what, "begun_ns": begun_ns, "met": is_met})
+            self._note(WaitNote(what=what, begun_ns=begun_ns, met=is_met))
         return took_s
 
     def sees(self, condition: Callable[[], object], *, within_s: float) -> float | None:

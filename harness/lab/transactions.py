@@ -4,7 +4,6 @@ from collections.abc import Callable
 from contextlib import closing, suppress
 from dataclasses import dataclass
 from random import Random
-from typing import Any
 
 from confluent_kafka import Consumer, KafkaException, TopicPartition
 
@@ -13,6 +12,7 @@ from harness.cluster.admin import CLIENT_CONFIG
 from harness.core.cluster import Broker
 from harness.core.errors import PreconditionUnmet
 from harness.core.wait import wait_until
+from harness.journals.lab import LabNote
 from harness.lab.clients import WAIT_S, Batch, PendingBatch, await_reply
 from harness.lab.finding import Finding, confirmed, expectation, refuted, unknown
 from harness.lab.recorded import RecordedRun
@@ -34,7 +34,7 @@ class LabTransactor:
     transactional_id: str
     client: ClientProcess
     context: RunContext
-    note: Callable[[dict[str, Any]], None]
+    note: Callable[[LabNote], None]
     before: Callable[[str], None]
 
     def send(self, count: int) -> "LabTransactor":

@@ -16,8 +16,21 @@ from typing import Any
 from harness.core.errors import KafkaChaosError, WaitTimeout
 from harness.core.wait import pause, wait_until
 from harness.core.workload import ClientSpec, Grouped, Move
+from harness.journals.members import (
+    MEMBERS,
+    Confirmation,
+    GroupAwaited,
+    GroupCounts,
+    GroupEvent,
+    GroupReported,
+    MoveDecided,
+    MoveFailed,
+    MoveMade,
+    MoveSeen,
+    MoveSettled,
+)
 from harness.journals.membership import Membership
-from harness.journals.run_dir import Journal
+from harness.journals.run_info import add_client
 from harness.run.client_process import ClientProcess
 from harness.run.context import RunContext
 from harness.run.group_progress import CommittedOffsets, GroupProgress
@@ -71,7 +84,7 @@ class Churn:
         self._moves = moves
         self._context = context
         self._seen_s = seen_s
-        self._journal = Journal(context.run_dir.path / "members.jsonl")
+        self._journal = MEMBERS.open(context.run_dir.path)
         self._watch = watch
         self._members = [c for c in context.clients if "member" in c.spec.settings]
         self._leaving: set[int] = set()
@@ -94,7 +107,7 @@ class Churn:
             self._made(f"m{number}", "join", client)
         for number, move in enumerate(self._moves, start=len(self._members) + 1):
             due_ns = begin_ns + int(move.at_s * 1e9)
-            # Keep delayed moves apart.
+            # After a delay, several moves are due at once. Each still gets its own rebalance.
             due_ns = max(due_ns, self._made_ns + int(_MIN_GAP_S * 1e9))
             while time.monotonic_ns() < due_ns and not self._stop.is_set():
                 self._observe()
@@ -164,21 +177,24 @@ class Churn:
         alive = [client for client in self._members if client.is_running]
         owners = self._last.members if self._last else {}
         own_names = set(map(_name, self._members))
-        self._note(
-            "caught-up" if done else "behind",
+        # A member reports its counters about once a second, unless it hangs or was stopped.
+        working = tuple(c.spec.process for c in alive if int(c.counts.get("t_ns", 0)) > moved_ns)
+        is_answering = over_ns - answered_ns < _COORDINATOR_SILENT_S * 1e9
+        awaited = GroupAwaited(
+            event="caught-up" if done else "behind",
             committed={str(p): offset for p, offset in sorted(committed.items())},
             ends={str(p): offset for p, offset in sorted(ends.items())},
             waited_s=round((over_ns - began_ns) / 1e9, 3),
             still_s=round((over_ns - moved_ns) / 1e9, 3),
             bound_s=group.stuck_after_s,
-            # A member reports its counters about once a second, unless it hangs or was stopped.
-            working=[c.spec.process for c in alive if int(c.counts.get("t_ns", 0)) > moved_ns],
-            silent=[c.spec.process for c in alive if int(c.counts.get("t_ns", 0)) <= moved_ns],
-            strangers=sorted(set(owners) - own_names),
+            working=working,
+            silent=tuple(c.spec.process for c in alive if c.spec.process not in working),
+            strangers=tuple(sorted(set(owners) - own_names)),
             state=self._last.state if self._last else None,
-            brokers_well=over_ns - answered_ns < _COORDINATOR_SILENT_S * 1e9
-            and self._has_full_isr(),
+            brokers_well=is_answering and self._has_full_isr(),
+            time_ns=time.monotonic_ns(),
         )
+        self._note(awaited)
         # If the group was already caught up, the last moves may still be unconfirmed.
         self._await_confirmations(self._context.stop)
 
@@ -208,11 +224,15 @@ class Churn:
         self._watch.close()
         if self._watch.failure:
             self._context.note([self._watch.failure])
-        totals = {
-            name: sum(int(c.counts.get(name, 0)) for c in self._members)
+        processed, commits, rebalances = (
+            sum(int(c.counts.get(name, 0)) for c in self._members)
             for name in ("processed", "commits", "rebalances")
-        }
-        self._note("counts", **totals, watch_deaths=self._watch.deaths)
+        )
+        counts = GroupCounts(
+            time_ns=time.monotonic_ns(), processed=processed, commits=commits,
+            rebalances=rebalances, watch_deaths=self._watch.deaths,
+        )  # fmt: skip
+        self._note(counts)
         self._journal.close()
 
     def _make(self, number: str, move: Move) -> None:
@@ -248,7 +268,7 @@ class Churn:
             # After a stop, the move is left out like those that follow it.
             if not self._stop.is_set():
                 self._decide(number, move.kind, None, at_s=move.at_s)
-                self._note("failed", id=number, error=str(error))
+                self._note(MoveFailed(id=number, time_ns=time.monotonic_ns(), error=str(error)))
             return []
 
     def _freeze(self, number: str, move: Move, client: ClientProcess) -> None:
@@ -258,14 +278,18 @@ class Churn:
         try:
             order = client.order({"do": "freeze", "limit_s": _FREEZE_S + 2 * _HOLD_S})
         except KafkaChaosError as error:
-            self._note("failed", id=number, error=str(error))
+            self._note(MoveFailed(id=number, time_ns=time.monotonic_ns(), error=str(error)))
             return
         if not self._await(lambda: client.reply(order) is not None, _HOLD_S):
-            self._note("failed", id=number, error="The member did not respond.")
+            self._note(
+                MoveFailed(
+                    id=number, time_ns=time.monotonic_ns(), error="The member did not respond."
+                )
+            )
             return
         frozen_ns = time.monotonic_ns()
         self._say(client, f"is frozen before {move.before}")
-        self._note("made", id=number)
+        self._note(MoveMade(id=number, time_ns=time.monotonic_ns()))
         try:
             is_expelled = self._await(lambda: _is_replaced(client, self._last), _FREEZE_S)
             self._await(lambda: False, _TAKE_OVER_S)
@@ -273,7 +297,8 @@ class Churn:
         finally:
             client.resume()
         details = {"expelled": is_expelled, "frozen_s": _seconds_since(frozen_ns)}
-        self._note("seen", id=number, evidence={"observed": is_silent, "details": details})
+        evidence = Confirmation(observed=is_silent, details=details)
+        self._note(MoveSeen(id=number, time_ns=time.monotonic_ns(), evidence=evidence))
         self._say(client, "resumes")
 
     def _restart(self, number: str, old: ClientProcess, at_s: float | None = None) -> float | None:
@@ -286,9 +311,11 @@ class Churn:
         hold = {"before": "subscribe", "count": 1}
         spec = spec.with_settings(config=config, hold=hold)
         process = old.spec.process
-        self._note(
-            "decided", id=number, move="restart", process=process, successor=spec.process, at_s=at_s
-        )
+        decided = MoveDecided(
+            id=number, time_ns=time.monotonic_ns(), move="restart", process=process,
+            successor=spec.process, at_s=at_s,
+        )  # fmt: skip
+        self._note(decided)
         new = self._start(spec)
         ready = new.order({"do": "held"})
         self._await(lambda: new.reply(ready) is not None or not new.is_running, _START_S)
@@ -298,7 +325,7 @@ class Churn:
             replaced_id=self._last.member_ids.get(_name(old)) if self._last else None,
         )  # fmt: skip
         self._leaving.add(process)
-        self._note("made", id=number, stable=is_stable)
+        self._note(MoveMade(id=number, time_ns=time.monotonic_ns(), stable=is_stable))
         # Under KIP-848, an instance id is free only after its member has left.
         if spec.process % 2 and config.get("group.protocol") != "consumer":
             old.kill()
@@ -313,7 +340,7 @@ class Churn:
             return None
         absent_s = _seconds_since(entry.made_ns)
         self._await(lambda: False, _STABLE_S)
-        self._note("settled", id=number)
+        self._note(MoveSettled(id=number, time_ns=time.monotonic_ns()))
         return absent_s
 
     def _is_stable(self, *, without: ClientProcess, for_s: float = 0.0) -> bool:
@@ -350,19 +377,26 @@ class Churn:
         client.kill()
         caught = f" in the middle of {move.before}" if hand is not None else ""
         self._say(client, f"is killed{caught}")
-        self._made(number, "crash", client, hand=hand, exit=client.exit_code)
+        self._made(number, "crash", client, hand=hand)
 
     def _join(self, number: str, move: Move) -> None:
         spec = self._workload.member(len(self._members))
-        self._note("decided", id=number, move="join", process=spec.process, at_s=move.at_s)
+        self._note(
+            MoveDecided(
+                id=number,
+                time_ns=time.monotonic_ns(),
+                move="join",
+                process=spec.process,
+                at_s=move.at_s,
+            )
+        )
         client = self._start(spec)
         self._say(client, "joins")
         self._made(number, "join", client)
 
     def _start(self, spec: ClientSpec) -> ClientProcess:
         # The checkers have to know that a group moves its partitions.
-        clients = [*self._context.run_dir.meta()["clients"], spec.described()]
-        self._context.run_dir.update(clients=clients)
+        add_client(self._context.run_dir, spec.described())
         (client,) = self._context.start_clients([spec])
         self._members.append(client)
         return client
@@ -415,14 +449,15 @@ class Churn:
             return
         if self._last is None or _CONTENT(view) != _CONTENT(self._last):
             self._changed_ns = view.answered_ns
-            self._note(
-                "group",
+            reported = GroupReported(
+                time_ns=time.monotonic_ns(),
                 asked_ns=view.asked_ns,
                 answered_ns=view.answered_ns,
                 state=view.state,
                 protocol=view.protocol,
-                members={name: list(places) for name, places in sorted(view.members.items())},
+                members={name: tuple(places) for name, places in sorted(view.members.items())},
             )
+            self._note(reported)
         self._last = view
         for entry in list(self._unconfirmed):
             if details := _confirmation(entry, view):
@@ -432,29 +467,36 @@ class Churn:
                     # The process has exited; this closes its pipes.
                     entry.client.await_end(timeout_s=1)
                 self._unconfirmed.remove(entry)
-                evidence = {"observed": True, "details": details}
-                self._note("seen", id=entry.id, evidence=evidence)
+                evidence = Confirmation(observed=True, details=details)
+                self._note(MoveSeen(id=entry.id, time_ns=time.monotonic_ns(), evidence=evidence))
 
     def _decide(
         self, number: str, kind: str, client: ClientProcess | None, *, at_s: float | None
     ) -> None:
         process = None if client is None else client.spec.process
-        self._note("decided", id=number, move=kind, process=process, at_s=at_s)
+        self._note(
+            MoveDecided(
+                id=number, time_ns=time.monotonic_ns(), move=kind, process=process, at_s=at_s
+            )
+        )
 
-    def _made(self, number: str, kind: str, client: ClientProcess, **facts: Any) -> None:  # noqa: ANN401 (JSON values)
+    def _made(
+        self, number: str, kind: str, client: ClientProcess, hand: dict[str, int] | None = None
+    ) -> None:
         made_ns = time.monotonic_ns()
         if kind != "join":
             self._leaving.add(client.spec.process)
         self._unconfirmed.append(
             _UnconfirmedMove(id=number, kind=kind, client=client, made_ns=made_ns)
         )
-        self._note("made", id=number, **facts)
+        exit_code = client.exit_code if kind == "crash" else None
+        self._note(MoveMade(id=number, time_ns=made_ns, exit=exit_code, hand=hand))
 
     def _say(self, client: ClientProcess, what: str) -> None:
         self._context.progress.say(f"member {client.spec.process} {what}")
 
-    def _note(self, event: str, **more: Any) -> None:  # noqa: ANN401 (JSON values)
-        self._journal.append({"event": event, "time_ns": time.monotonic_ns(), **more})
+    def _note(self, event: GroupEvent) -> None:
+        self._journal.append(event)
 
 
 def _confirmation(entry: _UnconfirmedMove, view: GroupView) -> dict[str, Any]:

@@ -10,8 +10,8 @@ from harness.cluster.docker_cluster import DockerCluster
 from harness.cluster.tiered_storage import copy_remote_segments
 from harness.core.cluster import TopicSpec
 from harness.core.errors import KafkaChaosError
-from harness.journals.run_dir import Journal
-from harness.journals.topic_cleanup import LOG_STARTS, TopicCleanup
+from harness.journals.log_starts import LOG_STARTS
+from harness.journals.topic_cleanup import TopicCleanup
 from harness.run.context import RunContext
 from harness.run.log_starts import LogStarts
 from harness.run.watcher import Watcher
@@ -42,7 +42,7 @@ def control_cleanup(topics: tuple[TopicSpec, ...], context: RunContext) -> None:
 
 
 def _watch_log_starts(topic: TopicSpec, context: RunContext) -> None:
-    journal = Journal(context.run_dir.path / LOG_STARTS)
+    journal = LOG_STARTS.open(context.run_dir.path)
     starts = LogStarts(context.cluster, topic, journal, context.seed)
     starts.sampler.start()
     if topic.delete_records_s:

@@ -18,6 +18,7 @@ from harness.core.errors import ClusterBroken, EnvironmentBroken, WaitTimeout
 from harness.core.wait import wait_until
 from harness.core.workload import ClientSpec
 from harness.deprecated.moved_modules import MOVED_MODULES
+from harness.journals.clients import ClientExit
 from harness.journals.run_dir import RunDir, write_atomically
 
 log = logging.getLogger(__name__)
@@ -104,18 +105,16 @@ class ClientProcess:
         """The exit code, -n after signal n, or None while the process is alive."""
         return self._process.poll()
 
-    def ending(self) -> dict[str, Any]:
-        """Return the clients.jsonl line that records the exit."""
-        return {
-            "event": "ended",
-            "time_ns": self.ended_ns,
-            "process": self.spec.process,
-            "role": self.spec.role,
-            "exit_code": self.exit_code,
-            "asked_to_stop": self.was_asked_to_stop,
-            "killed": self.was_killed,
-            "library": self.library,
-        }
+    def ending(self) -> ClientExit:
+        return ClientExit(
+            time_ns=self.ended_ns,
+            process=self.spec.process,
+            role=self.spec.role,
+            exit_code=self.exit_code,
+            asked_to_stop=self.was_asked_to_stop,
+            killed=self.was_killed,
+            library=self.library,
+        )
 
     def require_library(self, wanted: ClientLibrary) -> None:
         """Check that the client loaded the requested library, which the verdict will name.

@@ -5,7 +5,7 @@ import threading
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, nullcontext, suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any, Protocol
 
@@ -17,7 +17,9 @@ from harness.core.errors import ClusterBroken
 from harness.core.progress import Progress
 from harness.core.wait import waiting_for
 from harness.core.workload import ClientSpec
-from harness.journals.run_dir import Journal, RunDir
+from harness.journals.clients import CLIENT_EXITS
+from harness.journals.run_dir import RunDir
+from harness.journals.run_info import PhaseInfo
 from harness.run.client_process import ClientProcess, stop_all
 
 _WAITS_FOR = {
@@ -37,20 +39,20 @@ class Phases:
     def __init__(self, run_dir: RunDir, progress: Progress) -> None:
         self._run_dir = run_dir
         self._progress = progress
-        self._entries: list[dict[str, Any]] = []
+        self._entries: list[PhaseInfo] = []
 
     @contextmanager
     def __call__(self, name: str) -> Iterator[None]:
         """Run the block as the named phase."""
-        entry: dict[str, Any] = {"name": name, "from_ns": time.monotonic_ns(), "to_ns": None}
-        self._entries.append(entry)
+        place = len(self._entries)
+        self._entries.append(PhaseInfo(name=name, from_ns=time.monotonic_ns()))
         self._progress.phase(name)
         self._run_dir.update(phases=self._entries)
         try:
             with waiting_for(_WAITS_FOR[name]) if name in _WAITS_FOR else nullcontext():
                 yield
         finally:
-            entry["to_ns"] = time.monotonic_ns()
+            self._entries[place] = replace(self._entries[place], to_ns=time.monotonic_ns())
             self._run_dir.update(phases=self._entries)
 
 
@@ -168,10 +170,7 @@ class RunContext:
             end()
         left = [client for client in self.clients if client.is_running]
         self.note(stop_all(left, timeout_s=10.0))
-        journal = Journal(self.run_dir.path / "clients.jsonl")
-        for client in self.clients:
-            journal.append(client.ending())
-        journal.close()
+        CLIENT_EXITS.append(self.run_dir.path, (client.ending() for client in self.clients))
         # All clients load the same library.
         for client in self.clients:
             if client.library:

@@ -30,6 +30,7 @@ from harness.core.fault import (
 )
 from harness.core.hit import has_missed, recorded_hits
 from harness.core.wait import wait_until
+from harness.journals.faults import FaultEvent
 from harness.journals.run_dir import Journal
 from harness.operations.operation import HOST, RUN, OperationHost
 
@@ -82,7 +83,7 @@ class Injector:
     """
 
     cluster: Cluster
-    journal: Journal
+    journal: Journal[FaultEvent]
     report: Callable[[str], None] = lambda _: None
     lease_margin_s: float = LEASE_MARGIN_S
     executor: Executor = field(
@@ -106,8 +107,8 @@ class Injector:
 
     def refuse(self, header: "Header", error: Exception) -> None:
         """Journal a fault that cannot be injected."""
-        self._note({**header.entry(), "victims": [], "lease_s": 0.0})
-        self._note({"id": header.fault_id, "event": "failed", "error": str(error)})
+        self.journal.append(header.decided((), lease_s=0.0))
+        self._note(header.fault_id, "failed", error=str(error))
         self.report(f"fault {header.fault_id}: {header.name} not injected: {error}")
 
     def inject(self, header: "Header", victims: Sequence[Broker]) -> Active | None:
@@ -133,7 +134,7 @@ class Injector:
             # The verifier takes victims for unhealthy, and an operation harms no broker.
             ids = []
             cluster.fault_state[HOST] = self.host_of and self.host_of(header)
-        self._note({**header.entry(), "victims": ids, "lease_s": lease.limit_s}, sync=True)
+        self.journal.append(header.decided(ids, lease_s=lease.limit_s), sync=True)
         self.report(
             f"fault {header.fault_id}: {brief(header.fault)} on {who(victims)} "
             f"for {header.hold_s:g} s"
@@ -150,13 +151,13 @@ class Injector:
                 self._skip(entry, error)
                 return None
             # The fault may be partly active, so heal it now.
-            self._note({"id": header.fault_id, "event": "failed", "error": f"inject: {error}"})
+            self._note(header.fault_id, "failed", error=f"inject: {error}")
             self.report(f"fault {header.fault_id}: {header.name} failed: {error}")
             self.heal(entry)
             return None
         entry.evidence = evidence
         recorded = _record(header.fault, evidence)
-        self._note({"id": header.fault_id, "event": "injected", "evidence": recorded})
+        self._note(header.fault_id, "injected", evidence=recorded)
         # The hold starts when the effect was observed, not when the fault was decided.
         entry.due_ns = time.monotonic_ns() + int(header.hold_s * 1e9)
         if not evidence.observed:
@@ -167,7 +168,7 @@ class Injector:
     def _skip(self, entry: Active, error: Exception) -> None:
         fault_id = entry.header.fault_id
         self.active.remove(entry)
-        self._note({"id": fault_id, "event": "skipped", "error": str(error)})
+        self._note(fault_id, "skipped", error=str(error))
         self.report(f"fault {fault_id}: {entry.header.name} skipped, nothing changed: {error}")
 
     def heal(self, entry: Active) -> Evidence:
@@ -177,7 +178,7 @@ class Injector:
             evidence = entry.header.fault.heal(entry.cluster, entry.victims)
         except Exception as error:
             # A custom fault can raise anything.
-            self._note({"id": fault_id, "event": "failed", "error": f"heal: {error}"})
+            self._note(fault_id, "failed", error=f"heal: {error}")
             raise HealFailed(
                 f"Fault {fault_id}, {what}, could not be healed: {error} The agent tries again "
                 "when its lease ends; `kafka-chaos heal` does now."
@@ -189,7 +190,7 @@ class Injector:
         finally:
             self.active.remove(entry)
         fault = entry.header.fault
-        self._note({"id": fault_id, "event": "healed", "evidence": _record(fault, evidence)})
+        self._note(fault_id, "healed", evidence=_record(fault, evidence))
         done = "completed" if entry.traits.is_operation else "healed"
         problem = "hit nothing" if has_missed(evidence.details) else f"not confirmed as {done}"
         unconfirmed = f"{problem}: {_summary(fault, evidence)}"
@@ -249,8 +250,18 @@ class Injector:
             if count > self._hit_counts.get(key, 0):
                 self._hit_counts[key] = count
 
-    def _note(self, entry: dict[str, Any], *, sync: bool = False) -> None:
-        self.journal.append({"time_ns": time.monotonic_ns(), **entry}, sync=sync)
+    def _note(
+        self,
+        fault_id: str,
+        event: str,
+        *,
+        evidence: Mapping[str, Any] | None = None,
+        error: str | None = None,
+    ) -> None:
+        now_ns = time.monotonic_ns()
+        self.journal.append(
+            FaultEvent(id=fault_id, event=event, time_ns=now_ns, evidence=evidence, error=error)
+        )
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -278,20 +289,23 @@ class Header:
     def name(self) -> str:
         return str(describe(self.fault)["name"])
 
-    def entry(self) -> dict[str, Any]:
-        description = describe(self.fault)
-        return {
-            "id": self.fault_id,
-            "event": "decided",
-            "fault": description["name"],
-            "parameters": description["parameters"],
-            "traits": asdict(fault_traits(self.fault)),
-            "target": self.target,
-            "at_s": self.at_s,
-            "hold_s": self.hold_s,
-            **({} if self.after is None else {"after": dict(self.after)}),
-            **({} if self.parent is None else {"parent": self.parent}),
-        }
+    def decided(self, victims: Sequence[int], *, lease_s: float) -> FaultEvent:
+        """Return the journal's first line for the fault."""
+        return FaultEvent(
+            id=self.fault_id,
+            event="decided",
+            time_ns=time.monotonic_ns(),
+            fault=self.name,
+            parameters=describe(self.fault)["parameters"],
+            traits=asdict(fault_traits(self.fault)),
+            target=self.target,
+            victims=tuple(victims),
+            at_s=self.at_s,
+            hold_s=self.hold_s,
+            lease_s=lease_s,
+            after=self.after,
+            parent=self.parent,
+        )
 
 
 @runtime_checkable

@@ -8,6 +8,7 @@ from random import Random
 from harness.cluster.log_offsets import EARLIEST, LATEST, LogOffsets
 from harness.cluster.pool import RunCluster
 from harness.core.cluster import TopicSpec
+from harness.journals.log_starts import LogStart, LogStartEvent
 from harness.journals.run_dir import Journal
 from harness.run.watcher import Watcher
 
@@ -22,7 +23,9 @@ _TO_HIGH_WATERMARK_SHARE = 0.2
 class LogStarts:
     """Two watchers for one topic: `sampler`, and `deleter` if the topic has `delete_records_s`."""
 
-    def __init__(self, cluster: RunCluster, topic: TopicSpec, journal: Journal, seed: int) -> None:
+    def __init__(
+        self, cluster: RunCluster, topic: TopicSpec, journal: Journal[LogStart], seed: int
+    ) -> None:
         self._cluster = cluster
         self._topic = topic
         self._journal = journal
@@ -52,7 +55,11 @@ class LogStarts:
                 self._leaders |= {number: (log, start) for number, start in starts.items()}
 
     def _sample(
-        self, event: str, node_id: int, log: LogOffsets, timeout_s: float = _SAMPLE_TIMEOUT_S
+        self,
+        event: LogStartEvent,
+        node_id: int,
+        log: LogOffsets,
+        timeout_s: float = _SAMPLE_TIMEOUT_S,
     ) -> dict[int, int]:
         asked_ns = time.monotonic_ns()
         starts = log.listed(
@@ -85,10 +92,16 @@ class LogStarts:
         if log.delete_before(number, offset, timeout_s=_DELETE_TIMEOUT_S) == 0:
             self._write("delete-confirmed", asked_ns, number, offset)
 
-    def _write(self, event: str, asked_ns: int, partition: int, offset: int, **more: int) -> None:
-        self._journal.append(
-            {
-                "event": event, "asked_ns": asked_ns, "answered_ns": time.monotonic_ns(),
-                "topic": self._topic.name, "partition": partition, "offset": offset, **more,
-            }
+    def _write(
+        self,
+        event: LogStartEvent,
+        asked_ns: int,
+        partition: int,
+        offset: int,
+        broker: int | None = None,
+    ) -> None:
+        line = LogStart(
+            event=event, asked_ns=asked_ns, answered_ns=time.monotonic_ns(), topic=self._topic.name,
+            partition=partition, offset=offset, broker=broker,
         )  # fmt: skip
+        self._journal.append(line)

@@ -2,11 +2,13 @@
 
 import time
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 
 from harness.cluster.metadata import MetadataSource
 from harness.core.view import PartitionState
 from harness.journals.internal_topics import INTERNAL_TOPICS
 from harness.journals.run_dir import Journal
+from harness.journals.timeline import PolledState
 from harness.run.watcher import Watcher
 
 _EVERY_S = 0.25
@@ -29,8 +31,8 @@ class Monitor:
         self,
         source: MetadataSource,
         topics: Sequence[str],
-        journal: Journal,
-        internal_journal: Journal | None = None,
+        journal: Journal[PolledState],
+        internal_journal: Journal[PolledState] | None = None,
     ) -> None:
         self._source = source
         self._topics = frozenset(topics)
@@ -67,23 +69,16 @@ class Monitor:
             self._held_ns[key] = asked_ns
 
     def _write(self, key: tuple[str, int], state: PartitionState, *, asked_ns: int) -> None:
-        versioned = {
-            "asked_ns": asked_ns,
-            "held_ns": self._held_ns.get(key),
-            "leader_epoch": state.leader_epoch,
-            "version": state.version,
-        }
-        self._journals[key[0]].append(
-            {
-                "time_ns": time.monotonic_ns(),
-                "topic": key[0],
-                "partition": key[1],
-                "leader": state.leader,
-                "isr": sorted(state.isr),
-                "replicas": list(state.replicas),
-                **({} if state.version is None else versioned),
-            }
-        )
+        line = PolledState(
+            time_ns=time.monotonic_ns(), topic=key[0], partition=key[1], leader=state.leader,
+            isr=tuple(sorted(state.isr)), replicas=tuple(state.replicas),
+        )  # fmt: skip
+        if state.version is not None:
+            line = replace(
+                line, version=state.version, leader_epoch=state.leader_epoch, asked_ns=asked_ns,
+                held_ns=self._held_ns.get(key),
+            )  # fmt: skip
+        self._journals[key[0]].append(line)
 
 
 def _identity(state: PartitionState) -> tuple[object, ...]:

@@ -25,15 +25,13 @@ from harness.core.workload import ClientSpec
 from harness.history.manifest import write_manifest
 from harness.history.seal import seal
 from harness.journals.clock import clock_name
-from harness.journals.internal_topics import INTERNAL_TIMELINE
 from harness.journals.operations import OPERATIONS_JOURNAL
-from harness.journals.run_dir import (
-    FOLDER_SCHEMA,
-    REPLICA_LIMIT_BYTES,
-    Journal,
-    RunDir,
-    write_atomically,
-)
+from harness.journals.plan import PLAN
+from harness.journals.replicas import REPLICA_LIMIT_BYTES
+from harness.journals.run_dir import FOLDER_SCHEMA, RunDir, write_atomically
+from harness.journals.run_info import RecoveryInfo, TopicInfo, UnrecoveredPartition
+from harness.journals.samples import SAMPLES
+from harness.journals.timeline import INTERNAL_TIMELINE, TIMELINE
 from harness.machine.agent_check import require_checks
 from harness.machine.client_packages import ensure_client
 from harness.machine.versions import reject_unknown_versions
@@ -101,7 +99,7 @@ class Runner:
         plan = self.run.plan_json(self.seed)
         reject_unknown_versions(self.run.cluster, self.run.client, say=self.progress.say)
         run_dir = RunDir.create(self.store, scenario=self.run.name, seed=self.seed)
-        write_atomically(run_dir.path / "plan.json", plan)
+        write_atomically(run_dir.path / PLAN, plan)
         self._write_metadata(run_dir)
         try:
             with ExitStack() as stack:
@@ -171,12 +169,12 @@ class Runner:
             cluster.await_full_isr(names, timeout_s=_STEADY_S)
             # With a custom Compose file, the Kafka version is known only after start-up.
             run_dir.update(cluster_timing_s=cluster.timing_s, **_cluster_fields(cluster.spec))
-        timeline = stack.enter_context(closing(Journal(run_dir.path / "timeline.jsonl")))
+        timeline = stack.enter_context(closing(TIMELINE.open(run_dir.path)))
         internal = None
         if cluster.zookeeper is not None:
-            internal = stack.enter_context(closing(Journal(run_dir.path / INTERNAL_TIMELINE)))
+            internal = stack.enter_context(closing(INTERNAL_TIMELINE.open(run_dir.path)))
         monitor = Monitor(cluster.metadata(), names, timeline, internal)
-        samples = stack.enter_context(closing(Journal(run_dir.path / "samples.jsonl")))
+        samples = stack.enter_context(closing(SAMPLES.open(run_dir.path)))
         sampler = Sampler(cluster, lambda: monitor.states, self.run.contract.min_isr, samples)
         refusals = Watcher(
             "rejected batch counter", cluster.save_refusals, every_s=_REFUSALS_EVERY_S
@@ -201,7 +199,7 @@ class Runner:
             check_at_end(cluster.operations, timeout_s=timeout_s, stop=self.stop)
         # Kafka creates an internal topic when a client first needs it, so they are read late.
         settings = cluster.internal_topics()
-        run_dir.update(internal_topics={name: asdict(each) for name, each in settings.items()})
+        run_dir.update(internal_topics=settings)
         self._final_reads(context)
 
     def _stop_watching(self, watcher: Watcher) -> None:
@@ -253,20 +251,22 @@ class Runner:
         # The cluster may have recovered since the last poll.
         self._has_recovered = missing is None or missing.is_whole
         short = sorted(missing.partitions.items()) if missing else []
-        recovery = {
-            "bound_s": self.run.full_isr_within_s,
-            "from_ns": begin_ns,
-            "to_ns": time.monotonic_ns(),
-            "left_down": sorted(context.left_down),
-            "whole": self._has_recovered,
-            "answered": missing is None or missing.answered,
-            "unregistered": list(missing.unregistered) if missing else [],
-            "partitions": [
-                {"topic": topic, "partition": number, "leader": state.leader,
-                 "isr": list(state.isr), "replicas": list(state.replicas)}
+        recovery = RecoveryInfo(
+            bound_s=self.run.full_isr_within_s,
+            from_ns=begin_ns,
+            to_ns=time.monotonic_ns(),
+            left_down=frozenset(context.left_down),
+            whole=self._has_recovered,
+            answered=missing is None or missing.answered,
+            unregistered=frozenset(missing.unregistered if missing else ()),
+            partitions=tuple(
+                UnrecoveredPartition(
+                    topic=topic, partition=number, leader=state.leader, isr=tuple(state.isr),
+                    replicas=tuple(state.replicas),
+                )
                 for (topic, number), state in short
-            ],
-        }  # fmt: skip
+            ),
+        )  # fmt: skip
         context.run_dir.update(recovery=recovery)
         if not self._has_recovered:
             after_s = (time.monotonic_ns() - begin_ns) / 1e9
@@ -337,15 +337,15 @@ class Runner:
             **_cluster_fields(self.run.cluster),
             **self.run.described(),
             topics=[
-                {
-                    "name": topic.name,
-                    "partitions": topic.partitions,
-                    "replication_factor": topic.replication_factor,
-                    "config": dict(topic.config),
-                    "record_bytes": topic.record_bytes,
-                    "keys": topic.keys and asdict(topic.keys),
-                    "delete_records_s": topic.delete_records_s,
-                }
+                TopicInfo(
+                    name=topic.name,
+                    partitions=topic.partitions,
+                    replication_factor=topic.replication_factor,
+                    config=dict(topic.config),
+                    record_bytes=topic.record_bytes,
+                    keys=topic.keys,
+                    delete_records_s=topic.delete_records_s,
+                )
                 for topic in self.run.topics(self.seed)
             ],
             phases=[],

@@ -12,6 +12,13 @@ from harness.cluster.pool import RunCluster
 from harness.core.errors import KafkaChaosError
 from harness.core.view import Partition, PartitionState
 from harness.journals.run_dir import Journal
+from harness.journals.samples import (
+    ClockSample,
+    IsrCountSample,
+    ReplicaSample,
+    Sample,
+    WatermarkSample,
+)
 from harness.run.watcher import Watcher
 
 log = logging.getLogger(__name__)
@@ -31,7 +38,9 @@ class Sampler:
     ISR count is sampled too.
     """
 
-    def __init__(self, cluster: RunCluster, states: States, min_isr: int, journal: Journal) -> None:
+    def __init__(
+        self, cluster: RunCluster, states: States, min_isr: int, journal: Journal[Sample]
+    ) -> None:
         self._cluster = cluster
         self._states = states
         self._min_isr = min_isr
@@ -57,20 +66,18 @@ class Sampler:
         except KafkaChaosError as error:
             log.debug("No clock: %s", error)
             return
-        self._write("clock", asked_ns, time.monotonic_ns(), host_ns=host_ns)
+        self._write(
+            ClockSample(asked_ns=asked_ns, answered_ns=time.monotonic_ns(), host_ns=host_ns)
+        )
 
     def _sample_high_watermarks(self, states: Mapping[Partition, PartitionState]) -> None:
         led = [partition for partition, state in states.items() if state.leader is not None]
         for (topic, number), mark in self._cluster.high_watermarks(led).items():
-            self._write(
-                "high-watermark",
-                mark.asked_ns,
-                mark.answered_ns,
-                topic=topic,
-                partition=number,
-                offset=mark.offset,
-                leader_epoch=mark.leader_epoch,
-            )
+            sample = WatermarkSample(
+                asked_ns=mark.asked_ns, answered_ns=mark.answered_ns, topic=topic, partition=number,
+                offset=mark.offset, leader_epoch=mark.leader_epoch,
+            )  # fmt: skip
+            self._write(sample)
 
     def _sample_replicas(self, topics: Sequence[str]) -> None:
         asked_ns = time.monotonic_ns()
@@ -81,10 +88,11 @@ class Sampler:
             return
         answered_ns = time.monotonic_ns()
         for end in ends:
-            self._write(
-                "replica", asked_ns, answered_ns, broker=end.node_id, topic=end.topic,
+            sample = ReplicaSample(
+                asked_ns=asked_ns, answered_ns=answered_ns, broker=end.node_id, topic=end.topic,
                 partition=end.partition, log_end=end.log_end, high_watermark=end.high_watermark,
             )  # fmt: skip
+            self._write(sample)
 
     def _confirm_small_isrs(self, states: Mapping[Partition, PartitionState]) -> None:
         """Ask the leaders of partitions whose ISR is too small whether they know it."""
@@ -114,17 +122,16 @@ class Sampler:
                 monitored = small.get((topic, number))
                 if monitored is None or monitored.leader != leader:
                     continue
-                self._write(
-                    "isr-count", asked_ns, answered_ns,
-                    broker=leader, topic=topic, partition=number, count=int(count),
+                sample = IsrCountSample(
+                    asked_ns=asked_ns, answered_ns=answered_ns, broker=broker.node_id, topic=topic,
+                    partition=number, count=int(count),
                 )  # fmt: skip
+                self._write(sample)
                 # A leader counts itself; a broker that is not yet the leader reports 0.
                 if 0 < count < self._min_isr:
                     self._confirmed[topic, number] = monitored
 
-    def _write(self, what: str, asked_ns: int, answered_ns: int, **more: object) -> None:
-        if self.watcher.is_stopped:
-            # The journal may already be closed.
-            return
-        line = {"sample": what, "asked_ns": asked_ns, "answered_ns": answered_ns, **more}
-        self._journal.append(line)
+    def _write(self, sample: Sample) -> None:
+        # After the stop, the journal may already be closed.
+        if not self.watcher.is_stopped:
+            self._journal.append(sample)

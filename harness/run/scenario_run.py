@@ -28,6 +28,7 @@ from harness.core.workload import (
     Sharing,
     transactional_ids_of,
 )
+from harness.journals.fault_table import FaultJournal
 from harness.run.backlog import end_full_speed, limit_backlog
 from harness.run.broker_exits import BrokerExits, Restarter
 from harness.run.churn import Churn
@@ -35,7 +36,6 @@ from harness.run.cleanup_control import control_cleanup
 from harness.run.client_process import ClientProcess
 from harness.run.cluster_watch import ClusterWatch
 from harness.run.context import RunContext
-from harness.run.fault_journal import FaultJournal
 from harness.run.group_watch import GroupWatch
 from harness.run.injector import Injector
 from harness.run.nemesis import Nemesis, never_heard, plan, plan_json, step_json

@@ -8,10 +8,11 @@ import pytest
 from pyspark.sql import SparkSession
 
 from harness.core.contract import Contract
+from harness.journals.final_read import FinalReadRange
 from tests.spark.ops import TOPIC, Op, end, rows_of
 from verifiers.facts.history.recorded import ANY_PARTITION, History
 from verifiers.facts.history.transactions import aborted_reads, committed_reads
-from verifiers.run_folder.folder import FinalReadRange, RunInput
+from verifiers.run_folder.folder import RunInput
 from verifiers.run_folder.schema import ENDS_SCHEMA, HISTORY_SCHEMAS
 from verifiers.run_folder.shared_job import JobRun
 from verifiers.spark.session import open_session

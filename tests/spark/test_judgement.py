@@ -9,11 +9,11 @@ from typing import Any
 import pytest
 
 from harness.core.verdict import Verdict
+from harness.journals.verdict import AnomalyFinding
 from tests.spark.ops import PROVEN, Folder, fault, witnessed
 from verifiers.checks.execution import CheckResults
 from verifiers.facts.causes.effects import Effect
 from verifiers.run_folder.folder import read_run
-from verifiers.run_folder.result import AnomalyFinding
 from verifiers.verdict.adequacy.rule import RuleResult, not_applicable, rule_result
 from verifiers.verdict.decision import evaluate_findings, reasons_not_valid, verdict_of
 

@@ -10,6 +10,7 @@ import pytest
 
 from harness.core.errors import HistoryUnreadable, UsageError
 from harness.core.verdict import Verdict
+from harness.journals.verdict import Report
 from tests.batches import v2
 from tests.spark.disks import Disk, alike, whole, write_disks
 from tests.spark.ops import (
@@ -29,7 +30,6 @@ from tests.spark.ops import (
 from tests.spark.stories.disks import OTHER, TEN
 from tests.spark.stories.groups import FIRST, SECOND, commits, fetches, given, joins, processes
 from tests.spark.stories.transactions import whole as transaction
-from verifiers.run_folder.result import Report
 from verifiers.verdict import job, verification
 from verifiers.verdict.job import verify, verify_all
 

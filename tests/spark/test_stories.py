@@ -9,10 +9,10 @@ from typing import Any
 import pyarrow.parquet as pq
 import pytest
 
+from harness.journals.verdict import AnomalyFinding
 from tests.spark.stories import STORIES
 from tests.spark.story import Row, Story
 from verifiers.checks.checker import checkers_of_runs
-from verifiers.run_folder.result import AnomalyFinding
 from verifiers.verdict import job
 from verifiers.verdict.job import Report, verify_all
 from verifiers.verdict.loaded_run import LoadedRun, load_run

@@ -16,22 +16,17 @@ from pyspark.sql import SparkSession
 from pyspark.sql.pandas.types import to_arrow_schema
 
 from harness.core.contract import Contract
+from harness.journals.lanes import PartitionGap
+from harness.journals.verdict import Counts
 from tests.parsed import info_of
 from tests.spark.conftest import to_history
 from verifiers.facts.history.recorded import History
 from verifiers.facts.scanning import time_ranges
 from verifiers.facts.scanning.bin_counts import FINE_NS, QUANTILES
 from verifiers.facts.scanning.sends import COLUMNS, Sends, SendsWanted
-from verifiers.facts.scanning.throughput import (
-    MAX_BINS,
-    PartitionGap,
-    Throughput,
-    bin_width_ns,
-    throughputs,
-)
+from verifiers.facts.scanning.throughput import MAX_BINS, Throughput, bin_width_ns, throughputs
 from verifiers.run_folder.folder import RunInput
 from verifiers.run_folder.merged_histories import gather
-from verifiers.run_folder.result import Counts
 from verifiers.run_folder.schema import HISTORY_SCHEMAS, SEND_SCHEMA
 from verifiers.run_folder.shared_job import JobRun
 

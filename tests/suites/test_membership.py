@@ -5,7 +5,7 @@ import pytest
 from harness.core.verdict import Verdict
 from harness.core.version import DEFAULT_KAFKA
 from harness.journals.run_dir import RunDir
-from verifiers.run_folder.result import read_verdict
+from harness.journals.verdict import read_verdict
 from verifiers.self_test.runner import self_test
 
 pytestmark = [pytest.mark.docker, pytest.mark.nightly]

@@ -182,7 +182,7 @@ class Ineffective:
     "fault", [Latency(), PacketLoss(), Bandwidth(), HostVanish(), CpuLimit(), ClockJump()], ids=str
 )
 def test_a_fault_without_effect_is_not_confirmed(cluster, fault, monkeypatch):
-    for timeout in ("checks._TRAFFIC_S", "cpu_limit._TIMEOUT_S", "clock_jump._TIMEOUT_S"):
+    for timeout in ("support.checks._TRAFFIC_S", "cpu_limit._TIMEOUT_S", "clock_jump._TIMEOUT_S"):
         monkeypatch.setattr(f"faults.{timeout}", 1.0)
     leased = cluster.leased(Lease(fault_id="control", hold_s=1, limit_s=60))
 

@@ -4,9 +4,9 @@ import pytest
 
 import kafka_chaos
 from harness.core.verdict import Verdict
+from harness.journals.faults import read_faults
 from tests.suites.verdicts import kinds_ruled
 from verifiers.facts.timeline.late_requests import delivered_late
-from verifiers.run_folder.journal import read_faults
 
 pytestmark = [pytest.mark.docker, pytest.mark.nightly]
 

@@ -4,8 +4,8 @@ import pytest
 
 from harness.core.verdict import Verdict
 from harness.journals.run_dir import RunDir
+from harness.journals.verdict import read_verdict
 from harness.run import scenario_run
-from verifiers.run_folder.result import read_verdict
 from verifiers.self_test.runner import self_test
 
 pytestmark = [pytest.mark.docker, pytest.mark.nightly]

@@ -5,10 +5,10 @@ from contextlib import closing
 import pytest
 
 from harness.core.wait import wait_until
+from harness.journals.faults import read_faults
 from harness.journals.run_dir import Journal
 from harness.run.injector import Header, Injector
 from kafka_chaos import ClockJump, ClusterSpec, DiskSlow, launch
-from verifiers.run_folder.journal import read_faults
 
 pytestmark = [pytest.mark.docker, pytest.mark.nightly]
 

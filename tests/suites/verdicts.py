@@ -1,9 +1,9 @@
 """Assertions on the verdict of a real run, which may meet a defect of docs/findings.md."""
 
 from harness.core.verdict import Verdict
+from harness.journals.reasons import ReasonCode
 from harness.journals.run_dir import RunDir
-from verifiers.run_folder.causes import ReasonCode
-from verifiers.run_folder.result import read_verdict
+from harness.journals.verdict import read_verdict
 
 
 def kinds_ruled(report, ruling):

@@ -9,10 +9,10 @@ import pytest
 from harness.campaigns.shared.single_run import RunResult
 from harness.core.errors import KafkaChaosError
 from harness.core.verdict import Verdict
+from harness.journals.old_sentences import old_reasons
 from harness.journals.run_dir import RunDir
+from harness.journals.verdict import AnomalyFinding, Counts, Report, VerifiedFault
 from harness.run.runner import Runner
-from verifiers.run_folder.old_sentences import old_reasons
-from verifiers.run_folder.result import AnomalyFinding, Counts, Report, VerifiedFault
 
 
 class Machine:

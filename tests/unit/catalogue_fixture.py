@@ -11,13 +11,13 @@ from harness.core.hit import hit_details
 from harness.core.upgrade_paths import PROTOCOL_VERSION
 from harness.core.verdict import Verdict
 from harness.history.format import SEND_SCHEMA, TXN_SCHEMA
+from harness.journals.reasons import LossCause, LossCode
+from harness.journals.verdict import AnomalyFinding, Report, ViolationExample
 from tests.batches import value_of
+from tests.parsed import parse_faults
 from tests.unit.event_story import S, Story
 from verifiers.checks.execution import FOUND_SCHEMA, MAX_EXAMPLES
 from verifiers.facts.replicas.batches import BATCH_SCHEMA
-from verifiers.run_folder.causes import LossCause, LossCode
-from verifiers.run_folder.journal import parse_faults
-from verifiers.run_folder.result import AnomalyFinding, Report, ViolationExample
 
 ORIGIN_S = 3
 """Lines before this time are from an earlier run on the same cluster."""

@@ -13,6 +13,7 @@ from harness.core.changes import Change
 from harness.core.contract import Contract
 from harness.core.fault import FaultTraits
 from harness.history.format import EVENT_SCHEMA, SEND_SCHEMA, TXN_SCHEMA
+from harness.journals.faults import read_faults
 from harness.journals.operations import ChangeHistory
 from harness.journals.run_dir import RunDir
 from tests.operation_lines import requested, seen
@@ -23,7 +24,6 @@ from verifiers.facts.timeline.clock import BrokerClock
 from verifiers.facts.timeline.metadata_log import MetadataLog, NodeChange
 from verifiers.facts.timeline.partition_states import CommittedState, Timeline
 from verifiers.run_folder.folder import RunInput
-from verifiers.run_folder.journal import read_faults
 
 S = 1_000_000_000
 END_S = 100

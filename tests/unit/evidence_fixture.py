@@ -7,6 +7,8 @@ from pathlib import Path
 from typing import Any
 
 from harness.core.contract import Contract
+from harness.journals.final_read import FinalReadRange
+from harness.journals.verdict import Counts
 from tests.parsed import info_of
 from tests.unit.event_story import END_S, Story
 from verifiers.checks.checker import CHECKERS
@@ -14,9 +16,8 @@ from verifiers.checks.execution import CheckResults
 from verifiers.facts.replicas.comparison import ReplicaVerdict
 from verifiers.facts.timeline.builder import SCHEMAS, TimelineRows
 from verifiers.facts.timeline.partition_states import Timeline
-from verifiers.run_folder.folder import FinalReadRange, RunInput
+from verifiers.run_folder.folder import RunInput
 from verifiers.run_folder.group import read_group
-from verifiers.run_folder.result import Counts
 from verifiers.run_folder.sealed import SealedHistory
 from verifiers.verdict.adequacy.counts import Counted, ReadCount, RecordOutcomes
 from verifiers.verdict.adequacy.evidence import RunEvidence

@@ -14,6 +14,7 @@ from pyarrow.fs import LocalFileSystem
 from harness.campaigns.shared.accepted_findings import AcceptedFindings
 from harness.cli.known_file import known_findings
 from harness.core.verdict import Verdict
+from harness.journals.verdict import AnomalyFinding, DefectMatch, VerifiedFault
 from tests.unit.campaign_commands import run_until_interrupted
 from tests.unit.campaign_fixture import any_version, machine, report
 from tests.unit.catalogue_cases import CASES, DUPLICATE, EXPIRED, G1A, SENT
@@ -22,7 +23,6 @@ from verifiers.catalogue.datasets import read_violations
 from verifiers.catalogue.matching import DEFECTS, match_defects
 from verifiers.checks.execution import _summary
 from verifiers.run_folder.large_files import LargeFiles
-from verifiers.run_folder.result import AnomalyFinding, DefectMatch, VerifiedFault
 from verifiers.spark import storage
 from verifiers.verdict.fingerprint import Fingerprint, _cause_keys
 

@@ -10,17 +10,14 @@ import pytest
 
 from harness.campaigns.matrix.claims import ClaimMatrix, run_claims
 from harness.campaigns.shared.campaign import RunFailure, Session
-from harness.campaigns.shared.claim_result import (
-    ClaimResult,
-    claim_result,
-    merge_results,
-    without_run,
-)
+from harness.campaigns.shared.claim_result import claim_result, merge_results, without_run
 from harness.campaigns.shared.single_run import RunResult
 from harness.core.contract import Contract
 from harness.core.errors import ClusterBroken, UsageError
 from harness.core.version import Versions
+from harness.journals.claim import ClaimResult
 from harness.journals.run_dir import RunDir
+from harness.journals.verdict import read_verdict
 from harness.lab.claim import CLAIMS, Claim, Expectation, find_claim
 from harness.lab.claim_run import ClaimRun
 from harness.lab.expectations import keeps_all, loses
@@ -29,7 +26,6 @@ from harness.lab.variation import Variation
 from harness.run.runner import Runner
 from tests.unit.campaign_fixture import Machine, machine
 from tests.unit.lab_fixture import WITNESSED, batch, lost, recorded_run
-from verifiers.run_folder.result import read_verdict
 
 __all__ = ["machine"]
 

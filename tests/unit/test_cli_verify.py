@@ -13,10 +13,10 @@ import pytest
 from harness.cli.verify import PathResult, verify_paths, worst_exit_code
 from harness.core.errors import HistoryUnreadable, UsageError
 from harness.core.verdict import Verdict
+from harness.journals.verdict import Counts, Report
 from tests.unit.report_fixture import valid
 from verifiers.op_history.file_summary import FileSummary, Problem
 from verifiers.op_history.verdict import HistoryVerdict, OpOptions
-from verifiers.run_folder.result import Counts, Report
 
 
 def judged(code: int) -> PathResult:

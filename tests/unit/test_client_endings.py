@@ -14,10 +14,10 @@ from harness.cluster.docker_cluster import DockerCluster
 from harness.core.errors import HistoryUnreadable
 from harness.core.progress import Progress
 from harness.core.workload import ClientSpec
+from harness.journals.clients import ClientRecord, read_clients
 from harness.journals.run_dir import RunDir
 from harness.run.context import Phases, RunContext
 from harness.security.access import Access
-from verifiers.run_folder.clients import ClientRecord, read_clients
 
 
 @pytest.fixture

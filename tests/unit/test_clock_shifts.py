@@ -5,10 +5,10 @@ import json
 import pytest
 
 from tests import metadata
+from tests.parsed import parse_faults
 from verifiers.facts.timeline.clock import BrokerClock
 from verifiers.facts.timeline.explanations import explanations
 from verifiers.facts.timeline.partition_states import read_timeline
-from verifiers.run_folder.journal import parse_faults
 
 S = 1_000_000_000
 SAMPLES = [

@@ -34,11 +34,11 @@ from harness.core.contract import Contract
 from harness.core.errors import HistoryUnreadable, UsageError
 from harness.core.verdict import Verdict
 from harness.journals.run_dir import RunDir
+from harness.journals.verdict import write_verdict
 from harness.run.nemesis import plan_json
 from harness.run.scenario_run import ScenarioRun
 from tests.unit.test_night_index import tree_of
 from tests.unit.test_report_document import whole_report
-from verifiers.run_folder.result import write_verdict
 from verifiers.verdict.fingerprint import Fingerprint
 
 LOSS = Fingerprint(anomaly="lost-write", workload="send_poll", explained_by="power_loss")

@@ -24,13 +24,13 @@ from harness.core.errors import HistoryUnreadable, UsageError
 from harness.core.fault import fault_traits
 from harness.core.scenario import SCENARIOS, Scenario
 from harness.core.verdict import Verdict
+from harness.journals.verdict import Report
 from harness.run.runner import Runner
 from harness.run.scenario_run import ScenarioRun
 from harness.scenarios.weak_spots import provoked
 from tests.unit.campaign_fixture import Machine, machine, report
 from verifiers.oracle.circumstances import Circumstances
 from verifiers.oracle.table import rule
-from verifiers.run_folder.result import Report
 
 __all__ = ["machine"]
 

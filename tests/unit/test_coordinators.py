@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 
 from harness.core.contract import Contract
+from harness.journals.faults import read_faults
 from tests.coordinators import (
     COMPLETE_COMMIT,
     EMPTY,
@@ -22,7 +23,6 @@ from verifiers.facts.replicas.coordinators import TransactionalId, read_transact
 from verifiers.facts.timeline.clock import BrokerClock
 from verifiers.facts.timeline.transactions import read_transactions
 from verifiers.run_folder.folder import RunInput
-from verifiers.run_folder.journal import read_faults
 
 S = 1_000_000_000
 ONGOING_IN = {"orders": [0, 2], "other": [1]}

@@ -5,7 +5,7 @@ import json
 import pytest
 
 from harness.core.contract import Contract
-from harness.journals.run_dir import REPLICAS_MANIFEST
+from harness.journals.faults import read_faults
 from tests.parsed import info_of
 from tests.unit.event_story import Story
 from verifiers.checks.checker import CHECKERS
@@ -15,7 +15,6 @@ from verifiers.facts.timeline.clock import BrokerClock
 from verifiers.facts.timeline.processes import read_processes
 from verifiers.oracle.circumstances import Circumstances
 from verifiers.run_folder.folder import RunInput
-from verifiers.run_folder.journal import read_faults
 
 S = 1_000_000_000
 ERA_NS = 1_795_348_800 * S
@@ -128,7 +127,7 @@ def test_each_replica_is_read_with_the_checkpoint_of_its_own_log_directory(tmp_p
         (disk / "replication-offset-checkpoint").write_text(checkpoint)
     broker = {"service": "broker-1", "copied": True, "partitions": ["orders-0", "orders-1"]}
     manifest = {"reasons": [], "brokers": {"1": broker}}
-    (tmp_path / "cluster" / REPLICAS_MANIFEST).write_text(json.dumps(manifest))
+    (tmp_path / "cluster" / "replicas.json").write_text(json.dumps(manifest))
 
     copied = read_copied(RunInput(path=tmp_path, contract=Contract(), origin_ns=0))
 

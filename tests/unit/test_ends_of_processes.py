@@ -15,11 +15,11 @@ from harness.cluster.processes import processes
 from harness.cluster.topology import Topology
 from harness.core.contract import Contract
 from harness.core.errors import ClusterBroken
+from harness.journals.faults import read_faults
 from tests.parsed import info_of
 from verifiers.facts.timeline.clock import BrokerClock
 from verifiers.facts.timeline.processes import read_processes
 from verifiers.run_folder.folder import RunInput
-from verifiers.run_folder.journal import read_faults
 
 S = 1_000_000_000
 ERA_MS = 1_795_348_800_000

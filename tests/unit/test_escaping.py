@@ -15,13 +15,13 @@ from harness.campaigns.matrix.contracts import ContractMatrix, settings_of
 from harness.campaigns.narrowing.trials import write_summary
 from harness.campaigns.nightly.campaign import NightSummary
 from harness.campaigns.search.campaign import SearchSummary
-from harness.campaigns.shared.claim_result import ClaimResult
 from harness.campaigns.shared.scenario_result import HEADLINES, AnomalyCount, ScenarioResult
 from harness.cli import console
 from harness.cli.settings import scenario_of
 from harness.core import markdown
 from harness.core.text import visible
 from harness.core.verdict import Verdict
+from harness.journals.claim import ClaimResult
 from harness.lab.finding import Outcome
 from tests.unit import report_fixture
 from verifiers.report import write_report

@@ -14,7 +14,7 @@ from typing import Any
 import pytest
 
 from harness.campaigns.shared.campaign import RunFailure
-from harness.campaigns.shared.claim_result import ClaimResult, without_run
+from harness.campaigns.shared.claim_result import without_run
 from harness.campaigns.shared.single_run import RunResult
 from harness.core.errors import (
     ClusterBroken,
@@ -26,7 +26,9 @@ from harness.core.errors import (
     WaitTimeout,
 )
 from harness.core.verdict import Verdict
+from harness.journals.claim import ClaimResult
 from harness.journals.run_dir import RunDir
+from harness.journals.verdict import Counts, Report
 from harness.lab.claim import find_claim
 from harness.lab.claim_run import ClaimRun
 from harness.lab.finding import Outcome
@@ -35,7 +37,6 @@ from harness.machine.doctor import CheckResult
 from harness.run.runner import Runner
 from tests.unit.campaign_fixture import Machine, any_version, machine, report
 from tests.unit.report_fixture import valid
-from verifiers.run_folder.result import Counts, Report
 
 Execute = Callable[[Runner], None]
 Ended = tuple[int, str, str]

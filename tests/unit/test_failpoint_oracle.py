@@ -3,12 +3,11 @@
 import pytest
 
 from harness.core.contract import Contract
-from tests.parsed import info_of
+from tests.parsed import info_of, parse_faults
 from tests.unit.test_disk_oracle import S, unexplained
 from verifiers.facts.replicas.truncations import truncations_by_faults
 from verifiers.facts.timeline.explanations import explanations
 from verifiers.facts.timeline.windows import demands
-from verifiers.run_folder.journal import parse_faults
 
 HIT = {"hits": [{"node": 1, "at_ns": 25 * S, "what": "crash"}]}
 CRASH = {"hits_code": True, "stops_process": True}

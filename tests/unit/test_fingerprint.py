@@ -11,15 +11,15 @@ from harness.campaigns.narrowing.shrink import suspects
 from harness.campaigns.narrowing.trials import TargetFinding
 from harness.core.contract import Contract
 from harness.core.verdict import Verdict
-from tests.unit.event_story import Story
-from verifiers.facts.causes.loss_causes import counted_causes, loss_causes
-from verifiers.run_folder.result import (
+from harness.journals.verdict import (
     AnomalyFinding,
     Counts,
     Report,
     VerifiedFault,
     ViolationExample,
 )
+from tests.unit.event_story import Story
+from verifiers.facts.causes.loss_causes import counted_causes, loss_causes
 from verifiers.verdict.fingerprint import Fingerprint, contract_class, fingerprints
 
 S = 1_000_000_000

@@ -12,10 +12,10 @@ import pytest
 from harness.campaigns.shared.scenario_result import ScenarioResult, stored_result
 from harness.core.contract import Contract
 from harness.core.verdict import Verdict
+from harness.journals.reasons import LossCause, LossCode
 from harness.journals.run_dir import RunDir
+from harness.journals.verdict import AnomalyFinding, Report, VerifiedFault, ViolationExample
 from tests.stored_runs import FINGERPRINTS, unpack
-from verifiers.run_folder.causes import LossCause, LossCode
-from verifiers.run_folder.result import AnomalyFinding, Report, VerifiedFault, ViolationExample
 from verifiers.verdict import fingerprint
 from verifiers.verdict.fingerprint import fingerprints
 

@@ -11,7 +11,16 @@ from harness.campaigns.shared.scenario_result import AnomalyCount
 from harness.configuration.field_values import read_dataclass
 from harness.core.contract import Contract
 from harness.core.verdict import Verdict
+from harness.journals.reasons import LossCause, LossCode
 from harness.journals.run_dir import canonical_json
+from harness.journals.run_info import RunInfo
+from harness.journals.verdict import (
+    AnomalyFinding,
+    DefectMatch,
+    Report,
+    VerifiedFault,
+    ViolationExample,
+)
 from tests.unit import report_fixture as fixture
 from verifiers.checks.checker import CHECKERS
 from verifiers.checks.execution import MAX_EXAMPLES, CheckResults, _summary
@@ -19,16 +28,7 @@ from verifiers.oracle.rules import forbidden, permitted, undecided
 from verifiers.report import log_plots, write_report
 from verifiers.report.bug_report import bug_report
 from verifiers.report.record_reading import read_record
-from verifiers.run_folder.causes import LossCause, LossCode
 from verifiers.run_folder.folder import RunInput
-from verifiers.run_folder.result import (
-    AnomalyFinding,
-    DefectMatch,
-    Report,
-    VerifiedFault,
-    ViolationExample,
-)
-from verifiers.run_folder.run_info import RunInfo
 from verifiers.verdict.decision import _anomaly_reasons, evaluate_findings
 from verifiers.verdict.findings import finding_of
 from verifiers.verdict.fingerprint import fingerprints

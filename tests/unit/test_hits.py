@@ -18,13 +18,13 @@ from harness.core.hit import Hit, hit_details, recorded_hits
 from harness.core.scenario import SCENARIOS, After, Step
 from harness.core.schedule import Script
 from harness.core.wait import wait_until
+from harness.journals.fault_table import FaultJournal
+from harness.journals.faults import read_faults
 from harness.journals.run_dir import read_lines
 from harness.run.cluster_watch import ClusterWatch
-from harness.run.fault_journal import FaultJournal
 from harness.run.injector import Header, Injector
 from tests.unit.fake_cluster import FakeCluster
 from tests.unit.test_cluster_watch import Watched
-from verifiers.run_folder.journal import read_faults
 
 FIRST = Hit(node=2, at_ns=5, what="held EndTxn request of app", details={"api": "EndTxn"})
 SECOND = Hit(node=1, at_ns=9, what="held EndTxn request of other")

@@ -10,7 +10,8 @@ from harness.cluster.kafka_cluster import KafkaCluster
 from harness.core.coordinators import OFFSETS_TOPIC, TRANSACTIONS_TOPIC
 from harness.core.errors import ClusterBroken, HistoryUnreadable
 from harness.core.view import PartitionState
-from harness.journals.internal_topics import INTERNAL_TIMELINE, ReplicationSettings
+from harness.journals.internal_topics import ReplicationSettings
+from harness.journals.timeline import INTERNAL_TIMELINE
 from tests.parsed import info_of
 from tests.unit.event_story import S, Story
 from verifiers.facts.causes.internal_topics import internal_topics

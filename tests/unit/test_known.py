@@ -16,9 +16,9 @@ from harness.campaigns.shared.scenario_result import ScenarioResult
 from harness.cli.known_file import known_findings, read_known
 from harness.core.errors import UsageError
 from harness.core.verdict import Verdict
+from harness.journals.reasons import ReasonCode
 from harness.run.runner import Runner
 from tests.unit.campaign_fixture import Machine, machine, report
-from verifiers.run_folder.causes import ReasonCode
 from verifiers.verdict.fingerprint import Fingerprint
 
 __all__ = ["machine"]

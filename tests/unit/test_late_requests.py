@@ -8,10 +8,11 @@ from faults.request_hold import RequestHold
 from faults.response_delay import ResponseDelay
 from harness.core.contract import Contract
 from harness.core.hit import hit_details
+from harness.journals.faults import FOR_EVER_NS
+from tests.parsed import parse_faults
 from verifiers.facts.timeline.late_requests import late_requests
 from verifiers.oracle.circumstances import Circumstances
 from verifiers.oracle.table import rule
-from verifiers.run_folder.journal import FOR_EVER_NS, parse_faults
 from workloads.clients.settings import ClientSettings
 
 ENTRY = {"node": 1, "client_id": "member-200", "api_key": 8, "hit_ns": 3, "delivered_ns": 5}

@@ -25,8 +25,8 @@ from harness.core.fault import brief, describe
 from harness.machine import agent_check
 from harness.machine.templates import agent_rights
 from harness.run.overlaps import can_overlap
+from tests.parsed import parse_faults
 from tests.unit.fake_cluster import FakeCluster
-from verifiers.run_folder.journal import parse_faults
 
 pytestmark = pytest.mark.usefixtures("instant_time")
 

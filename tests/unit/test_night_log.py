@@ -14,9 +14,9 @@ from harness.campaigns.shared.measurements import FaultCounts
 from harness.core.errors import ClusterBroken
 from harness.core.verdict import Verdict
 from harness.journals.run_dir import RunDir
+from harness.journals.verdict import Report, VerifiedFault
 from harness.run.runner import Runner
 from tests.unit.campaign_fixture import Machine, machine, report
-from verifiers.run_folder.result import Report, VerifiedFault
 
 __all__ = ["machine"]
 

@@ -18,11 +18,11 @@ from harness.cluster import cleanup
 from harness.configuration.overrides import Overrides, configure
 from harness.core.errors import ClusterBroken, EnvironmentBroken, KafkaChaosError, UsageError
 from harness.core.verdict import Verdict
+from harness.journals.verdict import Report
 from harness.run.runner import Runner
 from harness.run.scenario_run import ScenarioRun, settings_of
 from tests.unit.campaign_fixture import Machine, machine, report
 from verifiers.facts.situations.situation import SITUATIONS
-from verifiers.run_folder.result import Report
 
 __all__ = ["machine"]
 

@@ -13,9 +13,9 @@ from harness.cluster.containers import NodeContainer
 from harness.cluster.rejected_batches import refusals
 from harness.core.contract import Contract
 from harness.core.errors import ClusterBroken
+from harness.journals.faults import read_faults
 from verifiers.facts.timeline.rejected_batches import read_refusals
 from verifiers.run_folder.folder import RunInput
-from verifiers.run_folder.journal import read_faults
 
 COUNTER = "kafka.server:type=BrokerTopicMetrics,name=InvalidMessageCrcRecordsPerSec"
 

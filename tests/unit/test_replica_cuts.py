@@ -1,7 +1,7 @@
 """Cuts that no broker tells of."""
 
+from tests.parsed import parse_faults
 from verifiers.facts.replicas.truncations import truncations_by_faults
-from verifiers.run_folder.journal import parse_faults
 
 
 def test_what_a_lost_power_took_is_a_cut_with_its_cause() -> None:

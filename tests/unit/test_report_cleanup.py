@@ -4,6 +4,8 @@ import json
 
 from harness.core.keys import KeySpace
 from harness.core.op import value_of
+from harness.journals.run_info import RunInfo, TopicInfo
+from harness.journals.verdict import ViolationExample
 from tests.spark.ops import Rec, ok, poll
 from tests.spark.removal_runs import compacted, updates
 from tests.spark.story import Story
@@ -11,8 +13,6 @@ from verifiers.report.cleanup import cleanup_lane, read_cleanup
 from verifiers.report.record_history import record_history
 from verifiers.report.record_reading import read_record
 from verifiers.report.svg import TimeAxis
-from verifiers.run_folder.result import ViolationExample
-from verifiers.run_folder.run_info import RunInfo, TopicInfo
 
 S = 1_000_000_000
 AXIS = TimeAxis(from_s=0, to_s=10)

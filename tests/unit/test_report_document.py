@@ -9,7 +9,7 @@ import pytest
 from harness.core.errors import HistoryUnreadable, UsageError
 from harness.core.verdict import Verdict
 from harness.journals.run_dir import RunDir, canonical_json
-from verifiers.run_folder.result import (
+from harness.journals.verdict import (
     AnomalyFinding,
     Counts,
     Report,

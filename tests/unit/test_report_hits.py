@@ -3,12 +3,12 @@
 import pytest
 
 from harness.core.hit import Hit, hit_details
+from harness.journals.verdict import ViolationExample
 from tests.unit import report_fixture as fixture
 from verifiers.report import write_report
 from verifiers.report.hits import hits_lane, preceding_hit
 from verifiers.report.record_reading import read_record
 from verifiers.report.svg import TimeAxis
-from verifiers.run_folder.result import ViolationExample
 
 AXIS = TimeAxis(from_s=0.0, to_s=56.0)
 

@@ -13,11 +13,11 @@ from harness.cli.main import app
 from harness.core.errors import HistoryUnreadable
 from harness.core.verdict import Verdict
 from harness.journals.run_dir import RunDir
+from harness.journals.verdict import read_verdict
 from tests.stored_runs import NAMES, unpack
 from verifiers.report import write_report
 from verifiers.run_folder.first_layout import is_first_layout
 from verifiers.run_folder.folder import read_run
-from verifiers.run_folder.result import read_verdict
 
 
 @pytest.mark.parametrize("name", NAMES)

@@ -10,12 +10,12 @@ import pytest
 from harness.cli.settings import scenario_of
 from harness.core.verdict import Verdict
 from harness.journals.run_dir import RunDir
+from harness.journals.verdict import write_verdict
 from harness.run.nemesis import plan, plan_json
 from harness.run.runner import Runner
 from harness.run.scenario_run import ScenarioRun
 from tests.unit.campaign_fixture import Machine, report
 from tests.unit.campaign_fixture import machine as machine
-from verifiers.run_folder.result import write_verdict
 
 Invoke = Callable[..., tuple[int, str, str]]
 

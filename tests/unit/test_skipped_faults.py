@@ -20,15 +20,15 @@ from harness.core.errors import HealFailed, NotInjected
 from harness.core.fault import FaultTraits, describe
 from harness.core.schedule import scheduled_faults
 from harness.core.verdict import Verdict
+from harness.journals.fault_table import FaultJournal
+from harness.journals.faults import by_decision, read_faults
 from harness.journals.run_dir import RunDir, read_lines
-from harness.run.fault_journal import FaultJournal
 from harness.run.injector import Header, Injector
 from harness.run.preparation import prepare_faults
 from kafka_chaos import Chaos
 from tests.stored_runs import unpack
 from tests.unit.fake_cluster import FakeCluster
 from tests.unit.fake_engine import FakeObject
-from verifiers.run_folder.journal import by_decision, read_faults
 
 DENIED = "The agent cannot mount the cgroups: Permission denied."
 UNCHANGED = {"error": DENIED, "unchanged": True}

@@ -3,9 +3,9 @@
 import pytest
 
 from harness.core.verdict import Verdict
+from harness.journals.reasons import ReasonCode, VerdictReason
+from harness.journals.verdict import AnomalyFinding, DefectMatch, Report, write_verdict
 from tests.suites.verdicts import assert_nothing_new
-from verifiers.run_folder.causes import ReasonCode, VerdictReason
-from verifiers.run_folder.result import AnomalyFinding, DefectMatch, Report, write_verdict
 
 EARLY = DefectMatch(
     id="finding-20", title="", link="", advice="", anomaly="unjustified-deletion", kind="leader"

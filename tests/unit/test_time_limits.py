@@ -20,6 +20,7 @@ from harness.core.errors import UsageError
 from harness.core.fault import FaultTraits
 from harness.core.scenario import Step
 from harness.core.schedule import Script
+from harness.journals.run_info import salvage_info
 from harness.run.backlog import Backlog, end_full_speed
 from harness.run.broker_exits import BrokerExits, Restarter
 from harness.run.nemesis import plan
@@ -30,7 +31,6 @@ from tests.unit.campaign_fixture import any_version, machine
 from tests.unit.fake_cluster import FakeCluster
 from tests.unit.test_nemesis import Recorded, _journal, run
 from tests.unit.test_runner import Pool, ShortRun, execute
-from verifiers.run_folder.run_info import salvage_info
 
 __all__ = ["any_version", "execute", "machine", "run"]
 

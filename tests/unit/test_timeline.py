@@ -9,11 +9,11 @@ from typing import Any
 import pytest
 
 from harness.core.contract import Contract
+from harness.journals.clients import acks_all_processes
 from tests.metadata import batch, change, no_op, partition, topic, write_metadata
 from tests.parsed import decided_faults, info_of
 from tests.unit.event_story import Story
 from verifiers.facts.causes.windows import cause_windows
-from verifiers.facts.timeline.builder import acks_all_processes
 from verifiers.facts.timeline.clock import BrokerClock
 from verifiers.facts.timeline.metrics import reaction_times
 from verifiers.facts.timeline.partition_states import Timeline, read_timeline, write_states

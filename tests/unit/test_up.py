@@ -13,8 +13,8 @@ import pytest
 from faults.broker_kill import BrokerKill
 from faults.partition import Partition
 from harness.core.fault import Evidence
+from harness.journals.fault_table import COLUMNS, FaultJournal
 from harness.journals.run_dir import RunDir, read_lines
-from harness.run.fault_journal import COLUMNS, FaultJournal
 from harness.run.injector import Header, Injector
 from harness.run.nemesis import plan
 from harness.run.runner import Runner

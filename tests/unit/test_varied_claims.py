@@ -15,6 +15,7 @@ from harness.cli import main as cli
 from harness.core.cluster import Broker
 from harness.core.contract import Contract
 from harness.journals.run_dir import RunDir
+from harness.journals.verdict import read_verdict
 from harness.lab.claim_run import ClaimRun
 from harness.lab.finding import Outcome
 from harness.lab.lab import Lab
@@ -22,7 +23,6 @@ from harness.lab.variation import Variation
 from tests.unit.campaign_fixture import Machine, machine
 from tests.unit.lab_fixture import batch, recorded_run
 from tests.unit.test_claims import judged_as, simple
-from verifiers.run_folder.result import read_verdict
 
 __all__ = ["judged_as", "machine"]
 

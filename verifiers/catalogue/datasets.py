@@ -8,8 +8,8 @@ from typing import Any
 import pyarrow as pa
 import pyarrow.compute as pc
 
+from harness.journals.verdict import ViolationExample
 from verifiers.run_folder.large_files import LargeFiles
-from verifiers.run_folder.result import ViolationExample
 from verifiers.spark import storage
 
 _ROWS_AT_ONCE = 65_536

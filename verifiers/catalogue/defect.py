@@ -4,8 +4,8 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 
 from harness.core.version import Versions
+from harness.journals.verdict import ViolationExample
 from verifiers.catalogue.evidence import Event, RunEvidence
-from verifiers.run_folder.result import ViolationExample
 
 Sign = Callable[[RunEvidence, ViolationExample], Event | None]
 """Returns the event of this run by which a defect caused one violation; None without evidence."""

@@ -9,10 +9,10 @@ from typing import Any, NamedTuple, TypeVar, cast
 
 from harness.core.client_library import ClientLibrary
 from harness.core.op import producer_of
+from harness.journals.verdict import Report, ViolationExample
 from verifiers.catalogue.datasets import read_violations
 from verifiers.facts.causes.run_events import RunEvents
 from verifiers.run_folder.folder import RunInput
-from verifiers.run_folder.result import Report, ViolationExample
 from verifiers.run_folder.versions import VersionHistory, version_history
 
 SECOND_NS = 10**9

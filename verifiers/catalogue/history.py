@@ -7,6 +7,7 @@ from typing import NamedTuple
 import pyarrow.compute as pc
 
 from harness.core.grouping import by_key
+from harness.journals.verdict import ViolationExample
 from verifiers.catalogue.datasets import read_rows
 from verifiers.catalogue.evidence import (
     SECOND_NS,
@@ -17,7 +18,6 @@ from verifiers.catalogue.evidence import (
     once,
     sender,
 )
-from verifiers.run_folder.result import ViolationExample
 
 _UNSETTLED_NS = 120 * SECOND_NS
 """The default transaction timeout, plus the longest default interval of aborting expired ones."""

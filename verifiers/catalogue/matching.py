@@ -2,13 +2,13 @@
 
 from collections.abc import Mapping
 
+from harness.journals.verdict import DefectMatch, Report, ViolationExample
 from verifiers.catalogue.current_defects import CURRENT_DEFECTS
 from verifiers.catalogue.defect import Defect, Sign
 from verifiers.catalogue.evidence import Event, RunEvidence
 from verifiers.catalogue.fixed_defects import FIXED_DEFECTS
 from verifiers.catalogue.tiered_defects import TIERED_DEFECTS
 from verifiers.facts.causes.run_events import RunEvents
-from verifiers.run_folder.result import DefectMatch, Report, ViolationExample
 from verifiers.run_folder.versions import VersionHistory
 
 DEFECTS: Mapping[str, Defect] = {

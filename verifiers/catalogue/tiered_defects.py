@@ -6,6 +6,7 @@ from dataclasses import dataclass
 
 from harness.core.grouping import by_key
 from harness.core.version import Versions
+from harness.journals.verdict import ViolationExample
 from verifiers.catalogue.defect import Defect, Sign
 from verifiers.catalogue.evidence import (
     SECOND_NS,
@@ -19,7 +20,6 @@ from verifiers.catalogue.evidence import (
     place_of,
 )
 from verifiers.catalogue.logs import logged_about
-from verifiers.run_folder.result import ViolationExample
 
 _VERSIONS = Versions(since="3.6")
 _CLEANUP_PASS_NS = SECOND_NS // 2

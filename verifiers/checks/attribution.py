@@ -6,6 +6,7 @@ from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 from pyspark.sql.types import MapType
 
+from harness.journals.verdict import CAUSE_CODE
 from verifiers.checks.checker import CHECKERS
 from verifiers.facts.causes.matching import (
     SPAN,
@@ -16,7 +17,6 @@ from verifiers.facts.causes.matching import (
     with_windows,
 )
 from verifiers.oracle.circumstances import Circumstances
-from verifiers.run_folder.result import CAUSE_CODE
 from verifiers.run_folder.shared_job import JobRun, number_by_process, number_column
 from verifiers.spark.arrow import frame_of
 from verifiers.spark.columns import INT, LONG, TEXT, struct

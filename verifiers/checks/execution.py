@@ -8,6 +8,7 @@ from pyspark.sql import DataFrame, Row, SparkSession, Window
 from pyspark.sql import functions as F
 from pyspark.sql.types import IntegerType, StringType, StructField, StructType
 
+from harness.journals.verdict import CAUSE_CODE, ViolationExample
 from verifiers.checks.attribution import attributed
 from verifiers.checks.checker import CHECKERS, can_find, checkers_of_runs, frames_wanted
 from verifiers.checks.crashes import Crashes
@@ -15,7 +16,6 @@ from verifiers.checks.shared_frames import SharedFrames
 from verifiers.facts.causes.matching import SPAN, seen
 from verifiers.facts.history.shared import Frames
 from verifiers.oracle.circumstances import Circumstances
-from verifiers.run_folder.result import CAUSE_CODE, ViolationExample
 from verifiers.run_folder.schema import ANOMALY_SCHEMA
 from verifiers.run_folder.shared_job import MEMBER, JobRun, assigned_to_members
 from verifiers.spark import storage

@@ -4,11 +4,11 @@ from pathlib import Path
 
 from harness.core.wait import waiting_for
 from harness.journals.run_dir import write_atomically
+from harness.journals.verdict import Report
 from verifiers.report.junit import write_junit
 from verifiers.report.page import render
 from verifiers.report.record_reading import read_record
 from verifiers.report.summary import console_lines, markdown
-from verifiers.run_folder.result import Report
 
 __all__ = ["write_report"]
 

@@ -6,9 +6,9 @@ from typing import Any
 
 from harness.core.markdown import code, escape
 from harness.core.text import visible
+from harness.journals.verdict import AnomalyFinding, ViolationExample
 from verifiers.report import sentences
 from verifiers.report.model import FaultRecord, RunRecord
-from verifiers.run_folder.result import AnomalyFinding, ViolationExample
 from verifiers.verdict.findings import other_counts
 
 _LONGEST = 600
@@ -39,7 +39,7 @@ def bug_report(record: RunRecord, *, scenario: str, is_shrunk: bool) -> str:
         _table(_versions(record)),
         "## Settings",
         escape(sentences.contract(record), _LONGEST),
-        _table(dict(record.cluster.get("config") or {})),
+        _table(dict(record.cluster.config)),
         "## What went wrong",
         *(part for name, finding in forbidden for part in _violation(record, name, finding)),
         *(escape(cause, _LONGEST) for cause in sentences.loss_causes(record)[:_EXAMPLES]),
@@ -65,7 +65,7 @@ def _known(record: RunRecord) -> Iterator[str]:
 def _versions(record: RunRecord) -> dict[str, Any]:
     cluster = record.cluster
     return {
-        "Kafka": f"{record.kafka}, {cluster.get('metadata')}, {cluster.get('brokers')} brokers",
+        "Kafka": f"{record.kafka}, {cluster.metadata}, {cluster.brokers} brokers",
         **({"client": record.client} if record.client else {}),
         **record.versions,
     }

@@ -5,9 +5,10 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 
 from harness.core.grouping import by_key
+from harness.journals.log_starts import LOG_STARTS
 from harness.journals.run_dir import RunDir
-from harness.journals.topic_cleanup import LOG_STARTS
-from verifiers.report import fields, units
+from harness.journals.run_info import RunInfo
+from verifiers.report import units
 from verifiers.report.model import CleanupSample, Partition
 from verifiers.report.svg import (
     MAX_NAME_CHARS,
@@ -20,7 +21,6 @@ from verifiers.report.svg import (
     vertical_scale,
 )
 from verifiers.run_folder.broker_logs import broker_logs, logged_ms, utc_offset_of
-from verifiers.run_folder.run_info import RunInfo
 
 _HEIGHT, _TOP = 52.0, 8.0
 _CLEANED = re.compile(r"cleaned log (\S+)-(\d+) \(dirty section = \[\d+, (\d+)\]\)")
@@ -40,16 +40,12 @@ def read_cleanup(
 
 def _log_starts(run_dir: Path, origin_ns: int) -> Iterator[CleanupSample]:
     last: dict[Partition, int] = {}
-    for line in fields.lines(run_dir / LOG_STARTS, []):
-        number, offset, at_ns = (
-            fields.integer(line, name) for name in ("partition", "offset", "answered_ns")
-        )
-        if number is None or offset is None or at_ns is None:
-            continue
-        partition, at_s = (str(line.get("topic")), number), (at_ns - origin_ns) / 1e9
-        if line.get("event") == "delete-confirmed":
+    for line in LOG_STARTS.salvage(run_dir):
+        partition, offset = (line.topic, line.partition), line.offset
+        at_s = (line.answered_ns - origin_ns) / 1e9
+        if line.event == "delete-confirmed":
             yield CleanupSample(kind="request", partition=partition, at_s=at_s, offset=offset)
-        elif line.get("event") == "leader" and last.get(partition) != offset:
+        elif line.event == "leader" and last.get(partition) != offset:
             last[partition] = offset
             yield CleanupSample(kind="log start", partition=partition, at_s=at_s, offset=offset)
 

@@ -1,10 +1,14 @@
 """Describes the replica logs on the brokers' disks, as a table and in sentences."""
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from itertools import zip_longest
 
-from verifiers.report import fields
-from verifiers.report.fields import Json
+from harness.journals.verdict_sections import (
+    LocatedRecords,
+    LostRange,
+    ReplicaEntry,
+    ReplicasSection,
+)
 from verifiers.report.units import count
 
 _MAX_ROWS = 300
@@ -12,24 +16,23 @@ _MAX_RANGES = 10
 _MAX_EPOCHS = 6
 
 
-def table(replicas: Json) -> list[dict[str, str]]:
+def table(replicas: ReplicasSection) -> list[dict[str, str]]:
     """Return a row for each replica, by partition and broker; empty if none was compared."""
-    brokers = fields.objects(replicas, "brokers")
     rows = [
         (name, int(broker), log)
-        for broker in brokers
+        for broker, logs in replicas.get("brokers", {}).items()
         if broker.isdigit()
-        for name, log in fields.objects(brokers, broker).items()
+        for name, log in logs.items()
     ]
 
-    def sort_key(row: tuple[str, int, Json]) -> tuple[str, int, int]:
+    def sort_key(row: tuple[str, int, ReplicaEntry]) -> tuple[str, int, int]:
         topic, _, number = row[0].rpartition("-")
         return (topic, int(number) if number.isdigit() else 0, row[1])
 
     return [_row(*row) for row in sorted(rows, key=sort_key)[:_MAX_ROWS]]
 
 
-def _row(name: str, broker: int, log: Json) -> dict[str, str]:
+def _row(name: str, broker: int, log: ReplicaEntry) -> dict[str, str]:
     in_sync = log.get("in_sync")
     role = "unknown" if in_sync is None else "in the ISR" if in_sync else "not in the ISR"
     if log.get("leader"):
@@ -40,7 +43,7 @@ def _row(name: str, broker: int, log: Json) -> dict[str, str]:
         "broker": str(broker),
         "role": role,
         **{key: _number(log.get(key)) for key in numbers},
-        "epochs": _epochs(log.get("epochs")),
+        "epochs": _epochs(log.get("epochs", ())),
         "problem": str(log.get("problem") or ""),
     }
 
@@ -49,18 +52,18 @@ def _number(value: object) -> str:
     return count(value) if isinstance(value, int) else "—"
 
 
-def _epochs(entries: object) -> str:
-    if not isinstance(entries, list) or not entries:
+def _epochs(entries: Sequence[Sequence[int]]) -> str:
+    if not entries:
         return "—"
     epochs = [
         f"{entry[0]} from {_number(entry[1])}"
         for entry in entries[-_MAX_EPOCHS:]
-        if isinstance(entry, list) and len(entry) == 2
+        if len(entry) == 2
     ]
     return ("… " if len(entries) > _MAX_EPOCHS else "") + ", ".join(epochs)
 
 
-def sentences(replicas: Json, format_time: Callable[[str], str]) -> list[str]:
+def sentences(replicas: ReplicasSection, format_time: Callable[[str], str]) -> list[str]:
     """Return whether the replicas were compared, and which disks still have the lost records.
 
     `format_time` formats a broker's UTC timestamp.
@@ -70,24 +73,24 @@ def sentences(replicas: Json, format_time: Callable[[str], str]) -> list[str]:
     compared = "The replicas were compared batch by batch, up to the high watermark."
     if not replicas.get("compared"):
         compared = "The replicas were not compared in full: see the verdict's reasons."
-    located = fields.mapping(replicas, "located")
+    located = replicas.get("located")
     return [compared, *(_locations(located, format_time) if located else ())]
 
 
-def _locations(located: Json, format_time: Callable[[str], str]) -> Iterator[str]:
-    held, gone = int(located.get("held", 0)), int(located.get("gone", 0))
+def _locations(located: LocatedRecords, format_time: Callable[[str], str]) -> Iterator[str]:
+    held, gone = located.get("held", 0), located.get("gone", 0)
     yield (
         f"Of {_number(located.get('lost'))} lost records, {count(held)} are still on a disk and "
         f"{count(gone)} are on none."
     )
-    ranges = fields.mappings(located, "stretches")
+    ranges = located.get("stretches", ())
     for lost_range in ranges[:_MAX_RANGES]:
         yield _lost_range(lost_range, format_time)
     if len(ranges) > _MAX_RANGES:
         yield f"{len(ranges) - _MAX_RANGES:,} more ranges: see verdict.json."
 
 
-def _lost_range(lost: Json, format_time: Callable[[str], str]) -> str:
+def _lost_range(lost: LostRange, format_time: Callable[[str], str]) -> str:
     first, last = _number(lost.get("first")), _number(lost.get("last"))
     partition = f"{lost.get('topic')}/{lost.get('partition')}"
     offsets = f"{partition}, offsets {first} to {last} ({_number(lost.get('count'))} lost)"
@@ -101,7 +104,7 @@ def _lost_range(lost: Json, format_time: Callable[[str], str]) -> str:
     return f"{offsets}: {location}; {cause}."
 
 
-def _truncations(lost: Json, format_time: Callable[[str], str]) -> str:
+def _truncations(lost: LostRange, format_time: Callable[[str], str]) -> str:
     # These are parallel comma-separated lists.
     columns = [str(lost.get(key) or "").split(",") for key in ("cut_by", "cut_to", "cut_at_utc")]
     return "; ".join(

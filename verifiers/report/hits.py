@@ -4,12 +4,12 @@ from operator import attrgetter
 
 from harness.core.grouping import by_key
 from harness.core.hit import Hit
+from harness.journals.verdict import ViolationExample
 from verifiers.facts.timeline.explanations import AFTER_S
 from verifiers.facts.timeline.late_requests import sender_of
 from verifiers.report import units
 from verifiers.report.model import RunRecord
 from verifiers.report.svg import Drawing, TimeAxis, box, colour, path
-from verifiers.run_folder.result import ViolationExample
 
 _MAX_TITLES = 500
 """With more hits, they have no tooltips, which keeps the page small."""

@@ -9,6 +9,7 @@ from typing import TypeVar
 from markupsafe import Markup
 
 from harness.core.grouping import by_key
+from harness.journals.verdict import AnomalyFinding
 from verifiers.report import units
 from verifiers.report.model import (
     FaultRecord,
@@ -34,7 +35,6 @@ from verifiers.report.svg import (
     text_width,
     tiers,
 )
-from verifiers.run_folder.result import AnomalyFinding
 
 T = TypeVar("T")
 _Span = TypeVar("_Span", Leadership, GroupState)

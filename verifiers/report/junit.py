@@ -5,9 +5,9 @@ from pathlib import Path
 from junitparser import Error, Failure, JUnitXml, Skipped, TestCase, TestSuite
 
 from harness.core.verdict import Verdict
+from harness.journals.verdict import AnomalyFinding
 from verifiers.report import sentences, units
 from verifiers.report.model import FaultRecord, RunRecord
-from verifiers.run_folder.result import AnomalyFinding
 
 _RULING_LABELS = {
     "forbidden": "Forbidden by the contract",

@@ -6,9 +6,9 @@ import pyarrow.compute as pc
 import pyarrow.dataset as ds
 
 from harness.history.seal import SCHEMAS
-from verifiers.report import fields
-from verifiers.run_folder.result import ViolationExample
-from verifiers.run_folder.run_info import salvage_info
+from harness.journals.run_dir import RunDir
+from harness.journals.run_info import salvage_info
+from harness.journals.verdict import ViolationExample
 
 _NEAREST = 8
 _WITHIN_OFFSETS = 10_000
@@ -19,7 +19,7 @@ def key_records(run_dir: Path, example: ViolationExample) -> dict[int, str]:
     key, offset = example.detail.get("key"), example.offset
     if key is None or offset is None:
         return {}
-    run, _ = salvage_info(fields.document(run_dir / "run.json") or {})
+    run, _ = salvage_info(RunDir(run_dir).meta())
     keys = next((topic.keys for topic in run.topics if topic.name == example.topic), None)
     if keys is None:
         return {}

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import groupby
-from operator import itemgetter
+from operator import attrgetter
 from pathlib import Path
 from typing import Any
 
@@ -10,9 +10,9 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.parquet as pq
 
-from verifiers.report.fields import Json
+from harness.journals.run_info import RunInfo
+from harness.journals.samples import Sample, WatermarkSample, samples_of
 from verifiers.report.model import Lag, Partition
-from verifiers.run_folder.run_info import RunInfo
 
 _MAX_ROWS = 2_000_000
 """Above this many polled records, lag is skipped to keep the report fast."""
@@ -24,7 +24,7 @@ _Progress = Mapping[Partition, tuple[np.ndarray[Any, Any], np.ndarray[Any, Any]]
 
 
 def lags(
-    run_dir: Path, run: RunInfo, samples: Sequence[Json], origin_ns: int, until_s: float
+    run_dir: Path, run: RunInfo, samples: Sequence[Sample], origin_ns: int, until_s: float
 ) -> tuple[Lag, ...]:
     """Return each reader's lag in records at every high watermark sample before `until_s`.
 
@@ -63,13 +63,13 @@ def _files(run_dir: Path, run: RunInfo) -> dict[str, list[Path]]:
     return files
 
 
-def _rounds(samples: Sequence[Json]) -> Iterator[tuple[int, list[tuple[Partition, int]]]]:
+def _rounds(samples: Sequence[Sample]) -> Iterator[tuple[int, list[tuple[Partition, int]]]]:
     """Yield each round of high watermark samples with the time of its last response."""
-    marks = (line for line in samples if line.get("sample") == "high-watermark")
-    for _, together in groupby(marks, itemgetter("asked_ns")):
+    marks = samples_of(WatermarkSample, samples)
+    for _, together in groupby(marks, attrgetter("asked_ns")):
         responses = list(together)
-        places = [((line["topic"], line["partition"]), int(line["offset"])) for line in responses]
-        yield max(int(line["answered_ns"]) for line in responses), places
+        places = [(line.topic_partition, line.offset) for line in responses]
+        yield max(line.answered_ns for line in responses), places
 
 
 def _progress(polled: pa.Table) -> _Progress:

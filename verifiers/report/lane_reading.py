@@ -6,43 +6,32 @@ from itertools import pairwise
 from math import inf
 from operator import attrgetter
 from pathlib import Path
-from typing import Literal
 
+from harness.journals.lab import LAB_NOTES, BatchNote, FactNote, WaitNote
+from harness.journals.members import MEMBERS, GroupReported
 from harness.journals.run_dir import RunDir
-from verifiers.report import fields
-from verifiers.report.fields import Json
+from harness.journals.samples import ReplicaSample, Sample, samples_of
 from verifiers.report.model import GroupState, LogSample, Partition, Pause, ScriptStep
 from verifiers.report.units import counted, visible
 from verifiers.run_folder.broker_logs import node_folders
 
+_MAX_LABEL_CHARS = 4000
 _PAUSE = re.compile(r"^\[\d+ms\]\[(\d+)ns\]\[gc *\].* Pause .* (\d+\.\d+)ms$")
 """The end of a pause. The brokers' JVMs log the same monotonic clock as the harness uses."""
 
 
 def logs(
-    samples: Sequence[Json], origin_ns: int
+    samples: Sequence[Sample], origin_ns: int
 ) -> dict[Partition, dict[int, tuple[LogSample, ...]]]:
     """Return the sampled offsets of each replica, by partition and broker."""
     by_partition: dict[Partition, dict[int, list[LogSample]]] = {}
-    for line in samples:
-        if line.get("sample") != "replica":
-            continue
-        topic, partition = line.get("topic"), fields.integer(line, "partition")
-        broker, log_end = fields.integer(line, "broker"), fields.integer(line, "log_end")
-        at_ns = fields.integer(line, "answered_ns")
-        if (
-            isinstance(topic, str)
-            and partition is not None
-            and broker is not None
-            and log_end is not None
-            and at_ns is not None
-        ):
-            sample = LogSample(
-                at_s=(at_ns - origin_ns) / 1e9,
-                log_end=log_end,
-                high_watermark=fields.integer(line, "high_watermark") or 0,
-            )
-            by_partition.setdefault((topic, partition), {}).setdefault(broker, []).append(sample)
+    for line in samples_of(ReplicaSample, samples):
+        sample = LogSample(
+            at_s=(line.answered_ns - origin_ns) / 1e9,
+            log_end=line.log_end,
+            high_watermark=line.high_watermark or 0,
+        )
+        by_partition.setdefault(line.topic_partition, {}).setdefault(line.broker, []).append(sample)
     return {
         partition_key: {
             broker: tuple(sorted(samples, key=attrgetter("at_s")))
@@ -68,60 +57,44 @@ def pauses(run_dir: Path, origin_ns: int) -> tuple[Pause, ...]:
 
 def group(run_dir: Path, origin_ns: int) -> tuple[GroupState, ...]:
     """Return the states of the workload's consumer group, in time order."""
-    responses = [
-        line
-        for line in fields.lines(run_dir / "members.jsonl", [])
-        if line.get("event") == "group" and fields.integer(line, "answered_ns") is not None
-    ]
-    begins_s = [(int(line["answered_ns"]) - origin_ns) / 1e9 for line in responses]
+    responses = [event for event in MEMBERS.salvage(run_dir) if isinstance(event, GroupReported)]
+    begins_s = [((each.answered_ns or each.time_ns) - origin_ns) / 1e9 for each in responses]
     return tuple(
         GroupState(
             from_s=from_s,
             to_s=to_s,
-            state=fields.text(line, "state") or "?",
-            members={
-                visible(name): tuple(n for n in numbers if isinstance(n, int))
-                for name, numbers in fields.mapping(line, "members").items()
-                if isinstance(numbers, list)
-            },
+            state=visible(response.state),
+            members={visible(name): numbers for name, numbers in response.members.items()},
         )
-        for line, (from_s, to_s) in zip(responses, pairwise([*begins_s, inf]), strict=True)
+        for response, (from_s, to_s) in zip(responses, pairwise([*begins_s, inf]), strict=True)
     )
 
 
 def script(run_dir: Path, origin_ns: int) -> tuple[ScriptStep, ...]:
     """Return the steps of a claim's script, in time order."""
     steps = []
-    for line in fields.lines(run_dir / "lab.jsonl", []):
-        labels, at_ns = _script_labels(line), fields.integer(line, "time_ns")
-        if labels is None or at_ns is None:
-            continue
-        begun_ns = fields.integer(line, "begun_ns")
-        steps.append(
-            ScriptStep(
-                kind=labels[0],
-                words=labels[1],
-                title=labels[2],
-                from_s=((at_ns if begun_ns is None else begun_ns) - origin_ns) / 1e9,
-                to_s=(at_ns - origin_ns) / 1e9,
+    for note in LAB_NOTES.salvage(run_dir):
+        if isinstance(note, BatchNote | WaitNote | FactNote):
+            words, title = _labels(note)
+            begun_ns = None if isinstance(note, FactNote) else note.begun_ns
+            step = ScriptStep(
+                kind=note.event,
+                words=words,
+                title=title,
+                from_s=((note.time_ns if begun_ns is None else begun_ns) - origin_ns) / 1e9,
+                to_s=(note.time_ns - origin_ns) / 1e9,
             )
-        )
+            steps.append(step)
     return tuple(sorted(steps, key=attrgetter("from_s")))
 
 
-def _script_labels(line: Json) -> tuple[Literal["batch", "wait", "fact"], str, str] | None:
-    """Return the kind, label and title of a lab.jsonl line; None if it is shown elsewhere."""
-    event, name = line.get("event"), fields.text(line, "name") or "?"
-    if event == "batch":
-        ok, info, fail = (
-            sum(last for *_, last in fields.items(line, kind)) for kind in ("ok", "info", "fail")
-        )
+def _labels(note: BatchNote | WaitNote | FactNote) -> tuple[str, str]:
+    """Return a step's label and title."""
+    name = visible(note.what if isinstance(note, WaitNote) else note.name, _MAX_LABEL_CHARS)
+    if isinstance(note, BatchNote):
+        ok, info, fail = note.counts
         sent = f"{counted(ok, 'record')} acknowledged, {info:,} unknown, {fail:,} failed"
-        return "batch", name, f"batch {name}: {sent}"
-    if event == "wait":
-        what = fields.text(line, "what") or "?"
-        return "wait", what, f"waited for {what}" + ("" if line.get("met") else ", timed out")
-    if event == "fact":
-        value = visible(str(line.get("value")))
-        return "fact", name, f"{name}: {value}"
-    return None
+        return name, f"batch {name}: {sent}"
+    if isinstance(note, WaitNote):
+        return name, f"waited for {name}" + ("" if note.met else ", timed out")
+    return name, f"{name}: {visible(str(note.value))}"

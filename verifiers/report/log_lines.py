@@ -10,7 +10,7 @@ from pathlib import Path
 from statistics import median_low
 
 from harness.journals.run_dir import RunDir
-from verifiers.report.fields import Json
+from harness.journals.samples import ClockSample, Sample, samples_of
 from verifiers.report.model import FaultRecord, LogLine, Partition
 from verifiers.report.units import visible
 from verifiers.run_folder.broker_logs import broker_logs, in_utc, logged_ms, utc_offset_of
@@ -33,7 +33,7 @@ _NUMBER = re.compile(r"\d+")
 
 def around(
     run_dir: Path,
-    samples: Sequence[Json],
+    samples: Sequence[Sample],
     origin_ns: int,
     faults: Sequence[FaultRecord],
     partitions: Iterable[Partition],
@@ -79,12 +79,11 @@ def around(
     return {fault_id: _select(lines) for fault_id, lines in lines_by_fault.items()}
 
 
-def clock_offset_ns(samples: Sequence[Json]) -> int | None:
+def clock_offset_ns(samples: Sequence[Sample]) -> int | None:
     """Return the brokers' wall clock minus the monotonic clock; None without samples."""
     offsets_ns = [
-        line["host_ns"] - (line["asked_ns"] + line["answered_ns"]) // 2
-        for line in samples
-        if line.get("sample") == "clock"
+        line.host_ns - (line.asked_ns + line.answered_ns) // 2
+        for line in samples_of(ClockSample, samples)
     ]
     return median_low(offsets_ns) if offsets_ns else None
 

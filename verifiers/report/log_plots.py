@@ -7,8 +7,8 @@ from typing import Any
 
 from markupsafe import Markup
 
-from verifiers.report import fields, units
-from verifiers.report.fields import Json
+from harness.journals.verdict_sections import ReplicaEntry, ReplicasSection
+from verifiers.report import units
 from verifiers.report.model import LogSample, Partition
 from verifiers.report.svg import (
     LEFT,
@@ -90,27 +90,24 @@ def _truncation_mark(
     ).format(num(axis.x(after.at_s)), title, num(max(9.0, y - 2)), units.count(lost))
 
 
-def on_disk(replicas: Json, divergences: Sequence[Mapping[str, Any]]) -> list[Markup]:
+def on_disk(replicas: ReplicasSection, divergences: Sequence[Mapping[str, Any]]) -> list[Markup]:
     """Plot the logs of the partitions that have lost records or divergent replicas.
 
     `replicas` is as in verdict.json. Each divergence has `topic`, `partition`, `first`, `last`,
     `brokers` and `ruling`.
     """
-    lost = fields.mappings(fields.mapping(replicas, "located"), "stretches")
+    lost = replicas.get("located", {}).get("stretches", ())
     places = dict.fromkeys(
         (str(entry.get("topic")), int(entry.get("partition") or 0))
         for entry in (*divergences, *lost)
     )
-    brokers = fields.objects(replicas, "brokers")
     plots = []
     for topic, partition in places:
         name = f"{topic}-{partition}"
         logs = {
-            int(broker): log
-            for broker in brokers
-            if broker.isdigit()
-            for named, log in fields.objects(brokers, broker).items()
-            if named == name and fields.integer(log, "leo") is not None
+            int(broker): own[name]
+            for broker, own in replicas.get("brokers", {}).items()
+            if broker.isdigit() and own.get(name, {}).get("leo") is not None
         }
         here = [entry for entry in lost if _is_at(entry, topic, partition)]
         divergent = _joined([entry for entry in divergences if _is_at(entry, topic, partition)])
@@ -138,14 +135,14 @@ def _joined(divergent: Sequence[Mapping[str, Any]]) -> list[dict[str, Any]]:
 
 def _partition_plot(
     name: str,
-    logs: Mapping[int, Json],
-    lost: Sequence[Json],
+    logs: Mapping[int, ReplicaEntry],
+    lost: Sequence[Mapping[str, Any]],
     divergent: Sequence[Mapping[str, Any]],
 ) -> Markup:
     """Plot one bar per replica, divided by leader epoch."""
-    begin = min(fields.integer(log, "log_start") or 0 for log in logs.values())
+    begin = min(log.get("log_start") or 0 for log in logs.values())
     marked = [int(entry["last"]) + 1 for entry in (*lost, *divergent)]
-    end = max([int(log["leo"]) for log in logs.values()] + marked + [begin + 1])
+    end = max([log["leo"] or 0 for log in logs.values()] + marked + [begin + 1])
 
     def x(offset: int) -> float:
         return LEFT + (offset - begin) / (end - begin) * (RIGHT - LEFT)
@@ -188,10 +185,10 @@ def _partition_plot(
     ).format(f"the log of {name} on each replica, by offset", join(parts))
 
 
-def _bar(broker: int, log: Json, x: Any, y: float) -> list[Markup]:  # noqa: ANN401 (a function)
+def _bar(broker: int, log: ReplicaEntry, x: Any, y: float) -> list[Markup]:  # noqa: ANN401 (a function)
     """Return a replica's bar: one segment per epoch, and a tick at the high watermark."""
-    begin, end = fields.integer(log, "log_start") or 0, int(log["leo"])
-    entries = [e for e in fields.items(log, "epochs") if isinstance(e, list) and len(e) == 2]
+    begin, end = log.get("log_start") or 0, log["leo"] or 0
+    entries = [e for e in log.get("epochs", ()) if len(e) == 2]
     starts = [(int(epoch), max(begin, int(start))) for epoch, start in entries] or [(-1, begin)]
     parts = []
     for number, (epoch, start) in enumerate(starts):
@@ -206,7 +203,7 @@ def _bar(broker: int, log: Json, x: Any, y: float) -> list[Markup]:  # noqa: ANN
         if x1 - x0 > _NARROW:
             label = epoch_label if x1 - x0 > 2 * _NARROW else str(epoch)
             parts.append(text(f"lab in on{colour(broker)}", (x0 + x1) / 2, y + 11, label))
-    mark = fields.integer(log, "high_watermark")
+    mark = log.get("high_watermark")
     if mark is not None:
         parts.append(
             path(

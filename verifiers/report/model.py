@@ -10,8 +10,10 @@ from pathlib import Path
 from typing import Any, Literal
 
 from harness.core.hit import Hit
-from verifiers.report import fields, units
-from verifiers.run_folder.result import RULINGS, AnomalyFinding, Report, VerifiedFault
+from harness.journals.lanes import TimeBin
+from harness.journals.run_info import ClusterInfo
+from harness.journals.verdict import RULINGS, AnomalyFinding, Report, VerifiedFault
+from verifiers.report import units
 
 Partition = tuple[str, int]
 """Topic and partition number."""
@@ -48,7 +50,8 @@ class FaultRecord:
 
     def seen(self, phase: str) -> dict[str, Any]:
         """Return the evidence of a phase, "inject" or "heal"; empty if none was written."""
-        return fields.mapping(self.result.evidence, phase)
+        seen = self.result.evidence.get(phase)
+        return dict(seen) if isinstance(seen, Mapping) else {}
 
     @property
     def title(self) -> str:
@@ -147,20 +150,6 @@ class ScriptStep:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Bin:
-    """The sends and reads in the time slice that starts at `t_s`."""
-
-    t_s: float
-    ok: int
-    info: int
-    fail: int
-    p50_ms: float | None = None
-    p95_ms: float | None = None
-    p99_ms: float | None = None
-    polled: int
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
 class Gap:
     """A partition's longest interval without an acknowledged send."""
 
@@ -180,7 +169,7 @@ class Lanes:
     """The contents of lanes.json, with the longest gap first."""
 
     bin_s: float
-    bins: tuple[Bin, ...]
+    bins: tuple[TimeBin, ...]
     gaps: tuple[Gap, ...]
 
 
@@ -202,6 +191,7 @@ class RunRecord:
     Sequences are in time order, and are empty if the folder has no such data.
 
     Attributes:
+        settings: the contract and the cluster as run.json has them, for display.
         run_reasons: the runner's reasons why the run cannot be VALID.
         report: the verdict, with anomalies sorted by ruling (forbidden first), then severity.
         verified: False if there is no verdict; `report` is then UNKNOWN.
@@ -223,7 +213,8 @@ class RunRecord:
     started_utc: str
     origin_ns: int
     contract: Mapping[str, Any]
-    cluster: Mapping[str, Any]
+    cluster: ClusterInfo
+    settings: Mapping[str, object]
     provokes: tuple[str, ...]
     phases: tuple[Phase, ...]
     versions: Mapping[str, str]
@@ -258,12 +249,13 @@ class RunRecord:
     @property
     def min_isr(self) -> int | None:
         """The topic's `min.insync.replicas`, if recorded."""
-        return fields.integer(self.contract, "min_isr")
+        min_isr = self.contract.get("min_isr")
+        return min_isr if isinstance(min_isr, int) else None
 
     @property
     def node_ids(self) -> tuple[int, ...]:
         """The sorted ids of all nodes in the settings, faults and timeline."""
-        ids = set(range(1, (fields.integer(self.cluster, "brokers") or 0) + 1))
+        ids = set(range(1, self.cluster.brokers + 1))
         ids.update(*(fault.result.victims for fault in self.faults))
         spans = [span for spans in self.timeline.values() for span in spans]
         ids.update(*(span.isr for span in spans))

@@ -9,10 +9,11 @@ from markupsafe import Markup
 
 from harness.core.op import producer_of, sequence_of
 from harness.core.registry import first_sentence
+from harness.journals.verdict import RULINGS, AnomalyFinding
+from harness.journals.verdict_sections import SituationEntry
 from verifiers.facts.situations.situation import SITUATIONS
 from verifiers.report import (
     disks,
-    fields,
     interval_lanes,
     log_plots,
     quantity_lanes,
@@ -26,7 +27,6 @@ from verifiers.report.model import Partition, RunRecord
 from verifiers.report.record_history import MAX_ROWS, record_history
 from verifiers.report.svg import LEFT, RIGHT, TimeAxis
 from verifiers.report.templates import LONGEST_TEXT, page_template
-from verifiers.run_folder.result import RULINGS, AnomalyFinding
 from verifiers.verdict.adequacy.rule import RULES
 
 _HERE = Path(__file__).parent
@@ -78,7 +78,7 @@ def render(record: RunRecord) -> str:
         steps=_steps(record.plan),
         plan_origin_s=next((p.from_s for p in record.phases if p.name == "faults"), None),
         plan_text=_pretty(record.plan),
-        settings=_pretty({"contract": record.contract, "cluster": record.cluster}),
+        settings=_pretty(record.settings),
         logs=disks.table(record.report.replicas),
         on_disk=disks.sentences(record.report.replicas, record.broker_time),
         disk_plots=log_plots.on_disk(record.report.replicas, _divergent_ranges(record)),
@@ -108,7 +108,7 @@ def _rules(record: RunRecord) -> list[tuple[str, str, str, str]]:
     ]
 
 
-def _situations(record: RunRecord) -> list[tuple[str, str, Mapping[str, Any]]]:
+def _situations(record: RunRecord) -> list[tuple[str, str, SituationEntry]]:
     """Return the situation table's rows, with reached situations first."""
     rows = [
         (name, first_sentence(SITUATIONS[name]) if name in SITUATIONS else "", entry)
@@ -261,7 +261,8 @@ def _configuration(effective: Mapping[str, Mapping[str, str]]) -> list[tuple[str
 
 
 def _steps(plan: object) -> list[Mapping[str, Any]]:
-    return fields.mappings(plan, "steps") if isinstance(plan, Mapping) else []
+    steps = plan.get("steps") if isinstance(plan, Mapping) else None
+    return [step for step in steps if isinstance(step, Mapping)] if isinstance(steps, list) else []
 
 
 def _pretty(document: object) -> str:

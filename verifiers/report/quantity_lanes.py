@@ -6,8 +6,9 @@ from collections.abc import Callable, Sequence
 from markupsafe import Markup
 
 from harness.core.grouping import by_key
+from harness.journals.lanes import TimeBin
 from verifiers.report import units
-from verifiers.report.model import Bin, Lag, Lanes, Phase
+from verifiers.report.model import Lag, Lanes, Phase
 from verifiers.report.svg import (
     LEFT,
     RIGHT,
@@ -34,7 +35,7 @@ _LINES = ("p50", "p95", "p99")
 """CSS classes of lines, the most prominent first."""
 
 _Heights = Sequence[tuple[float, int]]
-_PERCENTILES: tuple[tuple[str, Callable[[Bin], float | None]], ...] = (
+_PERCENTILES: tuple[tuple[str, Callable[[TimeBin], float | None]], ...] = (
     ("p99", lambda b: b.p99_ms),
     ("p95", lambda b: b.p95_ms),
     ("p50", lambda b: b.p50_ms),
@@ -189,7 +190,7 @@ def _mark_clipped(
     lane.placed.append(label.markup(keep_hidden=True))
 
 
-def _columns(lanes: Lanes, axis: TimeAxis) -> tuple[float, list[Bin]]:
+def _columns(lanes: Lanes, axis: TimeAxis) -> tuple[float, list[TimeBin]]:
     """Merge bins into columns that are wide enough to see; return the width and the columns."""
     wanted_s = max(lanes.bin_s, (axis.to_s - axis.from_s) / _COLUMNS)
     together = max(1, round(wanted_s / lanes.bin_s))
@@ -197,7 +198,7 @@ def _columns(lanes: Lanes, axis: TimeAxis) -> tuple[float, list[Bin]]:
     shown = [b for b in lanes.bins if axis.shows(b.t_s, b.t_s + lanes.bin_s)]
     columns = by_key(shown, lambda b: math.floor((b.t_s - axis.from_s) / width_s + 1e-6))
     return width_s, [
-        Bin(
+        TimeBin(
             t_s=axis.from_s + n * width_s,
             ok=sum(b.ok for b in bins),
             info=sum(b.info for b in bins),
@@ -230,7 +231,7 @@ def _area(
 
 def _steps(
     lanes: Lanes,
-    pick: Callable[[Bin], float | None],
+    pick: Callable[[TimeBin], float | None],
     axis: TimeAxis,
     y: Callable[[float], float],
 ) -> list[str]:

@@ -11,10 +11,10 @@ import pyarrow.dataset as ds
 from harness.core import share
 from harness.core.op import producer_of, sequence_of
 from harness.history.seal import SCHEMAS, Dataset
+from harness.journals.verdict import ViolationExample
 from verifiers.report.key_history import key_records
 from verifiers.report.model import RunRecord
 from verifiers.report.units import visible
-from verifiers.run_folder.result import ViolationExample
 
 MAX_ROWS = 60
 _MAX_HISTORY_BYTES = 200 * 1024**2

@@ -1,7 +1,7 @@
 """Reads a run folder into a `RunRecord`."""
 
 import math
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from dataclasses import replace
 from itertools import pairwise
 from operator import attrgetter, itemgetter
@@ -10,12 +10,19 @@ from pathlib import Path
 from harness.core.errors import HistoryUnreadable, UsageError
 from harness.core.fault import recorded_traits
 from harness.core.verdict import Verdict
-from verifiers.report import fields, lane_reading, log_lines
+from harness.journals.claim import CLAIM
+from harness.journals.faults import FAULT_EVENTS, RecordedFault, combined
+from harness.journals.lanes import LANES
+from harness.journals.plan import PLAN, read_plan_document
+from harness.journals.run_dir import read_object
+from harness.journals.run_info import RunInfo, salvage_info
+from harness.journals.samples import SAMPLES
+from harness.journals.timeline import TIMELINE
+from harness.journals.verdict import VERDICT, AnomalyFinding, Report, VerifiedFault
+from verifiers.report import lane_reading, log_lines
 from verifiers.report.cleanup import read_cleanup
-from verifiers.report.fields import Json
 from verifiers.report.lag_reading import lags
 from verifiers.report.model import (
-    Bin,
     ClaimRecord,
     FaultRecord,
     Gap,
@@ -26,10 +33,6 @@ from verifiers.report.model import (
     RunRecord,
 )
 from verifiers.report.units import visible
-from verifiers.run_folder.journal import FAULT_JOURNAL, RecordedFault, parse_faults
-from verifiers.run_folder.plan import PLAN, read_plan_document
-from verifiers.run_folder.result import VERDICT, AnomalyFinding, Report, VerifiedFault
-from verifiers.run_folder.run_info import RunInfo, salvage_info
 
 _NOT_VERIFIED = "This run was never verified: run `kafka-chaos verify RUN`."
 _MAX_TEXT_CHARS = 4000
@@ -44,9 +47,9 @@ def read_record(run_dir: Path, *, report: Report | None = None) -> RunRecord:
     """
     if not run_dir.is_dir():
         raise UsageError(f"{run_dir} is not a run folder: name one such as runs/latest.")
-    document = fields.document(run_dir / "run.json")
-    if document is None:
+    if not (run_dir / "run.json").is_file():
         raise UsageError(f"{run_dir} has no run.json: name a run folder such as runs/latest.")
+    document = read_object(run_dir / "run.json")
     run, invalid_keys = salvage_info(document)
     missing = [f"run.json: `{key}` is invalid and was skipped." for key in invalid_keys]
     origin_ns = run.origin_ns or 0
@@ -59,7 +62,7 @@ def read_record(run_dir: Path, *, report: Report | None = None) -> RunRecord:
     final_s = min((phase.from_s for phase in phases if phase.name == "final"), default=math.inf)
     faults = _faults(run_dir, report, origin_ns, missing)
     timeline = _timeline(run_dir, origin_ns, missing)
-    samples = list(fields.lines(run_dir / "samples.jsonl", []))
+    samples = SAMPLES.salvage(run_dir)
     clock_offset_ns = log_lines.clock_offset_ns(samples)
     return RunRecord(
         folder=run_dir,
@@ -71,7 +74,8 @@ def read_record(run_dir: Path, *, report: Report | None = None) -> RunRecord:
         started_utc=_shown(run.started_utc),
         origin_ns=origin_ns,
         contract=dict(run.contract or {}),
-        cluster=fields.mapping(document, "cluster"),
+        cluster=run.cluster,
+        settings={name: document.get(name) or {} for name in ("contract", "cluster")},
         provokes=tuple(map(_shown, run.provokes)),
         phases=phases,
         versions=_versions(run),
@@ -121,15 +125,15 @@ def _versions(run: RunInfo) -> dict[str, str]:
 
 
 def _claim(run_dir: Path) -> ClaimRecord | None:
-    document = fields.document(run_dir / "claim.json")
-    if document is None:
+    claim = CLAIM.read(run_dir)
+    if claim is None:
         return None
     return ClaimRecord(
-        number=fields.integer(document, "number") or 0,
-        sentence=fields.text(document, "sentence") or "?",
-        expected=fields.text(document, "expected") or "nothing",
-        outcome=fields.text(document, "outcome") or "?",
-        words=fields.text(document, "words") or "?",
+        number=claim.number,
+        sentence=_shown(claim.sentence),
+        expected=_shown(claim.expected or "nothing"),
+        outcome=claim.outcome,
+        words=_shown(claim.words),
     )
 
 
@@ -145,25 +149,19 @@ def _phases(run: RunInfo, origin_ns: int) -> tuple[Phase, ...]:
 
 def _read_report(run_dir: Path) -> Report | None:
     try:
-        document = fields.document(run_dir / VERDICT)
-        return None if document is None else Report.read(document)
+        path = run_dir / VERDICT
+        return Report.read(read_object(path)) if path.is_file() else None
     except HistoryUnreadable as error:
         raise UsageError(
             f"{VERDICT} cannot be read ({error}): verify the run again with `kafka-chaos verify`."
         ) from error
 
 
-def _at_s(entry: Json, key: str, origin_ns: int) -> float | None:
-    time_ns = fields.integer(entry, key)
-    return None if time_ns is None else (time_ns - origin_ns) / 1e9
-
-
 def _faults(
     run_dir: Path, report: Report, origin_ns: int, missing: list[str]
 ) -> tuple[FaultRecord, ...]:
     """Merge the faults of the journal and the verdict. The verdict's entry takes precedence."""
-    lines = fields.lines(run_dir / FAULT_JOURNAL, missing)
-    journal = {fault.id: fault for fault in parse_faults(lines, skip_invalid=True)}
+    journal = {fault.id: fault for fault in combined(FAULT_EVENTS.salvage(run_dir, missing))}
     entries = {fault_id: fault.verdict_entry(origin_ns) for fault_id, fault in journal.items()}
     entries |= {fault.id: fault for fault in report.faults}
     faults = [_fault(entry, journal.get(entry.id), origin_ns) for entry in entries.values()]
@@ -205,16 +203,12 @@ def _timeline(
     run_dir: Path, origin_ns: int, missing: list[str]
 ) -> dict[Partition, tuple[Leadership, ...]]:
     changes: dict[Partition, list[tuple[float, int | None, tuple[int, ...]]]] = {}
-    for line in fields.lines(run_dir / "timeline.jsonl", missing):
-        topic, partition = line.get("topic"), fields.integer(line, "partition")
-        at_s = _at_s(line, "time_ns", origin_ns)
-        if isinstance(topic, str) and partition is not None and at_s is not None:
-            isr = tuple(sorted(i for i in fields.items(line, "isr") if isinstance(i, int)))
-            change = (at_s, fields.integer(line, "leader"), isr)
-            earlier = changes.setdefault((topic, partition), [])
-            # A line may record another change, or that nothing changed until the end.
-            if not earlier or earlier[-1][1:] != change[1:]:
-                earlier.append(change)
+    for line in TIMELINE.salvage(run_dir, missing):
+        change = ((line.time_ns - origin_ns) / 1e9, line.leader, tuple(sorted(line.isr)))
+        earlier = changes.setdefault(line.topic_partition, [])
+        # A line may record another change, or that nothing changed until the end.
+        if not earlier or earlier[-1][1:] != change[1:]:
+            earlier.append(change)
     timeline = {}
     for key in sorted(changes):
         ordered = sorted(changes[key], key=itemgetter(0))
@@ -227,34 +221,27 @@ def _timeline(
 
 def _lanes(run_dir: Path, origin_ns: int, missing: list[str]) -> Lanes | None:
     try:
-        document = fields.document(run_dir / "lanes.json")
+        lanes = LANES.read(run_dir)
     except HistoryUnreadable as error:
         missing.append(str(error))
         return None
-    if document is None:
+    if lanes is None:
         missing.append("lanes.json: there are no lanes of throughput, latency and unavailability.")
         return None
     # Both origins are on the same monotonic clock.
-    shift = _at_s(document, "origin_ns", origin_ns) or 0.0
-    columns = ("ok", "info", "fail", "p50_ms", "p95_ms", "p99_ms", "polled")
-    bins = [
-        Bin(t_s=row[0] + shift, **dict(zip(columns, row[1:8], strict=True)))
-        for row in fields.items(document, "rows")
-        if isinstance(row, Sequence) and len(row) >= 8 and all(map(fields.is_number, row[:4]))
-    ]
+    shift = (lanes.origin_ns - origin_ns) / 1e9
+    bins = [row._replace(t_s=row.t_s + shift) for row in lanes.rows]
     gaps = [
         Gap(
-            topic=fields.text(entry, "topic") or "?",
-            partition=fields.integer(entry, "partition") or 0,
-            from_s=from_s,
-            to_s=to_s,
+            topic=_shown(gap.topic),
+            partition=gap.partition,
+            from_s=(gap.gap_from_ns - origin_ns) / 1e9,
+            to_s=(gap.gap_to_ns - origin_ns) / 1e9,
         )
-        for entry in fields.mappings(document, "partitions")
-        if (from_s := _at_s(entry, "gap_from_ns", origin_ns)) is not None
-        and (to_s := _at_s(entry, "gap_to_ns", origin_ns)) is not None
+        for gap in lanes.partitions
     ]
     return Lanes(
-        bin_s=(fields.number(document, "bin_ns") or 1e9) / 1e9,
+        bin_s=lanes.bin_ns / 1e9 or 1.0,
         bins=tuple(sorted(bins, key=attrgetter("t_s"))),
         gaps=tuple(sorted(gaps, key=lambda gap: -gap.width_s)),
     )
@@ -277,12 +264,12 @@ def _effective(run_dir: Path) -> dict[str, dict[str, str]]:
     by_node = {}
     for path in sorted(run_dir.glob("cluster/*/effective.json")):
         try:
-            document = fields.document(path)
+            document = read_object(path)
         except HistoryUnreadable:
             continue
         by_node[path.parent.name] = {
             key: str(value.get("value") if isinstance(value, Mapping) else value)
-            for key, value in sorted((document or {}).items())
+            for key, value in sorted(document.items())
         }
     return by_node
 

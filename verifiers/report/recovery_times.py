@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass
 
-from verifiers.report import fields, sentences, units
+from verifiers.report import sentences, units
 from verifiers.report.model import FaultRecord, RunRecord
 
 _MAX_CONTROLLER_CHANGES = 8
@@ -26,13 +26,13 @@ class RecoveryRow:
 
 def rows(record: RunRecord) -> list[RecoveryRow]:
     """Return a row for each measured fault, in time order."""
-    times_by_fault = fields.objects(record.report.timeline, "faults")
+    times_by_fault = record.report.timeline.get("faults", {})
     return [
         RecoveryRow(
             fault=fault,
-            shrink_s=fields.number(times, "shrink_s"),
-            elect_s=fields.number(times, "elect_s"),
-            recover_s=fields.number(times, "recover_s"),
+            shrink_s=times.get("shrink_s"),
+            elect_s=times.get("elect_s"),
+            recover_s=times.get("recover_s"),
         )
         for fault in record.faults
         if (times := times_by_fault.get(fault.result.id)) is not None
@@ -43,15 +43,15 @@ def notes(record: RunRecord) -> list[str]:
     """Return sentences on liveness, the largest replica lag and controller changes."""
     timeline = record.report.timeline
     lines = [line] if (line := sentences.liveness_line(record)) else []
-    lag = fields.mapping(timeline, "widest_lag")
-    if (records := fields.integer(lag, "records")) is not None:
+    lag = timeline.get("widest_lag") or {}
+    if (records := lag.get("records")) is not None:
         lines.append(
             f"Largest sampled replica lag: {units.counted(records, 'record')}, "
             f"{lag.get('topic')}/{lag.get('partition')} on broker {lag.get('broker')}."
         )
-    if changes := fields.mappings(timeline, "controllers"):
+    if changes := timeline.get("controllers"):
         shown = [
-            f"node {change.get('node')} from {record.broker_time(str(change.get('at_utc')))}"
+            f"node {change['node']} from {record.broker_time(change['at_utc'])}"
             for change in changes[:_MAX_CONTROLLER_CHANGES]
         ]
         more = len(changes) - len(shown)

@@ -8,11 +8,12 @@ from harness.core.evidence import format_details, format_value
 from harness.core.grouping import by_key
 from harness.core.hit import has_missed
 from harness.core.verdict import Verdict
+from harness.journals.verdict import AnomalyFinding, DefectMatch, ViolationExample
+from harness.journals.verdict_sections import UnknownCause
 from verifiers.facts.situations.situation import situations_summary
-from verifiers.report import fields, units
+from verifiers.report import units
 from verifiers.report.hits import preceding_hit
 from verifiers.report.model import FaultRecord, Gap, RunRecord
-from verifiers.run_folder.result import AnomalyFinding, DefectMatch, ViolationExample
 from verifiers.verdict.fault_evidence import evidence_sources, evidence_summary
 
 _SHORTEST_GAP_S = 0.5
@@ -184,20 +185,16 @@ def loss_causes(record: RunRecord) -> tuple[str, ...]:
 
 def unknown_causes(record: RunRecord) -> list[str]:
     """Return how many sends and transactions each error left unknown, most frequent first."""
-    metric = fields.mapping(record.report.metrics, "info-txn-causes")
-    known = fields.mappings(metric, "causes")
+    metric = record.report.metrics.get("info-txn-causes", {})
+    known = metric.get("causes", ())
     lines = [_unknown_cause(cause) for cause in known[:_MAX_CAUSES]]
-    more = (fields.integer(metric, "distinct") or len(known)) - len(lines)
+    more = (metric.get("distinct") or len(known)) - len(lines)
     return [*lines, f"{units.counted(more, 'more error')}: see verdict.json"] if more > 0 else lines
 
 
-def _unknown_cause(cause: Mapping[str, Any]) -> str:
-    error = cause.get("error")
-    counts = [
-        units.counted(number, noun)
-        for name, noun in (("sends", "send"), ("txns", "transaction"))
-        if isinstance(number := cause.get(name), int) and number
-    ]
+def _unknown_cause(cause: UnknownCause) -> str:
+    error, numbers = cause["error"], {"send": cause["sends"], "transaction": cause["txns"]}
+    counts = [units.counted(number, noun) for noun, number in numbers.items() if number]
     reason = units.visible(error, 200) if isinstance(error, str) else "no error was recorded"
     return f"{reason}: {', '.join(counts)}"
 
@@ -298,8 +295,8 @@ def missing_evidence(record: RunRecord) -> tuple[str, ...]:
 def unchecked(record: RunRecord) -> tuple[str, ...]:
     """Return what was not checked, and why."""
     states = record.report.checkers
-    figures = fields.mapping(record.report.adequacy.get("checkers-ran", {}), "figures")
-    whys = fields.mapping(figures, "could_not_run")
+    figures = record.report.adequacy.get("checkers-ran", {}).get("figures", {})
+    whys = figures.get("could_not_run") or {}
     lines = [
         f"{name}: {state}{f' ({whys[name]})' if name in whys else ''}."
         for name, state in states.items()
@@ -413,13 +410,13 @@ def widest_gap(record: RunRecord) -> Gap | None:
 def liveness_line(record: RunRecord) -> str:
     """Return the verdict on liveness as one line; empty if the run has no bound."""
     liveness = record.report.liveness
-    bound_s, widest = fields.number(liveness, "bound_s"), fields.mapping(liveness, "widest")
+    bound_s, widest = liveness.get("bound_s"), liveness.get("widest")
     if bound_s is None or not widest:
         return ""
     return (
         f"liveness {liveness.get('verdict')}: an acknowledgement is required within "
         f"{units.span(bound_s)}; the longest time without one was "
-        f"{units.span(float(widest.get('gap_s', 0)))}, "
-        f"{widest.get('topic')}/{widest.get('partition')}, "
-        f"from {units.instant(float(widest.get('from_s', 0)))}"
+        f"{units.span(widest['gap_s'])}, "
+        f"{widest['topic']}/{widest['partition']}, "
+        f"from {units.instant(widest['from_s'])}"
     )

@@ -5,11 +5,11 @@ from collections.abc import Iterator
 from harness.core.grouping import by_key
 from harness.core.markdown import code, escape
 from harness.core.verdict import Verdict
+from harness.journals.verdict import AnomalyFinding, ViolationExample
 from verifiers.report import sentences, units
 from verifiers.report.hits import preceding_hit
 from verifiers.report.model import FaultRecord, RunRecord
 from verifiers.run_folder.large_files import LargeFiles
-from verifiers.run_folder.result import AnomalyFinding, ViolationExample
 from verifiers.spark import storage
 from verifiers.verdict.findings import other_counts
 

@@ -6,8 +6,14 @@ from collections.abc import Iterable
 from datetime import UTC, datetime
 from pathlib import Path
 
-from harness.journals.run_dir import REPLICAS_MANIFEST, RunDir
-from verifiers.run_folder.run_info import salvage_info
+from harness.journals.replicas import COPIED_LOGS, CopiedLogs
+from harness.journals.run_dir import RunDir
+from harness.journals.run_info import salvage_info
+from harness.journals.samples import (
+    SAMPLES,
+    ClockSample,
+    samples_of,
+)
 
 _TIME = re.compile(r"\[(\d{4}-\d\d-\d\d \d\d:\d\d:\d\d(?:[,.]\d{3})?)\]")
 _START = re.compile(r"Kafka startTimeMs: (\d+)")
@@ -28,9 +34,8 @@ def node_folders(folder: RunDir) -> list[tuple[int, Path]]:
     folder with neither is skipped.
     """
     cluster = folder.path / "cluster"
-    has_listing = (cluster / REPLICAS_MANIFEST).is_file()
-    manifest = folder.read_json(f"cluster/{REPLICAS_MANIFEST}") if has_listing else {"brokers": {}}
-    node_ids = {str(broker["service"]): node_id for node_id, broker in manifest["brokers"].items()}
+    copied = COPIED_LOGS.read(folder.path) or CopiedLogs(brokers={})
+    node_ids = {broker.service: node_id for node_id, broker in copied.brokers.items()}
     folders = []
     for path in sorted(cluster.glob("*/")):
         node_id = node_ids.get(path.name) or re.sub(r".*\D", "", path.name)
@@ -77,11 +82,7 @@ def _estimated_utc_offset(log: Path) -> int:
     folder = RunDir(run)
     if not salvage_info(folder.meta())[0].cluster.compose:
         return 0
-    clock_ms = [
-        int(sample["host_ns"]) // 1_000_000
-        for sample in folder.lines("samples.jsonl")
-        if sample.get("sample") == "clock"
-    ]
+    clock_ms = [each.host_ns // 1_000_000 for each in samples_of(ClockSample, SAMPLES.read(run))]
     with log.open(encoding="utf-8", errors="replace") as lines:
         last = deque(filter(_TIME.match, lines), maxlen=1)
     local_ms = logged_ms(last[0], 0) if last else None

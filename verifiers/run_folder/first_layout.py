@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from typing import Any
 
-from verifiers.run_folder.run_info import RunInfo
+from harness.journals.run_info import RunInfo
 
 NEVER_RECORDED = frozenset({"clients", "coordinators", "processes", "recoveries"})
 """The frames whose input this layout did not have. Checkers that need one are not run."""

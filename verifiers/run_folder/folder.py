@@ -1,19 +1,20 @@
 """The parsed contents of a run folder, apart from the history and the brokers' files."""
 
-import json
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from harness.core.client_library import ClientLibrary
 from harness.core.contract import Contract
 from harness.core.errors import HistoryUnreadable
+from harness.journals.faults import RecordedFault, by_decision, read_faults
+from harness.journals.final_read import FinalReadRange, read_ends
+from harness.journals.members import MEMBERS
 from harness.journals.operations import OPERATIONS_JOURNAL, ChangeHistory, RequestedChange
+from harness.journals.parsing import as_unreadable
 from harness.journals.run_dir import RunDir
+from harness.journals.run_info import RunInfo, TopicInfo, read_info
+from harness.journals.verdict import VerifiedFault
 from verifiers.run_folder.group import GroupRecord, read_group
-from verifiers.run_folder.journal import RecordedFault, by_decision, read_faults
-from verifiers.run_folder.parsing import as_unreadable, parse
-from verifiers.run_folder.result import VerifiedFault
-from verifiers.run_folder.run_info import RunInfo, TopicInfo, read_info
 
 TopicPartition = tuple[str, int]
 
@@ -22,22 +23,6 @@ def partition_name(tp: TopicPartition) -> str:
     """Return a partition as Kafka writes it: orders-0."""
     topic, partition = tp
     return f"{topic}-{partition}"
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class FinalReadRange:
-    """How far the final read of one partition got.
-
-    `low` and `high` are the log's start and end offsets when the read began. `reached` is the
-    offset after the last record read, and `complete` is true if that was the end of the log.
-    """
-
-    topic: str
-    partition: int
-    low: int
-    high: int
-    reached: int
-    complete: bool
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -143,19 +128,10 @@ def read_run(path: Path) -> RunInput:
         changes=_read_changes(folder),
         ends=read_ends(folder.path),
         origin_ns=info.origin_ns,
-        group=read_group(info.group, folder.lines("members.jsonl"), info.origin_ns),
+        group=read_group(info.group, MEMBERS.read(folder.path), info.origin_ns),
     )
 
 
 def _read_changes(folder: RunDir) -> tuple[RequestedChange, ...]:
     with as_unreadable(f"{folder.path / OPERATIONS_JOURNAL} is not a journal of operations"):
         return tuple(ChangeHistory(folder.lines(OPERATIONS_JOURNAL)).changes)
-
-
-def read_ends(run_dir: Path) -> tuple[FinalReadRange, ...]:
-    """Return how far the final read of each partition got; empty if there was no final read."""
-    path = run_dir / "history" / "ends.json"
-    if not path.exists():
-        return ()
-    with as_unreadable(f"{path} does not say how far the final read got"):
-        return parse(tuple[FinalReadRange, ...], json.loads(path.read_text(encoding="utf-8")))

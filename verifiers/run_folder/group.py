@@ -1,16 +1,32 @@
 """A run's consumer group as members.jsonl records it: membership changes and final offsets."""
 
 from collections import Counter
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import accumulate
-from typing import Any
+from operator import attrgetter
+from typing import Any, TypeVar
 
+from harness.core.grouping import by_key
 from harness.core.share import ShareLimits
+from harness.journals.faults import seconds_since
+from harness.journals.members import (
+    GroupAwaited,
+    GroupCounts,
+    GroupEvent,
+    GroupReported,
+    MoveDecided,
+    MoveEvent,
+    MoveFailed,
+    MoveMade,
+    MoveSeen,
+    MoveSettled,
+)
 from harness.journals.membership import Membership
-from verifiers.run_folder.journal import Line, seconds_since
-from verifiers.run_folder.parsing import as_unreadable
-from verifiers.run_folder.run_info import GroupInfo
+from harness.journals.run_info import GroupInfo
+from harness.journals.verdict_sections import GroupSection
+
+_Event = TypeVar("_Event", bound=GroupEvent)
 
 _DONE = {
     "join": "joined",
@@ -119,7 +135,7 @@ class GroupRecord:
         steps = (_SIZE_CHANGES.get(m.kind, 0) for m in self.moves if m.made_at_s is not None)
         return max(accumulate(steps), default=0)
 
-    def to_json(self) -> dict[str, Any]:
+    def to_json(self) -> GroupSection:
         """Return the group's part of verdict.json."""
         proven_moves = Counter(move.kind for move in self.moves if move.seen)
         keys = _JSON_KEYS | {k: key for k, key in _OPTIONAL_JSON_KEYS.items() if proven_moves[k]}
@@ -157,97 +173,93 @@ def _unconfirmed(move: MoveRecord) -> str:
 
 
 def read_group(
-    group: GroupInfo | None, lines: Iterable[Line], origin_ns: int
+    group: GroupInfo | None, events: Sequence[GroupEvent], origin_ns: int
 ) -> GroupRecord | None:
     """Return a run's group from the lines of members.jsonl; None if it had no group."""
     if group is None:
         return None
-    events_by_move: dict[str, dict[str, Line]] = {}
-    last_by_event: dict[str, Line] = {}
-    changes, was_mixed = 0, False
-    for number, line in enumerate(lines, start=1):
-        with as_unreadable(f"members.jsonl, line {number} is not a group event"):
-            event, _ = str(line["event"]), int(line["time_ns"])
-        if "id" in line:
-            events_by_move.setdefault(str(line["id"]), {})[event] = line
-        last_by_event[event] = line
-        changes += event == "group"
-        was_mixed |= line.get("protocol") == "CONSUMER" and len(line["members"]) > 1
-    counts = last_by_event.get("counts", {})
-    ends = tuple(_ends(group.topic, last_by_event))
+    moves = by_key(_all(MoveEvent, events), attrgetter("id"))
+    reports, waits = _all(GroupReported, events), _all(GroupAwaited, events)
+    caught_up = [wait for wait in waits if wait.event == "caught-up"]
+    counts = _last(GroupCounts, events) or GroupCounts(time_ns=0)
+    ends = tuple(_ends(group.topic, _last(GroupAwaited, caught_up or waits)))
     return GroupRecord(
         name=group.name,
         assignor=group.assignor,
         commits=group.commits,
         churned=bool(group.churn_s),
-        moves=tuple(_move(number, events, origin_ns) for number, events in events_by_move.items()),
-        caught_up="caught-up" in last_by_event,
+        moves=tuple(_move(number, own, origin_ns) for number, own in moves.items()),
+        caught_up=bool(caught_up),
         ends=() if group.share else ends,
         topic=group.topic,
         membership=group.membership,
-        was_mixed=was_mixed,
+        was_mixed=any(each.protocol == "CONSUMER" and len(each.members) > 1 for each in reports),
         share=group.share,
         share_ends=ends if group.share else (),
-        processed=int(counts.get("processed", 0)),
-        rebalances=int(counts.get("rebalances", 0)),
-        changes=changes,
+        processed=counts.processed,
+        rebalances=counts.rebalances,
+        changes=len(reports),
     )
 
 
-def _move(number: str, events: Mapping[str, Line], origin_ns: int) -> MoveRecord:
-    decided, made = events.get("decided", {}), events.get("made")
-    evidence = events.get("seen", {}).get("evidence", {})
-    failed, settled = events.get("failed"), events.get("settled")
+def _all(kind: type[_Event], events: Iterable[GroupEvent]) -> list[_Event]:
+    return [event for event in events if isinstance(event, kind)]
+
+
+def _last(kind: type[_Event], events: Iterable[GroupEvent]) -> _Event | None:
+    return next(reversed(_all(kind, events)), None)
+
+
+def _move(number: str, events: Sequence[MoveEvent], origin_ns: int) -> MoveRecord:
+    decided = _last(MoveDecided, events) or MoveDecided(id=number, time_ns=0)
+    seen = _last(MoveSeen, events) or MoveSeen(id=number, time_ns=0)
+    made, settled = _last(MoveMade, events), _last(MoveSettled, events)
+    failed = _last(MoveFailed, events)
     return MoveRecord(
         id=number,
-        kind=str(decided.get("move", "?")),
-        process=decided.get("process"),
-        made_at_s=seconds_since(origin_ns, int(made["time_ns"]) if made else None),
-        seen=bool(evidence.get("observed")),
-        evidence=evidence.get("details", {}),
-        hand=None if made is None else made.get("hand"),
-        successor=decided.get("successor"),
-        was_stable=bool(made and made.get("stable")),
-        settled_at_s=seconds_since(origin_ns, int(settled["time_ns"]) if settled else None),
-        error=None if failed is None else str(failed.get("error", "no reason was recorded")),
+        kind=decided.move,
+        process=decided.process,
+        made_at_s=seconds_since(origin_ns, made.time_ns if made else None),
+        seen=seen.evidence.observed,
+        evidence=seen.evidence.details,
+        hand=made.hand if made else None,
+        successor=decided.successor,
+        was_stable=bool(made and made.stable),
+        settled_at_s=seconds_since(origin_ns, settled.time_ns if settled else None),
+        error=failed.error if failed else None,
     )
 
 
-def _ends(topic: str, last_by_event: Mapping[str, Line]) -> list[GroupEnd]:
-    """Return the group's final offsets, given the last line of each event."""
-    line = last_by_event.get("caught-up", last_by_event.get("behind", {}))
-    ends, committed = line.get("ends", {}), line.get("committed", {})
-    if not ends:
+def _ends(topic: str, wait: GroupAwaited | None) -> list[GroupEnd]:
+    if wait is None or not wait.ends:
         return [GroupEnd(topic=topic, partition=None, why="unasked")]
-    why = _why_behind(line)
     return [
         GroupEnd(
             topic=topic,
             partition=int(partition),
-            committed=committed.get(partition),
+            committed=wait.committed.get(partition),
             end=end,
-            time_ns=int(line["time_ns"]),
-            still_s=line.get("still_s"),
-            bound_s=line.get("bound_s"),
-            why=why if committed.get(partition, 0) < end else None,
-            members=tuple(line.get("working", ())),
-            strangers=tuple(line.get("strangers", ())),
-            state=line.get("state"),
+            time_ns=wait.time_ns,
+            still_s=wait.still_s,
+            bound_s=wait.bound_s,
+            why=_why_behind(wait) if wait.committed.get(partition, 0) < end else None,
+            members=wait.working,
+            strangers=wait.strangers,
+            state=wait.state,
         )
-        for partition, end in ends.items()
+        for partition, end in wait.ends.items()
     ]
 
 
-def _why_behind(line: Line) -> str:
-    if "bound_s" not in line:
-        # Older folders record no bound.
+def _why_behind(wait: GroupAwaited) -> str:
+    if wait.bound_s is None or wait.still_s is None:
         return "unasked"
-    if not line.get("brokers_well"):
+    if not wait.brokers_well:
         return "unwell"
-    if line.get("strangers"):
+    if wait.strangers:
         return "strangers"
-    if not line.get("working") and not line.get("silent"):
+    if not wait.working and not wait.silent:
         return "nobody"
-    if line["still_s"] < line["bound_s"]:
+    if wait.still_s < wait.bound_s:
         return "slow"
-    return STALLED if line.get("working") else "nobody"
+    return STALLED if wait.working else "nobody"

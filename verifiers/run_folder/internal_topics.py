@@ -4,9 +4,9 @@ from collections.abc import Mapping, Sequence
 
 from harness.core.coordinators import OFFSETS_TOPIC
 from harness.journals.internal_topics import ReplicationSettings, settings_at_creation
+from harness.journals.parsing import as_unreadable
 from harness.journals.run_dir import read_object
 from verifiers.run_folder.folder import RunInput
-from verifiers.run_folder.parsing import as_unreadable
 
 
 def internal_settings(run: RunInput, topic: str) -> ReplicationSettings | None:

@@ -8,8 +8,8 @@ from pathlib import Path
 from harness.core.errors import EnvironmentBroken, UsageError
 from harness.history.seal import is_sealed
 from harness.journals.run_dir import RunDir
+from harness.journals.run_info import read_info
 from verifiers.run_folder.large_files import LargeFiles, is_history, is_large
-from verifiers.run_folder.run_info import read_info
 from verifiers.spark import storage
 
 _OUTPUT_PREFIXES = ("anomalies/", "replicas/", ".verify-")

@@ -4,8 +4,8 @@ import math
 from collections.abc import Mapping
 from typing import Any
 
+from harness.journals.run_info import TopicInfo
 from verifiers.run_folder.folder import RunInput
-from verifiers.run_folder.run_info import TopicInfo
 
 _KEEP_EVERYTHING = {"retention.ms": "-1", "retention.bytes": "-1", "cleanup.policy": "delete"}
 """What the built-in workloads set. It is assumed for folders that lack a topic's configuration."""

@@ -12,9 +12,9 @@ import pyarrow.parquet as pq
 
 from harness.core.errors import HistoryUnreadable
 from harness.history.seal import INVENTORY
-from verifiers.run_folder.clients import settings_files
+from harness.journals.clients import settings_files
+from harness.journals.parsing import as_unreadable
 from verifiers.run_folder.large_files import LargeFiles
-from verifiers.run_folder.parsing import as_unreadable
 from verifiers.run_folder.schema import HISTORY_SCHEMAS, OPTIONAL_COLUMNS
 from verifiers.spark import storage
 

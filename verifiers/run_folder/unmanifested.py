@@ -9,10 +9,11 @@ from collections.abc import Iterator
 
 from harness.core.errors import HistoryUnreadable, UsageError
 from harness.history.manifest import reject_changed
-from harness.journals.run_dir import REPLICAS_MANIFEST, RunDir
+from harness.journals.replicas import COPIED_LOGS
+from harness.journals.run_dir import RunDir
+from harness.journals.run_info import RunInfo, read_info
+from harness.journals.verdict import Report, read_verdict
 from verifiers.run_folder.large_files import LargeFiles
-from verifiers.run_folder.result import Report, read_verdict
-from verifiers.run_folder.run_info import RunInfo, read_info
 from verifiers.run_folder.sealed import SealedHistory, read_sealed
 
 
@@ -66,15 +67,15 @@ def _expected_files(
 
 
 def _replica_problems(run_dir: RunDir, verdict: Report | None) -> Iterator[str]:
-    listing = f"cluster/{REPLICAS_MANIFEST}"
-    if not (run_dir.path / listing).is_file():
+    copied = COPIED_LOGS.read(run_dir.path)
+    if copied is None:
         return
     large = LargeFiles.of(run_dir.path)
     verified = verdict.replicas.get("brokers", {}) if verdict else {}
-    for node, broker in run_dir.read_json(listing)["brokers"].items():
-        home = run_dir.path / "cluster" / broker["service"]
+    for node, broker in copied.brokers.items():
+        home = run_dir.path / "cluster" / broker.service
         disks = [disk for disk in large.folders_within(home) if disk.name.startswith("data")]
-        for partition in broker["partitions"] if broker["copied"] else ():
+        for partition in broker.partitions if broker.copied else ():
             segments = [file for disk in disks for file in large.within(disk / partition, ".log")]
             size = sum(map(large.size_bytes, segments))
             verified_size = verified.get(node, {}).get(partition, {}).get("size_bytes")

@@ -4,8 +4,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from harness.core.upgrade_paths import INSTALLED_VERSION, PROTOCOL_VERSION
+from harness.journals.faults import RecordedFault
 from verifiers.run_folder.folder import RunInput
-from verifiers.run_folder.journal import RecordedFault
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

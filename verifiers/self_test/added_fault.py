@@ -2,10 +2,11 @@
 
 from collections.abc import Mapping
 from dataclasses import asdict
+from functools import partial
 from typing import Any
 
 from harness.core.fault import FaultTraits
-from verifiers.run_folder.journal import FAULT_JOURNAL
+from harness.journals.faults import FAULT_EVENTS, FaultEvent
 from verifiers.self_test.run_copy import RunCopy
 
 HOLD_NS = 1_000_000_000
@@ -16,12 +17,12 @@ def add_fault(
 ) -> None:
     """Journal a confirmed fault after everything else in the run."""
     at_ns, evidence = copy.contents.after_ns, {"observed": True, "details": details}
-    decided = {"fault": name, "victims": [broker], "traits": asdict(traits)}
-    lines = [
-        {"event": "decided", "time_ns": at_ns, **decided},
-        {"event": "injected", "time_ns": at_ns, "evidence": evidence},
-        {"event": "healed", "time_ns": at_ns + HOLD_NS, "evidence": {"observed": True}},
+    event = partial(FaultEvent, id="self-test", time_ns=at_ns)
+    events = [
+        event(event="decided", fault=name, victims=(broker,), traits=asdict(traits)),
+        event(event="injected", evidence=evidence),
+        event(event="healed", time_ns=at_ns + HOLD_NS, evidence={"observed": True}),
     ]
-    if not (copy.path / FAULT_JOURNAL).exists():
-        copy.write(FAULT_JOURNAL, b"")
-    copy.add_lines(FAULT_JOURNAL, [{"id": "self-test", **line} for line in lines])
+    if not (copy.path / FAULT_EVENTS.name).exists():
+        copy.write(FAULT_EVENTS.name, b"")
+    copy.add_lines(FAULT_EVENTS, events)

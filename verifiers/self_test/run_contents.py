@@ -20,6 +20,7 @@ from pyspark.sql.pandas.types import to_arrow_schema
 from harness.core.op import producer_of
 from harness.deprecated.members import renamed_members
 from harness.journals.run_dir import RunDir
+from harness.journals.samples import SAMPLES
 from verifiers.facts.replicas.copied import Replica, read_copied
 from verifiers.facts.replicas.truncations import Truncation, truncations_by_faults
 from verifiers.facts.timeline.builder import read_rows
@@ -186,7 +187,7 @@ class RunContents:
         columns = {"send": "complete_ns", "poll": "time_ns", "final": "time_ns",
                    "event": "time_ns", "txn": "complete_ns"}  # fmt: skip
         times = [self._highest(dataset, name) for dataset, name in columns.items()]
-        samples = [int(line.get("answered_ns", 0)) for line in self.folder.lines("samples.jsonl")]
+        samples = [sample.answered_ns for sample in SAMPLES.read(self.path)]
         phases = [phase.to_ns or 0 for phase in self.run.info.phases]
         return max([*times, *samples, *phases]) + _MS_NS
 

@@ -5,9 +5,9 @@ The copy is a tree of symbolic links. Only changed files are written, and the ru
 
 import json
 import os
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
-from typing import Any
+from typing import Any, TypeVar, Unpack
 
 import numpy as np
 import pyarrow as pa
@@ -17,8 +17,16 @@ import pyarrow.parquet as pq
 from harness.core.grouping import by_key
 from harness.deprecated.members import renamed_members
 from harness.history.seal import INVENTORY
+from harness.journals.files import JsonFile, LinesFile
+from harness.journals.final_read import ENDS, FinalReadRange
+from harness.journals.parsing import parse
+from harness.journals.records import as_json
+from harness.journals.run_dir import RunFields
 from verifiers.facts.replicas.segments import read_headers
+from verifiers.run_folder.folder import TopicPartition
 from verifiers.self_test.run_contents import Flags, NotInjectable, RunContents
+
+_R = TypeVar("_R")
 
 _OUTPUT = frozenset(
     {
@@ -149,24 +157,37 @@ class RunCopy:
     def edit_json(self, name: str, edit: Callable[[Any], Any]) -> None:
         self.edit_bytes(name, lambda old: json.dumps(edit(json.loads(old))).encode())
 
-    def edit_run(self, **fields: Any) -> None:  # noqa: ANN401  (JSON values of any shape)
-        self.edit_json("run.json", lambda old: {**old, **fields})
+    def edit_run(self, **fields: Unpack[RunFields]) -> None:
+        self.edit_json("run.json", lambda old: {**old, **as_json(fields)})
+
+    def edit_record(self, file: JsonFile[_R], edit: Callable[[_R], _R]) -> None:
+        self.edit_json(file.name, lambda old: as_json(edit(parse(file.type, old))))
+
+    def edit_end(
+        self, tp: TopicPartition, edit: Callable[[FinalReadRange], FinalReadRange]
+    ) -> None:
+        """Change how far the final read of a partition got."""
+        self.edit_record(
+            ENDS, lambda ends: tuple(edit(e) if (e.topic, e.partition) == tp else e for e in ends)
+        )
 
     def edit_lines(
-        self, name: str, edit: Callable[[list[dict[str, Any]]], Sequence[Mapping[str, Any]]]
+        self, file: LinesFile[_R] | str, edit: Callable[[list[_R]], Iterable[_R]]
     ) -> None:
+        """Rewrite a journal's records. For a file name, the records are JSON objects."""
+        if isinstance(file, str):
+            file = LinesFile[Any](file, "a JSON object", (dict,))
+        self.edit_bytes(file.name, lambda _: _as_lines(edit(file.read(self.path))))
 
-        def lines(old: bytes) -> bytes:
-            documents = [json.loads(line) for line in old.splitlines() if line.strip()]
-            return "".join(json.dumps(line) + "\n" for line in edit(documents)).encode()
+    def keep_lines(self, file: LinesFile[_R] | str, is_kept: Callable[[_R], bool]) -> None:
+        self.edit_lines(file, lambda lines: filter(is_kept, lines))
 
-        self.edit_bytes(name, lines)
+    def add_lines(self, file: LinesFile[_R] | str, added: Sequence[_R]) -> None:
+        self.edit_lines(file, lambda lines: [*lines, *added])
 
-    def keep_lines(self, name: str, is_kept: Callable[[dict[str, Any]], bool]) -> None:
-        self.edit_lines(name, lambda lines: [line for line in lines if is_kept(line)])
 
-    def add_lines(self, name: str, added: Sequence[Mapping[str, Any]]) -> None:
-        self.edit_lines(name, lambda lines: [*lines, *added])
+def _as_lines(records: Iterable[object]) -> bytes:
+    return "".join(json.dumps(as_json(record)) + "\n" for record in records).encode()
 
 
 def batches_in(segment: Path) -> Iterator[dict[str, Any]]:

@@ -1,17 +1,17 @@
 """Decides which findings a run's contract permits, and why the run is not VALID."""
 
 from collections.abc import Iterator, Mapping, Sequence
-from typing import Any
 
 from harness.core.hit import has_missed
 from harness.core.verdict import Verdict
+from harness.journals.reasons import LossCause, ReasonCode, VerdictReason
+from harness.journals.verdict import AnomalyFinding, VerifiedFault
+from harness.journals.verdict_sections import LivenessSection, LongestGap, TimelineSection
 from verifiers.checks.checker import CHECKERS
 from verifiers.checks.execution import CheckResults
 from verifiers.facts.causes.effects import Effect
 from verifiers.oracle.circumstances import Circumstances
-from verifiers.run_folder.causes import LossCause, ReasonCode, VerdictReason
 from verifiers.run_folder.folder import RunInput
-from verifiers.run_folder.result import AnomalyFinding, VerifiedFault
 from verifiers.verdict.adequacy.rule import RuleResult, reasons_of
 from verifiers.verdict.fault_evidence import evidence_summary
 from verifiers.verdict.findings import finding_of, other_counts
@@ -49,10 +49,10 @@ def verdict_of(findings: Mapping[str, AnomalyFinding], reasons: Sequence[object]
 
 def evaluate_liveness(
     bound_s: float | None,
-    timeline: Mapping[str, Any],
+    timeline: TimelineSection,
     found: Mapping[tuple[str, str | None], int],
-    widest: Mapping[str, Any] | None,
-) -> dict[str, Any]:
+    widest: LongestGap | None,
+) -> LivenessSection:
     """Return `liveness` of verdict.json: whether partitions accepted writes within the bound.
 
     `judged_s` is the time during which the faults left enough replicas to accept writes. The

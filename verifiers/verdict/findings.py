@@ -3,17 +3,17 @@
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
-from verifiers.checks.checker import CHECKERS
-from verifiers.checks.execution import CheckResults, Group
-from verifiers.oracle.rules import ContractRule
-from verifiers.run_folder.causes import LossCause
-from verifiers.run_folder.result import (
+from harness.journals.reasons import LossCause
+from harness.journals.verdict import (
     RULINGS,
     AnomalyFinding,
     FindingPart,
     ViolationExample,
     ViolationGroup,
 )
+from verifiers.checks.checker import CHECKERS
+from verifiers.checks.execution import CheckResults, Group
+from verifiers.oracle.rules import ContractRule
 
 _MAX_CAUSES_LISTED = 3
 

@@ -12,12 +12,12 @@ from operator import attrgetter
 from typing import Any
 
 from harness.core.contract import Contract
+from harness.journals.parsing import as_unreadable
+from harness.journals.reasons import LossCause, LossCode
+from harness.journals.verdict import AnomalyFinding, Report, VerifiedFault, ViolationExample
 from verifiers.facts.situations.situation import AFTERMATH_NS
-from verifiers.run_folder.causes import LossCause, LossCode
 from verifiers.run_folder.first_layout import requested_contract
 from verifiers.run_folder.folder import RunInput
-from verifiers.run_folder.parsing import as_unreadable
-from verifiers.run_folder.result import AnomalyFinding, Report, VerifiedFault, ViolationExample
 
 _HASHED_EXAMPLES = 32
 """Released ids were computed from this many examples of an anomaly, whatever their kinds."""

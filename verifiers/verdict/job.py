@@ -17,10 +17,10 @@ from harness.core.errors import (
 from harness.core.grouping import by_key
 from harness.core.progress import Say
 from harness.core.wait import waiting_for
+from harness.journals.parsing import result_or_error
+from harness.journals.verdict import Report, write_verdict
 from verifiers.run_folder.large_files import LargeFiles
 from verifiers.run_folder.merged_histories import gather
-from verifiers.run_folder.parsing import result_or_error
-from verifiers.run_folder.result import Report, write_verdict
 from verifiers.run_folder.shared_job import JobRun, max_runs, span_of
 from verifiers.spark import storage
 from verifiers.spark.hadoop import reject_unknown

@@ -6,6 +6,7 @@ from pathlib import Path
 from typing import Any
 
 from harness.history.seal import seal
+from harness.journals.final_read import read_ends
 from verifiers.facts.causes.internal_topics import internal_topics
 from verifiers.facts.causes.loss_causes import (
     copies_destroyed,
@@ -21,7 +22,7 @@ from verifiers.facts.timeline.builder import TimelineRows, read_rows
 from verifiers.oracle.causes import Cause
 from verifiers.oracle.circumstances import Circumstances
 from verifiers.oracle.reasons import CLIENT_S
-from verifiers.run_folder.folder import RunInput, read_ends, read_run
+from verifiers.run_folder.folder import RunInput, read_run
 from verifiers.run_folder.sealed import SealedHistory, read_sealed
 from verifiers.verdict.rulings import circumstances_of
 

@@ -5,11 +5,12 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import Executor, Future, ThreadPoolExecutor
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
-from typing import Any
 
 from pyspark.sql import DataFrame, SparkSession
 
 from harness.core.errors import HistoryUnreadable
+from harness.journals.parsing import as_unreadable
+from harness.journals.verdict import Report
 from verifiers.catalogue.matching import match_defects
 from verifiers.checks.execution import (
     FOUND,
@@ -32,7 +33,7 @@ from verifiers.facts.features.topic_limits import removals_of
 from verifiers.facts.history.recorded import ANY_PARTITION, History
 from verifiers.facts.history.transactions import aborted_reads, committed_reads
 from verifiers.facts.replicas.batches import BATCH_SCHEMA
-from verifiers.facts.replicas.comparison import ReplicaComparison, compare, located_in
+from verifiers.facts.replicas.comparison import Losses, ReplicaComparison, compare, located_in
 from verifiers.facts.scanning.causes import METRIC, Unknown, causes, unknown_txns
 from verifiers.facts.scanning.sends import Sends
 from verifiers.facts.scanning.throughput import Throughput, throughputs
@@ -41,8 +42,6 @@ from verifiers.facts.timeline.builder import SCHEMAS, frames_of, merged_rows
 from verifiers.run_folder.folder import RunInput
 from verifiers.run_folder.large_files import LargeFiles
 from verifiers.run_folder.merged_histories import distribute
-from verifiers.run_folder.parsing import as_unreadable
-from verifiers.run_folder.result import Report
 from verifiers.run_folder.schema import ABORTED_READS_SCHEMA, ENDS_SCHEMA, HISTORY_SCHEMAS
 from verifiers.run_folder.sealed import Files
 from verifiers.run_folder.shared_job import MEMBER, JobRun, assigned_to_members
@@ -252,7 +251,7 @@ class Verification:
             with self.context.stopwatch("verify: run checkers"):
                 found = run_checkers(self.context.spark, built, circumstances, self.context.scratch)
             anomalies = {anomaly for run in found.values() for anomaly, _ in run.counts}
-            located: Mapping[int, Mapping[str, Any]] = (
+            located: Mapping[int, Losses] = (
                 located_in(read_violations(self.context.spark, self.context.scratch))
                 if "lost-write" in anomalies
                 else {}
@@ -317,10 +316,8 @@ class Verification:
             f"{counts.final:,} final reads with {len(found.checkers)} checkers."
         )
         replicas = results.compared.verdict_on(member)
-        located = dict(results.located.get(member.number, {}))
-        loss_causes = counted_causes(
-            loaded.timeline.rows["loss_causes"], located.pop("lost_by_cause_id", {})
-        )
+        located, lost_by_cause_id = results.located.get(member.number, Losses({}, {}))
+        loss_causes = counted_causes(loaded.timeline.rows["loss_causes"], lost_by_cause_id)
         findings = evaluate_findings(run, found, loss_causes, loaded.circumstances)
         events = loaded.events
         events.sends = sends
@@ -369,7 +366,7 @@ class Verification:
             checkers=states,
             checked_shares=evidence.checked_shares,
             timing_s=_phases(run),
-            replicas={**replicas.document, **({"located": located} if located else {})},
+            replicas={**replicas.document, "located": located},
             timeline=loaded.timeline.document,
             metrics={METRIC: causes(sends.unknown, txns)},
             group=run.group.to_json() if run.group else {},
@@ -394,15 +391,15 @@ class _Results:
     found: Mapping[int, CheckResults]
     counted: Mapping[int, Counted]
     compared: ReplicaComparison
-    located: Mapping[int, Mapping[str, Any]]
+    located: Mapping[int, Losses]
     features: Mapping[str, FeatureFrames]
 
 
 def _latencies(lanes: Throughput) -> list[Latency]:
     return [
-        Latency(at_ns=lanes.origin_ns + round(float(row[0]) * 1e9), p99_s=float(row[6]) / 1000)
+        Latency(at_ns=lanes.origin_ns + round(row.t_s * 1e9), p99_s=row.p99_ms / 1000)
         for row in lanes.rows
-        if row[0] is not None and row[6] is not None
+        if row.p99_ms is not None
     ]
 
 

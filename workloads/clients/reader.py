@@ -14,6 +14,8 @@ from confluent_kafka import KafkaError, KafkaException, Message, TopicPartition
 from harness.core.errors import WaitTimeout
 from harness.core.wait import wait_until
 from harness.history.recorder import RawRecorder
+from harness.journals.final_read import FinalReadRange
+from harness.journals.records import as_json
 from harness.journals.run_dir import write_atomically
 from workloads.clients.client_config import Config
 from workloads.clients.consumer import POLL_RECORDS, POLL_S, RecordingConsumer
@@ -165,7 +167,7 @@ def run(settings: ReaderSettings, control: Control) -> None:
             recorder.event("error", detail="the final read met its limit")
             break
     recorder.close()
-    document = [{**asdict(end), "complete": end.complete} for end in ends]
+    document = as_json([FinalReadRange(**asdict(end), complete=end.complete) for end in ends])
     write_atomically(Path(settings.history).with_suffix(".ends.json"), json.dumps(document))
     control.report(recorder, force=True)
 

@@ -10,10 +10,11 @@ from typing import Any
 
 from harness.campaigns.shared.campaign import Campaign, Cell, Session, open_folder, run_campaign
 from harness.campaigns.shared.campaign_state import CampaignState
-from harness.campaigns.shared.claim_result import ClaimResult, claim_result, without_run
+from harness.campaigns.shared.claim_result import claim_result, without_run
 from harness.campaigns.shared.pages import render, tally
 from harness.core.errors import UsageError
 from harness.core.version import numbers
+from harness.journals.claim import ClaimResult
 from harness.journals.run_dir import SCHEMA, write_atomically
 from harness.lab.claim import CLAIMS, Claim, Subject, claims_by_subject
 from harness.lab.claim_run import ClaimRun

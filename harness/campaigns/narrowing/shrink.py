@@ -18,8 +18,8 @@ from harness.core.fault import describe
 from harness.core.scenario import SCENARIOS, Scenario, Step
 from harness.core.schedule import Script
 from harness.journals.run_dir import SCHEMA, write_atomically
+from harness.journals.verdict import Report
 from harness.run.nemesis import ALONE, opens_pattern, plan, plan_json
-from verifiers.run_folder.result import Report
 from verifiers.verdict.fingerprint import covers
 
 CONFIRMED = 3

@@ -12,7 +12,7 @@ from harness.core.errors import UsageError
 from harness.core.markdown import escape
 from harness.core.verdict import Verdict
 from harness.journals.run_dir import RunDir, canonical_json, write_atomically
-from verifiers.run_folder.result import Report
+from harness.journals.verdict import Report
 
 MISSED = 0.1
 """The accepted probability of rejecting a candidate that reproduces as often as the base."""

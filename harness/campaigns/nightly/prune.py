@@ -15,6 +15,8 @@ from harness.core.errors import HistoryUnreadable
 from harness.core.verdict import Verdict
 from harness.inputs.size import size_text
 from harness.journals.run_dir import RunDir, read_lines
+from harness.journals.run_info import salvage_info
+from harness.journals.verdict import stored_verdict_name
 
 KEPT = frozenset(
     {
@@ -174,20 +176,18 @@ def _runs_of(store: Path) -> Iterator[StoredRun]:
 
 def _start_time(folder: Path) -> datetime | None:
     """Return the run's start time, or None if the folder is not a kafka-chaos run."""
-    document = _read(folder / "run.json")
-    if not {"run_id", "state", "started_utc"} <= set(document):
+    run, _ = salvage_info(_read(folder / "run.json"))
+    if run.run_id is None or run.state is None:
         return None
     try:
-        return datetime.strptime(str(document["started_utc"]), "%Y-%m-%dT%H:%M:%SZ").replace(
-            tzinfo=UTC
-        )
+        return datetime.strptime(run.started_utc, "%Y-%m-%dT%H:%M:%SZ").replace(tzinfo=UTC)
     except ValueError:
         return None
 
 
 def _skip_reason(folder: Path, busy: frozenset[str]) -> str:
-    state = _read(folder / "run.json").get("state")
-    verdict = _read(folder / "verdict.json").get("verdict")
+    state = salvage_info(_read(folder / "run.json"))[0].state
+    verdict = stored_verdict_name(folder)
     if folder.name in busy or state == "running":
         return _RUNNING
     if verdict is None:

@@ -89,7 +89,7 @@ class NightLog:
         _drop_partial_line(path)
         self._path, self._night = path, night
         self._written = {run.key for run in read_nights(store) if run.night == night}
-        self._journal = Journal(path)
+        self._journal = Journal[dict[str, Any]](path)
 
     def add(
         self, results: Iterable[ScenarioResult], state: CampaignState = CampaignState.ENDED

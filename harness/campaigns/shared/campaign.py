@@ -46,9 +46,9 @@ from harness.journals.run_dir import (
     read_object,
     write_atomically,
 )
+from harness.journals.run_info import salvage_info
 from harness.run.context import Run
 from harness.run.runner import KeepCluster, Runner
-from verifiers.run_folder.run_info import salvage_info
 
 log = logging.getLogger(__name__)
 
@@ -379,14 +379,13 @@ class _Runs(Generic[R, S]):
                     pause(backoff_s, self._session.stop)
                     self._budget.runs_s[-1] += backoff_s
                 continue
-            meta = outcome.meta()
-            info, _ = salvage_info(meta)
+            info, _ = salvage_info(outcome.meta())
             self._budget.startups_s.append(info.startup_s)
             executed = {
                 "settings": cell.settings,
                 "run": outcome.name,
                 "seconds": round(job.seconds, 1),
-                "stopped": meta.get("stopped", False),
+                "stopped": info.stopped,
             }
             self._executed_journal.append(executed, sync=True)
             self._verify(cell, executed)
@@ -478,7 +477,7 @@ def key_of(settings: Mapping[str, Any]) -> str:
     return json.dumps(settings, sort_keys=True)
 
 
-def _reopen(path: Path) -> tuple[list[dict[str, Any]], Journal]:
+def _reopen(path: Path) -> tuple[list[dict[str, Any]], Journal[Mapping[str, Any]]]:
     """Return the lines of a JSON lines file and a journal for appending; drop a partial line."""
     documents = list(read_lines(path))
     lines = (json.dumps(each, sort_keys=True, ensure_ascii=False) for each in documents)

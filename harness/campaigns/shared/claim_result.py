@@ -1,72 +1,19 @@
 """The result of testing one claim on one Kafka version."""
 
-from collections.abc import Iterator, Mapping
-from dataclasses import asdict, dataclass, field, replace
+from collections.abc import Iterator
+from dataclasses import replace
 from pathlib import Path
-from typing import Any
 
 from harness.campaigns.shared.campaign import RunFailure
 from harness.campaigns.shared.single_run import RunResult
-from harness.configuration.field_values import read_dataclass
-from harness.journals.run_dir import SCHEMA, RunDir, canonical_json, read_lines, write_atomically
+from harness.journals.claim import CLAIM, ClaimResult
+from harness.journals.run_dir import RunDir, canonical_json, read_lines, write_atomically
 from harness.lab.claim import CLAIMS, Claim
 from harness.lab.claim_run import ClaimRun
-from harness.lab.finding import Finding, Outcome, unknown
+from harness.lab.finding import Finding, unknown
 from harness.lab.recorded import RecordedRun
 from harness.lab.variation import Variation
 from verifiers.report import write_report
-
-CLAIM_FILE = "claim.json"
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class ClaimResult:
-    """The contents of claim.json in a run folder.
-
-    `metadata`, `run` and `started_utc` are empty if there was no run.
-
-    Attributes:
-        expected: the behaviour expected of this version; None if the claim does not apply to it.
-        words: what the run showed.
-        metadata: "kraft" or "zookeeper".
-        seconds: the duration, including verification.
-        located: lost records found on the brokers' disks and in their logs; see run-folder.md.
-        facts: the values that the script recorded, by name.
-        varied: the settings that differ from the claim's. A varied run does not test the claim.
-        stopped: whether a signal ended the run early.
-    """
-
-    claim: str
-    number: int
-    sentence: str
-    source: str
-    kafka: str
-    expected: str | None
-    outcome: Outcome
-    words: str
-    metadata: str = ""
-    run: str = ""
-    started_utc: str = ""
-    seconds: float = 0.0
-    anomalies: Mapping[str, int] = field(default_factory=dict)
-    located: Any = None
-    facts: Mapping[str, list[Any]] = field(default_factory=dict)
-    varied: Mapping[str, str] = field(default_factory=dict)
-    stopped: bool = False
-
-    def __str__(self) -> str:
-        return f"{self.outcome}: {self.words}"
-
-    @property
-    def settings(self) -> dict[str, Any]:
-        return {"claim": self.claim, "kafka": self.kafka}
-
-    def document(self) -> dict[str, Any]:
-        return {"schema": SCHEMA, **asdict(self)}
-
-    @classmethod
-    def read(cls, document: Mapping[str, Any]) -> "ClaimResult":
-        return read_dataclass(cls, document)
 
 
 def claim_result(
@@ -90,12 +37,12 @@ def claim_result(
         metadata=str(run.info.cluster.metadata),
         run=run_dir.name,
         started_utc=run.info.started_utc,
-        anomalies={kind: found["count"] for kind, found in run.verdict["anomalies"].items()},
-        located=run.verdict["replicas"].get("located"),
+        anomalies={kind: found.count for kind, found in result.report.anomalies.items()},
+        located=result.report.replicas.get("located"),
         facts=run.all_facts,
         stopped=run.info.stopped,
     )
-    write_atomically(run_dir.path / CLAIM_FILE, canonical_json(concluded.document()))
+    write_atomically(run_dir.path / CLAIM.name, canonical_json(concluded.document()))
     write_report(run_dir.path, report=result.report)  # Rewrite it to start with the claim.
     return concluded
 
@@ -132,9 +79,9 @@ def _conclude(run: RecordedRun, claim_run: ClaimRun) -> Finding:
 
 def results_in(store: Path) -> Iterator[ClaimResult]:
     """Yield the claim results in a store's run folders, oldest first."""
-    for file in sorted(store.glob(f"*/{CLAIM_FILE}")):
+    for file in sorted(store.glob(f"*/{CLAIM.name}")):
         if not file.parent.is_symlink():
-            yield ClaimResult.read(RunDir(file.parent).read_json(CLAIM_FILE))
+            yield ClaimResult.read(RunDir(file.parent).read_json(CLAIM.name))
 
 
 def merge_results(store: Path, measured: Path | None) -> list[ClaimResult]:

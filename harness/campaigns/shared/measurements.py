@@ -3,11 +3,10 @@
 from collections import Counter
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
-from typing import Any
 
 from harness.campaigns.shared.single_run import RunResult
-from verifiers.run_folder.result import Report, VerifiedFault
-from verifiers.run_folder.run_info import RunInfo, read_info
+from harness.journals.run_info import RunInfo, read_info
+from harness.journals.verdict import Report, VerifiedFault
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -52,9 +51,9 @@ def measure(result: RunResult) -> Measured:
         load_s=round(sum(report.timing_s.get(phase, 0.0) for phase in ("steady", "faults")), 1),
         under_fault_s=round(_union_s(report.faults), 1),
         faults=_by_kind(report),
-        recoveries_s=tuple(_seconds(reactions, "recover_s")),
-        elections_s=tuple(_seconds(reactions, "elect_s")),
-        shrinks_s=tuple(_seconds(reactions, "shrink_s")),
+        recoveries_s=_known(each.get("recover_s") for each in reactions),
+        elections_s=_known(each.get("elect_s") for each in reactions),
+        shrinks_s=_known(each.get("shrink_s") for each in reactions),
         timing_s=dict(report.timing_s),
         versions={name: str(version) for name, version in info.versions.items()},
     )
@@ -95,5 +94,5 @@ def _by_kind(report: Report) -> dict[str, FaultCounts]:
     }
 
 
-def _seconds(reactions: Iterable[Mapping[str, Any]], name: str) -> list[float]:
-    return [float(each[name]) for each in reactions if each.get(name) is not None]
+def _known(seconds: Iterable[float | None]) -> tuple[float, ...]:
+    return tuple(float(each) for each in seconds if each is not None)

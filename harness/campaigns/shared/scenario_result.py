@@ -17,18 +17,18 @@ from harness.core.fault import fault_traits
 from harness.core.scenario import Scenario
 from harness.core.verdict import Verdict
 from harness.core.workload import WORKLOADS
+from harness.journals.faults import read_faults
+from harness.journals.old_sentences import old_reasons
+from harness.journals.plan import patterns_by_fault
+from harness.journals.reasons import ReasonCode
 from harness.journals.run_dir import SCHEMA, RunDir
+from harness.journals.run_info import read_info
+from harness.journals.verdict import Report, read_verdict
 from harness.run.nemesis import plan
 from harness.run.scenario_run import ScenarioRun
 from verifiers.oracle.circumstances import Circumstances
 from verifiers.oracle.table import may_occur
-from verifiers.run_folder.causes import ReasonCode
 from verifiers.run_folder.first_layout import requested_contract
-from verifiers.run_folder.journal import read_faults
-from verifiers.run_folder.old_sentences import old_reasons
-from verifiers.run_folder.plan import patterns_by_fault
-from verifiers.run_folder.result import Report, read_verdict
-from verifiers.run_folder.run_info import read_info
 from verifiers.verdict.fingerprint import Fingerprint, fingerprints
 
 HEADLINES = {"lost": "lost-write", "duplicated": "duplicate", "reordered": "nonmonotonic-send"}

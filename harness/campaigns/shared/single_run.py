@@ -10,11 +10,11 @@ from harness.core.errors import KafkaChaosError
 from harness.core.progress import Progress
 from harness.core.verdict import Verdict
 from harness.history.manifest import MANIFEST, check_manifest
+from harness.journals.parsing import as_unreadable, result_or_error
 from harness.journals.run_dir import RunDir
 from harness.run.runner import Runner
 from verifiers.report import write_report
 from verifiers.run_folder.large_files import LargeFiles
-from verifiers.run_folder.parsing import as_unreadable, result_or_error
 from verifiers.run_folder.remote import publish
 from verifiers.run_folder.unmanifested import check_unmanifested
 from verifiers.verdict.job import Report, verify_all, write_verdict

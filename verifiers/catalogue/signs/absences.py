@@ -3,6 +3,7 @@
 from collections.abc import Mapping
 from itertools import groupby
 
+from harness.journals.verdict import ViolationExample
 from verifiers.catalogue.batches import replica_log, written_ns
 from verifiers.catalogue.evidence import (
     SECOND_NS,
@@ -14,7 +15,6 @@ from verifiers.catalogue.evidence import (
     place_of,
 )
 from verifiers.catalogue.history import transaction_of
-from verifiers.run_folder.result import ViolationExample
 
 _SHRINK_NS = 45 * SECOND_NS
 """A replica that stops fetching leaves the ISR within 1.5 times `replica.lag.time.max.ms`."""

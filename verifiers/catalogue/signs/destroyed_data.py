@@ -3,6 +3,8 @@
 from collections.abc import Callable, Iterator
 
 from harness.core.coordinators import TRANSACTIONS_TOPIC
+from harness.journals.faults import FOR_EVER_NS
+from harness.journals.verdict import ViolationExample
 from verifiers.catalogue.batches import leader_log, written_ns
 from verifiers.catalogue.defect import Sign
 from verifiers.catalogue.evidence import (
@@ -18,8 +20,6 @@ from verifiers.catalogue.evidence import (
 from verifiers.catalogue.history import transaction_of
 from verifiers.catalogue.signs.groups import commit_interval, offsets_partition
 from verifiers.facts.replicas.truncations import Truncation
-from verifiers.run_folder.journal import FOR_EVER_NS
-from verifiers.run_folder.result import ViolationExample
 
 Cut = tuple[int, Truncation]
 """A truncation by a fault, with its time."""

@@ -3,6 +3,7 @@
 import re
 
 from harness.core.coordinators import OFFSETS_TOPIC, coordinating_partition
+from harness.journals.verdict import ViolationExample
 from verifiers.catalogue.evidence import (
     SECOND_NS,
     Event,
@@ -17,7 +18,6 @@ from verifiers.catalogue.evidence import (
     shortly_before,
 )
 from verifiers.catalogue.logs import clients_logged, logged
-from verifiers.run_folder.result import ViolationExample
 
 _STEP_DOWN_NS = 10 * SECOND_NS
 """How long after a heal a broker may still take itself for the leader."""

@@ -5,6 +5,7 @@ from bisect import bisect_right
 from collections.abc import Iterator
 
 from harness.core.grouping import by_key
+from harness.journals.verdict import ViolationExample
 from verifiers.catalogue.batches import Batch, leader_log, written_ns
 from verifiers.catalogue.evidence import (
     RESPONSE_NS,
@@ -23,7 +24,6 @@ from verifiers.catalogue.evidence import (
 from verifiers.catalogue.history import failed_sends, transaction_of
 from verifiers.catalogue.logs import logged, logged_about
 from verifiers.catalogue.signs.destroyed_data import destroyed_copies
-from verifiers.run_folder.result import ViolationExample
 
 _OUT_OF_ORDER = "OutOfOrderSequenceException"
 _FATAL_BATCH = re.compile(

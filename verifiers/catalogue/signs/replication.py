@@ -2,6 +2,8 @@
 
 import re
 
+from harness.journals.faults import FOR_EVER_NS
+from harness.journals.verdict import ViolationExample
 from verifiers.catalogue.evidence import (
     SECOND_NS,
     Event,
@@ -18,8 +20,6 @@ from verifiers.catalogue.evidence import (
 from verifiers.catalogue.logs import logged_about
 from verifiers.catalogue.signs.destroyed_data import destroyed_copies
 from verifiers.facts.situations.situation import SITUATIONS
-from verifiers.run_folder.journal import FOR_EVER_NS
-from verifiers.run_folder.result import ViolationExample
 
 _NEW_ENTRY = re.compile(r"New epoch entry EpochEntry\(epoch=(\d+), startOffset=(\d+)\)")
 _SKIPPING_EPOCHS = ("two-leader-changes-before-catch-up", "unclean-election")

@@ -3,6 +3,8 @@
 import re
 
 from harness.core.version import numbers
+from harness.journals.faults import FOR_EVER_NS
+from harness.journals.verdict import ViolationExample
 from verifiers.catalogue.batches import leader_log, replica_log, written_ns
 from verifiers.catalogue.defect import Sign
 from verifiers.catalogue.evidence import (
@@ -25,8 +27,6 @@ from verifiers.catalogue.history import (
 )
 from verifiers.catalogue.logs import logged, logged_about
 from verifiers.facts.timeline.late_requests import delivered_late, sender_of, stalls
-from verifiers.run_folder.journal import FOR_EVER_NS
-from verifiers.run_folder.result import ViolationExample
 
 _FIRST_TRANSACTION_VERSION_2 = (4, 0)
 _SKIPPED_MARKER = "Couldn't find leader endpoint for partitions"

@@ -3,11 +3,11 @@
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
+from harness.journals.verdict import CAUSE
 from verifiers.checks.checker import Severity, checker, offences
 from verifiers.checks.details import columns
 from verifiers.facts.causes.matching import seen
 from verifiers.oracle.reasons import CLIENT_S
-from verifiers.run_folder.result import CAUSE
 
 FENCED = ("_FENCED", "PRODUCER_FENCED", "INVALID_PRODUCER_EPOCH")
 SEQUENCE = (

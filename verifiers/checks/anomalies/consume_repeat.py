@@ -3,6 +3,7 @@
 from pyspark.sql import DataFrame, Window
 from pyspark.sql import functions as F
 
+from harness.journals.verdict import CAUSE
 from verifiers.checks.checker import Severity, checker, offences
 from verifiers.checks.details import columns
 from verifiers.facts.causes.matching import seen
@@ -14,7 +15,6 @@ from verifiers.facts.history.consumption import (
 )
 from verifiers.facts.history.late_commits import with_late_commit
 from verifiers.facts.history.unanswered_commits import with_unanswered_commit
-from verifiers.run_folder.result import CAUSE
 
 
 @checker(

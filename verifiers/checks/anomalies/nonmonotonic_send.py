@@ -3,9 +3,9 @@
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
+from harness.journals.verdict import CAUSE
 from verifiers.checks.checker import Severity, checker, offences
 from verifiers.checks.details import pair_details, pair_span
-from verifiers.run_folder.result import CAUSE
 
 
 @checker(

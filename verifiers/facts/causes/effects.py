@@ -6,9 +6,9 @@ from itertools import pairwise
 from typing import Literal
 
 from harness.core.coordinators import OFFSETS_TOPIC, TRANSACTIONS_TOPIC
+from harness.journals.faults import RecordedFault
 from verifiers.facts.causes.run_events import RunEvents
 from verifiers.facts.timeline.metadata_log import CONTROLLER_REGISTERED
-from verifiers.run_folder.journal import RecordedFault
 
 Felt = Literal["felt", "unfelt", "unproven"]
 

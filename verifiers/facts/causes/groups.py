@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from harness.core.coordinators import OFFSETS_TOPIC, coordinating_partition
+from harness.journals.clients import client_settings, read_clients
 from harness.journals.membership import Membership
 from harness.journals.run_dir import RunDir
 from verifiers.facts.causes.leaders import elections, isr_changes
@@ -21,7 +22,6 @@ from verifiers.facts.causes.window import (
     unknown_window,
 )
 from verifiers.oracle.causes import Cause
-from verifiers.run_folder.clients import client_settings, read_clients
 from verifiers.run_folder.folder import RunInput, TopicPartition, partition_name
 
 _SESSIONS = 2

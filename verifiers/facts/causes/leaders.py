@@ -6,6 +6,7 @@ from itertools import pairwise
 
 from harness.core.cluster import ClusterSpec
 from harness.core.time_limits import detection_timeouts_s
+from harness.journals.faults import RecordedFault
 from verifiers.facts.causes.run_events import RunEvents
 from verifiers.facts.causes.window import (
     END_NS,
@@ -21,7 +22,6 @@ from verifiers.facts.causes.window import (
 from verifiers.facts.timeline.partition_states import CommittedState
 from verifiers.oracle.causes import Cause
 from verifiers.run_folder.folder import TopicPartition, partition_name
-from verifiers.run_folder.journal import RecordedFault
 
 
 def elections(events: RunEvents, tp: TopicPartition) -> Iterator[CauseWindow]:
@@ -114,9 +114,9 @@ def _absent_replicas(events: RunEvents, tp: TopicPartition) -> list[tuple[set[in
     """Return the replicas outside the ISR in each state, and the state's start and end."""
     if states := events.timeline.states.get(tp):
         return [(set(s.replicas) - set(s.isr), s.after_ns, s.to_ns) for s in states]
-    polled = [line for line in events.timeline.lines if (line["topic"], line["partition"]) == tp]
+    polled = [line for line in events.timeline.lines if line.topic_partition == tp]
     return [
-        (set(line.get("replicas", ())) - set(line["isr"]), line["time_ns"], following["time_ns"])
+        (set(line.replicas) - set(line.isr), line.time_ns, following.time_ns)
         for line, following in pairwise(polled)
     ]
 
@@ -145,18 +145,18 @@ def _election_text(
 
 def _possible_elections(events: RunEvents, tp: TopicPartition) -> Iterator[CauseWindow]:
     """Polled metadata shows elections late, and may miss those during a fault."""
-    lines = [line for line in events.timeline.lines if (line["topic"], line["partition"]) == tp]
+    lines = [line for line in events.timeline.lines if line.topic_partition == tp]
     seen = [
         CauseWindow(
             cause=Cause.ELECTION,
-            text=f"{partition_name(tp)} had another leader at {at(events, following['time_ns'])}",
-            at_ns=following["time_ns"] - METADATA_NS,
-            from_ns=following["time_ns"] - METADATA_NS,
-            to_ns=following["time_ns"] + METADATA_NS,
+            text=f"{partition_name(tp)} had another leader at {at(events, following.time_ns)}",
+            at_ns=following.time_ns - METADATA_NS,
+            from_ns=following.time_ns - METADATA_NS,
+            to_ns=following.time_ns + METADATA_NS,
             tp=tp,
         )
         for line, following in pairwise(lines)
-        if line["leader"] != following["leader"]
+        if line.leader != following.leader
     ]
     yield from seen
     yield from (replace(each, cause=Cause.DEPOSED_LEADER, is_certain=False) for each in seen)

@@ -24,7 +24,9 @@ from itertools import pairwise, product, zip_longest
 from typing import Any
 
 from harness.core.coordinators import OFFSETS_TOPIC, TRANSACTIONS_TOPIC
+from harness.journals.faults import FOR_EVER_NS, RecordedFault
 from harness.journals.internal_topics import INTERNAL_TOPICS, ReplicationSettings
+from harness.journals.reasons import LossCause, LossCode
 from verifiers.facts.causes.planned_changes import acknowledges_until_ns, planned_by
 from verifiers.facts.causes.run_events import LeaderChange, RunEvents
 from verifiers.facts.history.recorded import ANY_PARTITION
@@ -32,10 +34,8 @@ from verifiers.facts.replicas.copied import Replica, epoch_starts
 from verifiers.facts.replicas.truncations import Truncation
 from verifiers.facts.timeline.builder import SCHEMAS
 from verifiers.facts.timeline.partition_states import CommittedState
-from verifiers.run_folder.causes import LossCause, LossCode
 from verifiers.run_folder.folder import TopicPartition
 from verifiers.run_folder.internal_topics import internal_settings
-from verifiers.run_folder.journal import FOR_EVER_NS, RecordedFault
 from verifiers.spark.columns import BOOL
 
 FLAGS = [field.name for field in SCHEMAS["loss_causes"] if field.dataType == BOOL]

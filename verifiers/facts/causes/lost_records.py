@@ -182,21 +182,21 @@ def _below_until_ns(events: RunEvents, tp: TopicPartition, offset: int) -> int:
     """Return until when the high watermark was certainly at or below an offset; 0 if unknown."""
     until_ns = 0
     for sample in events.watermarks.get(tp, ()):
-        if int(sample["offset"]) > offset:
+        if sample.offset > offset:
             break
-        until_ns = int(sample["asked_ns"])
+        until_ns = sample.asked_ns
     return until_ns
 
 
 def _refilled_ns(events: RunEvents, tp: TopicPartition, since_ns: int) -> int:
     """Return when the high watermark was next sampled at or above its maximum until a time."""
     samples = events.watermarks.get(tp, ())
-    highest = max((int(s["offset"]) for s in samples if int(s["asked_ns"]) <= since_ns), default=-1)
+    highest = max((s.offset for s in samples if s.asked_ns <= since_ns), default=-1)
     if highest < 0:
         return since_ns
     passed_ns = (
-        int(sample["answered_ns"])
+        sample.answered_ns
         for sample in samples
-        if int(sample["asked_ns"]) > since_ns and int(sample["offset"]) >= highest
+        if sample.asked_ns > since_ns and sample.offset >= highest
     )
     return next(passed_ns, END_NS)

@@ -10,12 +10,12 @@ from pyspark.sql import Column, DataFrame, SparkSession
 from pyspark.sql import functions as F
 from pyspark.sql.types import ArrayType
 
+from harness.journals.verdict import CAUSE, CAUSE_CODE
 from verifiers.facts.causes.run_events import RunEvents
 from verifiers.facts.causes.window import CauseWindow, tested_partitions
 from verifiers.facts.history.recorded import ANY_PARTITION
 from verifiers.oracle.causes import Cause
 from verifiers.oracle.internal_topics import TRANSACTION_S
-from verifiers.run_folder.result import CAUSE, CAUSE_CODE
 from verifiers.run_folder.shared_job import JobRun
 from verifiers.spark.arrow import frame_of
 from verifiers.spark.columns import BOOL, INT, LONG, TEXT, struct

@@ -1,7 +1,7 @@
 """Leader changes that an operation requested, and those whose old leader loses its replica."""
 
+from harness.journals.faults import FOR_EVER_NS, RecordedFault
 from verifiers.facts.causes.run_events import LeaderChange, RunEvents
-from verifiers.run_folder.journal import FOR_EVER_NS, RecordedFault
 
 _VISIBLE_NS = 2_000_000_000
 """The metadata log, ZooKeeper and the brokers' metadata show one change this far apart, at most."""

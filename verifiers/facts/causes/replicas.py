@@ -3,6 +3,7 @@
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
+from harness.journals.faults import RecordedFault
 from verifiers.facts.causes.run_events import RunEvents
 from verifiers.facts.causes.window import (
     END_NS,
@@ -18,7 +19,6 @@ from verifiers.facts.causes.window import (
 from verifiers.facts.timeline.partition_states import CommittedState
 from verifiers.oracle.causes import Cause
 from verifiers.run_folder.folder import TopicPartition
-from verifiers.run_folder.journal import RecordedFault
 
 
 def replica_faults(events: RunEvents, tp: TopicPartition) -> Iterator[CauseWindow]:

@@ -5,12 +5,12 @@ from dataclasses import replace
 
 from harness.core.grouping import by_key
 from harness.core.hit import HIT_COUNT, Hit
+from harness.journals.faults import RecordedFault
+from harness.journals.reasons import fault_text
 from verifiers.facts.causes.run_events import RunEvents
 from verifiers.facts.causes.window import RECONNECT_NS, CauseWindow, S, at, fault_window
 from verifiers.facts.timeline.late_requests import sender_of
 from verifiers.oracle.causes import Cause
-from verifiers.run_folder.causes import fault_text
-from verifiers.run_folder.journal import RecordedFault
 
 _GROUP_APIS = frozenset(
     {

@@ -1,4 +1,4 @@
-"""The events of a run from which situations are detected, on the harness's monotonic clock.
+"""The events of a run that explain violations and show situations, on the harness's clock.
 
 They come from the fault journal, the metadata log, broker logs and client histories. Events that
 the run did not record are never inferred.
@@ -18,14 +18,16 @@ import pyarrow.compute as pc
 from harness.core.cluster import voters
 from harness.core.coordinators import OFFSETS_TOPIC, TRANSACTIONS_TOPIC
 from harness.core.grouping import by_key
+from harness.journals.faults import RecordedFault
+from harness.journals.members import MEMBERS, GroupEvent
 from harness.journals.run_dir import RunDir
+from harness.journals.samples import WatermarkSample, samples_of
 from verifiers.facts.replicas.truncations import Truncation
 from verifiers.facts.scanning.sends import Sends, SendsWanted
 from verifiers.facts.timeline.metadata_log import MetadataLog, NodeChange
 from verifiers.facts.timeline.partition_states import CommittedState, Timeline, clock_of_log
 from verifiers.run_folder.broker_logs import broker_logs, logged_ms, utc_offset_of
 from verifiers.run_folder.folder import RunInput, TopicPartition, partition_name
-from verifiers.run_folder.journal import RecordedFault
 from verifiers.run_folder.large_files import LargeFiles
 from verifiers.spark import storage
 
@@ -274,14 +276,14 @@ class RunEvents:
     def committed_by(self, send: Mapping[str, Any]) -> int | None:
         """Return when the high watermark was first seen above a send's offset, None if never."""
         samples = self.watermarks.get((send["topic"], send["partition"]), ())
-        above = (sample for sample in samples if int(sample["offset"]) > send["offset"])
-        return next((int(sample["answered_ns"]) for sample in above), None)
+        above = (sample for sample in samples if sample.offset > send["offset"])
+        return next((sample.answered_ns for sample in above), None)
 
     @cached_property
-    def watermarks(self) -> Mapping[TopicPartition, Sequence[Mapping[str, Any]]]:
+    def watermarks(self) -> Mapping[TopicPartition, Sequence[WatermarkSample]]:
         """The high watermark samples of each partition, in order."""
-        sampled = (s for s in self.timeline.samples if s.get("sample") == "high-watermark")
-        return by_key(sampled, itemgetter("topic", "partition"))
+        sampled = samples_of(WatermarkSample, self.timeline.samples)
+        return by_key(sampled, attrgetter("topic_partition"))
 
     @cached_property
     def transactions(self) -> list[dict[str, Any]]:
@@ -290,9 +292,9 @@ class RunEvents:
         return [row for t in tables for row in t.filter(t["committing"]).to_pylist()]
 
     @cached_property
-    def moves(self) -> list[dict[str, Any]]:
+    def moves(self) -> list[GroupEvent]:
         """The lines of members.jsonl."""
-        return list(RunDir(self.run.path).lines("members.jsonl"))
+        return MEMBERS.read(self.run.path)
 
     def _files(self, dataset: str) -> list[str]:
         large = LargeFiles.of(self.run.path)

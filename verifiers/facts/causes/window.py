@@ -5,12 +5,12 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from operator import attrgetter
 
+from harness.journals.faults import FOR_EVER_NS, RecordedFault
+from harness.journals.reasons import fault_text
 from verifiers.facts.causes.run_events import RunEvents
 from verifiers.facts.timeline.partition_states import CommittedState
 from verifiers.oracle.causes import Cause
-from verifiers.run_folder.causes import fault_text
 from verifiers.run_folder.folder import TopicPartition
-from verifiers.run_folder.journal import FOR_EVER_NS, RecordedFault
 
 S = 1_000_000_000
 END_NS = FOR_EVER_NS // 2

@@ -6,13 +6,13 @@ from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from harness.core.grouping import by_key
+from harness.journals.log_starts import LogStart
 from verifiers.facts.causes.matching import unexplained, written
 from verifiers.facts.causes.run_events import RunEvents
 from verifiers.facts.causes.window import CauseWindow
 from verifiers.facts.features.feature import FeatureInputs, reads_followers
 from verifiers.facts.replicas.copied import Replica
 from verifiers.oracle.causes import Cause
-from verifiers.run_folder.log_starts import LogStart
 from verifiers.run_folder.shared_job import JobRun
 from verifiers.spark.arrow import frame_of
 from verifiers.spark.columns import INT, LONG, TEXT, struct

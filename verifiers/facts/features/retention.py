@@ -7,6 +7,8 @@ from pyspark.sql import DataFrame, Window
 from pyspark.sql import functions as F
 
 from harness.core.grouping import by_key
+from harness.journals.clients import client_settings
+from harness.journals.log_starts import LogStart, read_log_starts
 from harness.journals.run_dir import RunDir
 from verifiers.facts.features.delete_records import from_current_leader, undeleted
 from verifiers.facts.features.feature import FeatureFrames, FeatureInputs, Figures, feature
@@ -15,9 +17,7 @@ from verifiers.facts.features.topic_limits import expiring_limits
 from verifiers.facts.history.expiry import expiry_ns
 from verifiers.facts.history.removals import in_topics
 from verifiers.facts.replicas.copied import Replica
-from verifiers.run_folder.clients import client_settings
 from verifiers.run_folder.folder import RunInput
-from verifiers.run_folder.log_starts import LogStart, read_log_starts
 from verifiers.run_folder.retention import expiring_topics
 from verifiers.run_folder.shared_job import JobRun
 from verifiers.spark.arrow import frame_of

@@ -4,11 +4,17 @@ from collections import Counter
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import Any
+from typing import NamedTuple, cast
 
 from pyspark.sql import DataFrame, SparkSession, Window
 from pyspark.sql import functions as F
 
+from harness.journals.verdict_sections import (
+    LocatedRecords,
+    LostRange,
+    ReplicaEntry,
+    ReplicasSection,
+)
 from verifiers.facts.history.records import lost
 from verifiers.facts.replicas.batches import (
     BATCH_SCHEMA,
@@ -113,7 +119,7 @@ class ReplicaComparison:
             for each in self.summaries
             if number_of(each.replica.topic) == member.number
         ]
-        brokers: dict[str, dict[str, Any]] = {}
+        brokers: dict[str, dict[str, ReplicaEntry]] = {}
         for summary in own:
             replica = summary.replica
             brokers.setdefault(str(replica.broker), {})[replica.name] = {
@@ -130,7 +136,7 @@ class ReplicaComparison:
             }
         partitions = copied.by_partition()
         reasons = (*copied.reasons, *_unreadable_log_reasons(own), *_short_log_reasons(own))
-        document = {
+        document: ReplicasSection = {
             "compared": not reasons,
             "brokers": brokers,
             "cuts": sum(cut.topic_partition in partitions for cut in copied.cuts),
@@ -143,7 +149,7 @@ class ReplicaComparison:
 class ReplicaVerdict:
     """The `replicas` part of verdict.json, and the reasons why the comparison is incomplete."""
 
-    document: Mapping[str, Any]
+    document: ReplicasSection
     reasons: tuple[str, ...]
 
 
@@ -263,13 +269,15 @@ def _short_log_reasons(summaries: Sequence[ReplicaSummary]) -> list[str]:
     ]
 
 
-def located_in(violations: DataFrame) -> dict[int, dict[str, Any]]:
-    """Summarise, by member, which lost records are still on a disk.
+class Losses(NamedTuple):
+    """Where a run's lost records are, and how many of them each `LossCause` lost, by its id."""
 
-    Of the `lost` records, `held` are on some disk, `gone` are on none, and `unplaced` have no known
-    offset. `causes` and `lost_by_cause_id` count them by cause, and `stretches` lists the offset
-    ranges with the truncation that removed them.
-    """
+    located: LocatedRecords
+    by_cause_id: Mapping[int, int]
+
+
+def located_in(violations: DataFrame) -> dict[int, Losses]:
+    """Summarise, by member, which lost records are still on a disk, and what removed them."""
     names = ("held_by", "lacking", "cut_by", "cut_to", "cut_at_utc", "cut_epoch", "lost_by")
     details = [F.col("detail")[name].alias(name) for name in names]
     details.append(F.col("detail")["cause_id"].cast("int").alias("cause_id"))
@@ -284,14 +292,14 @@ def located_in(violations: DataFrame) -> dict[int, dict[str, Any]]:
         .orderBy("topic", "partition", "first")
         .collect()
     )
-    by_member: dict[int, list[dict[str, Any]]] = {}
+    by_member: dict[int, list[LostRange]] = {}
     for row in rows:
         facts = row.asDict()
-        by_member.setdefault(facts.pop(MEMBER), []).append(facts)
+        by_member.setdefault(facts.pop(MEMBER), []).append(cast(LostRange, facts))
     return {number: _located(rows) for number, rows in by_member.items()}
 
 
-def _located(rows: Sequence[dict[str, Any]]) -> dict[str, Any]:
+def _located(rows: Sequence[LostRange]) -> Losses:
     ranges = [row for row in rows if row["lacking"] is not None or row["held_by"]]
     lost = sum(row["count"] for row in rows)
     placed = sum(row["count"] for row in ranges)
@@ -303,12 +311,12 @@ def _located(rows: Sequence[dict[str, Any]]) -> dict[str, Any]:
             causes[row["lost_by"]] += row["count"]
         if row["cause_id"] is not None:
             lost_by_cause_id[row["cause_id"]] += row["count"]
-    return {
+    located: LocatedRecords = {
         "causes": dict(causes),
-        "lost_by_cause_id": dict(lost_by_cause_id),
         "lost": lost,
         "held": held,
         "gone": placed - held,
         "unplaced": lost - placed,
         "stretches": ranges[:_MAX_RANGES],
     }
+    return Losses(located, dict(lost_by_cause_id))

@@ -7,14 +7,13 @@ Source: TransactionLogKey.json and TransactionLogValue.json in Kafka; KIP-98; KI
 which has compact lengths and tagged fields.
 """
 
-from collections.abc import Mapping
 from dataclasses import dataclass
 from operator import attrgetter
 from pathlib import Path
 from struct import Struct
-from typing import Any
 
 from harness.core.grouping import by_key
+from harness.journals.replicas import CopiedLogs
 from verifiers.facts.replicas.records import PARSE_ERRORS, Fields, LogRecord, read_v2_batches
 from verifiers.run_folder.folder import TopicPartition
 
@@ -47,15 +46,15 @@ class TransactionalId:
 
 
 def read_transactional_ids(
-    cluster: Path, manifest: Mapping[str, Any]
+    cluster: Path, manifest: CopiedLogs
 ) -> tuple[int, list[TransactionalId]] | None:
     """Return when the copy started (ns, harness clock), and every transactional id.
 
     `cluster` is the run's `cluster/` folder, and `manifest` its replicas.json. Returns None if any
     broker's logs were not copied or cannot be read.
     """
-    copied = manifest.get("transactions")
-    if copied is None or copied["why"]:
+    copied = manifest.transactions
+    if copied is None or copied.why:
         return None
     copies_by_name = by_key(sorted(cluster.glob("*/transactions*/*")), attrgetter("name"))
     known: dict[str, TransactionalId] = {}
@@ -67,7 +66,7 @@ def read_transactional_ids(
                         _apply(record, known)
     except PARSE_ERRORS:
         return None
-    return int(copied["asked_ns"]), list(known.values())
+    return copied.asked_ns, list(known.values())
 
 
 def _end(log: Path) -> tuple[int, int]:

@@ -5,16 +5,17 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from operator import attrgetter
 from pathlib import Path
-from typing import Any
 
 from harness.core.grouping import by_key
-from harness.journals.run_dir import REPLICA_EPOCHS, REPLICAS_MANIFEST, RunDir
+from harness.journals.parsing import as_unreadable
+from harness.journals.replicas import COPIED_LOGS, REPLICA_EPOCHS
+from harness.journals.run_dir import RunDir
+from harness.journals.run_info import TopicInfo
+from harness.journals.timeline import TIMELINE, PolledState
 from verifiers.facts.replicas.checkpoints import epochs_in, offsets_in
 from verifiers.facts.replicas.truncations import Truncation, truncations_of
 from verifiers.run_folder.folder import RunInput, TopicPartition
 from verifiers.run_folder.large_files import LargeFiles
-from verifiers.run_folder.parsing import as_unreadable
-from verifiers.run_folder.run_info import TopicInfo
 
 MAX_OFFSET = (1 << 63) - 1
 """An offset that no log reaches."""
@@ -109,29 +110,24 @@ def epoch_starts(
 def read_copied(run: RunInput) -> CopiedReplicas:
     """Return the replicas in a run folder. Raises HistoryUnreadable if the manifest is corrupt."""
     folder = RunDir(run.path)
-    path = folder.path / "cluster" / REPLICAS_MANIFEST
-    if not path.is_file():
+    manifest = COPIED_LOGS.read(run.path)
+    if manifest is None:
         return CopiedReplicas(
             cuts=tuple(truncations_of(folder, run.journal)),
             reasons=("The brokers' logs were not copied: replicas are not compared.",),
         )
-    manifest = folder.read_json(f"cluster/{REPLICAS_MANIFEST}")
     large = LargeFiles.of(folder.path)
-    with as_unreadable(f"{path} is not a valid manifest", "restore it, or run again"):
-        # Leader and ISR of each partition, as last seen.
-        last = {
-            (str(line["topic"]), int(line["partition"])): line
-            for line in folder.lines("timeline.jsonl")
-        }
-        reasons = [str(reason) for reason in manifest["reasons"]]
+    # Leader and ISR of each partition, as last seen.
+    last = {state.topic_partition: state for state in TIMELINE.read(run.path)}
+    reasons = list(manifest.reasons)
+    with as_unreadable(f"{run.path / COPIED_LOGS.name} {COPIED_LOGS.problem}"):
         replicas: list[Replica] = []
-        for number, broker in sorted(manifest["brokers"].items(), key=lambda item: int(item[0])):
-            home = folder.path / "cluster" / str(broker["service"])
-            if broker["copied"]:
-                wanted = {str(name) for name in broker["partitions"]}
-                replicas += _replicas(home, int(number), wanted, last, large)
-            elif broker["why"]:
-                reasons.append(f"The logs of broker {number} were not copied: {broker['why']}.")
+        for number, broker in sorted(manifest.brokers.items(), key=lambda item: int(item[0])):
+            home = folder.path / "cluster" / broker.service
+            if broker.copied:
+                replicas += _replicas(home, int(number), set(broker.partitions), last, large)
+            elif broker.why:
+                reasons.append(f"The logs of broker {number} were not copied: {broker.why}.")
         cuts = tuple(truncations_of(folder, run.journal))
     lows = {(end.topic, end.partition): end.low for end in run.ends}
     replicas = [with_current_start(each, lows.get(each.topic_partition, 0)) for each in replicas]
@@ -148,7 +144,7 @@ def _replicas(
     home: Path,
     broker: int,
     wanted: set[str],
-    last: Mapping[TopicPartition, Mapping[str, Any]],
+    last: Mapping[TopicPartition, PolledState],
     large: LargeFiles,
 ) -> Iterator[Replica]:
     for disk in large.folders_within(home):
@@ -176,8 +172,8 @@ def _replicas(
                 high_watermark=watermarks.get(tp),
                 recovery_point=recovered.get(tp),
                 log_start=starts.get(tp, 0),
-                in_sync=None if state is None else broker in state["isr"],
-                leads=state is not None and state["leader"] == broker,
+                in_sync=None if state is None else broker in state.isr,
+                leads=state is not None and state.leader == broker,
             )
 
 
@@ -191,9 +187,9 @@ def with_current_start(replica: Replica, leader_start: int) -> Replica:
     return replace(replica, log_start=max(replica.log_start, min(first_entry, leader_start)))
 
 
-def _is_assigned(replica: Replica, last: Mapping[TopicPartition, Mapping[str, Any]]) -> bool:
-    assigned = last.get(replica.topic_partition, {}).get("replicas")
-    return not assigned or replica.broker in assigned
+def _is_assigned(replica: Replica, last: Mapping[TopicPartition, PolledState]) -> bool:
+    state = last.get(replica.topic_partition)
+    return state is None or not state.replicas or replica.broker in state.replicas
 
 
 def _text_or_empty(path: Path) -> str:
@@ -206,7 +202,7 @@ def _text_or_empty(path: Path) -> str:
 def _missing(
     replicas: list[Replica],
     topics: Iterable[TopicInfo],
-    last: Mapping[TopicPartition, Mapping[str, Any]],
+    last: Mapping[TopicPartition, PolledState],
 ) -> list[str]:
     """Return a message if some replicas cannot be compared."""
     counts = Counter(replica.topic_partition for replica in replicas)

@@ -34,10 +34,10 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path
 
+from harness.journals.faults import RecordedFault, by_decision
 from harness.journals.run_dir import RunDir
 from verifiers.run_folder.broker_logs import broker_logs, in_utc, logged_ms, utc_offset_of
 from verifiers.run_folder.folder import TopicPartition
-from verifiers.run_folder.journal import RecordedFault, by_decision
 
 _PARTITION, _TO = r"(?P<topic>\S+)-(?P<partition>\d+)", r"(?P<to>\d+)"
 _OLD = re.compile(rf"Truncating log {_PARTITION} to offset {_TO}")

@@ -2,25 +2,28 @@
 
 from collections.abc import Mapping, Sequence
 from operator import itemgetter
-from typing import Any
+from typing import Final
 
 from pyspark.sql import functions as F
 
 from harness.core.grouping import by_key
+from harness.journals.verdict_sections import (
+    UnknownCauses,
+)
 from verifiers.facts.history.recorded import History
 from verifiers.run_folder.shared_job import MEMBER, JobRun, number_by_process
 
 MAX_CAUSES = 32
 """Maximum number of errors listed per run."""
 
-METRIC = "info-txn-causes"
+METRIC: Final = "info-txn-causes"
 """The metric's key in verdict.json."""
 
 Unknown = Mapping[str | None, int]
 """Number of unknown outcomes by error. The key is None if no error was recorded."""
 
 
-def causes(sends: Unknown, txns: Unknown) -> dict[str, Any]:
+def causes(sends: Unknown, txns: Unknown) -> UnknownCauses:
     """Return one run's metric for verdict.json (docs/run-folder.md).
 
     Returns:

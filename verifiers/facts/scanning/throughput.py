@@ -7,22 +7,25 @@ as a batch, each run (a `JobRun`) is one range, and a task handles several.
 """
 
 import itertools
-import json
 import pickle
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
-from dataclasses import asdict, dataclass
+from dataclasses import dataclass
 from itertools import pairwise
 from operator import itemgetter
 from pathlib import Path
-from typing import Any
 
 from pyspark.sql import DataFrame, Row
 from pyspark.sql import functions as F
 from pyspark.sql.types import StructType
 
 from harness.core.grouping import by_key
-from harness.journals.run_dir import write_atomically
+from harness.journals.lanes import LaneData, PartitionGap, TimeBin, write_lanes
+from harness.journals.run_info import RunInfo
+from harness.journals.verdict import Counts
+from harness.journals.verdict_sections import (
+    LongestGap,
+)
 from verifiers.facts.history.recorded import History
 from verifiers.facts.scanning.bin_counts import (
     COUNTED_SCHEMA,
@@ -40,8 +43,6 @@ from verifiers.facts.scanning.scan import (
 )
 from verifiers.facts.scanning.sends import COLUMNS, Sends, SendsWanted
 from verifiers.facts.scanning.time_ranges import ALL_BINS, RunPlan, RunPlans, task_shares
-from verifiers.run_folder.result import Counts
-from verifiers.run_folder.run_info import RunInfo
 from verifiers.run_folder.schema import SEND_SCHEMA
 from verifiers.run_folder.shared_job import MEMBER, JobRun, number_column
 from verifiers.spark.arrow import map_in_arrow
@@ -53,43 +54,13 @@ _SENT = StructType([SEND_SCHEMA[name] for name in COLUMNS])
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class PartitionGap:
-    """A partition's acknowledgement count, and its longest gap between acknowledgements.
+class Throughput(LaneData):
+    """Sends and reads over time, and their totals without the final read."""
 
-    The gap is bounded by the first and last acknowledgement of any partition.
-    """
-
-    topic: str
-    partition: int
-    acked: int
-    gap_from_ns: int
-    gap_to_ns: int
-
-    @property
-    def gap_s(self) -> float:
-        return round((self.gap_to_ns - self.gap_from_ns) / SECOND_NS, 3)
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Throughput:
-    """Sends and reads over time.
-
-    Attributes:
-        origin_ns: the zero of the time axis.
-        rows: per non-empty bin: its start in seconds after the origin; the ok, info and fail sends;
-            p50, p95 and p99 acknowledgement latency in ms (None if none); records polled.
-        partitions: sorted by topic and partition.
-        counts: operation totals, excluding the final read.
-    """
-
-    origin_ns: int
-    bin_ns: int
-    rows: tuple[tuple[float | int | None, ...], ...]
-    partitions: tuple[PartitionGap, ...]
     counts: Counts
 
     @property
-    def widest_gap(self) -> dict[str, Any] | None:
+    def widest_gap(self) -> LongestGap | None:
         """The longest acknowledgement gap and its partition; None if nothing was acknowledged."""
         if not self.partitions:
             return None
@@ -103,14 +74,7 @@ class Throughput:
 
     def write(self, run_dir: Path) -> None:
         """Write lanes.json into the run's folder, atomically."""
-        document = {
-            "origin_ns": self.origin_ns,
-            "bin_ns": self.bin_ns,
-            "rows": self.rows,
-            "partitions": [{**asdict(lane), "gap_s": lane.gap_s} for lane in self.partitions],
-        }
-        text = json.dumps(document, separators=(",", ":"))
-        write_atomically(run_dir / "lanes.json", text + "\n")
+        write_lanes(run_dir, self)
 
 
 def bin_width_ns(info: RunInfo, origin_ns: int) -> int:
@@ -174,11 +138,13 @@ def _of_member(member: JobRun, task: RunPlan, rows: Sequence[Row]) -> tuple[Thro
         origin_ns=task.origin_ns,
         bin_ns=task.bin_ns,
         rows=tuple(
-            (
-                at * task.bin_ns / SECOND_NS,
-                *(bins[at][name] for name in ("ok", "info", "fail")),
-                *(None if ns is None else round(ns / 1e6, 3) for ns in latencies[at]),
-                bins[at]["polled"],
+            TimeBin._make(
+                (
+                    at * task.bin_ns / SECOND_NS,
+                    *(bins[at][name] for name in ("ok", "info", "fail")),
+                    *(None if ns is None else round(ns / 1e6, 3) for ns in latencies[at]),
+                    bins[at]["polled"],
+                )
             )
             for at in sorted(at for at in bins if at is not None)
         ),

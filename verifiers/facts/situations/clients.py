@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 
 from harness.core.coordinators import OFFSETS_TOPIC, TRANSACTIONS_TOPIC
+from harness.journals.members import MoveMade
 from verifiers.facts.causes.run_events import RunEvents, after_silence
 from verifiers.facts.situations.situation import Occurrence, situation
 
@@ -76,9 +77,8 @@ def transaction_timed_out(events: RunEvents) -> Iterator[Occurrence]:
 def member_lost_before_commit(events: RunEvents) -> Iterator[Occurrence]:
     """A group member dies with records that it has processed but not committed."""
     for move in events.moves:
-        pending = move.get("hand") if move["event"] == "made" else None
-        if pending and pending.get("uncommitted"):
-            yield Occurrence(at_ns=move["time_ns"], where=f"{pending['uncommitted']} records")
+        if isinstance(move, MoveMade) and move.uncommitted:
+            yield Occurrence(at_ns=move.time_ns, where=f"{move.uncommitted} records")
 
 
 @situation("rebalance-under-fault")

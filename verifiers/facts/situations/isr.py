@@ -3,11 +3,11 @@
 from collections.abc import Callable, Iterator
 from itertools import zip_longest
 
+from harness.journals.faults import FOR_EVER_NS
 from verifiers.facts.causes.run_events import RunEvents, after_silence
 from verifiers.facts.situations.situation import Occurrence, situation
 from verifiers.facts.timeline.partition_states import CommittedState
 from verifiers.run_folder.folder import partition_name
-from verifiers.run_folder.journal import FOR_EVER_NS
 
 
 def _entered(events: RunEvents, holds: Callable[[CommittedState], bool]) -> Iterator[Occurrence]:

@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from harness.core.registry import Registry
+from harness.journals.verdict_sections import SituationEntry
 from verifiers.facts.causes.run_events import RunEvents
 
 AFTERMATH_NS = 15_000_000_000
@@ -33,7 +34,7 @@ SITUATIONS: Registry[Recogniser] = Registry("situation", "verifiers.facts.situat
 situation = SITUATIONS.register
 
 
-def reached(events: RunEvents) -> dict[str, dict[str, Any]]:
+def reached(events: RunEvents) -> dict[str, SituationEntry]:
     """Return `situations` of verdict.json: an entry for every registered situation.
 
     An entry has `count`; `faults`, the ids of faults that were active or healed less than 15 s
@@ -43,7 +44,7 @@ def reached(events: RunEvents) -> dict[str, dict[str, Any]]:
     return {name: _counted(recognise(events), events) for name, recognise in SITUATIONS.items()}
 
 
-def _counted(occurrences: Iterable[Occurrence], events: RunEvents) -> dict[str, Any]:
+def _counted(occurrences: Iterable[Occurrence], events: RunEvents) -> SituationEntry:
     ordered = sorted(occurrences, key=lambda occurrence: occurrence.at_ns)
     first = ordered[0] if ordered else None
     return {

@@ -6,14 +6,17 @@ topic (see `verifiers.run_folder.shared_job`).
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass
-from pathlib import Path
 from typing import Any
 
 from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql.types import ArrayType
 
 from harness.core.version import numbers
+from harness.journals.clients import acks_all_processes, read_clients
+from harness.journals.parsing import as_unreadable
 from harness.journals.run_dir import RunDir
+from harness.journals.topic_settings import TOPIC_SETTINGS
+from harness.journals.verdict_sections import TimelineSection
 from verifiers.facts.replicas.copied import Replica, epoch_starts
 from verifiers.facts.timeline.elections import read_elections
 from verifiers.facts.timeline.explanations import clients_of, explanations
@@ -33,10 +36,8 @@ from verifiers.facts.timeline.windows import (
     shortages,
 )
 from verifiers.run_folder.broker_logs import broker_logs
-from verifiers.run_folder.clients import client_settings, read_clients
 from verifiers.run_folder.folder import RunInput
 from verifiers.run_folder.group import GroupRecord
-from verifiers.run_folder.parsing import as_unreadable
 from verifiers.run_folder.shared_job import JobRun
 from verifiers.spark.arrow import frame_of
 from verifiers.spark.columns import BOOL, DOUBLE, INT, LONG, TEXT, struct
@@ -89,7 +90,7 @@ SCHEMAS = {
         topic=TEXT, producer_id=LONG, producer_epoch=INT, transactional_id=TEXT, state=TEXT,
         partitions=ArrayType(INT), due_ns=LONG,
     ),
-    # One row per event that can lose acknowledged records (situations/loss_causes.py). It applies
+    # One row per event that can lose acknowledged records (causes/loss_causes.py). It applies
     # to records acknowledged from `since_ns`, invoked by `until_ns`, and at or above `cut_to` if
     # that is known. Partition -1 means the whole topic.
     #   cut_end: the log end offset before a fault truncated the log.
@@ -148,7 +149,7 @@ class TimelineRows:
     """A run's timeline, its `rows` by frame name, and its `document` for verdict.json."""
 
     rows: Mapping[str, Sequence[Mapping[str, Any]]]
-    document: Mapping[str, Any]
+    document: TimelineSection
     timeline: Timeline
 
 
@@ -157,7 +158,7 @@ def read_rows(run: RunInput, replicas: Sequence[Replica]) -> TimelineRows:
     timeline = read_timeline(run.path)
     write_states(timeline, run.info.topic_names, run.path)
     rows = _rows(timeline, run, epoch_starts(replicas))
-    document = {
+    document: TimelineSection = {
         "source": timeline.source,
         "samples": len(timeline.samples),
         "judged_s": {name: _seconds(rows[name]) for name in ("ceilings", "shortages", "demands")},
@@ -209,7 +210,7 @@ def _rows(
     bound_s, load_ns, faults = run.info.available_within_s, run.info.load_ns, run.decided_faults
     spans = demands(faults, run.info.cluster, run.contract, load_ns) if bound_s and load_ns else []
     return {
-        "watermarks": list(high_watermarks(timeline)) if is_monotone else [],
+        "watermarks": list(map(asdict, high_watermarks(timeline))) if is_monotone else [],
         "ceilings": ceilings(timeline, starts) if is_monotone else [],
         "shortages": [
             {**shortage, "producers": producers}
@@ -272,21 +273,11 @@ def _group_ends(group: GroupRecord) -> Iterator[Mapping[str, Any]]:
 def _least_isr(run: RunInput) -> int:
     """Return the lowest min.insync.replicas that was set at any time in the run."""
     changed = [
-        int(line["settings"]["min.insync.replicas"])
-        for line in RunDir.open(run.path).lines("settings.jsonl")
-        if "min.insync.replicas" in line["settings"]
+        int(change.settings["min.insync.replicas"])
+        for change in TOPIC_SETTINGS.read(run.path)
+        if "min.insync.replicas" in change.settings
     ]
     return min([run.contract.min_isr, *changed])
-
-
-def acks_all_processes(path: Path) -> list[int]:
-    """Return the processes that are configured with acks=all."""
-    return [
-        process
-        for process, settings in client_settings(RunDir.open(path)).items()
-        if isinstance(config := settings.get("config"), dict)
-        and str(config.get("acks")) in ("all", "-1")
-    ]
 
 
 def _seconds(rows: Sequence[Mapping[str, Any]]) -> float:

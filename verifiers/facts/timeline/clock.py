@@ -10,9 +10,9 @@ import math
 from bisect import bisect_left
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from typing import Any
 
-from verifiers.run_folder.journal import FOR_EVER_NS, RecordedFault
+from harness.journals.faults import FOR_EVER_NS, RecordedFault
+from harness.journals.samples import ClockSample, Sample, samples_of
 
 _DRIFT_IN = 1000
 """Two synchronised clocks drift apart by less than one part in 1,000."""
@@ -44,7 +44,7 @@ def clock_shifts(faults: Iterable[RecordedFault]) -> tuple[ClockShift, ...]:
             nodes=fault.victims,
             by_ms=round(fault.traits.clock_shift_s * 1000),
             from_ns=fault.decided_ns,
-            to_ns=fault.end_ns if fault.evidence.get("heal", {}).get("observed") else FOR_EVER_NS,
+            to_ns=fault.end_ns if fault.was_observed("heal") else FOR_EVER_NS,
         )
         for fault in faults
         if fault.traits.clock_shift_s and fault.victims
@@ -64,18 +64,11 @@ class BrokerClock:
     narrowed: Mapping[int, Span] = field(default_factory=dict)
 
     @classmethod
-    def read(
-        cls, samples: Iterable[Mapping[str, Any]], faults: Iterable[RecordedFault] = ()
-    ) -> "BrokerClock":
+    def read(cls, samples: Iterable[Sample], faults: Iterable[RecordedFault] = ()) -> "BrokerClock":
         """Return the clock that the lines of samples.jsonl describe."""
         readings = [
-            (
-                int(line["host_ns"]),
-                int(line["asked_ns"]) - int(line["host_ns"]),
-                int(line["answered_ns"]) - int(line["host_ns"]),
-            )
-            for line in samples
-            if line.get("sample") == "clock"
+            (each.host_ns, each.asked_ns - each.host_ns, each.answered_ns - each.host_ns)
+            for each in samples_of(ClockSample, samples)
         ]
         return cls(readings=tuple(sorted(readings)), shifts=clock_shifts(faults))
 

@@ -5,8 +5,8 @@ from dataclasses import asdict
 from pathlib import Path
 from typing import Any
 
+from harness.journals.faults import FOR_EVER_NS, RecordedFault
 from verifiers.facts.history.error_responses import ANY_FAULT, FAMILIES, ErrorFamily
-from verifiers.run_folder.journal import FOR_EVER_NS, RecordedFault
 from verifiers.run_folder.large_files import LargeFiles
 
 AFTER_S = 30.0

@@ -5,8 +5,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 from harness.core.hit import Hit
-from verifiers.run_folder.causes import fault_text
-from verifiers.run_folder.journal import FOR_EVER_NS, RecordedFault
+from harness.journals.faults import FOR_EVER_NS, RecordedFault
+from harness.journals.reasons import fault_text
 
 _CLIENT_ID = re.compile(r"(?:producer|transactor|member|consumer|reader)-(\d+)")
 """The ids that `workloads.clients.settings.ClientSettings.kafka_config` assigns."""

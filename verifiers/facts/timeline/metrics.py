@@ -2,20 +2,22 @@
 
 from collections.abc import Iterable, Mapping, Sequence
 from itertools import pairwise
-from operator import itemgetter
-from typing import Any
+from operator import attrgetter
 
 from harness.core.grouping import by_key
+from harness.journals.faults import RecordedFault
+from harness.journals.run_info import TopicInfo
+from harness.journals.samples import ReplicaSample, Sample, samples_of
+from harness.journals.timeline import PolledState
+from harness.journals.verdict_sections import ReactionTimes, ReplicaLag, TimelineSection
 from verifiers.facts.timeline.partition_states import Timeline
 from verifiers.run_folder.broker_logs import in_utc
 from verifiers.run_folder.folder import TopicPartition
-from verifiers.run_folder.journal import Line, RecordedFault
-from verifiers.run_folder.run_info import TopicInfo
 
 
 def reaction_times(
     timeline: Timeline, faults: Iterable[RecordedFault], topics: Iterable[TopicInfo]
-) -> dict[str, Any]:
+) -> TimelineSection:
     """Return the cluster's reaction times for verdict.json, given the faults in order.
 
     Times are when the monitor saw a change, up to 0.25 s late. Request faults are left out: their
@@ -28,7 +30,7 @@ def reaction_times(
         `changes`: the number of leader and ISR changes. `controllers`: each election, timed by the
         controller's clock. `widest_lag`: the sample furthest behind its partition's longest log.
     """
-    history = by_key(timeline.lines, itemgetter("topic", "partition"))
+    history = by_key(timeline.lines, attrgetter("topic", "partition"))
     copies = {topic.name: topic.replication_factor for topic in topics}
     spans = [span for span in faults if span.victims and not span.traits.hits_requests]
     following_ns = [*(span.decided_ns for span in spans[1:]), None]
@@ -46,45 +48,45 @@ def reaction_times(
     }
 
 
-def _widest_lag(samples: Sequence[Line]) -> dict[str, Any] | None:
-    replicas = (line for line in samples if line["sample"] == "replica")
+def _widest_lag(samples: Sequence[Sample]) -> ReplicaLag | None:
+    replicas = samples_of(ReplicaSample, samples)
     # Brokers are sampled one after another, so a few milliseconds of writes appear as lag.
     lags = [
-        (max(int(sample["log_end"]) for sample in in_round) - int(line["log_end"]), line)
-        for in_round in by_key(replicas, itemgetter("asked_ns", "topic", "partition")).values()
+        (max(sample.log_end for sample in in_round) - line.log_end, line)
+        for in_round in by_key(replicas, attrgetter("asked_ns", "topic", "partition")).values()
         for line in in_round
     ]
     if not lags:
         return None
-    records, line = max(lags, key=lambda lag: (lag[0], -int(lag[1]["asked_ns"])))
-    place = {name: line[name] for name in ("broker", "topic", "partition")}
-    return {"records": records, **place, "at_ns": line["asked_ns"]}
+    records, line = max(lags, key=lambda lag: (lag[0], -lag[1].asked_ns))
+    return ReplicaLag(
+        records=records, broker=line.broker, topic=line.topic, partition=line.partition,
+        at_ns=line.asked_ns,
+    )  # fmt: skip
 
 
 def _of_fault(
     span: RecordedFault,
-    history: Mapping[TopicPartition, Sequence[Line]],
+    history: Mapping[TopicPartition, Sequence[PolledState]],
     copies: Mapping[str, int],
     until_ns: int | None,
-) -> dict[str, float | None]:
+) -> ReactionTimes:
     decided_ns, victims = span.decided_ns, span.victims
     begin_ns = span.end_ns if span.is_healed else None
     shrinks, elections, recoveries = [], [], []
     for tp, lines in history.items():
-        before = [line for line in lines if line["time_ns"] <= decided_ns]
-        after = [line for line in lines if line["time_ns"] > decided_ns]
+        before = [line for line in lines if line.time_ns <= decided_ns]
+        after = [line for line in lines if line.time_ns > decided_ns]
         if not before:
             continue
-        if victims & set(before[-1]["isr"]):
-            shrinks.append(_first(line for line in after if not victims & set(line["isr"])))
-        if before[-1]["leader"] in victims:
-            elections.append(
-                _first(line for line in after if line["leader"] not in (None, *victims))
-            )
+        if victims & set(before[-1].isr):
+            shrinks.append(_first(line for line in after if not victims & set(line.isr)))
+        if before[-1].leader in victims:
+            elections.append(_first(line for line in after if line.leader not in (None, *victims)))
         if begin_ns is not None:
-            known = [line for line in lines if line["time_ns"] <= begin_ns][-1]
-            later = [known, *(line for line in lines if line["time_ns"] > begin_ns)]
-            full_isr_ns = _first(line for line in later if len(line["isr"]) >= copies.get(tp[0], 0))
+            known = [line for line in lines if line.time_ns <= begin_ns][-1]
+            later = [known, *(line for line in lines if line.time_ns > begin_ns)]
+            full_isr_ns = _first(line for line in later if len(line.isr) >= copies.get(tp[0], 0))
             recoveries.append(None if full_isr_ns is None else max(full_isr_ns, begin_ns))
     return {
         "shrink_s": _latest(shrinks, decided_ns, until_ns),
@@ -93,8 +95,8 @@ def _of_fault(
     }
 
 
-def _first(lines: Iterable[Line]) -> int | None:
-    return next((int(line["time_ns"]) for line in lines), None)
+def _first(lines: Iterable[PolledState]) -> int | None:
+    return next((line.time_ns for line in lines), None)
 
 
 def _latest(moments: Sequence[int | None], since_ns: int, until_ns: int | None) -> float | None:
@@ -106,6 +108,6 @@ def _latest(moments: Sequence[int | None], since_ns: int, until_ns: int | None) 
     return round((max(known) - since_ns) / 1e9, 3)
 
 
-def _changes(lines: Sequence[Line]) -> int:
-    states = [(line["leader"], tuple(line["isr"])) for line in lines]
+def _changes(lines: Sequence[PolledState]) -> int:
+    states = [(line.leader, line.isr) for line in lines]
     return sum(before != after for before, after in pairwise(states))

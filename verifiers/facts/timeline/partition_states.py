@@ -10,16 +10,17 @@ import json
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import asdict, dataclass, field
 from itertools import pairwise
-from operator import attrgetter, itemgetter
+from operator import attrgetter
 from pathlib import Path
 
 from harness.core.grouping import by_key
-from harness.journals.internal_topics import INTERNAL_TIMELINE
+from harness.journals.faults import read_faults
 from harness.journals.run_dir import RunDir, write_atomically
+from harness.journals.samples import SAMPLES, Sample
+from harness.journals.timeline import INTERNAL_TIMELINE, TIMELINE, PolledState
 from verifiers.facts.timeline.clock import BrokerClock
 from verifiers.facts.timeline.metadata_log import MetadataLog, furthest, read_metadata_logs
 from verifiers.run_folder.folder import TopicPartition
-from verifiers.run_folder.journal import Line, read_faults
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -59,8 +60,8 @@ class Timeline:
     """
 
     states: Mapping[TopicPartition, Sequence[CommittedState]]
-    samples: Sequence[Line]
-    lines: Sequence[Line]
+    samples: Sequence[Sample]
+    lines: Sequence[PolledState]
     log: MetadataLog | None
     clock: BrokerClock
     logs: Mapping[str, MetadataLog] = field(default_factory=dict)
@@ -76,12 +77,12 @@ class Timeline:
 def read_timeline(path: Path) -> Timeline:
     """Read the timeline of a run folder, or raise `HistoryUnreadable`."""
     folder = RunDir.open(path)
-    samples, lines = list(folder.lines("samples.jsonl")), list(folder.lines("timeline.jsonl"))
+    samples, lines = SAMPLES.read(folder.path), TIMELINE.read(folder.path)
     clock = BrokerClock.read(samples, read_faults(path))
     logs = read_metadata_logs(path / "cluster")
     log = furthest(logs)
     if log is None:
-        states = _by_versions([*lines, *folder.lines(INTERNAL_TIMELINE)])
+        states = _by_versions([*lines, *INTERNAL_TIMELINE.read(folder.path)])
     else:
         states = _by_log(log, clock_of_log(log, clock))
     return Timeline(states=states, samples=samples, lines=lines, log=log, clock=clock, logs=logs)
@@ -133,28 +134,30 @@ def _by_log(log: MetadataLog, clock: BrokerClock) -> dict[TopicPartition, list[C
     return states
 
 
-def _by_versions(lines: Iterable[Line]) -> dict[TopicPartition, list[CommittedState]]:
-    versions = (line for line in lines if line.get("version") is not None)
+def _by_versions(lines: Iterable[PolledState]) -> dict[TopicPartition, list[CommittedState]]:
+    versions = (line for line in lines if line.version is not None)
     states: dict[TopicPartition, list[CommittedState]] = {}
-    for tp, lines_of_partition in by_key(versions, itemgetter("topic", "partition")).items():
+    for tp, lines_of_partition in by_key(versions, attrgetter("topic_partition")).items():
         for line, following in pairwise(lines_of_partition):
             states.setdefault(tp, []).append(_state(states.get(tp), line, following))
     return states
 
 
-def _state(earlier: Sequence[CommittedState] | None, line: Line, following: Line) -> CommittedState:
+def _state(
+    earlier: Sequence[CommittedState] | None, line: PolledState, following: PolledState
+) -> CommittedState:
     """Return the state that a line of timeline.jsonl names, up to the next line.
 
     The last line of a partition repeats its last state.
     """
     return CommittedState(
-        leader=line["leader"],
-        isr=tuple(line["isr"]),
-        replicas=tuple(line.get("replicas", ())),
+        leader=line.leader,
+        isr=line.isr,
+        replicas=line.replicas,
         elr=(),
-        leader_epoch=int(line.get("leader_epoch") or 0),
+        leader_epoch=line.leader_epoch or 0,
         after_ns=earlier[-1].to_ns if earlier else 0,
-        from_ns=int(line["time_ns"]),
-        to_ns=int(following.get("held_ns") or line["asked_ns"]),
-        joins_next=following["version"] == line["version"] + 1,
+        from_ns=line.time_ns,
+        to_ns=following.held_ns or line.asked_ns or 0,
+        joins_next=following.version == (line.version or 0) + 1,
     )

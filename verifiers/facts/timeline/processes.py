@@ -6,12 +6,12 @@ from itertools import chain, pairwise
 from pathlib import Path
 from typing import Any
 
-from harness.journals.run_dir import RunDir
+from harness.journals.faults import RecordedFault
+from harness.journals.processes import PROCESSES, ContainerState
 from verifiers.facts.timeline.clock import BrokerClock
 from verifiers.facts.timeline.disk_exits import may_exit
 from verifiers.run_folder.broker_logs import logged_ms, utc_offset_of
 from verifiers.run_folder.folder import RunInput
-from verifiers.run_folder.journal import RecordedFault
 
 _Row = dict[str, Any]
 _BY_A_SIGNAL = 128
@@ -26,10 +26,9 @@ _MAX_ERROR_LENGTH = 300
 
 def read_processes(run: RunInput, clock: BrokerClock) -> list[_Row]:
     """Return the rows of the `processes` frame."""
-    folder = RunDir.open(run.path)
-    if not (run.path / "cluster" / "processes.json").is_file():
+    document = PROCESSES.read(run.path)
+    if document is None:
         return []
-    document = folder.read_json("cluster/processes.json")
     # Each entry explains one exit.
     stops = [(node, fault) for fault in run.decided_faults for node in _stopped_by(fault)]
     failed_disks = [
@@ -40,16 +39,16 @@ def read_processes(run: RunInput, clock: BrokerClock) -> list[_Row]:
     ]
     restarts = [*stops, *failed_disks] if run.info.cluster.uses_zookeeper else []
     rows: list[_Row] = []
-    for node in document["nodes"]:
-        number = int(node["node"])
-        known = {"topic": "", "node": number, "service": str(node["service"])}
-        log = run.path / "cluster" / str(node["service"]) / "server.log"
+    for node in document.nodes:
+        number = node.node
+        known = {"topic": "", "node": number, "service": node.service}
+        log = run.path / "cluster" / node.service / "server.log"
         rows.append({**known, "kind": None})
-        for end in sorted(node["exits"], key=lambda end: int(end["from_ns"])):
-            span = {"from_ns": int(end["from_ns"]), "to_ns": int(end["to_ns"])}
+        for end in sorted(node.exits, key=lambda end: end.from_ns):
+            span = {"from_ns": end.from_ns, "to_ns": end.to_ns}
             if span["to_ns"] < run.origin_ns or _is_explained(stops, number, **span):
                 continue
-            errors, status = _errors_before(log, clock, **span), int(end["status"])
+            errors, status = _errors_before(log, clock, **span), end.status
             if _is_due_to_disk(run, failed_disks, number, status, errors, span):
                 continue
             last_error = _worst(errors)
@@ -68,12 +67,12 @@ def read_processes(run: RunInput, clock: BrokerClock) -> list[_Row]:
                     "said": last_error,
                 }
             )
-        container = node["container"]
-        entire_run = {**known, "from_ns": run.origin_ns, "to_ns": int(document["asked_ns"])}
-        if container is None or (container["running"] and node["why"]):
-            rows.append({**entire_run, "kind": "unasked", "said": node["why"]})
-        elif not container["running"]:
-            status, last_error = int(container["exit_code"]), _of_container(container)
+        container = node.container
+        entire_run = {**known, "from_ns": run.origin_ns, "to_ns": document.asked_ns}
+        if container is None or (container.running and node.why):
+            rows.append({**entire_run, "kind": "unasked", "said": node.why})
+        elif not container.running:
+            status, last_error = container.exit_code, _of_container(container)
             rows.append({**entire_run, "kind": "container", "status": status, "said": last_error})
     return rows
 
@@ -164,10 +163,10 @@ def _kind(status: int, last_error: str | None) -> str:
     return "crashed" if status > _BY_A_SIGNAL else "exited"
 
 
-def _of_container(state: Mapping[str, Any]) -> str:
-    words = [f"its container exited at {state['finished_at']}"]
-    words += ["out of memory"] if state["oom_killed"] else []
-    words += [str(state["error"])] if state["error"] else []
+def _of_container(state: ContainerState) -> str:
+    words = [f"its container exited at {state.finished_at}"]
+    words += ["out of memory"] if state.oom_killed else []
+    words += [state.error] if state.error else []
     return ", ".join(words)
 
 

@@ -1,11 +1,15 @@
 """Whether the cluster recovered within its bound after the last fault was healed."""
 
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Sequence
+from operator import attrgetter
 from typing import Any
 
 from harness.core.grouping import by_key
+from harness.journals.run_info import RecoveryInfo
+from harness.journals.samples import ReplicaSample, Sample, samples_of
+from harness.journals.verdict_sections import RecoveryEntry
 from verifiers.facts.timeline.truncation_loops import Replica
-from verifiers.run_folder.run_info import RecoveryInfo
+from verifiers.run_folder.folder import TopicPartition
 
 _Row = dict[str, Any]
 CAUGHT_UP_S = 30.0
@@ -15,7 +19,7 @@ default of replica.lag.time.max.ms."""
 
 def recoveries(
     recovery: RecoveryInfo | None,
-    samples: Sequence[Mapping[str, Any]],
+    samples: Sequence[Sample],
     looping: Collection[Replica] = (),
 ) -> list[_Row]:
     """Return the rows of the `recoveries` frame."""
@@ -35,7 +39,7 @@ def recoveries(
     return rows
 
 
-def recovery_in(recovery: RecoveryInfo | None) -> dict[str, Any] | None:
+def recovery_in(recovery: RecoveryInfo | None) -> RecoveryEntry | None:
     """Return `timeline.recovery` of verdict.json; None if run.json does not record it."""
     if recovery is None:
         return None
@@ -49,7 +53,7 @@ def recovery_in(recovery: RecoveryInfo | None) -> dict[str, Any] | None:
 
 def _missing(
     recovery: RecoveryInfo,
-    samples: Sequence[Mapping[str, Any]],
+    samples: Sequence[Sample],
     span: tuple[int, int],
     looping: Collection[Replica],
 ) -> Iterator[_Row]:
@@ -63,7 +67,9 @@ def _missing(
             continue
         for node in sorted(set(state.replicas) - set(state.isr) - left_down):
             listed.add(node)
-            since_ns = _caught_up_since(samples, place, state.leader, node, span)
+            since_ns = _caught_up_since(
+                samples, (state.topic, state.partition), state.leader, node, span
+            )
             caught_up_ns = None if since_ns is None else span[1] - since_ns
             kind = "behind"
             if node in unregistered:
@@ -78,8 +84,8 @@ def _missing(
 
 
 def _caught_up_since(
-    samples: Sequence[Mapping[str, Any]],
-    place: Mapping[str, Any],
+    samples: Sequence[Sample],
+    tp: TopicPartition,
     leader: int,
     node: int,
     span: tuple[int, int],
@@ -90,14 +96,12 @@ def _caught_up_since(
     """
     sampled = (
         sample
-        for sample in samples
-        if sample.get("sample") == "replica"
-        and place.items() <= sample.items()
-        and span[0] <= int(sample["asked_ns"]) <= span[1]
+        for sample in samples_of(ReplicaSample, samples)
+        if sample.topic_partition == tp and span[0] <= sample.asked_ns <= span[1]
     )
     since_ns, before = None, None
-    for asked_ns, in_round in sorted(by_key(sampled, lambda line: int(line["asked_ns"])).items()):
-        by_broker = {int(line["broker"]): int(line["log_end"]) for line in in_round}
+    for asked_ns, in_round in sorted(by_key(sampled, attrgetter("asked_ns")).items()):
+        by_broker = {line.broker: line.log_end for line in in_round}
         if leader not in by_broker or node not in by_broker:
             since_ns, before = None, None
             continue

@@ -1,12 +1,10 @@
 """Each broker's own count of the batches that it rejected for a bad checksum."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from typing import Any
 
-from harness.journals.run_dir import RunDir
+from harness.journals.refusals import REFUSALS, RefusalsSample
 from verifiers.run_folder.folder import RunInput
-
-_REFUSALS = "cluster/refusals.jsonl"
 
 
 def read_refusals(run: RunInput) -> list[dict[str, Any]]:
@@ -14,10 +12,8 @@ def read_refusals(run: RunInput) -> list[dict[str, Any]]:
 
     A restart resets the count, so rejections between a process's last sample and its exit are lost.
     """
-    folder = RunDir.open(run.path)
     kind = "damaged" if any(fault.traits.damages_data for fault in run.journal) else None
-    lines = folder.lines(_REFUSALS)
-    begin: Mapping[str, Any] = next(lines, {"brokers": []})
+    begin, *lines = REFUSALS.read(run.path) or [RefusalsSample(asked_ns=0, brokers=())]
     seen = {(node, process): batches for node, process, batches in _counts(begin)}
     known = {node for node, _ in seen}
     rows: dict[int, dict[str, Any]] = {}
@@ -29,13 +25,13 @@ def read_refusals(run: RunInput) -> list[dict[str, Any]]:
             seen[node, process] = batches
             row = rows.setdefault(node, {"topic": "", "node": node, "kind": kind, "batches": 0})
             if new or not row["batches"]:
-                row["at_ns"] = int(line["asked_ns"])
+                row["at_ns"] = line.asked_ns
             row["batches"] += new
     return [rows[node] for node in sorted(rows)]
 
 
-def _counts(line: Mapping[str, Any]) -> Iterator[tuple[int, int, int]]:
+def _counts(line: RefusalsSample) -> Iterator[tuple[int, int, int]]:
     """Yield each node's id, process start time and count of rejected batches."""
-    for broker in line["brokers"]:
-        if broker["batches"] is not None and broker["started_ms"] is not None:
-            yield int(broker["node"]), int(broker["started_ms"]), int(broker["batches"])
+    for broker in line.brokers:
+        if broker.batches is not None and broker.started_ms is not None:
+            yield broker.node, broker.started_ms, broker.batches

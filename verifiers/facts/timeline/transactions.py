@@ -2,7 +2,8 @@
 
 from typing import Any
 
-from harness.journals.run_dir import REPLICAS_MANIFEST, RunDir
+from harness.journals.replicas import COPIED_LOGS
+from harness.journals.run_dir import RunDir
 from verifiers.facts.replicas.coordinators import TransactionalId, read_transactional_ids
 from verifiers.facts.timeline.clock import BrokerClock
 from verifiers.run_folder.folder import RunInput
@@ -22,10 +23,8 @@ def read_transactions(run: RunInput, clock: BrokerClock) -> tuple[list[_Row], li
     heal if that is later. There are no rows if the coordinators' logs were not copied.
     """
     folder = RunDir.open(run.path)
-    cluster = run.path / "cluster"
-    if not (cluster / REPLICAS_MANIFEST).is_file():
-        return [], []
-    read = read_transactional_ids(cluster, folder.read_json(f"cluster/{REPLICAS_MANIFEST}"))
+    copied = COPIED_LOGS.read(run.path)
+    read = None if copied is None else read_transactional_ids(run.path / "cluster", copied)
     if read is None:
         return [], []
     asked_ns, entries = read

@@ -5,9 +5,9 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 
+from harness.journals.run_info import RecoveryInfo
 from verifiers.facts.timeline.clock import BrokerClock
 from verifiers.run_folder.broker_logs import logged_ms, utc_offset_of
-from verifiers.run_folder.run_info import RecoveryInfo
 
 Replica = tuple[str, int, int]
 """Topic, partition and broker."""

@@ -2,16 +2,17 @@
 
 from collections.abc import Mapping, Sequence
 from itertools import pairwise
-from operator import itemgetter
+from operator import attrgetter
 from typing import Any
 
 from harness.core.cluster import voters
 from harness.core.contract import Contract
 from harness.core.grouping import by_key
+from harness.journals.faults import RecordedFault
+from harness.journals.run_info import ClusterInfo
+from harness.journals.samples import IsrCountSample, WatermarkSample, samples_of
 from verifiers.facts.timeline.partition_states import CommittedState, Timeline
 from verifiers.run_folder.folder import TopicPartition
-from verifiers.run_folder.journal import RecordedFault
-from verifiers.run_folder.run_info import ClusterInfo
 
 _Row = dict[str, Any]
 
@@ -29,15 +30,13 @@ def shortages(timeline: Timeline, min_isr: int) -> list[_Row]:
     # A leader counts itself, so a broker that reports 0 does not lead yet, and the previous leader
     # may still acknowledge with all its replicas.
     few = (
-        sample
-        for sample in timeline.samples
-        if sample.get("sample") == "isr-count" and 0 < int(sample["count"]) < min_isr
+        each for each in samples_of(IsrCountSample, timeline.samples) if 0 < each.count < min_isr
     )
     # Later samples within the same interval add nothing.
     first: dict[tuple[str, int, int], _Row] = {}
-    for sample in sorted(few, key=lambda sample: int(sample["answered_ns"])):
-        tp, leader = (str(sample["topic"]), int(sample["partition"])), int(sample["broker"])
-        asked_ns, answered_ns = int(sample["asked_ns"]), int(sample["answered_ns"])
+    for sample in sorted(few, key=lambda sample: sample.answered_ns):
+        tp, leader = sample.topic_partition, sample.broker
+        asked_ns, answered_ns = sample.asked_ns, sample.answered_ns
         states = timeline.states.get(tp, ())
         for number, state in enumerate(states):
             if (
@@ -68,13 +67,10 @@ def _shortage_end_ns(states: Sequence[CommittedState], number: int, min_isr: int
     return state.to_ns
 
 
-def high_watermarks(timeline: Timeline) -> list[Mapping[str, Any]]:
+def high_watermarks(timeline: Timeline) -> list[WatermarkSample]:
     """Return the high watermark samples whose leader epoch is known, in order."""
-    return [
-        sample
-        for sample in timeline.samples
-        if sample.get("sample") == "high-watermark" and sample.get("leader_epoch") is not None
-    ]
+    sampled = samples_of(WatermarkSample, timeline.samples)
+    return [sample for sample in sampled if sample.leader_epoch is not None]
 
 
 def ceilings(timeline: Timeline, starts: EpochStarts) -> list[_Row]:
@@ -87,19 +83,19 @@ def ceilings(timeline: Timeline, starts: EpochStarts) -> list[_Row]:
 
     An epoch that is missing from `starts` has no records or is unknown, and bounds nothing.
     """
-    sampled = by_key(high_watermarks(timeline), itemgetter("topic", "partition", "leader_epoch"))
+    sampled = by_key(high_watermarks(timeline), attrgetter("topic", "partition", "leader_epoch"))
     rows: list[_Row] = []
     for (topic, partition, epoch), samples in sampled.items():
         interval = _epoch_interval(timeline.states.get((topic, partition), ()), epoch)
         start = dict(starts.get((topic, partition), ())).get(epoch)
         if interval is None or start is None:
             continue
-        ordered = sorted(samples, key=lambda sample: int(sample["asked_ns"]))
-        begins = [0, *(int(sample["asked_ns"]) for sample in ordered)]
+        ordered = sorted(samples, key=lambda sample: sample.asked_ns)
+        begins = [0, *(sample.asked_ns for sample in ordered)]
         lowest: tuple[int, int] | None = None
         # The high watermark of a sample bounds every earlier read.
         for begin_ns, sample in reversed(list(zip(begins, ordered, strict=False))):
-            offset, asked_ns = int(sample["offset"]), int(sample["asked_ns"])
+            offset, asked_ns = sample.offset, sample.asked_ns
             if lowest is None or offset <= lowest[0]:
                 lowest = (offset, asked_ns)
             from_ns, to_ns = max(begin_ns, interval[0]), min(asked_ns, interval[1])

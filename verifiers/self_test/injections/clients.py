@@ -1,9 +1,8 @@
 """Injected client errors and crashes."""
 
-import json
-
 import numpy as np
 
+from harness.journals.clients import CLIENT_EXITS, ClientExit
 from verifiers.self_test.injection import InjectedChange, injected, injection
 from verifiers.self_test.run_contents import AnomalyRow, first_of
 from verifiers.self_test.run_copy import RunCopy
@@ -38,14 +37,12 @@ def add_error(
 def client_crashed(copy: RunCopy) -> InjectedChange:
     """Record a crash of a producer whose history is complete."""
     process, crash = _client(copy), -11
-    line = {
-        "event": "ended", "process": process, "role": "producer", "exit_code": crash,
-        "asked_to_stop": False, "killed": False, "time_ns": copy.contents.after_ns,
-    }  # fmt: skip
-    endings = [
-        old for old in copy.contents.folder.lines("clients.jsonl") if old.get("process") != process
-    ]
-    copy.write("clients.jsonl", "".join(json.dumps(e) + "\n" for e in [*endings, line]).encode())
+    line = ClientExit(
+        process=process, role="producer", exit_code=crash, time_ns=copy.contents.after_ns
+    )
+    others = [old for old in CLIENT_EXITS.read(copy.path) if old.process != process]
+    copy.write(CLIENT_EXITS.name, b"")
+    copy.add_lines(CLIENT_EXITS, [*others, line])
     return injected(
         f"client {process} crashed",
         AnomalyRow(

@@ -1,12 +1,16 @@
 """Injected cluster failures: broker exits, short ISRs, two controllers, hanging transactions."""
 
 import struct
+from dataclasses import replace
 from operator import itemgetter
-from typing import Any
 
 from crc32c import crc32c
 
 from harness.core.grouping import by_key
+from harness.journals.processes import PROCESSES, Processes, ProcessExit
+from harness.journals.refusals import REFUSALS, RefusalsSample
+from harness.journals.run_info import UnrecoveredPartition
+from harness.journals.samples import SAMPLES, ReplicaSample
 from verifiers.facts.replicas.copied import Replica
 from verifiers.facts.replicas.segments import V2_HEADER
 from verifiers.facts.timeline.elections import read_elections
@@ -37,8 +41,8 @@ def caught_up_follower(copy: RunCopy) -> InjectedChange:
 
 def _remove_from_isr(copy: RunCopy, *, kind: str, ends: tuple[int, int]) -> InjectedChange:
     """Remove a follower from the ISR. `ends` are the log end offsets of leader and follower."""
-    recovery = copy.contents.folder.meta().get("recovery")
-    if recovery is None or not recovery["whole"]:
+    recovery = copy.contents.run.info.recovery
+    if recovery is None or not recovery.whole:
         raise NotInjectable("the run does not record that the cluster recovered")
     replicas = copy.contents.replicas
     leaders = {r.topic_partition: r.broker for r in replicas if r.leads}
@@ -46,22 +50,23 @@ def _remove_from_isr(copy: RunCopy, *, kind: str, ends: tuple[int, int]) -> Inje
     follower = first_of(reversed(candidates), "no partition has a follower in the ISR")
     leader = leaders[follower.topic_partition]
     topic, partition = follower.topic_partition
-    to_ns = copy.contents.after_ns + round(_LONG_S * 1e9)
-    times = {"from_ns": copy.contents.after_ns, "to_ns": to_ns, "bound_s": _LONG_S}
-    state = {
-        "topic": topic, "partition": partition, "leader": leader, "isr": [leader],
-        "replicas": [leader, follower.broker],
-    }  # fmt: skip
-    copy.edit_run(recovery={**recovery, **times, "whole": False, "partitions": [state]})
+    from_ns = copy.contents.after_ns
+    to_ns = from_ns + round(_LONG_S * 1e9)
+    state = UnrecoveredPartition(
+        topic=topic, partition=partition, leader=leader, isr=(leader,),
+        replicas=(leader, follower.broker),
+    )  # fmt: skip
+    failed = replace(recovery, from_ns=from_ns, to_ns=to_ns, bound_s=_LONG_S, whole=False)
+    copy.edit_run(recovery=replace(failed, partitions=(state,)))
     samples = [
-        {
-            "sample": "replica", "asked_ns": at_ns, "answered_ns": at_ns, "topic": topic,
-            "partition": partition, "broker": broker, "log_end": end, "high_watermark": None,
-        }
-        for at_ns in (times["from_ns"], times["from_ns"] + 1, to_ns)
+        ReplicaSample(
+            asked_ns=at_ns, answered_ns=at_ns, topic=topic, partition=partition, broker=broker,
+            log_end=end,
+        )
+        for at_ns in (from_ns, from_ns + 1, to_ns)
         for broker, end in ((leader, ends[0]), (follower.broker, ends[1]))
     ]  # fmt: skip
-    copy.add_lines("samples.jsonl", samples)
+    copy.add_lines(SAMPLES, samples)
     return injected(
         f"broker {follower.broker} was not in the ISR of {partition_name((topic, partition))} "
         f"after {_LONG_S:g} s",
@@ -75,27 +80,33 @@ def _remove_from_isr(copy: RunCopy, *, kind: str, ends: tuple[int, int]) -> Inje
 @injection("broker-ended")
 def crashed(copy: RunCopy) -> InjectedChange:
     """Record that a node exited with SIGABRT after all faults."""
-    name = "cluster/processes.json"
-    if not (copy.path / name).is_file():
+    processes = PROCESSES.read(copy.path)
+    if processes is None:
         raise NotInjectable("the run does not record process exits")
-    at_ns = copy.contents.after_ns
     faults = copy.contents.run.decided_faults
     still_faulty = {node for fault in faults if not fault.is_healed for node in fault.victims}
-    nodes = [node["node"] for node in copy.contents.folder.read_json(name)["nodes"]]
-    candidates = (node for node in nodes if node not in still_faulty)
+    candidates = (each.node for each in processes.nodes if each.node not in still_faulty)
     ended = first_of(candidates, "every node has an active fault at the end")
-
-    def end(document: dict[str, Any]) -> dict[str, Any]:
-        (exits,) = (node["exits"] for node in document["nodes"] if node["node"] == ended)
-        exits.append({"pid": 1, "status": _ABORTED, "from_ns": at_ns, "to_ns": at_ns})
-        return document
-
-    copy.edit_json(name, end)
+    add_exit(copy, ended, _ABORTED, copy.contents.after_ns)
     detail = {"node": str(ended), "status": str(_ABORTED)}
     return injected(
         f"the process of node {ended} ended with status {_ABORTED}",
         AnomalyRow(anomaly="broker-ended", kind="crashed", detail=detail),
     )
+
+
+def add_exit(copy: RunCopy, node: int, status: int, at_ns: int) -> None:
+    """Record that a node's process exited."""
+    added = ProcessExit(pid=1, status=status, from_ns=at_ns, to_ns=at_ns)
+
+    def with_exit(processes: Processes) -> Processes:
+        nodes = (
+            replace(each, exits=(*each.exits, added)) if each.node == node else each
+            for each in processes.nodes
+        )
+        return replace(processes, nodes=tuple(nodes))
+
+    copy.edit_record(PROCESSES, with_exit)
 
 
 @injection("corrupt-batch")
@@ -104,12 +115,14 @@ def rejected_batch(copy: RunCopy) -> InjectedChange:
     known = (row for row in copy.contents.timeline_rows["refusals"] if not row["batches"])
     counter = first_of(known, "no broker reported zero rejected batches")
 
-    def reject(lines: list[dict[str, Any]]) -> list[dict[str, Any]]:
-        (broker,) = (each for each in lines[-1]["brokers"] if each["node"] == counter["node"])
-        broker["batches"] += 1
-        return lines
+    def reject(samples: list[RefusalsSample]) -> list[RefusalsSample]:
+        brokers = (
+            replace(each, batches=(each.batches or 0) + 1) if each.node == counter["node"] else each
+            for each in samples[-1].brokers
+        )
+        return [*samples[:-1], replace(samples[-1], brokers=tuple(brokers))]
 
-    copy.edit_lines("cluster/refusals.jsonl", reject)
+    copy.edit_lines(REFUSALS, reject)
     detail = {"node": str(counter["node"]), "batches": "1"}
     return injected(
         f"broker {counter['node']} rejected a batch for its checksum",

@@ -1,7 +1,7 @@
 """Injected defects of a compacted topic, in records that a new producer appends to a partition."""
 
 from collections.abc import Iterator, Sequence
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, replace
 from itertools import count
 from typing import Any
 
@@ -102,11 +102,8 @@ class Tail:
             if replica.in_sync and replica.topic_partition == tp:
                 name = contents.name_within(replica.segments[-1].with_stem(f"{self.end:020}"))
                 self.copy.write(name, odd if replica == self.odd else others)
-        extended = {"high": self.end + offsets, "reached": self.end + offsets}
-        self.copy.edit_json(
-            "history/ends.json",
-            lambda ends: [e | extended if (e["topic"], e["partition"]) == tp else e for e in ends],
-        )
+        high = self.end + offsets
+        self.copy.edit_end(tp, lambda end: replace(end, high=high, reached=high))
 
     def found(self, description: str, anomaly: str, record: Record, **more: Any) -> InjectedChange:  # noqa: ANN401 (of the violation)
         columns = {"kind": "some-replicas", "detail": {"brokers": str(self.odd.broker)}, **more}

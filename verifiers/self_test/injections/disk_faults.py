@@ -1,12 +1,12 @@
 """Injected anomalies together with a disk fault that must not hide them."""
 
 from dataclasses import replace
-from typing import Any
 
 from harness.core.fault import FaultTraits
 from verifiers.facts.replicas.copied import Replica
 from verifiers.self_test.added_fault import HOLD_NS, add_fault
 from verifiers.self_test.injection import InjectedChange, injected, injection
+from verifiers.self_test.injections.cluster import add_exit
 from verifiers.self_test.injections.losses import lost_write
 from verifiers.self_test.injections.values import corrupt_record
 from verifiers.self_test.run_contents import AnomalyRow, NotInjectable, first_of
@@ -38,14 +38,8 @@ def exit_with_working_directory(copy: RunCopy) -> InjectedChange:
     if not all(fault.is_healed for fault in copy.contents.run.decided_faults):
         raise NotInjectable("a fault is active at the end")
     add_fault(copy, "disk_error", broker, FaultTraits(fails_disk=True), {})
-    copy.edit_run(cluster={**copy.contents.folder.meta().get("cluster", {}), "log_dirs": 2})
-
-    def end(document: dict[str, Any]) -> dict[str, Any]:
-        (exits,) = (node["exits"] for node in document["nodes"] if node["node"] == broker)
-        exits.append({"pid": 1, "status": 1, "from_ns": at_ns, "to_ns": at_ns})
-        return document
-
-    copy.edit_json("cluster/processes.json", end)
+    copy.edit_run(cluster=replace(copy.contents.run.info.cluster, log_dirs=2))
+    add_exit(copy, broker, 1, at_ns)
     return injected(
         f"broker {broker} exited although only one of its two log directories had failed",
         AnomalyRow(anomaly="broker-ended", kind="exited", detail={"node": str(broker)}),

@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import Any
 
 from harness.core.op import producer_of
-from harness.journals.run_dir import REPLICA_EPOCHS
+from harness.journals.replicas import REPLICA_EPOCHS
 from verifiers.facts.replicas.copied import Replica
 from verifiers.facts.replicas.records import read_batch, values_in
 from verifiers.run_folder.folder import TopicPartition, partition_name

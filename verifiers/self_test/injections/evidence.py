@@ -5,8 +5,11 @@ from typing import Any
 import numpy as np
 
 from harness.history.seal import INVENTORY
+from harness.journals.faults import RecordedFault
+from harness.journals.run_info import ClientInfo
+from harness.journals.samples import SAMPLES, WatermarkSample
+from harness.journals.timeline import TIMELINE
 from verifiers.facts.causes.run_events import RunEvents
-from verifiers.run_folder.journal import RecordedFault
 from verifiers.self_test.injection import InjectedChange, injected, injection
 from verifiers.self_test.run_contents import NONE, NotInjectable, Numbers, RunContents, first_of
 from verifiers.self_test.run_copy import RunCopy
@@ -32,8 +35,8 @@ def a_file_is_shorter(copy: RunCopy) -> InjectedChange:
 @injection(rule="files-complete", kind="a client")
 def a_client_left_nothing(copy: RunCopy) -> InjectedChange:
     process = copy.contents.new_process
-    client = {"process": process, "role": "producer", "mode": None, "isolation": None}
-    copy.edit_run(clients=[*copy.contents.folder.meta()["clients"], client])
+    client = ClientInfo(process=process, role="producer")
+    copy.edit_run(clients=[*copy.contents.run.info.clients, client])
     return injected(f"run.json names client {process}, which has no history")
 
 
@@ -42,7 +45,7 @@ def a_partition_was_not_read(copy: RunCopy) -> InjectedChange:
     topic, _ = copy.contents.some_partition
     number = max(p for t, p in copy.contents.topic_partitions if t == topic) + 1
 
-    known = copy.contents.folder.meta().get("partitions_at_end", {})
+    known = copy.contents.run.info.partitions_at_end
     copy.edit_run(partitions_at_end={**known, topic: {**known.get(topic, {}), number: 7}})
     return injected(f"the cluster had a partition {topic}-{number} at the end")
 
@@ -116,7 +119,7 @@ def consumers_begin_late(copy: RunCopy) -> InjectedChange:
 
 @injection(rule="checkers-ran", kind="samples")
 def no_high_watermark_was_sampled(copy: RunCopy) -> InjectedChange:
-    copy.keep_lines("samples.jsonl", lambda line: line.get("sample") != "high-watermark")
+    copy.keep_lines(SAMPLES, lambda sample: not isinstance(sample, WatermarkSample))
     return injected("no high watermark was sampled")
 
 
@@ -124,14 +127,14 @@ def no_high_watermark_was_sampled(copy: RunCopy) -> InjectedChange:
 def a_partition_has_no_timeline(copy: RunCopy) -> InjectedChange:
     _faults(copy.contents)  # The rule applies only to runs with a fault.
     topic, number = tp = copy.contents.some_partition
-    copy.keep_lines("timeline.jsonl", lambda line: (line["topic"], line["partition"]) != tp)
+    copy.keep_lines(TIMELINE, lambda state: state.topic_partition != tp)
     return injected(f"the timeline has no leader of {topic}-{number}")
 
 
 @injection(rule="timeline-witnessed", kind="the end")
 def samples_end_early(copy: RunCopy) -> InjectedChange:
     first = _faults(copy.contents)[0]
-    copy.keep_lines("samples.jsonl", lambda line: int(line["asked_ns"]) < first.decided_ns)
+    copy.keep_lines(SAMPLES, lambda sample: sample.asked_ns < first.decided_ns)
     return injected("samples were taken before the first fault only")
 
 
@@ -142,7 +145,7 @@ def a_loss_that_no_fault_explains(copy: RunCopy) -> InjectedChange:
         raise NotInjectable("the brokers' logs were not copied")
     record = copy.contents.some_clean
     copy.drop("final", copy.contents.of_value("final", [record.value]))
-    contract = copy.contents.folder.meta()["contract"]
+    contract = copy.contents.run.info.contract or {}
     copy.edit_run(contract={**contract, "acks": "1", "idempotence": False})
     return injected(
         f"{record.name} is missing from the final read under acks=1, but every replica has it"

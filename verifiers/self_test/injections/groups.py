@@ -2,11 +2,13 @@
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from operator import itemgetter
 from typing import Any
 
 from harness.core.coordinators import OFFSETS_TOPIC
 from harness.core.grouping import by_key
+from harness.journals.members import MEMBERS, GroupAwaited, GroupEvent
 from verifiers.facts.history.consumption import EXACTLY_ONCE, MAY_SKIP
 from verifiers.run_folder.folder import TopicPartition, partition_name
 from verifiers.run_folder.group import STALLED
@@ -89,20 +91,22 @@ def group_stuck(copy: RunCopy) -> InjectedChange:
     end = first_of(reached, f"the group {group.name} did not catch up in the unchanged run")
     bound_s = end.bound_s or _BOUND_S
     partition, committed = int(end.partition or 0), int(end.committed or 0)
-    line = {
-        "event": "behind", "working": [0], "silent": [], "strangers": [], "brokers_well": True,
-        "bound_s": bound_s, "still_s": bound_s,
-    }  # fmt: skip
 
-    def behind(old: dict[str, Any]) -> dict[str, Any]:
-        if old["event"] == "caught-up":
-            old |= line
-        if old["event"] == "behind":
-            old["committed"][str(partition)] = committed - 1
-            old["ends"][str(partition)] = committed
-        return old
+    def behind(old: GroupEvent) -> GroupEvent:
+        if not isinstance(old, GroupAwaited):
+            return old
+        if old.event == "caught-up":
+            old = replace(
+                old, event="behind", working=(0,), silent=(), strangers=(), brokers_well=True,
+                bound_s=bound_s, still_s=bound_s,
+            )  # fmt: skip
+        return replace(
+            old,
+            committed={**old.committed, str(partition): committed - 1},
+            ends={**old.ends, str(partition): committed},
+        )
 
-    copy.edit_lines("members.jsonl", lambda lines: [behind(line) for line in lines])
+    copy.edit_lines(MEMBERS, lambda events: map(behind, events))
     return injected(
         f"group {group.name} stalled before the end of {end.topic}/{partition}",
         violation_at(

@@ -1,9 +1,9 @@
 """Injected lost, unseen and dirty records."""
 
 from collections.abc import Sequence
+from dataclasses import replace
 from itertools import takewhile
 from operator import attrgetter, itemgetter
-from typing import Any
 
 from harness.core.grouping import by_key
 from verifiers.run_folder.folder import TopicPartition, partition_name
@@ -38,14 +38,7 @@ def unseen(copy: RunCopy) -> InjectedChange:
     records = _tail(copy.contents)
     _remove_from_reads(copy, records)
     tp, reached = records[0].topic_partition, records[0].offset
-
-    def shorten(ends: list[dict[str, Any]]) -> list[dict[str, Any]]:
-        for end in ends:
-            if (end["topic"], end["partition"]) == tp:
-                end |= {"reached": reached, "complete": False}
-        return ends
-
-    copy.edit_json("history/ends.json", shorten)
+    copy.edit_end(tp, lambda end: replace(end, reached=reached, complete=False))
     return injected(
         f"the final read of {partition_name(tp)} ended at {reached}",
         *(violation_of("unseen", record) for record in records),

@@ -1,9 +1,15 @@
 """Injected anomalies in the ownership of a consumer group's partitions."""
 
-from typing import Any
-
 from harness.core.fault import FaultTraits
 from harness.core.hit import Hit, hit_details
+from harness.journals.members import (
+    MEMBERS,
+    Confirmation,
+    MoveDecided,
+    MoveMade,
+    MoveSeen,
+    MoveSettled,
+)
 from verifiers.facts.features.ownership import OWNERSHIP
 from verifiers.self_test.added_fault import add_fault
 from verifiers.self_test.injection import (
@@ -71,18 +77,17 @@ def static_reassignment(copy: RunCopy) -> InjectedChange:
     members = _NewMembers(copy)
     members.event(members.first, 0, "rebalance", "assigned")
     members.event(members.first, 10, "leave")
-    listed = {"observed": True, "details": {"in_group_after_s": 0.01}}
-    lines: tuple[dict[str, Any], ...] = (
-        {"event": "decided", "move": "restart", "process": members.first,
-         "successor": members.second},
-        {"event": "made", "stable": True},
-        {"event": "seen", "evidence": listed},
-        {"event": "settled"},
-    )  # fmt: skip
-    copy.add_lines(
-        "members.jsonl",
-        [line | {"id": "new", "time_ns": members.time_ns(5 * n)} for n, line in enumerate(lines)],
-    )
+    listed = Confirmation(observed=True, details={"in_group_after_s": 0.01})
+    restart = [
+        MoveDecided(
+            id="new", time_ns=members.time_ns(0), move="restart", process=members.first,
+            successor=members.second,
+        ),
+        MoveMade(id="new", time_ns=members.time_ns(5), stable=True),
+        MoveSeen(id="new", time_ns=members.time_ns(10), evidence=listed),
+        MoveSettled(id="new", time_ns=members.time_ns(15)),
+    ]  # fmt: skip
+    copy.add_lines(MEMBERS, restart)
     return injected(
         "a static member did not get its partition back",
         violation_at(

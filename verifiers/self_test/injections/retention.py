@@ -1,10 +1,9 @@
 """Injected defects of a topic whose log start offset advances."""
 
-from typing import Any
-
-from harness.journals.topic_cleanup import LOG_STARTS
+from harness.journals.final_read import FinalReadRange
+from harness.journals.log_starts import LOG_STARTS, LogStart, LogStartEvent
 from verifiers.facts.causes.window import RECONNECT_NS
-from verifiers.run_folder.folder import FinalReadRange, partition_name
+from verifiers.run_folder.folder import partition_name
 from verifiers.run_folder.retention import expiring_topics
 from verifiers.self_test.injection import InjectedChange, injected, injection, violation_at
 from verifiers.self_test.new_clients import new_consumer_polls
@@ -85,7 +84,7 @@ def silent_reset(copy: RunCopy) -> InjectedChange:
 @injection(rule="records-removed", kind="samples", feature=_FEATURE)
 def never_sampled(copy: RunCopy) -> InjectedChange:
     _some_end(copy)
-    copy.keep_lines(LOG_STARTS, lambda line: line["event"] != "leader")
+    copy.keep_lines(LOG_STARTS, lambda line: line.event != "leader")
     return injected("no log start offset was sampled")
 
 
@@ -96,8 +95,8 @@ def _some_end(copy: RunCopy) -> FinalReadRange:
     return first_of(ends, "no partition has both deleted and remaining records")
 
 
-def _line(event: str, end: FinalReadRange, offset: int, at_ns: int) -> dict[str, Any]:
-    return {
-        "event": event, "topic": end.topic, "partition": end.partition, "offset": offset,
-        "asked_ns": at_ns, "answered_ns": at_ns,
-    }  # fmt: skip
+def _line(event: LogStartEvent, end: FinalReadRange, offset: int, at_ns: int) -> LogStart:
+    return LogStart(
+        event=event, topic=end.topic, partition=end.partition, offset=offset, asked_ns=at_ns,
+        answered_ns=at_ns,
+    )  # fmt: skip

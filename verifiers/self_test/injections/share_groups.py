@@ -1,10 +1,12 @@
 """Injected anomalies in the deliveries of share groups."""
 
 from collections import Counter
+from dataclasses import replace
 from typing import Any
 
 from harness.core import share
 from harness.core.share import ShareLimits
+from harness.journals.members import MEMBERS, GroupAwaited, GroupEvent
 from verifiers.facts.features.share_groups import SHARE_GROUPS
 from verifiers.self_test.injection import InjectedChange, injected, injection, violation_of
 from verifiers.self_test.new_clients import new_consumer_polls
@@ -54,22 +56,19 @@ def share_delivery_count(copy: RunCopy) -> InjectedChange:
 def share_undelivered(copy: RunCopy) -> InjectedChange:
     """Replace a record's delivery with one that is released, and let the group stall."""
     record = _without_deliveries(copy)
-    if not any(
-        line["event"] == "caught-up" for line in copy.contents.folder.lines("members.jsonl")
-    ):
+    if not (copy.contents.run.group and copy.contents.run.group.caught_up):
         raise NotInjectable("the share group did not catch up in the unchanged run")
     member = _deliver(copy, record, member=1, count=1, at_ns=0, acknowledged_ns=10, ack="release")
 
-    def stalled(line: dict[str, Any]) -> dict[str, Any]:
-        if line["event"] != "caught-up":
-            return line
-        committed = line["committed"] | {str(record.partition): record.offset}
-        return line | {
-            "event": "behind", "committed": committed, "still_s": line["bound_s"],
-            "working": [member], "strangers": [], "brokers_well": True,
-        }  # fmt: skip
+    def stalled(old: GroupEvent) -> GroupEvent:
+        if not isinstance(old, GroupAwaited) or old.event != "caught-up":
+            return old
+        return replace(
+            old, event="behind", committed={**old.committed, str(record.partition): record.offset},
+            still_s=old.bound_s, working=(member,), strangers=(), brokers_well=True,
+        )  # fmt: skip
 
-    copy.edit_lines("members.jsonl", lambda lines: [stalled(line) for line in lines])
+    copy.edit_lines(MEMBERS, lambda events: map(stalled, events))
     return injected(
         f"{record.name} was released and never delivered again",
         violation_of("share-undelivered", record, process=member, kind="abandoned"),

@@ -1,14 +1,17 @@
 """Injected anomalies in high watermarks, ISR sizes and acknowledgement times."""
 
-from collections.abc import Iterator, Mapping, Sequence
-from operator import attrgetter, itemgetter
-from typing import Any
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from operator import attrgetter
 
 import numpy as np
 
 from harness.core.grouping import by_key
 from harness.core.version import numbers
-from verifiers.facts.timeline.builder import MONOTONE_SINCE, acks_all_processes
+from harness.journals.clients import acks_all_processes
+from harness.journals.samples import SAMPLES, IsrCountSample, WatermarkSample
+from harness.journals.topic_settings import TOPIC_SETTINGS
+from verifiers.facts.timeline.builder import MONOTONE_SINCE
 from verifiers.facts.timeline.partition_states import CommittedState
 from verifiers.facts.timeline.windows import demands, high_watermarks
 from verifiers.run_folder.folder import TopicPartition, partition_name
@@ -36,10 +39,10 @@ def hw_regression(copy: RunCopy) -> InjectedChange:
     _require_monotonic_watermark(copy.contents)
     lacking = "no high watermark sample began after all earlier ones had ended"
     last = first_of(_last_samples(copy.contents), lacking)
-    at_ns, offset = int(last["asked_ns"]) - 1, int(last["offset"])
-    higher = {**last, "offset": offset + 1, "asked_ns": at_ns, "answered_ns": at_ns}
-    copy.add_lines("samples.jsonl", [higher])
-    tp = (str(last["topic"]), int(last["partition"]))
+    at_ns, offset = last.asked_ns - 1, last.offset
+    higher = replace(last, offset=offset + 1, asked_ns=at_ns, answered_ns=at_ns)
+    copy.add_lines(SAMPLES, [higher])
+    tp = last.topic_partition
     return injected(
         f"the leader of {partition_name(tp)} reported high watermark {offset + 1}, then {offset}",
         violation_at("hw-regression", tp, offset, detail={"was": str(offset + 1)}),
@@ -90,12 +93,12 @@ def acked_below_min_isr(copy: RunCopy) -> InjectedChange:
         asked_ns = int(np.sort(invoked[within])[-_SENDS_BACK:][0])
         due = within & (invoked >= asked_ns)
         detail = {"leader": str(state.leader), "isr": ",".join(map(str, state.isr))}
-        sample = {
-            "sample": "isr-count", "topic": tp[0], "partition": tp[1], "asked_ns": asked_ns,
-            "answered_ns": asked_ns, "broker": state.leader, "count": len(state.isr),
-        }  # fmt: skip
-        copy.add_lines("samples.jsonl", [sample])
-        copy.edit_run(contract={**contents.folder.meta()["contract"], "min_isr": min_isr})
+        sample = IsrCountSample(
+            topic=tp[0], partition=tp[1], asked_ns=asked_ns, answered_ns=asked_ns,
+            broker=state.leader or 0, count=len(state.isr),
+        )  # fmt: skip
+        copy.add_lines(SAMPLES, [sample])
+        copy.edit_run(contract={**(contents.run.info.contract or {}), "min_isr": min_isr})
         return injected(
             f"the leader of {partition_name(tp)} reported that {len(state.isr)} of "
             f"{min_isr} replicas were in sync, and then acknowledged {due.sum()} sends",
@@ -153,15 +156,14 @@ def _require_monotonic_watermark(contents: RunContents) -> None:
         raise NotInjectable(f"leaders of Kafka {contents.run.kafka} may lower the high watermark")
 
 
-def _last_samples(contents: RunContents) -> Iterator[Mapping[str, Any]]:
+def _last_samples(contents: RunContents) -> Iterator[WatermarkSample]:
     """Yield the last sample of each partition and epoch, if it began after all others ended."""
     sampled = high_watermarks(contents.timeline)
-    by_epoch = by_key(sampled, itemgetter("topic", "partition", "leader_epoch"))
+    by_epoch = by_key(sampled, attrgetter("topic", "partition", "leader_epoch"))
     for (topic, partition, _), samples in by_epoch.items():
-        *others, last = sorted(samples, key=lambda sample: int(sample["asked_ns"]))
+        *others, last = sorted(samples, key=lambda sample: sample.asked_ns)
         in_order = all(
-            int(sample["answered_ns"]) < int(last["asked_ns"]) - 1
-            and int(sample["offset"]) <= int(last["offset"])
+            sample.answered_ns < last.asked_ns - 1 and sample.offset <= last.offset
             for sample in others
         )
         if in_order and not contents.has_any(("hw-regression",), (topic, partition)):
@@ -176,8 +178,8 @@ def _short_isr_states(
     A state is skipped if the next one continues the shortage. The contract's own value comes first.
     """
     contract = contents.run.contract
-    sampled = any(sample.get("sample") == "isr-count" for sample in contents.timeline.samples)
-    changed = any(contents.folder.lines("settings.jsonl"))
+    sampled = any(isinstance(sample, IsrCountSample) for sample in contents.timeline.samples)
+    changed = TOPIC_SETTINGS.read(contents.path)
     wanted = [contract.min_isr]
     if not sampled and not changed:
         # Otherwise a higher minimum could make other sampled intervals violations too.

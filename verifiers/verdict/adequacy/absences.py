@@ -7,8 +7,10 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 
 from harness.core.version import numbers
+from harness.journals.clients import acks_all_processes
+from harness.journals.samples import IsrCountSample
 from verifiers.facts.causes.run_events import RunEvents
-from verifiers.facts.timeline.builder import MONOTONE_SINCE, acks_all_processes
+from verifiers.facts.timeline.builder import MONOTONE_SINCE
 from verifiers.oracle.causes import Cause
 from verifiers.run_folder.first_layout import NEVER_RECORDED, NOT_CHECKED, is_first_layout
 from verifiers.verdict.adequacy.evidence import RunEvidence
@@ -80,7 +82,7 @@ def _shortages(evidence: RunEvidence) -> Absence:
     if not acks_all_processes(evidence.run.path):
         return Absence("no producer used acks=all")
     timeline = evidence.timeline.timeline
-    counted = any(sample.get("sample") == "isr-count" for sample in timeline.samples)
+    counted = any(isinstance(sample, IsrCountSample) for sample in timeline.samples)
     if not timeline.states:
         return Absence("the committed ISRs are not known", is_missing=True)
     if not counted and _isr_was_small(evidence.events):

@@ -5,16 +5,16 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Any
 
+from harness.journals.clients import client_settings
 from harness.journals.run_dir import RunDir
+from harness.journals.verdict import Counts
 from verifiers.checks.execution import CheckResults
 from verifiers.facts.causes.run_events import RunEvents
 from verifiers.facts.causes.window import CauseWindow
 from verifiers.facts.features.feature import Figures
 from verifiers.facts.replicas.comparison import ReplicaVerdict
 from verifiers.facts.timeline.builder import TimelineRows
-from verifiers.run_folder.clients import client_settings
 from verifiers.run_folder.folder import RunInput, TopicPartition
-from verifiers.run_folder.result import Counts
 from verifiers.run_folder.sealed import SealedHistory
 from verifiers.verdict.adequacy.counts import Counted
 

@@ -6,6 +6,7 @@ from enum import StrEnum
 from typing import Any
 
 from harness.core.registry import Registry
+from harness.journals.verdict_sections import RuleEntry
 from verifiers.verdict.adequacy.evidence import RunEvidence
 
 MAX_NAMED = 5
@@ -31,7 +32,7 @@ class RuleResult:
     reasons: tuple[str, ...] = ()
     figures: Mapping[str, Any] = field(default_factory=dict)
 
-    def to_json(self) -> dict[str, Any]:
+    def to_json(self) -> RuleEntry:
         """Return the rule's entry in verdict.json."""
         return {
             "state": str(self.state),

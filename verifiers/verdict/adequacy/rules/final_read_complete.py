@@ -2,7 +2,8 @@
 
 from collections.abc import Iterator, Mapping
 
-from verifiers.run_folder.folder import FinalReadRange, TopicPartition, partition_name
+from harness.journals.final_read import FinalReadRange
+from verifiers.run_folder.folder import TopicPartition, partition_name
 from verifiers.run_folder.retention import compacted_topics, expiring_topics, may_delete_records
 from verifiers.verdict.adequacy.evidence import RunEvidence
 from verifiers.verdict.adequacy.rule import RuleResult, named, rule, rule_result

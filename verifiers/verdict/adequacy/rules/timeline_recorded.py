@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator, Sequence
 
+from harness.journals.samples import WatermarkSample, samples_of
 from verifiers.facts.timeline.partition_states import CommittedState
 from verifiers.run_folder.folder import TopicPartition, partition_name
 from verifiers.verdict.adequacy.evidence import RunEvidence
@@ -21,12 +22,8 @@ def timeline_witnessed(evidence: RunEvidence) -> RuleResult:
     begin_ns = min(fault.decided_ns for fault in faults)
     end_ns = max(fault.end_ns for fault in faults)
     planned = sorted(evidence.planned_partitions)
-    watched = {(str(line["topic"]), int(line["partition"])) for line in timeline.lines}
-    sampled = {
-        (str(sample["topic"]), int(sample["partition"]))
-        for sample in timeline.samples
-        if sample.get("sample") == "high-watermark"
-    }
+    watched = {line.topic_partition for line in timeline.lines}
+    sampled = {each.topic_partition for each in samples_of(WatermarkSample, timeline.samples)}
     reasons = [
         *_lacking("No leader was recorded for", "timeline.jsonl", planned, watched),
         *_lacking("No high watermark was sampled for", "samples.jsonl", planned, sampled),
@@ -49,7 +46,7 @@ def timeline_witnessed(evidence: RunEvidence) -> RuleResult:
                 f"The committed leader and ISR of {named(unknown)} are not known from the first "
                 "fault to the last: the metadata log is incomplete."
             )
-    sampled_ns = [int(sample["asked_ns"]) for sample in timeline.samples]
+    sampled_ns = [sample.asked_ns for sample in timeline.samples]
     if sampled_ns and not (min(sampled_ns) <= begin_ns and end_ns <= max(sampled_ns)):
         reasons.append(
             "Samples were not taken from the first fault to the last: samples.jsonl is incomplete."

@@ -1,21 +1,18 @@
 """The fault journal, faults.jsonl, as one typed record per fault."""
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 from operator import attrgetter
 from pathlib import Path
 from typing import Any
 
-from harness.core.errors import HistoryUnreadable
 from harness.core.fault import ALSO_AFFECTED, FaultTraits, recorded_traits
 from harness.core.hit import Hit, recorded_hits, without_hits
-from harness.journals.run_dir import read_lines
-from verifiers.run_folder.parsing import as_unreadable, parse
-from verifiers.run_folder.result import VerifiedFault
+from harness.journals.files import LinesFile
+from harness.journals.records import optional
+from harness.journals.verdict import VerifiedFault
 
 Line = Mapping[str, Any]
-
-FAULT_JOURNAL = "faults.jsonl"
 
 FOR_EVER_NS = (1 << 63) - 1
 """A time that no run reaches."""
@@ -25,24 +22,34 @@ _TICK_NS = 10_000_000
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class _Event:
-    """One line of the journal. Only a `failed` event may lack a time."""
+class FaultEvent:
+    """One line of the journal. docs/run-folder.md says which keys each `event` has.
+
+    Only a `failed` event may lack a time.
+    """
 
     id: str | int
     event: str
     time_ns: int | None = None
-    fault: str = "?"
-    target: str = "?"
-    parent: str | None = None
-    victims: tuple[int, ...] = ()
-    parameters: Mapping[str, Any] = field(default_factory=dict)
-    traits: Mapping[str, Any] | None = None
-    evidence: Mapping[str, Any] = field(default_factory=dict)
-    error: str = "no reason was recorded"
+    fault: str | None = optional()
+    parameters: Mapping[str, Any] | None = optional()
+    traits: Mapping[str, Any] | None = optional()
+    target: str | None = optional()
+    victims: tuple[int, ...] | None = optional()
+    at_s: float | None = optional()
+    hold_s: float | None = optional()
+    lease_s: float | None = optional()
+    after: Mapping[str, Any] | None = optional()
+    parent: str | None = optional()
+    evidence: Mapping[str, Any] | None = optional()
+    error: str | None = optional()
 
     def __post_init__(self) -> None:
         if self.time_ns is None and self.event != "failed":
             raise ValueError("time_ns is missing")
+
+
+FAULT_EVENTS = LinesFile("faults.jsonl", "a fault event", (FaultEvent,))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -95,6 +102,10 @@ class RecordedFault:
         """Return whether the fault was active at a time, counted from its decision."""
         return self.decided_ns <= at_ns <= self.end_ns
 
+    def was_observed(self, phase: str) -> bool:
+        """Return whether the checks of "inject" or "heal" saw the expected effect."""
+        return bool(self.evidence.get(phase, {}).get("observed"))
+
     def details(self, phase: str) -> Line:
         """Return the observations of a phase, by check."""
         details: Line = self.evidence.get(phase, {}).get("details", {})
@@ -114,7 +125,6 @@ class RecordedFault:
 
     def verdict_entry(self, origin_ns: int) -> VerifiedFault:
         """Return the fault as verdict.json lists it, before its effects are evaluated."""
-        phases = self.evidence.values()
         return VerifiedFault(
             id=self.id,
             name=self.name,
@@ -122,7 +132,7 @@ class RecordedFault:
             victims=self.ordered_victims,
             injected_at_s=seconds_since(origin_ns, self.injected_ns),
             healed_at_s=seconds_since(origin_ns, self.healed_ns),
-            proven=len(phases) == 2 and all(phase.get("observed") for phase in phases),
+            proven=self.was_observed("inject") and self.was_observed("heal"),
             evidence={
                 phase: {**line, "details": without_hits(line["details"])}
                 if isinstance(line.get("details"), Mapping)
@@ -136,50 +146,41 @@ class RecordedFault:
 
 def read_faults(run_dir: Path) -> tuple[RecordedFault, ...]:
     """Return a run's faults in journal order, or raise HistoryUnreadable for a damaged line."""
-    path = run_dir / FAULT_JOURNAL
-    return parse_faults(read_lines(path), source=str(path))
+    return combined(FAULT_EVENTS.read(run_dir))
 
 
-def parse_faults(
-    lines: Iterable[Line], *, source: str = FAULT_JOURNAL, skip_invalid: bool = False
-) -> tuple[RecordedFault, ...]:
-    """Combine journal lines into faults. If an event is repeated, its last line counts."""
-    events_by_fault: dict[str, dict[str, _Event]] = {}
-    for number, line in enumerate(lines, start=1):
-        try:
-            with as_unreadable(f"{source}, line {number} is not a fault event"):
-                event = parse(_Event, line)
-        except HistoryUnreadable:
-            if not skip_invalid:
-                raise
-        else:
-            events_by_fault.setdefault(str(event.id), {})[event.event] = event
-    return tuple(_fault(fault_id, events) for fault_id, events in events_by_fault.items())
+def combined(events: Iterable[FaultEvent]) -> tuple[RecordedFault, ...]:
+    """Combine events into faults. If an event is repeated, its last line counts."""
+    events_by_fault: dict[str, dict[str, FaultEvent]] = {}
+    for event in events:
+        events_by_fault.setdefault(str(event.id), {})[event.event] = event
+    return tuple(_fault(fault_id, own) for fault_id, own in events_by_fault.items())
 
 
-def _fault(fault_id: str, events: Mapping[str, _Event]) -> RecordedFault:
-    decided = events.get("decided") or _Event(id=fault_id, event="decided", time_ns=0)
+def _fault(fault_id: str, events: Mapping[str, FaultEvent]) -> RecordedFault:
+    decided = events.get("decided") or FaultEvent(id=fault_id, event="decided", time_ns=0)
+    errors = {name: event.error or "no reason was recorded" for name, event in events.items()}
     phases = {"inject": events.get("injected"), "heal": events.get("healed")}
     injected_ns, healed_ns = (event.time_ns if event else None for event in phases.values())
     fault = RecordedFault(
         id=fault_id,
-        name=decided.fault,
-        target=decided.target,
+        name=decided.fault or "?",
+        target=decided.target or "?",
         parent=decided.parent,
-        ordered_victims=decided.victims,
-        parameters=decided.parameters,
-        traits=recorded_traits({"fault": decided.fault, "traits": decided.traits}),
+        ordered_victims=decided.victims or (),
+        parameters=decided.parameters or {},
+        traits=recorded_traits({"fault": decided.fault or "?", "traits": decided.traits}),
         is_decided="decided" in events,
         decided_ns=decided.time_ns or 0,
         injected_ns=injected_ns,
         healed_ns=healed_ns,
         end_ns=FOR_EVER_NS if healed_ns is None else healed_ns,
-        evidence={phase: event.evidence for phase, event in phases.items() if event},
-        error=events["failed"].error if "failed" in events else None,
+        evidence={phase: event.evidence or {} for phase, event in phases.items() if event},
+        error=errors.get("failed"),
     )
     if "skipped" not in events:
         return fault
-    reason = events["skipped"].error
+    reason = errors["skipped"]
     return replace(
         fault, ordered_victims=(), traits=FaultTraits(), is_decided=False, decided_ns=0, end_ns=0,
         error=f"it changed nothing and was skipped. {reason}", skip_reason=reason,

@@ -2,7 +2,6 @@
 
 from collections.abc import Mapping
 from dataclasses import asdict, dataclass, field, replace
-from functools import cache
 from operator import attrgetter
 from pathlib import Path
 from typing import Any
@@ -10,10 +9,20 @@ from typing import Any
 from harness.core.errors import HistoryUnreadable, UsageError
 from harness.core.grouping import by_key
 from harness.core.verdict import Verdict
-from harness.journals.run_dir import SCHEMA, RunDir, canonical_json, write_atomically
-from verifiers.run_folder.causes import LossCause, VerdictReason
-from verifiers.run_folder.old_sentences import old_loss_causes, old_reasons
-from verifiers.run_folder.run_info import SkippedStep
+from harness.journals.old_sentences import old_loss_causes, old_reasons
+from harness.journals.parsing import InvalidFieldsError, parse
+from harness.journals.reasons import LossCause, VerdictReason
+from harness.journals.run_dir import SCHEMA, RunDir, canonical_json, read_object, write_atomically
+from harness.journals.run_info import SkippedStep
+from harness.journals.verdict_sections import (
+    GroupSection,
+    LivenessSection,
+    MetricsSection,
+    ReplicasSection,
+    RuleEntry,
+    SituationEntry,
+    TimelineSection,
+)
 
 VERDICT = "verdict.json"
 RULINGS = ("forbidden", "unknown", "permitted")
@@ -304,13 +313,13 @@ class Report:
     faults: tuple[VerifiedFault, ...] = ()
     checkers: Mapping[str, str] = field(default_factory=dict)
     timing_s: Mapping[str, float] = field(default_factory=dict)
-    adequacy: Mapping[str, Mapping[str, Any]] = field(default_factory=dict)
-    replicas: Mapping[str, Any] = field(default_factory=dict)
-    timeline: Mapping[str, Any] = field(default_factory=dict)
-    liveness: Mapping[str, Any] = field(default_factory=dict)
-    metrics: Mapping[str, Any] = field(default_factory=dict)
-    group: Mapping[str, Any] = field(default_factory=dict)
-    situations: Mapping[str, Mapping[str, Any]] = field(default_factory=dict)
+    adequacy: Mapping[str, RuleEntry] = field(default_factory=dict)
+    replicas: ReplicasSection = field(default_factory=ReplicasSection)
+    timeline: TimelineSection = field(default_factory=TimelineSection)
+    liveness: LivenessSection = field(default_factory=LivenessSection)
+    metrics: MetricsSection = field(default_factory=MetricsSection)
+    group: GroupSection = field(default_factory=GroupSection)
+    situations: Mapping[str, SituationEntry] = field(default_factory=dict)
     reason_details: tuple[VerdictReason, ...] = ()
     loss_causes: tuple[LossCause, ...] = ()
     fingerprints: tuple[str, ...] = ()
@@ -339,9 +348,6 @@ class Report:
     @classmethod
     def read(cls, document: Mapping[str, Any]) -> "Report":
         """Parse a verdict.json document of any release, or raise `HistoryUnreadable`."""
-        # Imported here because pydantic takes 0.1 s to import.
-        from pydantic import ValidationError
-
         if document.get("schema") != SCHEMA:
             raise HistoryUnreadable(
                 f"A report has the schema {SCHEMA}, this has {document.get('schema')!r}."
@@ -351,8 +357,8 @@ class Report:
             known = ", ".join(Verdict.__members__)
             raise HistoryUnreadable(f"Its verdict is {named!r}, which is none of {known}.")
         try:
-            report: Report = _adapter().validate_python({**document, "verdict": Verdict[named]})
-        except ValidationError as error:
+            report = parse(cls, {**document, "verdict": Verdict[named]})
+        except InvalidFieldsError as error:
             raise HistoryUnreadable(f"This is no report: {error}") from error
         return report if "reason_details" in document else _with_typed_records(report)
 
@@ -361,9 +367,7 @@ def _with_typed_records(report: Report) -> Report:
     """Add reasons and loss causes to a report that was stored with only their sentences."""
     examples = [example for finding in report.anomalies.values() for example in finding.examples]
     sentences = [text for example in examples if (text := example.detail.get("lost_by"))]
-    located = report.replicas.get("located")
-    counts = located.get("causes") if isinstance(located, Mapping) else None
-    causes = old_loss_causes(counts, sentences)
+    causes = old_loss_causes(report.replicas.get("located", {}).get("causes"), sentences)
     ids = {cause.text: str(cause.id) for cause in causes}
 
     def linked(example: ViolationExample) -> ViolationExample:
@@ -382,13 +386,6 @@ def _with_typed_records(report: Report) -> Report:
             for name, finding in report.anomalies.items()
         },
     )
-
-
-@cache
-def _adapter() -> Any:  # noqa: ANN401 (pydantic is imported where it is needed)
-    from pydantic import TypeAdapter
-
-    return TypeAdapter(Report)
 
 
 def write_verdict(run_dir: Path, report: Report) -> Path:
@@ -417,3 +414,12 @@ def read_verdict(run_dir: RunDir) -> Report:
             f"{run_dir.path / VERDICT} cannot be read ({error}): `kafka-chaos verify "
             f"{run_dir.path}` writes it again."
         ) from error
+
+
+def stored_verdict_name(run_dir: Path) -> str | None:
+    """Return only the name of a run's verdict; None if verdict.json is missing or corrupt."""
+    try:
+        name = read_object(run_dir / VERDICT).get("verdict")
+    except HistoryUnreadable:
+        return None
+    return None if name is None else str(name)

@@ -10,7 +10,7 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
-from verifiers.run_folder.causes import LossCause, LossCode, ReasonCode, VerdictReason
+from harness.journals.reasons import LossCause, LossCode, ReasonCode, VerdictReason
 
 _LOG = r"(?P<topic>\S+?)(?:-(?P<partition>\d+))?"
 _AT = r"(?P<at_s>-?[\d.]+) s"

@@ -4,7 +4,7 @@ import json
 from dataclasses import dataclass
 from pathlib import Path
 
-from verifiers.run_folder.parsing import as_unreadable, parse
+from harness.journals.parsing import as_unreadable, parse
 
 PLAN = "plan.json"
 

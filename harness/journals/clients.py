@@ -1,12 +1,29 @@
 """The settings of a run's clients, and how each process exited."""
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
+from harness.journals.files import LinesFile
 from harness.journals.run_dir import RunDir
-from verifiers.run_folder.parsing import as_unreadable
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ClientExit:
+    """A line of clients.jsonl. `library` has the versions that the client reported."""
+
+    event: str = "ended"
+    time_ns: int | None = None
+    process: int
+    role: str | None = None
+    exit_code: int | None = None
+    asked_to_stop: bool = False
+    killed: bool = False
+    library: Mapping[str, str] = field(default_factory=dict)
+
+
+CLIENT_EXITS = LinesFile("clients.jsonl", "a client exit", (ClientExit,))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -30,10 +47,10 @@ class ClientRecord:
 def read_clients(path: Path) -> tuple[ClientRecord, ...]:
     """Return the clients listed in clients/ or clients.jsonl, or raise HistoryUnreadable."""
     folder = RunDir.open(path)
-    exits = _exits(folder)
+    exits = {end.process: end for end in CLIENT_EXITS.read(folder.path)}
     settings = client_settings(folder)
     return tuple(
-        _client(process, settings.get(process, {}), exits.get(process, {}))
+        _client(settings.get(process, {}), exits.get(process) or ClientExit(process=process))
         for process in sorted({*settings, *exits})
     )
 
@@ -51,22 +68,24 @@ def settings_files(run: Path) -> dict[int, str]:
     return {int(number): name for number, name in numbers.items() if number.isdigit()}
 
 
-def _exits(folder: RunDir) -> dict[int, Mapping[str, Any]]:
-    exits: dict[int, Mapping[str, Any]] = {}
-    for number, line in enumerate(folder.lines("clients.jsonl"), start=1):
-        with as_unreadable(f"clients.jsonl, line {number} is not a client exit"):
-            exits[int(line["process"])] = line
-    return exits
+def acks_all_processes(path: Path) -> list[int]:
+    """Return the processes that are configured with acks=all."""
+    return [
+        process
+        for process, settings in client_settings(RunDir.open(path)).items()
+        if isinstance(config := settings.get("config"), dict)
+        and str(config.get("acks")) in ("all", "-1")
+    ]
 
 
-def _client(process: int, settings: Mapping[str, Any], end: Mapping[str, Any]) -> ClientRecord:
+def _client(settings: Mapping[str, Any], end: ClientExit) -> ClientRecord:
     timeout_s = settings.get("timeout_s")
     return ClientRecord(
-        process=process,
-        role=end.get("role", settings.get("role")),
+        process=end.process,
+        role=end.role or settings.get("role"),
         txn_timeout_s=float(timeout_s) if isinstance(timeout_s, int | float) else None,
-        exit_code=end.get("exit_code"),
-        asked_to_stop=end.get("asked_to_stop") is True,
-        killed=end.get("killed") is True,
-        ended_ns=end.get("time_ns"),
+        exit_code=end.exit_code,
+        asked_to_stop=end.asked_to_stop,
+        killed=end.killed,
+        ended_ns=end.time_ns,
     )

@@ -12,9 +12,9 @@ from harness.core.keys import KeySpace
 from harness.core.share import ShareLimits
 from harness.journals.internal_topics import ReplicationSettings
 from harness.journals.membership import Membership
+from harness.journals.parsing import InvalidFieldsError, as_unreadable, parse
 from harness.journals.run_dir import RunDir
 from harness.journals.topic_cleanup import TopicCleanup
-from verifiers.run_folder.parsing import InvalidFieldsError, as_unreadable, parse
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -140,6 +140,7 @@ class RunInfo:
 
     schema: int = 1
     run: str | None = None
+    run_id: str | None = None
     scenario: str = ""
     claim: str | None = None
     workload: str = ""
@@ -153,6 +154,7 @@ class RunInfo:
     ended_ns: int | None = None
     state: str | None = None
     stopped: bool = False
+    manifest: str | None = None
     reasons: tuple[str, ...] = ()
     provokes: tuple[str, ...] = ()
     available_within_s: float | None = None
@@ -208,3 +210,8 @@ def salvage_info(document: Mapping[str, Any]) -> tuple[RunInfo, list[str]]:
     except InvalidFieldsError as error:
         valid = {key: value for key, value in document.items() if key not in error.keys}
         return parse(RunInfo, valid), sorted(map(str, error.keys))
+
+
+def add_client(folder: RunDir, client: Mapping[str, object] | ClientInfo) -> None:
+    """List a client that was started during the run."""
+    folder.update(clients=[*read_info(folder).clients, client])

@@ -1,0 +1,164 @@
+"""The sections of verdict.json that `Report` offers as mappings. docs/run-folder.md has the keys.
+
+The verdicts of earlier releases, and that of a run that was never verified, lack some keys.
+"""
+
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+# pydantic needs this TypedDict before Python 3.12.
+from typing_extensions import TypedDict
+
+
+class RuleEntry(TypedDict, total=False):
+    """The result of an evidence rule. `figures` are its own counts."""
+
+    state: str
+    reasons: Sequence[str]
+    figures: Mapping[str, Any]
+
+
+class SituationEntry(TypedDict, total=False):
+    count: int
+    faults: Sequence[str]
+    first_s: float | None
+    where: str | None
+
+
+class ReplicaEntry(TypedDict, total=False):
+    """One replica on a broker's disk. `epochs` has each leader epoch with its start offset."""
+
+    leo: int | None
+    high_watermark: int | None
+    recovery_point: int | None
+    log_start: int | None
+    batches: int
+    size_bytes: int
+    epochs: Sequence[Sequence[int]]
+    in_sync: bool | None
+    leader: bool
+    problem: str | None
+
+
+class LostRange(TypedDict, total=False):
+    """Lost records with one location and cause. Brokers and cuts are comma-separated lists."""
+
+    topic: str
+    partition: int | None
+    first: int | None
+    last: int | None
+    count: int
+    held_by: str | None
+    lacking: str | None
+    cut_by: str | None
+    cut_to: str | None
+    cut_at_utc: str | None
+    cut_epoch: str | None
+    lost_by: str | None
+    cause_id: int | None
+
+
+class LocatedRecords(TypedDict, total=False):
+    """Of the `lost` records, `held` are on some disk, `gone` on none; `unplaced` have no offset."""
+
+    lost: int
+    held: int
+    gone: int
+    unplaced: int
+    causes: Mapping[str, int]
+    stretches: Sequence[LostRange]
+
+
+class ReplicasSection(TypedDict, total=False):
+    """`brokers` has the replicas by node id and partition name."""
+
+    compared: bool
+    cuts: int
+    brokers: Mapping[str, Mapping[str, ReplicaEntry]]
+    located: LocatedRecords
+
+
+class ReactionTimes(TypedDict, total=False):
+    """Seconds until a fault's victims left their ISRs, were replaced as leaders, and rejoined."""
+
+    shrink_s: float | None
+    elect_s: float | None
+    recover_s: float | None
+
+
+class ControllerEntry(TypedDict):
+    at_utc: str
+    node: int
+    epoch: int
+
+
+class RecoveryEntry(TypedDict):
+    bound_s: float
+    took_s: float
+    whole: bool
+
+
+class ReplicaLag(TypedDict, total=False):
+    records: int
+    broker: int
+    topic: str
+    partition: int
+    at_ns: int
+
+
+class TimelineSection(TypedDict, total=False):
+    source: str
+    samples: int
+    changes: int
+    judged_s: Mapping[str, float]
+    recovery: RecoveryEntry | None
+    controllers: Sequence[ControllerEntry]
+    faults: Mapping[str, ReactionTimes]
+    widest_lag: ReplicaLag | None
+
+
+class LongestGap(TypedDict):
+    """The longest time without an acknowledgement on any partition."""
+
+    topic: str
+    partition: int
+    gap_s: float
+    from_s: float
+
+
+class LivenessSection(TypedDict, total=False):
+    verdict: str
+    bound_s: float | None
+    judged_s: float
+    widest: LongestGap | None
+
+
+class UnknownCause(TypedDict):
+    """How many sends and transactions an error left without a known outcome."""
+
+    error: str | None
+    sends: int
+    txns: int
+
+
+class UnknownCauses(TypedDict, total=False):
+    """The number of `distinct` errors, and the most frequent ones."""
+
+    distinct: int
+    causes: Sequence[UnknownCause]
+
+
+MetricsSection = TypedDict("MetricsSection", {"info-txn-causes": UnknownCauses}, total=False)
+
+
+class GroupSection(TypedDict, total=False):
+    """`moves` counts the planned membership changes, and `seen` the confirmed ones by kind."""
+
+    name: str
+    assignor: str
+    commits: str
+    seen: Mapping[str, int]
+    moves: int
+    rebalances: int
+    processed: int
+    caught_up: bool
