@@ -1,24 +1,27 @@
-"""A Kafka protocol connection to one broker, with TLS and SASL.
+"""A blocking connection to one broker, with TLS and SASL.
 
-Source: KIP-43 (SaslHandshake), KIP-152 (SaslAuthenticate); RFC 4616 (PLAIN); RFC 5802 (SCRAM).
+A client library chooses its own brokers and retries, which would hide who answered and when.
+kafka-python only encodes and decodes the messages.
 """
 
-import base64
-import hashlib
-import hmac
 import secrets
 import socket
 import ssl
 import struct
 import tempfile
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
+from typing import Any
 
+from harness.cluster.kafka_messages import (
+    RESPONSES,
+    SaslAuthenticateRequest,
+    SaslHandshakeRequest,
+    ScramClient,
+)
 from harness.security.access import OBSERVER_CIPHERS
 
-_SASL_HANDSHAKE, _SASL_AUTHENTICATE = 17, 36
 _CLIENT_ID = b"kafka-chaos"
 _CORRELATION_ID = 0x6B63
-_HASHES = {"SCRAM-SHA-256": "sha256", "SCRAM-SHA-512": "sha512"}
 
 Address = tuple[str, int]
 
@@ -37,13 +40,21 @@ class BrokerSocket:
                 context = tls_context(security)
                 self._socket = context.wrap_socket(self._socket, server_hostname=address[0])
             if protocol.startswith("SASL"):
-                _authenticate(self.request, security)
-        except (KeyError, ValueError, struct.error) as error:
+                self._authenticate(security)
+        except (KeyError, ValueError) as error:
             self.close()
             raise ConnectionRefusedError(f"{security.get('sasl.mechanism')}: {error!r}") from error
         except OSError:
             self.close()
             raise
+
+    def send(self, message: Any) -> Any:  # noqa: ANN401 (kafka-python's classes)
+        """Send a request of `kafka_messages` in a non-flexible version, and return its response."""
+        response = self.request(message.API_KEY, message.API_VERSION, bytes(message.encode()))
+        try:
+            return RESPONSES[message.API_KEY].decode(response, version=message.API_VERSION)
+        except (IndexError, ValueError, struct.error) as error:
+            raise ConnectionAbortedError("The response is malformed.") from error
 
     def request(self, api: int, version: int, body: bytes) -> bytes:
         """Send a request with a v1 (non-flexible) header, and return the response body."""
@@ -56,6 +67,28 @@ class BrokerSocket:
 
     def close(self) -> None:
         self._socket.close()
+
+    def _authenticate(self, security: Mapping[str, str]) -> None:
+        mechanism = security.get("sasl.mechanism", "PLAIN")
+        user, password = security["sasl.username"], security["sasl.password"]
+
+        def accepted(message: object) -> Any:  # noqa: ANN401 (kafka-python's classes)
+            response = self.send(message)
+            if code := response.error_code:
+                raise ConnectionRefusedError(f"Authentication failed with error code {code}.")
+            return response
+
+        def exchange(token: bytes) -> bytes:
+            return bytes(accepted(SaslAuthenticateRequest(auth_bytes=token, version=0)).auth_bytes)
+
+        accepted(SaslHandshakeRequest(mechanism=mechanism, version=1))
+        if mechanism == "PLAIN":
+            exchange(f"\0{user}\0{password}".encode())
+            return
+        # kafka-python does not escape the name as RFC 5802 requires.
+        scram = ScramClient(user.replace("=", "=3D").replace(",", "=2C"), password, mechanism)
+        scram.process_server_first_message(exchange(scram.first_message()))
+        exchange(scram.final_message())
 
     def _read(self, length: int) -> bytes:
         parts = bytearray()
@@ -100,49 +133,3 @@ def _load_identity(context: ssl.SSLContext, chain: str, key: str) -> None:
         file.write(encrypted + chain.encode())
         file.flush()
         context.load_cert_chain(file.name, password=password)
-
-
-def _authenticate(request: Callable[[int, int, bytes], bytes], security: Mapping[str, str]) -> None:
-    mechanism = security.get("sasl.mechanism", "PLAIN")
-    name = mechanism.encode()
-    response = request(_SASL_HANDSHAKE, 1, struct.pack(">h", len(name)) + name)
-    _raise_on_error(response)
-
-    def authenticate(message: bytes) -> bytes:
-        response = request(_SASL_AUTHENTICATE, 0, struct.pack(">i", len(message)) + message)
-        _raise_on_error(response)
-        (length,) = struct.unpack_from(">h", response, 2)
-        return response[4 + max(0, length) + 4 :]
-
-    user, password = security["sasl.username"], security["sasl.password"]
-    if mechanism == "PLAIN":
-        authenticate(f"\0{user}\0{password}".encode())
-    else:
-        _scram(authenticate, _HASHES[mechanism], user, password)
-
-
-def _raise_on_error(response: bytes) -> None:
-    (error,) = struct.unpack_from(">h", response)
-    if error:
-        raise ConnectionRefusedError(f"Authentication failed with error code {error}.")
-
-
-def _scram(authenticate: Callable[[bytes], bytes], digest: str, user: str, password: str) -> None:
-    """Authenticate with SCRAM, without channel binding."""
-    name = user.replace("=", "=3D").replace(",", "=2C")
-    client_first = f"n={name},r={secrets.token_hex(16)}"
-    server_first = authenticate(f"n,,{client_first}".encode()).decode()
-    challenge = dict(part.split("=", 1) for part in server_first.split(","))
-    salted = hashlib.pbkdf2_hmac(
-        digest, password.encode(), base64.b64decode(challenge["s"]), int(challenge["i"])
-    )
-    key = _hmac(salted, b"Client Key", digest)
-    client_final = f"c=biws,r={challenge['r']}"
-    stored = hashlib.new(digest, key).digest()
-    signature = _hmac(stored, f"{client_first},{server_first},{client_final}".encode(), digest)
-    proof = bytes(a ^ b for a, b in zip(key, signature, strict=True))
-    authenticate(f"{client_final},p={base64.b64encode(proof).decode()}".encode())
-
-
-def _hmac(key: bytes, text: bytes, digest: str) -> bytes:
-    return hmac.new(key, text, digest).digest()

@@ -2,7 +2,6 @@
 
 import logging
 import ssl
-import warnings
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import Any
@@ -97,12 +96,9 @@ def update_features(access: Access, levels: Mapping[str, int]) -> None:
 @contextmanager
 def _connected(access: Access, action: str) -> Iterator[Any]:
     """Yield a new client, so that no connection or controller predates a fault."""
-    # Imported late: it takes 0.3 s, and most runs have no operation.
-    with warnings.catch_warnings():
-        # It reads its schemas with a deprecated function, which fails under `pytest -W error`.
-        warnings.simplefilter("ignore", DeprecationWarning)
-        from kafka import KafkaAdminClient
-        from kafka.errors import KafkaError
+    # `broker_socket` has loaded the package, with its warnings suppressed.
+    from kafka import KafkaAdminClient
+    from kafka.errors import KafkaError
 
     # A constructor that fails to connect leaves its I/O thread running.
     client = KafkaAdminClient.__new__(KafkaAdminClient)

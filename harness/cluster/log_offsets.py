@@ -4,20 +4,18 @@ An admin client only addresses leaders, and retries on its own, which would hide
 sent and who answered.
 """
 
-import struct
 from collections.abc import Mapping
 from contextlib import closing
 from dataclasses import dataclass
+from typing import Any
 
 from harness.cluster.broker_socket import Address, BrokerSocket
+from harness.cluster.kafka_messages import DeleteRecordsRequest, ListOffsetsRequest
 
 EARLIEST, LATEST = -2, -1
 
-_LIST_OFFSETS, _DELETE_RECORDS = 2, 21
 _CONSUMER, _ANY_REPLICA = -1, -2
 """Replica ids of ListOffsets. Only a leader answers a consumer."""
-_LISTED = struct.Struct(">ihqq")
-_DELETED = struct.Struct(">iqh")
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,33 +30,38 @@ class LogOffsets:
         self, which: int, partitions: int, *, leaders_only: bool, timeout_s: float
     ) -> dict[int, int]:
         """Return the EARLIEST or LATEST offset by partition; empty if there is no response."""
-        replica = struct.pack(">i", _CONSUMER if leaders_only else _ANY_REPLICA)
-        body = replica + self._topics(dict.fromkeys(range(partitions), which))
-        try:
-            response = self._request(_LIST_OFFSETS, 1, body, timeout_s)
-            rows = list(_LISTED.iter_unpack(response[self._topic_bytes :]))
-        except (OSError, struct.error):
-            return {}
-        return {number: offset for number, error, _, offset in rows if not error and offset >= 0}
+        topic = ListOffsetsRequest.ListOffsetsTopic
+        wanted = [
+            topic.ListOffsetsPartition(partition_index=number, timestamp=which)
+            for number in range(partitions)
+        ]
+        request = ListOffsetsRequest(
+            replica_id=_CONSUMER if leaders_only else _ANY_REPLICA,
+            topics=[topic(name=self.topic, partitions=wanted)],
+            version=1,
+        )
+        return {
+            each.partition_index: each.offset
+            for each in self._partitions(request, timeout_s)
+            if not each.error_code and each.offset >= 0
+        }
 
     def delete_before(self, partition: int, offset: int, *, timeout_s: float) -> int | None:
         """Send DeleteRecords, and return its error code: 0 for success, None without a response."""
-        body = self._topics({partition: offset}) + struct.pack(">i", int(timeout_s * 1000))
+        topic = DeleteRecordsRequest.DeleteRecordsTopic
+        wanted = [topic.DeleteRecordsPartition(partition_index=partition, offset=offset)]
+        request = DeleteRecordsRequest(
+            topics=[topic(name=self.topic, partitions=wanted)],
+            timeout_ms=int(timeout_s * 1000),
+            version=0,
+        )
+        return next((each.error_code for each in self._partitions(request, timeout_s + 1)), None)
+
+    def _partitions(self, request: object, timeout_s: float) -> list[Any]:
+        """Return the response's entry for each partition; none without a response."""
         try:
-            response = self._request(_DELETE_RECORDS, 0, body, timeout_s + 1)
-            return int(_DELETED.unpack(response[-_DELETED.size :])[2])
-        except (OSError, struct.error):
-            return None
-
-    @property
-    def _topic_bytes(self) -> int:
-        return len(self._topics({}))
-
-    def _topics(self, numbers: Mapping[int, int]) -> bytes:
-        name = self.topic.encode()
-        head = struct.pack(f">ih{len(name)}si", 1, len(name), name, len(numbers))
-        return head + b"".join(struct.pack(">iq", *each) for each in numbers.items())
-
-    def _request(self, api: int, version: int, body: bytes, timeout_s: float) -> bytes:
-        with closing(BrokerSocket(self.address, self.security, timeout_s=timeout_s)) as socket:
-            return socket.request(api, version, body)
+            with closing(BrokerSocket(self.address, self.security, timeout_s=timeout_s)) as socket:
+                topics = socket.send(request).topics
+        except OSError:
+            return []
+        return [partition for topic in topics for partition in topic.partitions]
