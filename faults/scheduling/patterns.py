@@ -25,6 +25,7 @@ from faults.scheduling.targets import (
 )
 from harness.core.event import Event
 from harness.core.fault import Fault, FaultTraits, Target, fault_traits
+from harness.core.fault_hooks import fault_hooks
 from harness.core.pattern import Deck, is_elected, pattern
 from harness.core.scenario import LONGEST_WAIT_S, After, Step
 
@@ -285,7 +286,7 @@ class Late:
 
     def steps(self, fault: Fault, deck: Deck) -> tuple[Step, ...]:
         target = deck.one_of("coordinator", _coordinators(deck))
-        if getattr(fault, "api", None) and Receivers() in deck.targets:
+        if fault_hooks(fault).api and Receivers() in deck.targets:
             # The API may belong to another coordinator, and a coordinator may move.
             target = Receivers()
         return (Step(at_s=0, fault=fault, target=target, hold_s=deck.outlasting_s("hold")),)

@@ -12,6 +12,7 @@ from harness.core.fault import FaultTraits
 from harness.core.registry import registered_name
 from harness.core.scenario import Scenario
 from harness.core.workload import Grouped, Sharing, transactional_ids_of
+from harness.core.workload_hooks import workload_hooks
 from harness.security.access import has_client_tls
 
 MAX_MS = 3_600_000
@@ -108,12 +109,12 @@ def busy_apis(scenario: Scenario) -> tuple[str, ...]:
         apis.append("Fetch")
     if transactional_ids_of(workload):
         apis.append("EndTxn")
-        if getattr(workload, "transformers", 0):
+        if workload_hooks(workload).transformers:
             apis.append("TxnOffsetCommit")
         # Java clients do not send it under transaction version 2.
         if scenario.client is None:
             apis.append("AddPartitionsToTxn")
     if isinstance(workload, Grouped) and not is_share:
-        is_kip_848 = getattr(workload, "assignor", None) == "consumer"
+        is_kip_848 = workload_hooks(workload).assignor == "consumer"
         apis += ["OffsetCommit", "ConsumerGroupHeartbeat" if is_kip_848 else "Heartbeat"]
     return tuple(apis)

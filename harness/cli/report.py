@@ -9,6 +9,7 @@ import typer
 from harness.cli import console
 from harness.cli.options import RunFolder
 from harness.core.errors import UsageError
+from harness.core.workload_hooks import workload_hooks
 from harness.journals.run_dir import RunDir, write_atomically
 
 BUG_REPORT = "bug-report.md"
@@ -72,5 +73,5 @@ def _whole_scenario(run_dir: RunDir) -> str:
     steps = plan(scenario, seed)
     duration_s = max([scenario.duration_s, *(step.at_s + step.hold_s for step in steps)])
     scripted = replace(scenario, schedule=Script(script=steps), duration_s=duration_s)
-    topic = getattr(SCENARIOS[scenario.name]().workload, "topic", None)
+    topic = workload_hooks(SCENARIOS[scenario.name]().workload).topic
     return scenario_text(with_topic(scripted, topic) if topic else scripted, seed)

@@ -12,6 +12,7 @@ from harness.core.contract import Contract
 from harness.core.errors import UsageError
 from harness.core.scenario import Scenario
 from harness.core.version import numbers
+from harness.core.workload_hooks import workload_hooks
 from harness.inputs.client_overrides import (
     FLAG_OF_PRODUCER_KEY,
     Pairs,
@@ -92,11 +93,11 @@ def _pairs(name: str, given: Any) -> Pairs:  # noqa: ANN401 (a caller's value)
 
 def check_client_settings(scenario: Scenario) -> None:
     """Reject client settings that this run cannot use, and log those that it ignores."""
-    producer: Pairs = getattr(scenario.workload, "producer_config", ())
-    consumer: Pairs = getattr(scenario.workload, "consumer_config", ())
+    hooks = workload_hooks(scenario.workload)
+    producer, consumer = hooks.producer_config, hooks.consumer_config
     client = scenario.client
-    if client is not None and (refuse := getattr(scenario.workload, "refuse_client", None)):
-        refuse(client)
+    if client is not None and hooks.refuse_client:
+        hooks.refuse_client(client)
     # A custom client receives Java's property names.
     library = "librdkafka" if client is None or client.kind == "librdkafka" else "java"
     reject_other_library("producer", producer, library)
@@ -106,8 +107,7 @@ def check_client_settings(scenario: Scenario) -> None:
         scenario.workload.clients(scenario.contract)
     _reject_slow_recovery(producer, scenario.available_within_s)
     reset = parse_overrides("consumer", consumer).get("auto.offset.reset", "earliest")
-    subscribers: int = getattr(scenario.workload, "subscribers", 0)
-    if reset != "earliest" and subscribers:
+    if reset != "earliest" and hooks.subscribers:
         _warn_once(
             f"auto.offset.reset={reset} applies to the consumers that use assign. The new consumer "
             "group keeps earliest, or it would not read the first records."

@@ -8,6 +8,7 @@ from faults.scheduling.targets import Receivers
 from harness.core.cluster import ClusterSpec
 from harness.core.errors import UsageError
 from harness.core.fault import fault_traits, unmet_requirement
+from harness.core.fault_hooks import fault_hooks
 from harness.core.registry import registered_name
 from harness.core.scenario import Schedule, Step
 from harness.core.schedule import Mix, Script, scheduled_faults
@@ -70,7 +71,7 @@ def with_extra_targets(schedule: Schedule, *, has_user_targets: bool) -> Schedul
     """Add the targets that a mix's faults ask for to the scenario's own."""
     if has_user_targets or not isinstance(schedule, Mix):
         return schedule
-    extra = (target for fault in schedule.faults for target in getattr(fault, "extra_targets", ()))
+    extra = (target for fault in schedule.faults for target in fault_hooks(fault).extra_targets)
     added = tuple(dict.fromkeys(target for target in extra if target not in schedule.targets))
     return replace(schedule, targets=schedule.targets + added) if added else schedule
 

@@ -45,6 +45,7 @@ from harness.core.workload import (
     Workload,
     transactional_ids_of,
 )
+from harness.core.workload_hooks import workload_hooks
 from harness.inputs.spellings import registered_spelling
 from harness.journals.run_dir import RunDir
 from harness.journals.run_info import salvage_info
@@ -125,7 +126,7 @@ def configure(name: str, overrides: Overrides) -> Scenario:
         brokers=cluster.brokers, is_compose=compose_file is not None,
     )  # fmt: skip
     workload = _workload(scenario, overrides, contract)
-    topics = [getattr(each, "topic", None) for each in (scenario.workload, workload)]
+    topics = [workload_hooks(each).topic for each in (scenario.workload, workload)]
     schedule: Schedule = scenario.schedule
     if overrides.steps is not None:
         steps = (parse_step(step, topic=topics[1]) for step in overrides.steps)
@@ -152,7 +153,7 @@ def configure(name: str, overrides: Overrides) -> Scenario:
         if overrides.targets is None:
             schedule = with_request_target(_without_absent_targets(schedule, cluster, workload))
         schedule = _fit_to_cluster(schedule, cluster, contract, workload)
-        needed = max(schedule.calm_share, getattr(workload, "calm_share", 0.0))
+        needed = max(schedule.calm_share, workload_hooks(workload).calm_share)
         calm_share = needed if overrides.calm_share is None else overrides.calm_share
         schedule = replace(schedule, calm_share=calm_share)
     bounds = {
@@ -458,13 +459,13 @@ def _workload(scenario: Scenario, overrides: Overrides, contract: Contract) -> W
         # Targets and scripts refer to this topic's partitions.
         kept = {key: getattr(workload, key) for key in ("topic", "partitions")}
         make: Any = WORKLOADS[name]
-        most = getattr(make, "max_scenario_partitions", kept["partitions"])
+        most = workload_hooks(make).max_scenario_partitions or kept["partitions"]
         workload = make(**kept | {"partitions": min(kept["partitions"], most)})
     owner = f"The workload {WORKLOADS.name_of(workload)!r} of scenario {scenario.name!r}"
     changed: Workload = replace(
         workload, **field_values(type(workload), overrides.workload, owner=owner)
     )
-    under: Callable[[Contract], Workload] | None = getattr(changed, "under", None)
+    under = workload_hooks(changed).under
     return under(contract) if under else changed
 
 

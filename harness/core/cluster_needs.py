@@ -5,8 +5,10 @@ from dataclasses import replace
 
 from harness.core.cluster import ClusterSpec
 from harness.core.fault import fault_traits
+from harness.core.fault_hooks import fault_hooks
 from harness.core.scenario import Scenario
 from harness.core.schedule import scheduled_faults
+from harness.core.workload_hooks import workload_hooks
 
 
 def cluster_to_start(scenario: Scenario) -> ClusterSpec:
@@ -14,8 +16,8 @@ def cluster_to_start(scenario: Scenario) -> ClusterSpec:
     cluster = scenario.cluster
     if not cluster.is_ours:
         return cluster
-    for part in (scenario.workload, *scheduled_faults(scenario.schedule)):
-        adapt = getattr(part, "adapt_cluster", None)
+    of_faults = (fault_hooks(fault).adapt_cluster for fault in scheduled_faults(scenario.schedule))
+    for adapt in (workload_hooks(scenario.workload).adapt_cluster, *of_faults):
         if adapt is not None:
             cluster = adapt(cluster)
     return cluster

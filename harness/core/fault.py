@@ -147,27 +147,7 @@ class TargetTraits:
 class Fault(Protocol):
     """A failure that can be injected and healed: a frozen dataclass whose fields are parameters.
 
-    Optional members:
-
-    - `traits`, a `FaultTraits`;
-    - `evidence_labels`, an `EvidenceLabel` for each custom key in its evidence;
-    - `unmet_requirement(cluster: ClusterSpec) -> str | None`, which returns one sentence if the
-      fault cannot run on that cluster. It is called before anything starts;
-    - `adapt_cluster(cluster: ClusterSpec) -> ClusterSpec`, which returns the built-in cluster with
-      what the fault needs from the start. It must be idempotent and keep the user's settings;
-    - `resolve(random: Random, scenario: Scenario) -> Fault`, which returns the fault with the
-      parameters that were left to the seed. The plan stores the result, which must resolve to
-      itself;
-    - `resolve_step(step: Step, random: Random, scenario: Scenario) -> Step`, in place of `resolve`
-      if the parameters and the target depend on each other;
-    - `extra_targets`, which a mix adds to its default targets if the workload has them;
-    - `extra_lease_s`, the seconds added to its lease because `inject` may wait that long;
-    - `prepare(cluster: Cluster) -> None`, which a scenario calls before its clients start, under a
-      lease that outlasts the run. It must be idempotent, and `inject` must work without it;
-    - `hits(cluster: Cluster, victims) -> Sequence[Hit]`, which returns the hits so far, for the
-      event `hit`. Another thread calls it at any time from the start of `inject`;
-    - `has_confirmed_hit(cluster: Cluster, victims) -> bool`, for a request fault whose hits count
-      only once their sender reacts. As a dense fault, it stays active until this returns True.
+    `harness.core.fault_hooks.FaultHooks` declares its optional members.
     """
 
     def inject(self, cluster: Cluster, victims: Sequence[Broker]) -> Evidence:

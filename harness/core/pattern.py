@@ -16,6 +16,7 @@ from harness.core.fault import (
     phrase,
     target_traits,
 )
+from harness.core.fault_hooks import fault_hooks
 from harness.core.registry import Registry
 from harness.core.scenario import Step
 
@@ -135,7 +136,7 @@ def is_elected(target: Target) -> bool:
 
 def fitting(fault: Fault, targets: Sequence[Target]) -> tuple[Target, ...]:
     """Return the targets that suit a fault: pairs for a fault on a link, and otherwise the rest."""
-    if own_target := getattr(fault, "own_target", None):
+    if own_target := fault_hooks(fault).own_target:
         return (own_target,)
     traits = fault_traits(fault)
     reserved = tuple(target for target in targets if target_traits(target).for_requests)

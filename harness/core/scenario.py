@@ -14,6 +14,7 @@ from harness.core.fault import Fault, Lane, Target, brief, describe, fault_trait
 from harness.core.input_limits import DAY_S, MAX_RUN_S
 from harness.core.registry import Registry
 from harness.core.workload import Grouped, Move, Workload
+from harness.core.workload_hooks import workload_hooks
 from harness.deprecated.members import renamed_field
 
 LONGEST_WAIT_S = 30.0
@@ -163,7 +164,7 @@ class Scenario:
             raise UsageError(
                 f"The number of concurrent faults must be at least 1, not {self.max_at_once}."
             )
-        if check_topic := getattr(self.workload, "check_topic", None):
+        if check_topic := workload_hooks(self.workload).check_topic:
             check_topic(self.contract, kafka=self.cluster.kafka, duration_s=self.duration_s)
 
     @property

@@ -58,14 +58,7 @@ class ClientSpec:
 class Workload(Protocol):
     """Defines the topics and clients of a run. Implementations are frozen and stateless.
 
-    Optional members:
-
-    - `adapt_cluster(cluster: ClusterSpec) -> ClusterSpec`, as for a fault;
-    - `refuse_client(client: ClientLibrary)`, which raises UsageError for an unsupported client;
-    - `max_scenario_partitions`, which limits the partition count that it takes from a scenario;
-    - `calm_share`, the part of a generated schedule that its checkers need without faults;
-    - `outlasting(outage_s: float) -> Workload`, which adapts its topics to the longest outage of
-      the plan.
+    `harness.core.workload_hooks.WorkloadHooks` declares its optional members.
     """
 
     def topics(self, contract: Contract) -> tuple[TopicSpec, ...]:

@@ -28,7 +28,6 @@ MOVED_MODULES = {
     "harness.core.jks": "harness.security.jks",
     "harness.core.key_stores": "harness.security.key_stores",
     "harness.core.limits": "harness.core.time_limits",
-    "harness.core.membership": "harness.journals.membership",
     "harness.core.operation": "harness.operations.operation",
     "harness.core.operations_client": "harness.operations.client",
     "harness.core.run_dir": "harness.journals.run_dir",

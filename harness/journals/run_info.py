@@ -9,9 +9,9 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from harness.core.keys import KeySpace
+from harness.core.membership import Membership
 from harness.core.share import ShareLimits
 from harness.journals.internal_topics import ReplicationSettings
-from harness.journals.membership import Membership
 from harness.journals.parsing import InvalidFieldsError, as_unreadable, parse
 from harness.journals.run_dir import RunDir
 from harness.journals.topic_cleanup import TopicCleanup

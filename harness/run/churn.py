@@ -14,8 +14,10 @@ from random import Random
 from typing import Any
 
 from harness.core.errors import KafkaChaosError, WaitTimeout
+from harness.core.membership import Membership
 from harness.core.wait import pause, wait_until
 from harness.core.workload import ClientSpec, Grouped, Move
+from harness.core.workload_hooks import workload_hooks
 from harness.journals.members import (
     MEMBERS,
     Confirmation,
@@ -29,7 +31,6 @@ from harness.journals.members import (
     MoveSeen,
     MoveSettled,
 )
-from harness.journals.membership import Membership
 from harness.journals.run_info import add_client
 from harness.run.client_process import ClientProcess
 from harness.run.context import RunContext
@@ -135,7 +136,7 @@ class Churn:
         early if the group does nothing for `stuck_after_s`. `progress` defaults to the committed
         offsets.
         """
-        membership: Membership | None = getattr(self._workload, "membership", None)
+        membership = workload_hooks(self._workload).membership
         if membership is not None and membership.static:
             self._restart_at_rest(membership)
         topic = self._workload.topic

@@ -28,6 +28,7 @@ from harness.core.fault import (
     lane_of,
     unmet_requirement,
 )
+from harness.core.fault_hooks import fault_hooks
 from harness.core.hit import has_missed, recorded_hits
 from harness.core.wait import wait_until
 from harness.journals.faults import FaultEvent
@@ -122,7 +123,7 @@ class Injector:
         if reason := unmet_requirement(header.fault, self.cluster.spec):
             self.refuse(header, UsageError(reason))
             return None
-        extra_s = _DENSE_WAIT_S if header.dense else getattr(header.fault, "extra_lease_s", 0.0)
+        extra_s = _DENSE_WAIT_S if header.dense else fault_hooks(header.fault).extra_lease_s
         lease = Lease(
             fault_id=header.fault_id,
             hold_s=header.hold_s,
@@ -204,9 +205,8 @@ class Injector:
         Clients pause while they reconnect or restart. A dense fault waits for a confirmed hit,
         since another fault may kill the sender before it reacts. The wait ends within the lease.
         """
-        is_hit = getattr(entry.header.fault, "hits", None)
-        if entry.header.dense:
-            is_hit = getattr(entry.header.fault, "has_confirmed_hit", is_hit)
+        hooks = fault_hooks(entry.header.fault)
+        is_hit = (hooks.has_confirmed_hit if entry.header.dense else None) or hooks.hits
         if is_hit and entry.traits.hits_requests and entry.evidence.observed:
             # The heal reports a missing hit, and an agent that does not respond.
             with suppress(KafkaChaosError):
@@ -234,7 +234,7 @@ class Injector:
     def count_hits(self) -> Mapping[str, int]:
         """Return the number of hits so far by the name of the fault, including healed faults."""
         for entry in tuple(self.active):
-            if hits := getattr(entry.header.fault, "hits", None):
+            if hits := fault_hooks(entry.header.fault).hits:
                 # A victim may be down. The fault's heal reports its hits in any case.
                 with suppress(KafkaChaosError):
                     self._note_hits(entry.header, len(hits(entry.cluster, entry.victims)))

@@ -13,6 +13,7 @@ from harness.core.cluster import Broker
 from harness.core.errors import HealFailed, KafkaChaosError, WaitTimeout
 from harness.core.event import Awaited, Event
 from harness.core.fault import Evidence, Fault, Lane, describe, fault_traits, phrase
+from harness.core.fault_hooks import fault_hooks
 from harness.core.hit import HIT_COUNT
 from harness.core.scenario import Scenario, Step
 from harness.core.wait import pause, wait_until
@@ -47,13 +48,10 @@ def plan(scenario: Scenario, seed: int) -> tuple[Step, ...]:
 
 def _resolved(step: Step, scenario: Scenario, stream: str) -> Step:
     """Return the step with the fault parameters that were left to the seed."""
-    if resolve_step := getattr(step.fault, "resolve_step", None):
-        resolved: Step = resolve_step(step, Random(stream), scenario)  # noqa: S311 (seeded, not a secret)
-        return resolved
-    resolve = getattr(step.fault, "resolve", None)
-    if resolve is None:
-        return step
-    return replace(step, fault=resolve(Random(stream), scenario))  # noqa: S311 (seeded, not a secret)
+    hooks, random = fault_hooks(step.fault), Random(stream)  # noqa: S311 (seeded, not a secret)
+    if hooks.resolve_step:
+        return hooks.resolve_step(step, random, scenario)
+    return replace(step, fault=hooks.resolve(random, scenario)) if hooks.resolve else step
 
 
 def plan_json(scenario: Scenario, seed: int) -> str:

@@ -3,6 +3,7 @@
 from harness.core.cluster import Lease
 from harness.core.errors import ClusterBroken
 from harness.core.fault import FAULTS, brief
+from harness.core.fault_hooks import fault_hooks
 from harness.core.scenario import Scenario
 from harness.run.context import RunContext
 from harness.run.nemesis import plan
@@ -22,7 +23,7 @@ def prepare_faults(scenario: Scenario, context: RunContext) -> None:
     lease = Lease(fault_id="prepare", hold_s=scenario.duration_s, limit_s=limit_s)
     prepared = []
     for fault in faults:
-        prepare = getattr(fault, "prepare", None)
+        prepare = fault_hooks(fault).prepare
         if prepare is not None and fault not in prepared:
             prepared.append(fault)
             try:

@@ -28,6 +28,7 @@ from harness.core.workload import (
     Sharing,
     transactional_ids_of,
 )
+from harness.core.workload_hooks import workload_hooks
 from harness.journals.fault_table import FaultJournal
 from harness.run.backlog import end_full_speed, limit_backlog
 from harness.run.broker_exits import BrokerExits, Restarter
@@ -158,7 +159,7 @@ class ScenarioRun:
     def topics(self, seed: int) -> tuple[TopicSpec, ...]:
         """Return the workload's topics, for the plan of a seed."""
         workload = self.scenario.workload
-        if outlasting := getattr(workload, "outlasting", None):
+        if outlasting := workload_hooks(workload).outlasting:
             steps = self.scenario.schedule.steps(seed, self.scenario.duration_s)
             workload = outlasting(longest_outage_s(steps))
         return workload.topics(self.contract)
@@ -209,7 +210,7 @@ class ScenarioRun:
             context.start_clients(self.scenario.workload.clients(self.contract))
             _await_steady(context)
         if not isinstance(workload, Grouped):
-            is_flood = self.scenario.keeps_going and getattr(workload, "rate_per_s", None) == 0
+            is_flood = self.scenario.keeps_going and workload_hooks(workload).rate_per_s == 0
             tasks = [partial(end_full_speed, context, self.scenario.duration_s)] if is_flood else []
             self._inject_faults(context, *tasks)
             return

@@ -8,6 +8,7 @@ from operator import attrgetter
 from typing import Any, TypeVar
 
 from harness.core.grouping import by_key
+from harness.core.membership import Membership
 from harness.core.share import ShareLimits
 from harness.journals.faults import seconds_since
 from harness.journals.members import (
@@ -22,7 +23,6 @@ from harness.journals.members import (
     MoveSeen,
     MoveSettled,
 )
-from harness.journals.membership import Membership
 from harness.journals.run_info import GroupInfo
 from harness.journals.verdict_sections import GroupSection
 

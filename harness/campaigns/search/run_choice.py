@@ -17,6 +17,7 @@ from harness.campaigns.shared.repetitions import topic_of
 from harness.campaigns.shared.shard import Shard
 from harness.core.errors import UsageError
 from harness.core.fault import describe
+from harness.core.fault_hooks import fault_hooks
 from harness.core.scenario import Scenario
 from harness.run.nemesis import plan
 
@@ -256,7 +257,8 @@ def _plan_kinds(scenario: Scenario, seed: int) -> dict[str, float]:
         if step.lane != "faults":
             # An operation's target matters little, and it follows no other fault.
             continue
-        if place := getattr(step.fault, "point", None) or getattr(step.fault, "api", None):
+        hooks = fault_hooks(step.fault)
+        if place := hooks.point or hooks.api:
             keys.append(f"{fault} at {place}")
         if step.after is None:
             keys.append(f"{fault} on {target}")

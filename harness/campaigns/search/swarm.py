@@ -16,10 +16,12 @@ from faults.gc_pause import GcPause
 from faults.support.request_selection import busy_apis
 from harness.configuration.descriptions import call, parse_fault
 from harness.core.fault import FAULTS, Fault, describe, fault_traits, unmet_requirement
+from harness.core.fault_hooks import fault_hooks
 from harness.core.rotation import cycled
 from harness.core.scenario import Scenario
 from harness.core.schedule import Mix
 from harness.core.workload import transactional_ids_of
+from harness.core.workload_hooks import workload_hooks
 from harness.security.access import has_client_tls
 
 OUTAGES = (
@@ -112,7 +114,7 @@ class Swarm:
 
         Faults on the workload's `search_apis` come first, and twice as often.
         """
-        own_apis = getattr(self.scenario.workload, "search_apis", ())
+        own_apis = workload_hooks(self.scenario.workload).search_apis
         own = {f"{effect}(api={api})" for effect in _EFFECTS for api in own_apis}
         subjects = [f"api={api}" for api in busy_apis(self.scenario)]
         subjects += ["listener=replication", "listener=controller"]
@@ -176,7 +178,8 @@ def _is_built_in(text: str) -> bool:
 def _checks_for(fault: Fault, scenario: Scenario) -> set[str]:
     """Return the names that a `doctor` check for one of a fault's mechanisms may have."""
     traits = fault_traits(fault)
-    adapted = getattr(fault, "adapt_cluster", lambda cluster: cluster)(scenario.cluster)
+    adapt = fault_hooks(fault).adapt_cluster
+    adapted = adapt(scenario.cluster) if adapt else scenario.cluster
     mechanisms = {
         "disk faults": adapted.disk_mib,
         "request proxy": traits.hits_requests,

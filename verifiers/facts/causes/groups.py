@@ -4,8 +4,8 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from harness.core.coordinators import OFFSETS_TOPIC, coordinating_partition
+from harness.core.membership import Membership
 from harness.journals.clients import client_settings, read_clients
-from harness.journals.membership import Membership
 from harness.journals.run_dir import RunDir
 from verifiers.facts.causes.leaders import elections, isr_changes
 from verifiers.facts.causes.replicas import led_by_victims, replicas_of

@@ -10,7 +10,7 @@ from pyspark.sql import DataFrame, Window
 from pyspark.sql import functions as F
 
 from harness.core.client_library import ClientLibrary
-from harness.journals.membership import Membership
+from harness.core.membership import Membership
 from verifiers.facts.causes.groups import membership_of
 from verifiers.facts.causes.window import CauseWindow, later
 from verifiers.facts.features.feature import FeatureFrames, FeatureInputs, Figures, feature

@@ -1,0 +1,68 @@
+"""The optional members of a fault."""
+
+from collections.abc import Callable, Sequence
+from random import Random
+
+from harness.core.cluster import Broker, Cluster, ClusterSpec
+from harness.core.evidence import EvidenceLabels
+from harness.core.fault import Fault, FaultTraits, Target
+from harness.core.hit import Hit
+from harness.core.hooks import hooks_of
+from harness.core.scenario import Scenario, Step
+
+
+class FaultHooks:
+    """What a fault may define besides `inject` and `heal`, with the defaults.
+
+    A member that is None here is a method, unless its description says otherwise.
+    """
+
+    traits: FaultTraits = FaultTraits()
+
+    evidence_labels: EvidenceLabels | None = None
+    """A mapping with an `EvidenceLabel` for each custom key in its evidence."""
+
+    unmet_requirement: Callable[[ClusterSpec], str | None] | None = None
+    """Returns one sentence if the fault cannot run on a cluster. Called before anything starts."""
+
+    adapt_cluster: Callable[[ClusterSpec], ClusterSpec] | None = None
+    """Returns the built-in cluster with what the fault needs from the start. It must be idempotent
+    and keep the user's settings."""
+
+    resolve: Callable[[Random, Scenario], Fault] | None = None
+    """Returns the fault with the parameters that were left to the seed. The plan stores the result,
+    which must resolve to itself."""
+
+    resolve_step: Callable[[Step, Random, Scenario], Step] | None = None
+    """Replaces `resolve` if the parameters and the target depend on each other."""
+
+    own_target: Target | None = None
+    """The only target that a mix gives it."""
+
+    extra_targets: Sequence[Target] = ()
+    """A mix adds these to its default targets if the workload has them."""
+
+    extra_lease_s: float = 0.0
+    """Added to its lease, because `inject` may wait that long."""
+
+    prepare: Callable[[Cluster], None] | None = None
+    """Called before a scenario's clients start, under a lease that outlasts the run. It must be
+    idempotent, and `inject` must work without it."""
+
+    hits: Callable[[Cluster, Sequence[Broker]], Sequence[Hit]] | None = None
+    """Returns the hits so far, for the event `hit`. Another thread calls it at any time from the
+    start of `inject`."""
+
+    has_confirmed_hit: Callable[[Cluster, Sequence[Broker]], bool] | None = None
+    """For a request fault whose hits count only once their sender reacts. As a dense fault, it
+    stays active until this returns True."""
+
+    api: str | None = None
+    """The name of the Kafka API that it hits. A search spreads its runs over these."""
+
+    point: str | None = None
+    """The name of the failpoint that it arms. A search spreads its runs over these too."""
+
+
+def fault_hooks(fault: Fault) -> FaultHooks:
+    return hooks_of(fault, FaultHooks)

@@ -1,0 +1,65 @@
+"""The optional members of a workload."""
+
+from collections.abc import Callable, Sequence
+from typing import Protocol
+
+from harness.core.client_library import ClientLibrary
+from harness.core.cluster import ClusterSpec
+from harness.core.contract import Contract
+from harness.core.hooks import hooks_of
+from harness.core.membership import Membership
+from harness.core.workload import Workload
+from harness.core.workload_settings import Flag, Sample
+
+
+class _CheckTopic(Protocol):
+    def __call__(self, contract: Contract, *, kafka: str, duration_s: float) -> None: ...
+
+
+class WorkloadHooks:
+    """What a workload may define besides `topics`, `clients` and `readers`, with the defaults.
+
+    The protocols in `harness.core.workload` describe groups, transactions and time limits.
+    """
+
+    cli_flags: Sequence[Flag] = ()
+    search_samples: Sequence[Sample] = ()
+
+    search_apis: Sequence[str] = ()
+    """The Kafka APIs whose requests a search hits first, and twice as often."""
+
+    adapt_cluster: Callable[[ClusterSpec], ClusterSpec] | None = None
+    """As for a fault."""
+
+    under: Callable[[Contract], Workload] | None = None
+    """Returns the workload with the defaults that suit a contract."""
+
+    outlasting: Callable[[float], Workload] | None = None
+    """Returns the workload with topics that suit the longest outage of the plan, in seconds."""
+
+    refuse_client: Callable[[ClientLibrary], None] | None = None
+    """Raises UsageError for an unsupported client."""
+
+    check_topic: _CheckTopic | None = None
+    """Raises UsageError if the settings of its topic cannot be verified."""
+
+    max_scenario_partitions: int | None = None
+    """Limits the partition count that it takes from a scenario."""
+
+    calm_share: float = 0.0
+    """The part of a generated schedule that its checkers need without faults."""
+
+    # The harness also reads these settings of a workload that has them.
+    topic: str | None = None
+    rate_per_s: float | None = None
+    producer_config: tuple[tuple[str, str], ...] = ()
+    consumer_config: tuple[tuple[str, str], ...] = ()
+    subscribers: int = 0
+    transformers: int = 0
+    assignor: str | None = None
+    membership: Membership | None = None
+
+
+def workload_hooks(workload: object) -> WorkloadHooks:
+    """Return the optional members of a workload or of its class."""
+    return hooks_of(workload, WorkloadHooks)
