@@ -8,6 +8,7 @@ from typing import Any
 import typer
 from typer.core import TyperCommand
 
+from harness.cli.help_text import HELP_ALL, write_help
 from harness.cli.settings import BY_NAME
 from harness.inputs.spellings import matching_choice
 
@@ -41,6 +42,7 @@ class Command(TyperCommand):
         """Join the values of a list flag that is given several times, then parse the flags."""
         lists = {f for p in self.params if (p.metavar or "").endswith(LIST_MARK) for f in p.opts}
         arguments = list(self.arguments(args))
+        ctx.meta[HELP_ALL] = any(argument.flag == HELP_ALL for argument in arguments)
         words: list[str] = []
         for argument in arguments:
             if argument.flag in lists and argument.value is not None:
@@ -49,6 +51,9 @@ class Command(TyperCommand):
             else:
                 words += argument.words
         return list(super().parse_args(ctx, words))
+
+    def format_help(self, ctx: Any, formatter: Any) -> None:  # noqa: ANN401 (click's own)
+        write_help(self, ctx, formatter, is_full=ctx.meta.get(HELP_ALL, False))
 
     def invoke(self, ctx: Any) -> Any:  # noqa: ANN401 (click's own)
         try:

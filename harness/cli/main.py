@@ -18,6 +18,7 @@ from harness.cli.claims import claims
 from harness.cli.commands import Command, with_flag_spellings
 from harness.cli.compare import compare
 from harness.cli.file_lists import Consumed, FileListCommand, Produced
+from harness.cli.help_text import HELP_ALL
 from harness.cli.index import index
 from harness.cli.matrix import matrix
 from harness.cli.nightly import nightly
@@ -59,7 +60,7 @@ app = typer.Typer(
     help="Injects faults into a real Kafka cluster and verifies that it kept its guarantees.",
     no_args_is_help=True,
     pretty_exceptions_enable=False,
-    context_settings={"help_option_names": ["-h", "--help"]},
+    context_settings={"help_option_names": ["-h", "--help", HELP_ALL]},
 )
 
 INTERNAL = 70

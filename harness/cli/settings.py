@@ -53,7 +53,7 @@ class Setting:
         name: the key in files, and the name of the command's parameter.
         owner: the dataclass that has the field.
         field: a name ending in `_s` or `_ms` takes a duration, unless the flag itself ends in -ms.
-        panel: the flag's heading in `--help`.
+        panel: the flag's heading in `--help-all`.
     """
 
     name: str
@@ -288,7 +288,7 @@ _GENERAL_SETTINGS: tuple[Setting, ...] = (
     ),
     *_settings(
         Contract,
-        "Contract: topic and producer settings",
+        "Contract (topic and producer settings)",
         replication_factor=(
             "Number of replicas per partition. Default: your brokers' default.replication.factor, "
             "or 3."
@@ -379,7 +379,9 @@ def workload_settings(classes: Mapping[str, type]) -> tuple[Setting, ...]:
             owner=classes[names[0]],
             field=flag.field or flag.name,
             help=flag.help,
-            panel="Workload" if len(names) == len(classes) else f"Workload: {', '.join(names)}",
+            panel="Workload"
+            if len(names) == len(classes)
+            else f"For --workload {', '.join(names)}",
         )
         subject = f"{setting.flag} of the workload {names[0]}"
         if setting.field not in {field.name for field in fields(setting.owner)}:

@@ -83,7 +83,7 @@ def test_the_commands_that_a_document_shows_can_be_called(document: Path) -> Non
         given = {word.partition("=")[0] for word in words if word.startswith("--")}
         if command is group and words:
             unknown.append(words[0])
-        unknown += sorted(given - options - {"--help"})
+        unknown += sorted(given - options - {"--help", "--help-all"})
 
     assert unknown == []
 
