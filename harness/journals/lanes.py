@@ -30,7 +30,8 @@ class TimeBin(NamedTuple):
 class PartitionGap:
     """A partition's acknowledgement count, and its longest gap between acknowledgements.
 
-    The gap is bounded by the first and last acknowledgement of any partition.
+    The gap is bounded by the first and last acknowledgement of any partition, and begins no earlier
+    than the fault plan.
     """
 
     topic: str

@@ -1,6 +1,7 @@
 """Run external programs with a time limit."""
 
 import os
+import re
 import signal
 import subprocess
 import time
@@ -11,6 +12,8 @@ from typing import Any
 from harness.core.errors import EnvironmentBroken
 from harness.core.progress import Say
 
+_ESCAPE_SEQUENCE = re.compile(r"\x1b\[[0-?]*[ -/]*[@-~]")
+"""Builders colour their output, even in a file."""
 _PROGRESS_S = 10.0
 
 
@@ -124,9 +127,9 @@ def _wait_with_progress(
 
 
 def tail(log: Path, lines: int = 15) -> str:
-    """Return the last lines of a log, indented."""
+    """Return the last lines of a log, indented and without colours."""
     with log.open("rb") as file:
         file.seek(0, os.SEEK_END)
         file.seek(max(0, file.tell() - 8000))
-        text = file.read().decode("utf-8", errors="replace")
+        text = _ESCAPE_SEQUENCE.sub("", file.read().decode("utf-8", errors="replace"))
     return "\n".join(f"    {line}" for line in text.strip().splitlines()[-lines:])

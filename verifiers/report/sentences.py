@@ -40,34 +40,59 @@ _PHASES = ("start", "steady", "faults", "heal", "recover", "final", "stop", "ver
 
 
 def headline(record: RunRecord) -> str:
-    """Return the result of the run in one or two sentences."""
-    report = record.report
-    forbidden, undecided = record.ruled("forbidden"), record.ruled("unknown")
-    permitted = record.ruled("permitted")
+    """Return the result of the run in a few sentences."""
+    return f"{lead(record)}{_after_lead(record)}"
+
+
+def lead(record: RunRecord) -> str:
+    """Return the result of the run in one short sentence."""
+    report, permitted = record.report, record.ruled("permitted")
     acked = units.counted(report.counts.acked, "acknowledged record")
     if report.verdict is Verdict.INVALID:
-        if not forbidden:
-            return "Something that the contract forbids was found."
-        text = f"{finding(*forbidden[0])}, which the contract forbids."
-        return text + _other_rulings(record, forbidden[0][0]) + _also(forbidden[1:])
+        if forbidden := record.ruled("forbidden"):
+            return f"{finding(*forbidden[0])}, which the contract forbids."
+        return "Something that the contract forbids was found."
     if not record.verified:
         return "This run has no verdict yet."
-    if undecided:
-        text = f"{finding(*undecided[0])}; it is not known whether the contract permits this."
-        return text + _other_rulings(record, undecided[0][0]) + _also(undecided[1:])
-    if permitted:
-        name, first = permitted[0]
-        text = f"{finding(name, first)}, as {first.permits or 'the contract'} permits."
-        if report.verdict is Verdict.VALID and "lost-write" not in dict(permitted):
-            text = f"None of {acked} was lost under {_confirmed_count(record)}; {text}"
-        if name in record.provokes:
-            text += " This is a control run, designed to cause that."
-        text += _also(permitted[1:])
-        more = " VALID needs more evidence."
-        return text + more if report.verdict is Verdict.UNKNOWN else text
+    if undecided := record.ruled("unknown"):
+        return f"{finding(*undecided[0])}; it is not known whether the contract permits this."
     if report.verdict is Verdict.UNKNOWN:
         return f"Nothing forbidden was found among {acked}, but VALID needs more evidence."
+    if _leads_with_permitted(record):
+        return _as_permitted(*permitted[0])
+    if permitted:
+        return f"None of {acked} was lost under {_confirmed_count(record)}."
     return f"No anomaly among {acked} under {_confirmed_count(record)}."
+
+
+def control_note(record: RunRecord) -> str:
+    """Return a sentence if the run was designed to cause its worst anomaly; otherwise nothing."""
+    worst = next(iter(record.findings), None)
+    is_control = worst and worst[1].permitted and worst[0] in record.provokes
+    return "This is a control run, designed to cause that." if is_control else ""
+
+
+def _leads_with_permitted(record: RunRecord) -> bool:
+    names = [name for name, _ in record.ruled("permitted")]
+    return record.report.verdict is Verdict.VALID and (
+        "lost-write" in names or bool(control_note(record))
+    )
+
+
+def _as_permitted(name: str, anomaly: AnomalyFinding) -> str:
+    return f"{finding(name, anomaly)}, as {anomaly.permits or 'the contract'} permits."
+
+
+def _after_lead(record: RunRecord) -> str:
+    if worst := record.ruled("forbidden") or record.ruled("unknown"):
+        return _other_rulings(record, worst[0][0]) + _also(worst[1:])
+    permitted = record.ruled("permitted")
+    if not permitted:
+        return ""
+    first = "" if _leads_with_permitted(record) else _as_permitted(*permitted[0])
+    return "".join(f" {text}" for text in (first, control_note(record)) if text) + _also(
+        permitted[1:]
+    )
 
 
 def finding(name: str, anomaly: AnomalyFinding) -> str:

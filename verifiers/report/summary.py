@@ -1,5 +1,6 @@
 """The short summaries of a run: plain text for the console, and Markdown for CI."""
 
+import shlex
 from collections.abc import Iterator
 
 from harness.core.grouping import by_key
@@ -19,26 +20,31 @@ _LONGEST_LINE = 400
 
 def console_lines(record: RunRecord) -> list[str]:
     """Return the summary of a run in at most 25 lines of plain text."""
-    report = record.report
+    report, is_invalid = record.report, record.report.verdict is Verdict.INVALID
     lines = [
-        f"{sentences.SYMBOLS[report.verdict]} {report.verdict.name}  {_first_line(record)}",
+        f"{sentences.SYMBOLS[report.verdict]} {report.verdict.name}  {sentences.lead(record)}",
+        *(
+            [f"  {note}"]
+            if (note := sentences.control_note(record)) and report.verdict is Verdict.VALID
+            else []
+        ),
         *(f"  {line}" for line in _about(record)),
     ]
     # For UNKNOWN, the reasons cover nearly the same as `missing_evidence`, which is omitted.
     if report.verdict is not Verdict.VALID:
         lines += _truncated([f"  - {reason}" for reason in sentences.reasons(record)], 5, "reasons")
     lines += _truncated(
-        [f"  {line}" for line in _fault_lines(record)], 4 if report.known_defects else 6, "faults"
+        [f"  {line}" for line in _fault_lines(record)], 3 if is_invalid else 6, "faults"
     )
     anomalies = [_anomaly_line(record, *named) for named in report.anomalies.items()]
     lines += _truncated(anomalies or [_nothing_found(record)], 4, "anomalies")
-    lines += _defect_lines(record)
     lines += _truncated([f"    {cause}" for cause in sentences.loss_causes(record)], 2, "causes")
     lines += [f"  {line}" for line in (_unavailable(record), _timing(record)) if line]
     home = LargeFiles.of(record.folder).home
     lines.append(f"  report: {storage.join(home, 'report.html')}")
     if report.verdict is not Verdict.VALID and record.command:
         lines.append(f"  again: {record.command}")
+    lines += [*_defect_lines(record), *_next_steps(record)]
     return [units.visible(line, _limit(line, first=not n)) for n, line in enumerate(lines)]
 
 
@@ -60,9 +66,19 @@ def _defect_lines(record: RunRecord) -> list[str]:
     return [lines[0], f"  also matches {', '.join(others)}; the report has the advice"]
 
 
+def _next_steps(record: RunRecord) -> list[str]:
+    """Return the commands that follow `again`, unless known defects explain everything."""
+    if not any(sentences.unmatched_kinds(record, name) for name in record.report.anomalies):
+        return []
+    run = shlex.quote(str(record.folder))
+    shrink = [] if record.claim else [f"  shrink: kafka-chaos shrink {run}"]
+    is_local = not storage.is_uri(LargeFiles.of(record.folder).home)
+    return [*shrink, f"  bug report: kafka-chaos report {run} --bug-report"] if is_local else []
+
+
 def _limit(line: str, *, first: bool) -> int:
     # A truncated command, path or link is useless.
-    if line.startswith(("  again:", "  report:")):
+    if line.startswith(("  again:", "  report:", "  shrink:", "  bug report:")):
         return 4000
     return 400 if first or line.startswith("  matches ") else 200
 
@@ -72,6 +88,9 @@ def markdown(record: RunRecord) -> str:
     report = record.report
     head = f"{sentences.SYMBOLS[report.verdict]} {report.verdict.name}"
     what, *items = _about(record)
+    lead = sentences.lead(record)
+    rest = f"{sentences.headline(record).removeprefix(lead)} {sentences.fault_summary(record)}"
+    items.insert(0, rest.strip())
     if report.verdict is not Verdict.VALID:
         items += _truncated(list(sentences.reasons(record)), 3, "reasons", "")
     anomalies = sentences.anomaly_list(record.findings, limit=8)
@@ -84,7 +103,7 @@ def markdown(record: RunRecord) -> str:
     if unavailable := _unavailable(record):
         items.append(unavailable)
     lines = [
-        f"### {head}: {escape(_first_line(record), _LONGEST_LINE)}",
+        f"### {head}: {escape(lead, _LONGEST_LINE)}",
         "",
         escape(what, _LONGEST_LINE),
         "",
@@ -93,10 +112,6 @@ def markdown(record: RunRecord) -> str:
     if record.command:
         lines.append(f"- again: {code(record.command, 2000)}")
     return "\n".join(lines) + "\n"
-
-
-def _first_line(record: RunRecord) -> str:
-    return f"{sentences.headline(record)} {sentences.fault_summary(record)}"
 
 
 def _about(record: RunRecord) -> list[str]:

@@ -313,7 +313,7 @@ class Verification:
         lanes.write(run.path)
         self.context.progress(
             f"Checked {counts.sends:,} sends, {counts.read:,} reads and "
-            f"{counts.final:,} final reads with {len(found.checkers)} checkers."
+            f"{counts.final:,} final reads."
         )
         replicas = results.compared.verdict_on(member)
         located, lost_by_cause_id = results.located.get(member.number, Losses({}, {}))

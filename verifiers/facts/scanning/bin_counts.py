@@ -78,7 +78,7 @@ def send_counter(tasks: RunPlans, bounds: BinRange, share: int | None = None) ->
         for (number, topic), tables in acked.items():
             time_range = _part_number() if share is None else share
             common = {MEMBER: number, "topic": topic, "time_range": time_range}
-            counted += ({**common, **gap} for gap in _gaps(tables))
+            counted += ({**common, **gap} for gap in _gaps(tables, tasks[number].steady_ns))
         yield pa.RecordBatch.from_pylist(counted, schema=to_arrow_schema(COUNTED_SCHEMA))
 
     return count
@@ -183,14 +183,14 @@ def _acked(batch: pa.RecordBatch) -> Iterator[tuple[str, Numbers]]:
             yield name, table[:, of_topic]
 
 
-def _gaps(tables: Sequence[Numbers]) -> Iterator[dict[str, Any]]:
+def _gaps(tables: Sequence[Numbers], since_ns: int) -> Iterator[dict[str, Any]]:
     partition, fine, acked, first, last = np.concatenate(tables, axis=1)
     order = np.lexsort((fine, partition))
     starts = starts_of([partition[order], fine[order]])
     partition, fine = partition[order][starts], fine[order][starts]
     acked = np.add.reduceat(acked[order], starts)
-    first = np.minimum.reduceat(first[order], starts)
-    last = np.maximum.reduceat(last[order], starts)
+    first = np.minimum.reduceat(first[order], starts).clip(min=since_ns)
+    last = np.maximum.reduceat(last[order], starts).clip(min=since_ns)
     lanes = starts_of([partition])
     for begin, end in zip(lanes, np.append(lanes[1:], len(partition)), strict=True):
         row: dict[str, Any] = {

@@ -105,6 +105,7 @@ def throughputs(
             origin_ns=member.run.origin_ns,
             bin_ns=bin_width_ns(member.run.info, member.run.origin_ns),
             wanted=member_wanted.renamed(member.named),
+            steady_ns=(member.run.info.load_ns or (0, 0))[0],
         )
         for member, member_wanted in zip(members, wanted, strict=True)
     }

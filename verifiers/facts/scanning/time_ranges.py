@@ -22,11 +22,15 @@ _MAX_STEPS = 100_000
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RunPlan:
-    """One run's time bins, and when to count its sends in flight."""
+    """One run's time bins, and when to count its sends in flight.
+
+    Gaps between acknowledgements count from `steady_ns`, when all clients had started.
+    """
 
     origin_ns: int
     bin_ns: int
     wanted: SendsWanted
+    steady_ns: int = 0
 
     def bins(self, time_ns: Numbers) -> Numbers:
         return (time_ns - self.origin_ns) // self.bin_ns
