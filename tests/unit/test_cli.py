@@ -257,6 +257,7 @@ def test_every_error_of_ours_has_the_exit_code_of_the_design() -> None:
         "ClusterBroken": 4,
         "SparkEnded": 4,
         "WaitTimeout": 4,
+        "NotInjected": 4,
         "PreconditionUnmet": 3,
         "HealFailed": 5,
     }

@@ -122,7 +122,7 @@ scenario = configure("mixed", Overrides(faults=faults_flag))
 
 cluster = DockerCluster.__new__(DockerCluster)
 cluster.spec, cluster._containers = scenario.cluster, {1: SimpleNamespace(pid=os.getpid())}
-cluster.agent = Agent.__new__(Agent)
+cluster.agent = Agent(SimpleNamespace(id="agent", client=SimpleNamespace(api=None)))
 cluster.agent._channel = SimpleNamespace(ask=lambda *request, **_: program.perform(*request))
 injector = Injector(cluster=cluster, journal=Journal(folder / "faults.jsonl"))
 header = Header(fault_id="1", fault=fault, target="broker 1", at_s=0, hold_s=1)
