@@ -18,7 +18,7 @@ from harness.core.wait import wait_until
 from harness.machine import images
 from harness.machine.programs import run_checked
 from harness.machine.templates import agent_service
-from tests.guest.machine import running_guest
+from tests.guest.machine import STEP_S, running_guest
 
 # A broker needs minutes to start in the guest. The stand-in has the real supervisor, and a shell
 # named java that is busy while /tmp/busy exists. It adds no large layer to the agent's image.
@@ -50,6 +50,9 @@ def guest(tmp_path_factory):
         pytest.MonkeyPatch.context() as patch,
     ):
         patch.setenv("DOCKER_HOST", host)
+        # On a busy machine the guest needs minutes to create a file system or to start a JVM.
+        patch.setattr("harness.cluster.agent._RESPONSE_TIMEOUT_S", STEP_S)
+        patch.setattr("harness.machine.agent_check._CHECKS_S", STEP_S)
         for name in ("DOCKER_CONTEXT", "DOCKER_TLS_VERIFY", "DOCKER_CERT_PATH"):
             patch.delenv(name, raising=False)
         yield host
