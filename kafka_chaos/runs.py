@@ -48,8 +48,8 @@ def run(
             "always" in any case. `kafka-chaos clean` removes it.
         say: receives progress messages.
         overrides: changes to a registered scenario, as fields of
-            `harness.configuration.overrides.Overrides`: cluster, contract, workload_name, workload,
-            faults, duration_s, max_at_once, available_within_s. Unless `contract` sets them,
+            `harness.configuration.overrides.Overrides`, such as cluster, contract, workload, faults
+            and duration_s. docs/python.md lists them all. Unless `contract` sets them,
             replication, minimum ISR and unclean election are those that the cluster's Compose file
             or `config`, or `topic_config`, state.
 

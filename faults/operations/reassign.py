@@ -40,7 +40,7 @@ class Reassign(Operation):
     Partitions that the target leads move first. If the target has no replica, another broker is
     chosen. If every broker already has a replica, as with three brokers and replication factor 3,
     the target's replicas are removed and added again, so that it copies the whole log. That part is
-    listed as the fault `replica_removal`, and counts towards `--at-once`.
+    listed as the fault `replica_removal`, and counts towards `--max-at-once`.
 
     Evidence: the controller acknowledges the request, and the metadata then shows the requested
     replicas. A throttle is read back from every broker, and so is its removal. To be cancelled, a
