@@ -27,7 +27,9 @@ def fatals(events: DataFrame, txns: DataFrame) -> DataFrame:
         open_ns: how long the current transaction had been open; null outside a transaction.
         committing: its commit may have been sent; null outside a transaction. After a failed send,
             the client rejects the commit and aborts instead.
-        is_doubtful: an earlier InitProducerId request of this process ran at an unknown time.
+        is_doubtful: an earlier InitProducerId request of this process took longer than
+            REPEATED_AFTER_S, or has no recorded duration. The client may have sent it twice, and
+            the first copy can arrive late and fence the producer.
         longest_init_s: the duration of this process's slowest InitProducerId request, or null.
         slow_inits: the `from_ns` and `to_ns` of those that may have spanned a failover.
         init_begun_ns: when its last successful InitProducerId request began, or null.

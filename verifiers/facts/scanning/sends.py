@@ -22,7 +22,7 @@ _MAX_ROWS = 100_000
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SendsWanted:
-    """When to count the sends in flight.
+    """The moments and fault intervals for which a scan counts the sends that were in flight.
 
     Attributes:
         moments: points in time (ns), by partition.

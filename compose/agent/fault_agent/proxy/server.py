@@ -110,7 +110,8 @@ class Proxy:
         hits_before = rule.hit_count
         for connection in list(self.shared.connections):
             sender = connection.sender_id
-            # A connection without a request yet may be an observer's.
+            # The sender is unknown until its first request. It could be one of the harness's own
+            # observers, which are never reset, so skip it too.
             if connection.route != route or sender is None or sender == OBSERVER_ID:
                 continue
             if not connection.sender.transport.is_closing():
