@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from harness.journals.run_dir import write_atomically
-from tests.bench._power_figures import GOAL_MIN, GOAL_PERCENT, Contribution, Figures
+from tests.bench._power_figures import Contribution, Figures
 
 NOTES_BEGIN = "<!-- Notes begin: the command keeps the text between these two markers. -->"
 NOTES_END = "<!-- Notes end. -->"
@@ -14,7 +14,7 @@ _OLD_MARKERS = (
 )
 _NOT_YET = "not measured yet"
 
-_INTRODUCTION = f"""\
+_INTRODUCTION = """\
 # Detection power
 
 `kafka-chaos bench power` measures which known bugs `kafka-chaos search`
@@ -41,9 +41,7 @@ that used the current flags. Use an empty store for a new series.
 
 ## Results
 
-The goal is a median of at most {GOAL_MIN:g} minutes for {GOAL_PERCENT} % of the bugs, and no
-*false alarm*: a trial that reported the bug on the fixed version. The commit is that of kafka-chaos
-during the trials on the affected version.
+A *false alarm* is a trial that reported the bug on the fixed version.
 
 """
 
@@ -71,7 +69,7 @@ def page(figures: Sequence[Figures], *, contributions: Sequence[Contribution], n
     lines = [
         *_head(
             *("bug", "affected version", "found", "median, min", "runs per hour"),
-            *("commit", "fixed version", "false alarms"),
+            *("fixed version", "false alarms"),
         ),
         *map(_result_row, figures),
         "",
@@ -106,7 +104,6 @@ def _result_row(figures: Figures) -> str:
         f"{figures.found} of {len(figures.affected)}" if figures.affected else _NOT_YET,
         figures.median_min if figures.affected else "",
         "" if runs_per_hour is None else f"{runs_per_hour:.0f}",
-        ", ".join(dict.fromkeys(trial.commit for trial in figures.affected)),
         bug.fixed,
         _false_alarms(figures),
     )

@@ -637,7 +637,7 @@ def test_the_page_shows_figures_alarms_and_contributions() -> None:
 
     text = page(every(measured), contributions=[contribution], notes="")
 
-    assert f"| `kip101-loss` | 0.10.2.2 | 2 of 3 | 5.0 | 5 | {alarm.commit} |" in text
+    assert "| `kip101-loss` | 0.10.2.2 | 2 of 3 | 5.0 | 5 | 0.11.0.3 |" in text
     assert "| 0.11.0.3 | 1 of 2 (23 min; 2 runs, 0 UNKNOWN, 0 with other violations) |" in text
     assert "| `kip101-loss` | `returned` | 20 | 0 of 2, > 20 | 2 of 3, 5.0 |" in text
 
