@@ -93,6 +93,7 @@ CURRENT_DEFECTS = (
         finding=8,
         title="An epoch bump duplicates records on other partitions",
         versions=Versions(since="0.11"),
+        link=f"{LIBRDKAFKA}4953",
         advice="Idempotence holds only until the producer bumps its epoch, for any partition.",
         signs={"duplicate": producers.bumped_after_rejection},
     ),
@@ -180,7 +181,8 @@ CURRENT_DEFECTS = (
         finding=18,
         title="An I/O error during log recovery is treated as a corrupt segment",
         versions=Versions(since="4.0"),
-        advice="After a disk error, compare the restarted broker's logs with another replica's.",
+        advice="Free disk space before you restart a broker. After a disk error, compare the "
+        "restarted broker's logs with another replica's.",
     ),
     Defect(
         id="finding-19",
