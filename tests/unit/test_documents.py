@@ -11,10 +11,15 @@ import typer
 
 import kafka_chaos
 from harness.cli.main import app
+from harness.configuration.overrides import Overrides, configure
 from harness.core.cluster import Lease
+from harness.core.cluster_needs import cluster_to_start
 from harness.core.fault import FAULTS
+from harness.core.registry import Registry
+from harness.core.workload import WORKLOADS
 from tests.documented import DOCUMENTS, NOT_RUN, ROOT, run, shown, why_not_run, write_inputs
 from tests.unit.fake_cluster import FakeCluster
+from verifiers.checks.checker import CHECKERS, checkers_of_runs
 
 FOLDERS = "kafka_chaos|harness|faults|workloads|verifiers|compose|docs|examples|tests|\\.github"
 
@@ -128,11 +133,32 @@ def test_examples_import_the_public_package_alone(document: Path) -> None:
     assert wrong == []
 
 
+def _load_example(decorator: str, registry: Registry[Any], monkeypatch: pytest.MonkeyPatch) -> None:
+    """Register the example of docs/extending.md that has this decorator, for one test."""
+    registry.load()
+    monkeypatch.setattr(registry, "_entries", dict(registry._entries))
+    blocks = _python_blocks((ROOT / "docs" / "extending.md").read_text(encoding="utf-8"))
+    (block,) = (each for each in blocks if decorator in each)
+    exec(compile(block, "docs/extending.md", "exec"), {"__name__": "my_chaos.example"})  # noqa: S102 (the page is ours)
+
+
+def test_the_workload_of_the_documents_adapts_the_cluster(monkeypatch: pytest.MonkeyPatch) -> None:
+    _load_example("@workload(", WORKLOADS, monkeypatch)
+
+    scenario = configure("mixed", Overrides(workload_name="large_records"))
+
+    assert ("replica.fetch.max.bytes", "65536") in cluster_to_start(scenario).config
+    assert scenario.workload.clients(scenario.contract)[0].settings["record_size_bytes"] == 200_000
+
+
+def test_the_checker_of_the_documents_applies_to_runs(monkeypatch: pytest.MonkeyPatch) -> None:
+    _load_example("@checker(", CHECKERS, monkeypatch)
+
+    assert "slow-ack" in checkers_of_runs()
+
+
 def test_the_fault_of_the_documents_works_as_it_stands(monkeypatch: pytest.MonkeyPatch) -> None:
-    FAULTS.load()
-    monkeypatch.setattr(FAULTS, "_entries", dict(FAULTS._entries))
-    (block,) = _python_blocks((ROOT / "docs" / "extending.md").read_text(encoding="utf-8"))
-    exec(compile(block, "docs/extending.md", "exec"), {"__name__": "my_chaos.quick_bounce"})  # noqa: S102 (the page is ours)
+    _load_example("@fault(", FAULTS, monkeypatch)
     fault = FAULTS["quick_bounce"]()
     cluster = FakeCluster().leased(Lease(fault_id="1", hold_s=1, limit_s=60))
 
