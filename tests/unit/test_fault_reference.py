@@ -1,5 +1,6 @@
 """The generated sections of docs/faults.md."""
 
+import re
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -31,6 +32,14 @@ def test_the_page_is_up_to_date():
 
     assert page.count("<!-- generated: ") == 4
     assert page == updated_page(page), f"Run `{COMMAND}`."
+
+
+def test_the_table_of_requirements_has_every_fault_of_the_page():
+    page = PAGE.read_text(encoding="utf-8")
+
+    rows = re.findall(r"^\| \[`(\w+)`\]\(#\1\) \|", page, re.MULTILINE)
+
+    assert rows == re.findall(r"^### ([a-z_]+)$", page, re.MULTILINE)
 
 
 def test_a_section_comes_from_the_docstring_and_the_fields():
