@@ -31,6 +31,7 @@ NOT_RUN: Mapping[str, str] = {
     r"kafka-chaos (shrink|bisect|compare) .*": FOUND,
     r"kafka-chaos index\b.*": "needs a night: tests/suites/test_runs.py",
     r"kafka-chaos report .* --bug-report": FOUND,
+    r"kafka-chaos run --again runs/RUN": FOUND,
     r"kafka-chaos up\b.*": UNTIL_CTRL_C,
     r"kafka-chaos claims run kip101-hw-truncation-loss --kafka .*": ELSEWHERE,
     r"kafka-chaos run --compose examples/compose.yaml --duration 48s .*": ELSEWHERE,
