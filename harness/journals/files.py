@@ -14,7 +14,7 @@ from harness.journals.run_dir import Journal, canonical_json, read_lines, write_
 R = TypeVar("R")
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class LinesFile(Generic[R]):
     """A JSON-lines file. `name` is its path in the run folder, and `what` describes a line.
 
@@ -79,7 +79,7 @@ def _tags(record_type: type, tag: str) -> tuple[str, ...]:
     return tags
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class JsonFile(Generic[R]):
     """A file with one JSON document. `problem` follows its path in the message if it is invalid."""
 

@@ -117,7 +117,7 @@ class TimelineSection(TypedDict, total=False):
     widest_lag: ReplicaLag | None
 
 
-class LongestGap(TypedDict):
+class LongestGap(TypedDict, total=False):
     """The longest time without an acknowledgement on any partition."""
 
     topic: str
