@@ -196,7 +196,7 @@ if TYPE_CHECKING:
 def _modules() -> dict[str, str]:
     """Map each public name to its module, by parsing the type-checking imports above."""
     text = Path(__file__).read_text(encoding="utf-8")
-    imports = re.findall(r"^    from (\S+) import (\w+) as ", text, re.MULTILINE)
+    imports = re.findall(r"^    from (\S+) import \(?\s*(\w+) as ", text, re.MULTILINE)
     return {name: module for module, name in imports}
 
 

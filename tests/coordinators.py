@@ -67,4 +67,4 @@ def write_coordinators(
     manifest = path / "cluster" / "replicas.json"
     known = json.loads(manifest.read_text()) if manifest.exists() else {}
     copied = {"asked_ns": asked_ns, "why": why}
-    manifest.write_text(json.dumps({**known, "transactions": copied}))
+    manifest.write_text(json.dumps({"brokers": {}, **known, "transactions": copied}))

@@ -18,6 +18,7 @@ from tenacity import before_sleep_log, retry, retry_if_exception_type, stop_afte
 
 from harness.cluster.agent import Agent
 from harness.core.errors import KafkaChaosError
+from harness.journals.records import as_json
 from harness.journals.replicas import (
     COPIED_LOGS,
     REPLICA_EPOCHS,
@@ -26,6 +27,7 @@ from harness.journals.replicas import (
     CopiedLogs,
     TransactionsCopy,
 )
+from harness.journals.run_dir import canonical_json, write_atomically
 from harness.machine.engine import ENGINE_ERRORS
 
 log = logging.getLogger(__name__)
@@ -128,7 +130,7 @@ def copy_replicas(
         to_ns=time.monotonic_ns(), transactions=transactions,
     )  # fmt: skip
     folder.mkdir(parents=True, exist_ok=True)
-    COPIED_LOGS.write(folder.parent, copied)
+    write_atomically(folder / Path(COPIED_LOGS.name).name, canonical_json(as_json(copied)))
 
 
 def copy_transactions(

@@ -10,7 +10,15 @@ from typing import Any
 from typing_extensions import TypedDict
 
 
-class RuleEntry(TypedDict, total=False):
+class _Section(TypedDict):
+    pass
+
+
+# Reading a verdict keeps the keys that only another release writes.
+_Section.__pydantic_config__ = {"extra": "allow"}  # type: ignore[attr-defined]
+
+
+class RuleEntry(_Section, total=False):
     """The result of an evidence rule. `figures` are its own counts."""
 
     state: str
@@ -18,14 +26,14 @@ class RuleEntry(TypedDict, total=False):
     figures: Mapping[str, Any]
 
 
-class SituationEntry(TypedDict, total=False):
+class SituationEntry(_Section, total=False):
     count: int
     faults: Sequence[str]
     first_s: float | None
     where: str | None
 
 
-class ReplicaEntry(TypedDict, total=False):
+class ReplicaEntry(_Section, total=False):
     """One replica on a broker's disk. `epochs` has each leader epoch with its start offset."""
 
     leo: int | None
@@ -40,7 +48,7 @@ class ReplicaEntry(TypedDict, total=False):
     problem: str | None
 
 
-class LostRange(TypedDict, total=False):
+class LostRange(_Section, total=False):
     """Lost records with one location and cause. Brokers and cuts are comma-separated lists."""
 
     topic: str
@@ -58,7 +66,7 @@ class LostRange(TypedDict, total=False):
     cause_id: int | None
 
 
-class LocatedRecords(TypedDict, total=False):
+class LocatedRecords(_Section, total=False):
     """Of the `lost` records, `held` are on some disk, `gone` on none; `unplaced` have no offset."""
 
     lost: int
@@ -69,7 +77,7 @@ class LocatedRecords(TypedDict, total=False):
     stretches: Sequence[LostRange]
 
 
-class ReplicasSection(TypedDict, total=False):
+class ReplicasSection(_Section, total=False):
     """`brokers` has the replicas by node id and partition name."""
 
     compared: bool
@@ -78,7 +86,7 @@ class ReplicasSection(TypedDict, total=False):
     located: LocatedRecords
 
 
-class ReactionTimes(TypedDict, total=False):
+class ReactionTimes(_Section, total=False):
     """Seconds until a fault's victims left their ISRs, were replaced as leaders, and rejoined."""
 
     shrink_s: float | None
@@ -86,19 +94,19 @@ class ReactionTimes(TypedDict, total=False):
     recover_s: float | None
 
 
-class ControllerEntry(TypedDict):
+class ControllerEntry(_Section):
     at_utc: str
     node: int
     epoch: int
 
 
-class RecoveryEntry(TypedDict):
+class RecoveryEntry(_Section):
     bound_s: float
     took_s: float
     whole: bool
 
 
-class ReplicaLag(TypedDict, total=False):
+class ReplicaLag(_Section, total=False):
     records: int
     broker: int
     topic: str
@@ -106,7 +114,7 @@ class ReplicaLag(TypedDict, total=False):
     at_ns: int
 
 
-class TimelineSection(TypedDict, total=False):
+class TimelineSection(_Section, total=False):
     source: str
     samples: int
     changes: int
@@ -117,7 +125,7 @@ class TimelineSection(TypedDict, total=False):
     widest_lag: ReplicaLag | None
 
 
-class LongestGap(TypedDict, total=False):
+class LongestGap(_Section, total=False):
     """The longest time without an acknowledgement on any partition."""
 
     topic: str
@@ -126,14 +134,14 @@ class LongestGap(TypedDict, total=False):
     from_s: float
 
 
-class LivenessSection(TypedDict, total=False):
+class LivenessSection(_Section, total=False):
     verdict: str
     bound_s: float | None
     judged_s: float
     widest: LongestGap | None
 
 
-class UnknownCause(TypedDict):
+class UnknownCause(_Section):
     """How many sends and transactions an error left without a known outcome."""
 
     error: str | None
@@ -141,7 +149,7 @@ class UnknownCause(TypedDict):
     txns: int
 
 
-class UnknownCauses(TypedDict, total=False):
+class UnknownCauses(_Section, total=False):
     """The number of `distinct` errors, and the most frequent ones."""
 
     distinct: int
@@ -151,7 +159,7 @@ class UnknownCauses(TypedDict, total=False):
 MetricsSection = TypedDict("MetricsSection", {"info-txn-causes": UnknownCauses}, total=False)
 
 
-class GroupSection(TypedDict, total=False):
+class GroupSection(_Section, total=False):
     """`moves` counts the planned membership changes, and `seen` the confirmed ones by kind."""
 
     name: str

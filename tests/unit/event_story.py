@@ -16,6 +16,7 @@ from harness.history.format import EVENT_SCHEMA, SEND_SCHEMA, TXN_SCHEMA
 from harness.journals.faults import read_faults
 from harness.journals.operations import ChangeHistory
 from harness.journals.run_dir import RunDir
+from harness.journals.samples import SAMPLES
 from tests.operation_lines import requested, seen
 from tests.parsed import info_of
 from verifiers.facts.causes.run_events import RunEvents
@@ -239,7 +240,7 @@ class Story:
         readings = tuple((at_s * S, 0, 0) for at_s in range(0, END_S + 1, 10))
         timeline = Timeline(
             states={key: _states(entries) for key, entries in self._states.items()},
-            samples=self._samples,
+            samples=SAMPLES.parse(self._samples),
             lines=(),
             log=self._log,
             clock=BrokerClock(readings=readings),

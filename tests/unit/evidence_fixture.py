@@ -8,6 +8,7 @@ from typing import Any
 
 from harness.core.contract import Contract
 from harness.journals.final_read import FinalReadRange
+from harness.journals.timeline import PolledState
 from harness.journals.verdict import Counts
 from tests.parsed import info_of
 from tests.unit.event_story import END_S, Story
@@ -189,7 +190,10 @@ class Given:
             events.timeline,
             states={} if self.forget_states else events.timeline.states,
             log=None if self.forget_states else events.timeline.log,
-            lines=[{"topic": topic, "partition": number} for topic, number in self.watched],
+            lines=[
+                PolledState(time_ns=0, topic=topic, partition=number, leader=1, isr=(1, 2, 3))
+                for topic, number in self.watched
+            ],
         )
         events.timeline = timeline
         return RunEvidence(

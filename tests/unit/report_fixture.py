@@ -335,7 +335,7 @@ def watch(folder: Path) -> None:
         folder / "members.jsonl",
         [
             {
-                "event": "group", "answered_ns": ns(at_s), "state": state,
+                "event": "group", "time_ns": ns(at_s), "answered_ns": ns(at_s), "state": state,
                 "members": {f"member-{n}": has for n, has in enumerate(members)},
             }
             for at_s, state, members in states

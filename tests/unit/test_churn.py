@@ -13,6 +13,7 @@ import pytest
 from harness.core.errors import ClusterBroken
 from harness.core.progress import Progress
 from harness.core.workload import ClientSpec, Move, MoveKind
+from harness.journals.members import MEMBERS
 from harness.journals.run_dir import RunDir
 from harness.run.churn import Churn, client_id
 from harness.run.context import RunContext
@@ -150,7 +151,7 @@ def run(context: FakeContext, watch: FakeWatch, *moves: Move) -> None:
 
 def recorded(context: FakeContext) -> GroupRecord:
     group = read_group(
-        info_of({"group": WORKLOAD.described()}).group, context.run_dir.lines("members.jsonl"), 0
+        info_of({"group": WORKLOAD.described()}).group, MEMBERS.read(context.run_dir.path), 0
     )
     assert group is not None
     return group

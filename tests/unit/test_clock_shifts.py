@@ -4,6 +4,8 @@ import json
 
 import pytest
 
+from harness.journals.records import as_json
+from harness.journals.samples import ClockSample
 from tests import metadata
 from tests.parsed import parse_faults
 from verifiers.facts.timeline.clock import BrokerClock
@@ -12,7 +14,7 @@ from verifiers.facts.timeline.partition_states import read_timeline
 
 S = 1_000_000_000
 SAMPLES = [
-    {"sample": "clock", "asked_ns": at_s * S, "answered_ns": at_s * S, "host_ns": at_s * S}
+    ClockSample(asked_ns=at_s * S, answered_ns=at_s * S, host_ns=at_s * S)
     for at_s in range(0, 101, 5)
 ]
 
@@ -76,7 +78,9 @@ def test_a_shift_of_the_controller_leaves_the_partition_states_known(tmp_path, b
     metadata.write_metadata(tmp_path, b"".join(batches))
     (tmp_path / "run.json").write_text("{}")
     for name, lines in (("samples", SAMPLES), ("faults", journal(by_s))):
-        (tmp_path / f"{name}.jsonl").write_text("".join(f"{json.dumps(x)}\n" for x in lines))
+        (tmp_path / f"{name}.jsonl").write_text(
+            "".join(f"{json.dumps(as_json(x))}\n" for x in lines)
+        )
 
     (state,) = read_timeline(tmp_path).states["orders", 0]
 

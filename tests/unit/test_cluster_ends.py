@@ -8,6 +8,7 @@ import pytest
 
 from harness.core.contract import Contract
 from harness.core.errors import HistoryUnreadable
+from harness.journals.samples import SAMPLES
 from tests.metadata import batch, leader_change, no_op, write_metadata
 from tests.parsed import info_of
 from verifiers.facts.timeline.builder import read_rows
@@ -33,6 +34,7 @@ def meta(*partitions: dict[str, Any], **more: Any):
 def told(at_s: float, **ends: int) -> list[dict[str, Any]]:
     """Return the samples of one round: the log end of each broker, as in b1=5."""
     place = {"sample": "replica", "topic": "orders", "partition": 0, "asked_ns": round(at_s * S)}
+    place["answered_ns"] = place["asked_ns"]
     return [{**place, "broker": int(name[1:]), "log_end": end} for name, end in ends.items()]
 
 
@@ -69,7 +71,7 @@ def test_a_replica_has_caught_up_if_it_holds_all_for_30_s(first_s: float, kind: 
         *told(110, b1=200, b3=199),
     ]
 
-    (row,) = recoveries(meta(SHORT), samples)[1:]
+    (row,) = recoveries(meta(SHORT), SAMPLES.parse(samples))[1:]
 
     assert row["kind"] == kind
     assert row["caught_up_ns"] == (120 - first_s) * S
@@ -78,7 +80,7 @@ def test_a_replica_has_caught_up_if_it_holds_all_for_30_s(first_s: float, kind: 
 def test_a_replica_that_falls_behind_again_has_not_caught_up() -> None:
     samples = [*told(10, b1=100, b3=100), *told(20, b1=100, b3=100), *told(110, b1=200, b3=99)]
 
-    assert found(recoveries(meta(SHORT), samples)) == [("orders", 0, "behind", 3)]
+    assert found(recoveries(meta(SHORT), SAMPLES.parse(samples))) == [("orders", 0, "behind", 3)]
 
 
 @pytest.mark.parametrize(
@@ -112,7 +114,7 @@ def test_only_an_endless_truncation_is_more_than_slow(tmp_path, seconds, partiti
 def test_a_leader_that_is_not_sampled_proves_nothing() -> None:
     samples = [*told(10, b1=100, b3=100), *told(20, b1=100, b3=100), *told(110, b3=100)]
 
-    assert found(recoveries(meta(SHORT), samples)) == [("orders", 0, "behind", 3)]
+    assert found(recoveries(meta(SHORT), SAMPLES.parse(samples))) == [("orders", 0, "behind", 3)]
 
 
 def test_a_broker_that_is_not_registered_is_told_once() -> None:
@@ -215,5 +217,7 @@ def test_a_damaged_file_is_named(tmp_path: Path) -> None:
     (tmp_path / "cluster" / "processes.json").write_text('{"nodes": [{"node": 1}]}')
     run = RunInput(path=tmp_path, contract=Contract(), origin_ns=0)
 
-    with pytest.raises(HistoryUnreadable, match="does not say how its cluster ended"):
+    with pytest.raises(
+        HistoryUnreadable, match=r"processes\.json does not say how the nodes exited"
+    ):
         read_rows(run, ())

@@ -170,7 +170,7 @@ def test_no_moves_are_drawn_if_none_are_wanted() -> None:
 
 def test_moves_and_faults_stand_in_one_plan_and_do_not_change_each_other() -> None:
     def drawn(name: str | None, seed: int) -> dict[str, Any]:
-        scenario = configure("mixed", Overrides(workload_name=name))
+        scenario = configure("mixed", Overrides(workload_name=name, calm_share=0.0))
         found: dict[str, Any] = json.loads(plan_json(scenario, seed))
         return found
 

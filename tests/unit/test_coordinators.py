@@ -8,6 +8,7 @@ import pytest
 
 from harness.core.contract import Contract
 from harness.journals.faults import read_faults
+from harness.journals.replicas import COPIED_LOGS
 from tests.coordinators import (
     COMPLETE_COMMIT,
     EMPTY,
@@ -29,7 +30,7 @@ ONGOING_IN = {"orders": [0, 2], "other": [1]}
 
 
 def known(path: Path) -> dict[str, TransactionalId]:
-    manifest = json.loads((path / "cluster" / "replicas.json").read_text())
+    manifest = COPIED_LOGS.read(path)
     read = read_transactional_ids(path / "cluster", manifest)
     assert read is not None
     return {one.name: one for one in read[1]}

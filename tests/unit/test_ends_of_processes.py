@@ -16,6 +16,7 @@ from harness.cluster.topology import Topology
 from harness.core.contract import Contract
 from harness.core.errors import ClusterBroken
 from harness.journals.faults import read_faults
+from harness.journals.records import as_json
 from tests.parsed import info_of
 from verifiers.facts.timeline.clock import BrokerClock
 from verifiers.facts.timeline.processes import read_processes
@@ -78,7 +79,7 @@ def recorded(monkeypatch: pytest.MonkeyPatch) -> dict[str, Any]:
 def test_an_end_is_placed_on_our_clock_by_the_uptime_of_its_machine(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    one, two, three = recorded(monkeypatch)["nodes"]
+    one, two, three = as_json(recorded(monkeypatch).nodes)
 
     assert (one["running"], one["exits"]) == (True, [])
     (ended,) = two["exits"]

@@ -108,16 +108,16 @@ def test_a_verdict_of_an_earlier_release_derives_the_count(report):
 def test_the_summaries_keep_the_rulings_apart(folder):
     lines = write_report(folder)
 
-    assert (
-        "69 records of aborted transactions were read, which the contract forbids. "
-        "Another 422 are permitted by read_uncommitted."
-    ) in lines[0]
+    assert lines[0].endswith(
+        "  69 records of aborted transactions were read, which the contract forbids."
+    )
     assert (
         "  G1a ×69  FORBIDDEN: 69 records of aborted transactions were read (not counting 422 "
         "permitted), first at orders/0 offset 900"
     ) in lines
     markdown = (folder / "summary.md").read_text().replace("\\", "")
     assert "G1a ×69 (forbidden), G1a ×422 (permitted)" in markdown
+    assert "Another 422 are permitted by read_uncommitted." in markdown
     draft = bug_report(read_record(folder), scenario="", is_shrunk=True)
     assert draft.startswith("# 69 records of aborted transactions were read")
     assert "491" not in "".join([*lines, markdown, draft]).replace(str(folder), "")

@@ -5,6 +5,7 @@ from typing import Any
 import pytest
 
 from harness.core.errors import HistoryUnreadable
+from harness.journals.members import MEMBERS
 from tests.parsed import info_of
 from verifiers.run_folder.group import GroupRecord, read_group
 
@@ -27,7 +28,7 @@ def move(number: str, kind: str, *, seen: bool = True) -> list[dict[str, Any]]:
 
 
 def read(*lines: dict[str, Any]) -> GroupRecord:
-    group = read_group(info_of(META).group, lines, 1_000_000_000)
+    group = read_group(info_of(META).group, MEMBERS.parse(lines), 1_000_000_000)
     assert group is not None
     return group
 

@@ -204,7 +204,9 @@ def test_a_lost_group_coordinator_is_found_in_the_zookeeper_timeline(tmp_path):
         }
         for at_s, leader, version in ((1, 1, 0), (26, 2, 1), (90, 2, 1))
     ]  # fmt: skip
-    (tmp_path / INTERNAL_TIMELINE).write_text("".join(json.dumps(line) + "\n" for line in lines))
+    (tmp_path / INTERNAL_TIMELINE.name).write_text(
+        "".join(json.dumps(line) + "\n" for line in lines)
+    )
     (tmp_path / "run.json").write_text("{}")
     events = replace(story.events(), timeline=read_timeline(tmp_path))
 

@@ -44,6 +44,6 @@ def test_a_broker_is_asked_alone_at_most_twice_a_second(
 
     assert len(asked_s) == 11
     assert min(later - earlier for earlier, later in pairwise(asked_s)) >= 0.5
-    assert [(note["event"], note["begun_ns"], note["met"]) for note in notes] == [
+    assert [(note.event, note.begun_ns, note.met) for note in notes] == [
         ("wait", begun_ns, True),
     ]  # fmt: skip

@@ -6,6 +6,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from harness.journals.samples import ClockSample
 from tests.unit.event_story import S, Story
 from verifiers.facts.replicas.isr_changes import isr_changes_in
 from verifiers.facts.replicas.truncations import read_truncations
@@ -76,7 +77,7 @@ def test_the_last_error_of_a_broker_that_exited(tmp_path, hours):
 @zones
 def test_report_lines_around_a_fault(tmp_path, hours):
     write_log(tmp_path, hours, TRUNCATED)
-    samples = [{"sample": "clock", "host_ns": 0, "asked_ns": 0, "answered_ns": 0}]
+    samples = [ClockSample(host_ns=0, asked_ns=0, answered_ns=0)]
     fault = SimpleNamespace(
         result=SimpleNamespace(id="1"), decided_s=19.0, injected_s=None, healed_s=None
     )
@@ -91,7 +92,10 @@ def test_a_log_without_a_start_time_is_compared_with_the_clock_samples(tmp_path,
     log = write_log(tmp_path, hours, "")
     log.write_text(line(20, hours, TRUNCATED) + line(50, hours, "INFO The last line"))
     (tmp_path / "run.json").write_text(json.dumps({"cluster": {"compose": "compose.yaml"}}))
-    samples = [{"sample": "clock", "host_ns": at_s * S} for at_s in (10, 140)]
+    samples = [
+        {"sample": "clock", "host_ns": at_s * S, "asked_ns": 0, "answered_ns": 0}
+        for at_s in (10, 140)
+    ]
     (tmp_path / "samples.jsonl").write_text("".join(json.dumps(s) + "\n" for s in samples))
 
     assert read_truncations(log, 1)[0].at_ms == 20_000
@@ -101,7 +105,10 @@ def test_a_log_that_ends_long_before_the_run_is_still_utc(tmp_path):
     log = write_log(tmp_path, 0, "")
     log.write_text(line(20, 0, TRUNCATED))
     (tmp_path / "run.json").write_text(json.dumps({"cluster": {"compose": "compose.yaml"}}))
-    samples = [{"sample": "clock", "host_ns": at_s * S} for at_s in (10, 3620)]
+    samples = [
+        {"sample": "clock", "host_ns": at_s * S, "asked_ns": 0, "answered_ns": 0}
+        for at_s in (10, 3620)
+    ]
     (tmp_path / "samples.jsonl").write_text("".join(json.dumps(s) + "\n" for s in samples))
 
     assert read_truncations(log, 1)[0].at_ms == 20_000

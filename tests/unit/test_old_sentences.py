@@ -78,7 +78,7 @@ def test_an_old_verdict_gets_typed_records():
             "anomalies": {
                 "lost-write": {"count": 4602, "examples": [{"detail": {"lost_by": TRUNCATED}}]}
             },
-            "replicas": {"located": {"causes": {"a flood": 1, TRUNCATED: 4601, "bad": "x"}}},
+            "replicas": {"located": {"causes": {"a flood": 1, TRUNCATED: 4601}}},
         }
     )
 

@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 
 from harness.journals.run_dir import RunDir
+from harness.journals.samples import ClockSample
 from tests.bench import reactions
 from verifiers.facts.timeline.clock import BrokerClock
 from verifiers.facts.timeline.partition_states import CommittedState, Timeline
@@ -75,7 +76,7 @@ def test_the_last_change_that_makes_the_event_is_what_was_noticed(
     ]  # fmt: skip
     (run_dir.path / "faults.jsonl").write_text("".join(json.dumps(line) + "\n" for line in lines))
     # What the brokers' clock shows is ours in milliseconds.
-    clock = BrokerClock.read({"sample": "clock", "asked_ns": at, "answered_ns": at, "host_ns": at}
+    clock = BrokerClock.read(ClockSample(asked_ns=at, answered_ns=at, host_ns=at)
                        for at in range(0, 4000 * MS, 10 * MS))  # fmt: skip
     timeline = Timeline(states={("orders", 0): STATES}, samples=[], lines=[], log=None, clock=clock)
     log = run_dir.path / "cluster" / "broker-1" / "server.log"

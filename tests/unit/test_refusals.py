@@ -14,6 +14,7 @@ from harness.cluster.rejected_batches import refusals
 from harness.core.contract import Contract
 from harness.core.errors import ClusterBroken
 from harness.journals.faults import read_faults
+from harness.journals.records import as_json
 from verifiers.facts.timeline.rejected_batches import read_refusals
 from verifiers.run_folder.folder import RunInput
 
@@ -38,7 +39,7 @@ def test_each_broker_is_asked_what_its_process_has_refused() -> None:
 
     told = refusals(cast("Mapping[int, NodeContainer]", containers), cast("Agent", Jvms()))
 
-    assert told["brokers"] == [
+    assert as_json(told.brokers) == [
         {"node": 1, "started_ms": 7000, "batches": 4, "why": None},
         {"node": 2, "started_ms": 7000, "batches": None, "why": None},
         {"node": 3, "started_ms": None, "batches": None, "why": "There is no JVM."},

@@ -12,6 +12,7 @@ import pytest
 from harness.cluster.agent import Agent
 from harness.cluster.disks import BrokerDisk, copy_metadata, copy_replicas, copy_transactions
 from harness.core.errors import ClusterBroken
+from harness.journals.records import as_json
 
 FILES: Mapping[str, bytes] = {
     "meta.properties": b"node.id=1\n",
@@ -192,7 +193,7 @@ COORDINATORS: Mapping[str, bytes] = {
 }
 
 
-def copied_transactions(tmp_path: Path, agent: TarAgent) -> dict[str, Any]:
+def copied_transactions(tmp_path: Path, agent: TarAgent):
     source = BrokerDisk(node_id=1, service="broker-1", container_pid=7, log_dirs=("/a", "/b"))
     return copy_transactions(cast("Agent", agent), [source], tmp_path)
 
@@ -200,7 +201,7 @@ def copied_transactions(tmp_path: Path, agent: TarAgent) -> dict[str, Any]:
 def test_the_logs_of_transaction_coordinators_are_copied_from_every_disk(tmp_path: Path) -> None:
     told = copied_transactions(tmp_path, TarAgent(COORDINATORS))
 
-    assert told["why"] is None
+    assert told.why is None
     log = "__transaction_state-0/00000000000000000000.log"
     assert [name for name in names(tmp_path) if (tmp_path / "broker-1" / name).stat().st_size] == [
         f"transactions-2/{log}",
@@ -209,14 +210,14 @@ def test_the_logs_of_transaction_coordinators_are_copied_from_every_disk(tmp_pat
 
 
 def test_a_broker_without_transactions_has_none_to_copy(tmp_path: Path) -> None:
-    assert copied_transactions(tmp_path, TarAgent())["why"] is None
+    assert copied_transactions(tmp_path, TarAgent()).why is None
     assert names(tmp_path) == []
 
 
 def test_whose_transactions_could_not_be_copied_is_told(tmp_path: Path) -> None:
     told = copied_transactions(tmp_path, BrokenAgent())
 
-    assert told["why"] == "broker-1: sh ended in 2: no such folder"
+    assert told.why == "broker-1: sh ended in 2: no such folder"
 
 
 def test_the_manifest_says_when_the_transactions_were_copied(tmp_path: Path) -> None:
@@ -227,5 +228,5 @@ def test_the_manifest_says_when_the_transactions_were_copied(tmp_path: Path) -> 
     copy_replicas(agent, [source], TOPICS, tmp_path, transactions=told)
 
     manifest = json.loads((tmp_path / "replicas.json").read_text())
-    assert manifest["transactions"] == told
-    assert told["asked_ns"] <= manifest["from_ns"]
+    assert manifest["transactions"] == as_json(told)
+    assert told.asked_ns <= manifest["from_ns"]

@@ -2,6 +2,9 @@
 
 from pathlib import Path
 
+import pytest
+
+from harness.core.errors import UsageError
 from tests.unit import report_fixture
 from verifiers.report import sentences
 from verifiers.report.page import render
@@ -33,5 +36,6 @@ def test_each_error_is_a_line_with_what_met_it(tmp_path: Path) -> None:
 def test_a_run_without_unknown_outcomes_says_nothing_of_them(tmp_path: Path) -> None:
     assert told(tmp_path / "none", {"info-txn-causes": {"distinct": 0, "causes": []}}) == []
     assert told(tmp_path / "old", {}) == []
-    assert told(tmp_path / "odd", {"info-txn-causes": {"causes": ["x", {"error": 3}]}}) != []
+    with pytest.raises(UsageError, match=r"metrics\.info-txn-causes\.causes\.0.*verify the run"):
+        told(tmp_path / "odd", {"info-txn-causes": {"causes": ["x", {"error": 3}]}})
     assert "Errors behind unknown outcomes" not in render(read_record(tmp_path / "none"))

@@ -33,6 +33,7 @@ def test_the_log_start_lane_has_each_change_and_each_confirmed_request(tmp_path)
             "topic": "my-orders",
             "partition": 2,
             "offset": offset,
+            "asked_ns": n * S,
             "answered_ns": n * S,
         }
         for n, (event, offset) in enumerate(events)

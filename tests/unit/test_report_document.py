@@ -59,7 +59,8 @@ def whole_report() -> Report:
         checkers={"lost-write": "ran"}, timing_s={"start": 8.0, "verify": 7.5},
         adequacy={"readers-read": {"state": "held", "reasons": [], "figures": {"share": 1.0}}},
         replicas={"compared": True}, timeline={"faults": {"1": {"shrink_s": 1.5}}},
-        liveness={"widest": {"gap_s": 12.5}}, metrics={"causes": [None]}, group={"name": "g"},
+        liveness={"widest": {"gap_s": 12.5}}, group={"name": "g", "of another release": 1},
+        metrics={"info-txn-causes": {"distinct": 0, "causes": []}},
         situations={"leader-lost-by-crash": {"count": 1, "faults": ["1"], "first_s": 3.1}},
     )  # fmt: skip
 

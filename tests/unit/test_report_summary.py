@@ -6,7 +6,8 @@ from pathlib import Path
 import pytest
 
 from tests.unit import report_fixture as fixture
-from verifiers.report import write_report
+from verifiers.report import sentences, write_report
+from verifiers.report.record_reading import read_record
 
 FOLDERS: list[Callable[[Path], Path]] = [
     fixture.valid,
@@ -67,14 +68,30 @@ def test_faults_alike_are_told_in_one_line_with_their_witnesses(tmp_path: Path) 
     assert "  gc_pause on node 1: confirmed by GC log" in lines
 
 
-def test_a_failure_ends_with_the_command_that_reproduces_it(tmp_path: Path) -> None:
-    lines = write_report(fixture.invalid(tmp_path))
+def test_a_failure_ends_with_the_commands_that_repeat_shrink_and_report_it(tmp_path: Path) -> None:
+    folder = fixture.invalid(tmp_path)
 
-    assert (
-        lines[0]
-        == f"✗ INVALID  3 acknowledged records were lost, which the contract forbids. {FAULTS}"
+    lines = write_report(folder)
+
+    assert lines[0] == "✗ INVALID  3 acknowledged records were lost, which the contract forbids."
+    assert lines[-3:] == [
+        "  again: kafka-chaos run mixed --seed 7 --duration 50s",
+        f"  shrink: kafka-chaos shrink {folder}",
+        f"  bug report: kafka-chaos report {folder} --bug-report",
+    ]
+
+
+def test_a_failure_that_a_known_defect_explains_ends_with_its_advice(tmp_path: Path) -> None:
+    defect = {"id": "KAFKA-1", "title": "It breaks", "link": "", "advice": "Upgrade."}
+    verdict = fixture.verdict_document(
+        verdict="INVALID",
+        anomalies={"lost-write": fixture.lost_write(3, permitted=False) | {"kinds": {"": 3}}},
+        known_defects=[defect | {"anomaly": "lost-write", "kind": ""}],
     )
-    assert lines[-1] == "  again: kafka-chaos run mixed --seed 7 --duration 50s"
+
+    lines = write_report(fixture.build(tmp_path, verdict=verdict))
+
+    assert lines[-1] == "  matches KAFKA-1 (lost-write): It breaks. Upgrade."
 
 
 def test_the_client_of_a_run_stands_beside_its_kafka(tmp_path: Path) -> None:
@@ -98,10 +115,13 @@ def test_the_client_of_a_run_stands_beside_its_kafka(tmp_path: Path) -> None:
 
 
 def test_a_valid_run_says_what_it_held_against_how_much_damage(tmp_path: Path) -> None:
-    lines = write_report(fixture.valid(tmp_path))
+    folder = fixture.valid(tmp_path)
+
+    lines = write_report(folder)
 
     expected = "✓ VALID  No anomaly among 62,500 acknowledged records under 4 confirmed faults."
-    assert lines[0].replace("\u202f", " ") == f"{expected} {FAULTS}"
+    assert lines[0].replace("\u202f", " ") == expected
+    assert FAULTS in (folder / "summary.md").read_text().replace("\\", "")
 
 
 def test_permitted_losses_are_told_first_with_what_permits_them(tmp_path: Path) -> None:
@@ -114,9 +134,9 @@ def test_permitted_losses_are_told_first_with_what_permits_them(tmp_path: Path) 
 
     lines = write_report(folder)
 
-    assert lines[0] == (
-        "✓ VALID  9 acknowledged records were lost, as acks=1 permits. "
-        f"Also inconsistent-offsets ×9 (permitted), nonmonotonic-send ×1 (permitted). {FAULTS}"
+    assert lines[0] == "✓ VALID  9 acknowledged records were lost, as acks=1 permits."
+    assert sentences.headline(read_record(folder)).endswith(
+        "permits. Also inconsistent-offsets ×9 (permitted), nonmonotonic-send ×1 (permitted)."
     )
 
 
@@ -129,11 +149,12 @@ def test_where_only_the_order_suffered_it_is_said_first_that_nothing_was_lost(
     }
     verdict = fixture.verdict_document(anomalies={"nonmonotonic-poll": polls})
 
-    lines = write_report(fixture.build(tmp_path, verdict=verdict))
+    folder = fixture.build(tmp_path, verdict=verdict)
 
-    assert lines[0].replace("\u202f", " ") == (
-        "✓ VALID  None of 62,500 acknowledged records was lost under 4 confirmed faults; "
-        f"3 polls went back in the log, as subscribing in a group permits. {FAULTS}"
+    lead = "None of 62,500 acknowledged records was lost under 4 confirmed faults."
+    assert write_report(folder)[0] == f"✓ VALID  {lead}"
+    assert sentences.headline(read_record(folder)) == (
+        f"{lead} 3 polls went back in the log, as subscribing in a group permits."
     )
 
 
@@ -143,18 +164,17 @@ def test_damage_that_was_meant_to_lose_says_so(tmp_path: Path) -> None:
 
     lines = write_report(fixture.build(tmp_path, verdict=verdict, provokes=["lost-write"]))
 
-    assert lines[0].startswith(
-        "✓ VALID  1 acknowledged record was lost, as the contract permits. "
-        "This is a control run, designed to cause that."
-    )
+    assert lines[:2] == [
+        "✓ VALID  1 acknowledged record was lost, as the contract permits.",
+        "  This is a control run, designed to cause that.",
+    ]
 
 
-def test_an_unknown_run_says_first_which_damage_nobody_saw(tmp_path: Path) -> None:
+def test_an_unknown_run_says_which_fault_was_not_confirmed(tmp_path: Path) -> None:
     lines = write_report(fixture.unknown(tmp_path))
 
-    assert lines[0].endswith(
-        "Faults injected and confirmed: broker_kill ×2, gc_pause. Faults not confirmed: partition."
-    )
+    assert lines[0].endswith("but VALID needs more evidence.")
+    assert any(line.startswith("  partition on node 3: NOT CONFIRMED") for line in lines)
 
 
 def test_the_time_is_told_in_one_line_of_what_took_any(tmp_path: Path) -> None:

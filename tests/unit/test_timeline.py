@@ -10,6 +10,7 @@ import pytest
 
 from harness.core.contract import Contract
 from harness.journals.clients import acks_all_processes
+from harness.journals.samples import SAMPLES
 from tests.metadata import batch, change, no_op, partition, topic, write_metadata
 from tests.parsed import decided_faults, info_of
 from tests.unit.event_story import Story
@@ -107,7 +108,7 @@ def state(
 
 
 def test_a_reading_of_the_brokers_clock_lies_between_two_moments_of_ours() -> None:
-    known = BrokerClock.read([clock(0), clock(10_000)])
+    known = BrokerClock.read(SAMPLES.parse([clock(0), clock(10_000)]))
 
     span_ns = known.span_ns(ERA_MS + 4000)
 
@@ -118,7 +119,7 @@ def test_a_reading_of_the_brokers_clock_lies_between_two_moments_of_ours() -> No
 
 
 def test_a_slow_answer_makes_a_clock_no_surer_than_it_is() -> None:
-    known = BrokerClock.read([clock(0, width_ms=2000)])
+    known = BrokerClock.read(SAMPLES.parse([clock(0, width_ms=2000)]))
 
     span_ns = known.span_ns(ERA_MS)
 
@@ -128,7 +129,9 @@ def test_a_slow_answer_makes_a_clock_no_surer_than_it_is() -> None:
 
 
 def test_the_best_of_several_answers_counts() -> None:
-    known = BrokerClock.read([clock(0, width_ms=2000), clock(3000), clock(6000, width_ms=2000)])
+    known = BrokerClock.read(
+        SAMPLES.parse([clock(0, width_ms=2000), clock(3000), clock(6000, width_ms=2000)])
+    )
 
     span_ns = known.span_ns(ERA_MS + 3000)
 
@@ -138,7 +141,7 @@ def test_the_best_of_several_answers_counts() -> None:
 
 
 def test_a_clock_that_was_set_is_not_believed() -> None:
-    known = BrokerClock.read([clock(0), clock(10_000, shift_ms=500)])
+    known = BrokerClock.read(SAMPLES.parse([clock(0), clock(10_000, shift_ms=500)]))
 
     assert known.span_ns(ERA_MS + 5000) is None
 
@@ -459,7 +462,9 @@ def test_the_replica_that_was_furthest_behind_is_told() -> None:
         end(6, 1, 500), end(6, 2, 100), end(6, 3, 499), end(6, 2, 9, topic="other"),
         end(11, 1, 600), end(11, 2, 580),
     ]  # fmt: skip
-    timeline = Timeline(states={}, samples=samples, lines=[], log=None, clock=BrokerClock())
+    timeline = Timeline(
+        states={}, samples=SAMPLES.parse(samples), lines=[], log=None, clock=BrokerClock()
+    )
 
     assert reactions(timeline, [], META)["widest_lag"] == {
         "records": 400, "broker": 2, "topic": "orders", "partition": 0, "at_ns": 6 * S,

@@ -100,7 +100,7 @@ def test_transactors_run_only_with_idempotence_and_the_rate_is_shared(acks, modu
     clients = scenario.workload.clients(scenario.contract)
 
     producers = [client for client in clients if client.role == "producer"]
-    assert {client.module.removeprefix("workloads.") for client in producers} == modules
+    assert {client.module.removeprefix("workloads.clients.") for client in producers} == modules
     assert sum(client.settings["rate_per_s"] for client in producers) == 1000
     assert len({client.process for client in clients}) == len(clients)
 

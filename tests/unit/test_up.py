@@ -14,6 +14,7 @@ from faults.broker_kill import BrokerKill
 from faults.partition import Partition
 from harness.core.fault import Evidence
 from harness.journals.fault_table import COLUMNS, FaultJournal
+from harness.journals.faults import FaultEvent
 from harness.journals.run_dir import RunDir, read_lines
 from harness.run.injector import Header, Injector
 from harness.run.nemesis import plan
@@ -65,7 +66,7 @@ def test_each_line_of_the_journal_is_a_row_with_the_time_of_the_wall(tmp_path: P
 def test_a_journal_that_is_opened_again_has_one_head(tmp_path: Path) -> None:
     for number in "12":
         journal = FaultJournal(tmp_path)
-        journal.append({"id": number, "event": "failed", "error": number, "time_ns": 0})
+        journal.append(FaultEvent(id=number, event="failed", error=number, time_ns=0))
         journal.close()
 
     assert [row["id"] for row in table(tmp_path)] == ["1", "2"]
@@ -144,7 +145,7 @@ def test_faults_are_dealt_for_a_day_on_the_topic_that_is_named(
 def test_evidence_that_nobody_saw_is_told_as_such(tmp_path: Path) -> None:
     journal = FaultJournal(tmp_path)
     unseen = {"phase": "inject", "observed": Evidence("inject", observed=False).observed}
-    journal.append({"id": "1", "event": "injected", "evidence": unseen, "time_ns": 0})
+    journal.append(FaultEvent(id="1", event="injected", evidence=unseen, time_ns=0))
     journal.close()
 
     assert [row["observed"] for row in table(tmp_path)] == ["no"]

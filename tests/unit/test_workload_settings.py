@@ -60,7 +60,7 @@ def invoke(*args):
     result = CliRunner().invoke(app, args, env={"COLUMNS": "200"})
     return [result.exit_code, result.output, str(result.exception)]
 
-seen = {"help": invoke("plan", "--help")}
+seen = {"help": invoke("plan", "--help-all")}
 seen["imported"] = sorted({"confluent_kafka", "pydantic", "pyspark"} & set(sys.modules))
 seen["plan"] = invoke("plan", "--workload", "expiring", "--expire-after", "3s")
 seen["other_workload"] = invoke("plan", "--expire-after", "3s")
@@ -84,7 +84,7 @@ def test_a_new_workload_brings_its_flag_and_its_samples(tmp_path):
 
     assert done.returncode == 0, done.stderr
     seen = json.loads(done.stdout)
-    for text in ("Workload: expiring", "--expire-after", "Lifetime of a record."):
+    for text in ("For --workload expiring", "--expire-after", "Lifetime of a record."):
         assert text in seen["help"][1]
     assert seen["imported"] == []
     assert seen["plan"][0] == 0
