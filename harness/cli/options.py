@@ -237,13 +237,13 @@ def _with_plan(path: Path, flags: Flags) -> dict[str, Any]:
 
     plan = read_plan(path)
     from_plan = {
-        "scenario": plan["scenario"],
-        "seed": plan["seed"],
-        "duration": f"{plan['duration_s']:g}s",
-        "max_at_once": plan["max_at_once"],
+        "scenario": plan.scenario,
+        "seed": plan.seed,
+        "duration": f"{plan.duration_s:g}s",
+        "max_at_once": plan.max_at_once,
     }
     given = {name: value for name, value in flags.items() if value is not None}
-    return {**flags, **from_plan, **given, "steps": tuple(plan["steps"])}
+    return {**flags, **from_plan, **given, "steps": plan.steps}
 
 
 def new_seed() -> int:

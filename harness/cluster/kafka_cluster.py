@@ -25,8 +25,8 @@ from harness.core.view import Partition, PartitionState
 from harness.core.wait import wait_until
 from harness.deprecated.fault_methods import FaultMethodAliases
 from harness.deprecated.members import ClusterAliases
+from harness.journals.effective_config import write_effective_config
 from harness.journals.internal_topics import INTERNAL_TOPICS, ReplicationSettings
-from harness.journals.run_dir import canonical_json, write_atomically
 from harness.journals.topic_settings import TOPIC_SETTINGS, SettingsChange
 from harness.security.access import Access
 
@@ -306,7 +306,7 @@ class KafkaCluster(ClusterAliases, FaultMethodAliases, ABC):
     def keep_settings(self, broker: Broker, settings: Mapping[str, str]) -> None:
         """Remember a broker's effective configuration, and write it into the run folder."""
         self._settings[broker.node_id] = settings
-        write_atomically(self._folder_of(broker) / "effective.json", canonical_json(dict(settings)))
+        write_effective_config(self._folder_of(broker), settings)
 
 
 def unknown_node(node_id: int) -> str:

@@ -29,6 +29,8 @@ from harness.core.pattern import PATTERNS, Pattern
 from harness.core.registry import Registry
 from harness.core.scenario import After, Step
 from harness.inputs.spellings import matching_choice, registered_spelling
+from harness.journals.parsing import parse
+from harness.journals.plan import Plan
 from harness.journals.run_dir import SCHEMA
 
 _Entry = TypeVar("_Entry")
@@ -216,8 +218,8 @@ def _seconds(
     return seconds
 
 
-def read_plan(path: Path) -> dict[str, Any]:
-    """Read and validate a plan.json: schema, scenario, seed, duration_s, max_at_once and steps."""
+def read_plan(path: Path) -> Plan:
+    """Read a plan that the user names, or raise UsageError."""
     too_deep = f"The plan {path} is nested deeper than the limit of {MAX_NESTING} levels."
     try:
         document = json.loads(read_limited(path, what="plan", max_bytes=MAX_PLAN_BYTES))
@@ -247,8 +249,7 @@ def read_plan(path: Path) -> dict[str, Any]:
         raise UsageError(f"The duration_s of {path} is not between 0 and {MAX_DURATION_S:,}.")
     if len(document["steps"]) > MAX_STEPS:
         raise UsageError(f"The plan {path} has more than the limit of {MAX_STEPS:,} steps.")
-    plan: dict[str, Any] = document
-    return plan
+    return parse(Plan, {name: document[name] for name in required})
 
 
 def _nesting_depth(document: object) -> int:

@@ -10,6 +10,7 @@ from typing import Any, Literal, TypeVar, Union, get_args, get_origin, get_type_
 from harness.core.errors import HistoryUnreadable, UsageError
 from harness.core.input_limits import MAX_BY_FIELD, MAX_DURATION_S, MAX_INTEGER
 from harness.inputs.spellings import matching_choice
+from harness.journals.parsing import InvalidFieldsError, parse
 
 T = TypeVar("T")
 
@@ -67,13 +68,10 @@ def _check_limit(name: str, value: object, *, owner: str) -> None:
 
 def read_dataclass(kind: type[T], document: Mapping[str, Any]) -> T:
     """Build a dataclass from a JSON object, ignoring extra keys. Raises HistoryUnreadable."""
-    from pydantic import ValidationError
-
     try:
-        instance: T = _adapter(kind).validate_python(dict(document))  # type: ignore[arg-type]  # a class is hashable
-    except ValidationError as error:
+        return parse(kind, dict(document))
+    except InvalidFieldsError as error:
         raise HistoryUnreadable(f"{document} is not a valid {kind.__name__}: {error}") from error
-    return instance
 
 
 _hints = cache(get_type_hints)

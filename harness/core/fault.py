@@ -209,16 +209,14 @@ def evidence_labels(fault: object) -> EvidenceLabels:
     return labels
 
 
-def recorded_traits(decided: Mapping[str, Any]) -> FaultTraits:
-    """Return the traits in a `decided` line of faults.jsonl.
+def recorded_traits(name: str, recorded: Mapping[str, Any] | None = None) -> FaultTraits:
+    """Return the traits that faults.jsonl records for a fault.
 
     Older runs record none. They get the traits of the installed fault, or the defaults.
     """
-    recorded = decided.get("traits")
-    if isinstance(recorded, Mapping):
+    if recorded is not None:
         known = {entry.name for entry in fields(FaultTraits)}
         return FaultTraits(**{key: value for key, value in recorded.items() if key in known})
-    name = str(decided.get("fault"))
     declared = getattr(FAULTS[name], "traits", None) if name in FAULTS else None
     # Traits that depend on a fault's parameters are a property, which needs an instance.
     return declared if isinstance(declared, FaultTraits) else _DEFAULT_FAULT

@@ -106,6 +106,8 @@ def aliases(module: str) -> Callable[[str], object]:
 
     def resolve(name: str) -> object:
         successor = MOVED_MODULES.get(module)
+        if name == "__all__" and successor:
+            return [each for each in vars(importlib.import_module(successor)) if each[0] != "_"]
         if name in targets:
             target = targets[name]
         elif successor and name[0] != "_" and hasattr(importlib.import_module(successor), name):

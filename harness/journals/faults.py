@@ -169,7 +169,7 @@ def _fault(fault_id: str, events: Mapping[str, FaultEvent]) -> RecordedFault:
         parent=decided.parent,
         ordered_victims=decided.victims or (),
         parameters=decided.parameters or {},
-        traits=recorded_traits({"fault": decided.fault or "?", "traits": decided.traits}),
+        traits=recorded_traits(decided.fault or "?", decided.traits),
         is_decided="decided" in events,
         decided_ns=decided.time_ns or 0,
         injected_ns=injected_ns,

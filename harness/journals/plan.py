@@ -1,12 +1,29 @@
 """The plan of a run, plan.json."""
 
 import json
+from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Any
 
 from harness.journals.parsing import as_unreadable, parse
+from harness.journals.records import optional
+from harness.journals.run_dir import SCHEMA
 
 PLAN = "plan.json"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Plan:
+    """A run's steps, as scenario files write them, and its group's membership changes."""
+
+    schema: int = SCHEMA
+    scenario: str
+    seed: int
+    duration_s: float
+    max_at_once: int
+    steps: tuple[Mapping[str, Any], ...]
+    moves: tuple[object, ...] | None = optional()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -16,7 +33,7 @@ class _Step:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class _Plan:
+class _Patterns:
     steps: tuple[_Step, ...] = ()
 
 
@@ -29,5 +46,5 @@ def read_plan_document(run_dir: Path) -> object:
 def patterns_by_fault(run_dir: Path) -> dict[str, str]:
     """Return the pattern that each fault belongs to, by fault id, or raise HistoryUnreadable."""
     with as_unreadable(f"{PLAN} cannot be read"):
-        plan = parse(_Plan, read_plan_document(run_dir))
+        plan = parse(_Patterns, read_plan_document(run_dir))
     return {step.id: step.pattern for step in plan.steps if step.pattern}

@@ -11,6 +11,7 @@ from harness.journals.final_read import read_ends
 from harness.journals.lab import LAB_NOTES, BatchNote, FactNote, UnmetNote
 from harness.journals.run_dir import RunDir
 from harness.journals.run_info import RunInfo, read_info
+from harness.journals.verdict import Report
 
 Row = Mapping[str, Any]
 
@@ -72,6 +73,11 @@ class RecordedRun:
         return self._run_dir.meta()
 
     @cached_property
+    def report(self) -> Report:
+        """The verdict as typed records."""
+        return Report.read(self.verdict)
+
+    @cached_property
     def info(self) -> RunInfo:
         return read_info(self._run_dir)
 
@@ -85,9 +91,9 @@ class RecordedRun:
         sentences = [note.what for note in self._notes if isinstance(note, UnmetNote)]
         if self.info.state != "complete":
             sentences += self.info.reasons or ["the run did not finish"]
-        for fault in self.verdict["faults"]:
-            if not fault["evidence"].get("inject", {}).get("observed"):
-                sentences.append(f"fault {fault['id']} ({fault['name']}) was not confirmed")
+        for fault in self.report.faults:
+            if not fault.evidence.get("inject", {}).get("observed"):
+                sentences.append(f"fault {fault.id} ({fault.name}) was not confirmed")
         return sentences
 
     @cached_property
@@ -95,7 +101,7 @@ class RecordedRun:
         """A message for each gap in the checks. With any gap, finding nothing is inconclusive."""
         sentences = [
             f"the checker {name} crashed"
-            for name, state in self.verdict["checkers"].items()
+            for name, state in self.report.checkers.items()
             if state == "crashed"
         ]
         ends = read_ends(self._run_dir.path)
@@ -110,7 +116,7 @@ class RecordedRun:
 
     def did_not_look_for(self, anomaly: str) -> bool:
         """Return whether the checker for this anomaly could not run."""
-        return self.verdict["checkers"].get(anomaly) not in ("ran", "skipped")
+        return self.report.checkers.get(anomaly) not in ("ran", "skipped")
 
     @cached_property
     def batches(self) -> Mapping[str, RecordedBatch]:

@@ -5,7 +5,7 @@ import time
 from collections import deque
 from collections.abc import Callable, Sequence
 from concurrent.futures import Future
-from dataclasses import asdict, dataclass, field, replace
+from dataclasses import dataclass, field, replace
 from random import Random
 from typing import Any
 
@@ -17,7 +17,9 @@ from harness.core.fault_hooks import fault_hooks
 from harness.core.hit import HIT_COUNT
 from harness.core.scenario import Scenario, Step
 from harness.core.wait import pause, wait_until
-from harness.journals.run_dir import SCHEMA, canonical_json
+from harness.journals.plan import Plan
+from harness.journals.records import as_json
+from harness.journals.run_dir import canonical_json
 from harness.run.injector import Active, Header, Injector
 from harness.run.overlaps import can_overlap, keeps_quorum, keeps_writing
 from harness.run.step_limits import AFTER_SKIPPED, NO_TARGET, StepLimits
@@ -56,21 +58,16 @@ def _resolved(step: Step, scenario: Scenario, stream: str) -> Step:
 
 def plan_json(scenario: Scenario, seed: int) -> str:
     """Return the text of plan.json: the same bytes for the same scenario and seed."""
-    moves = [asdict(move) for move in scenario.moves(seed)]
-    return canonical_json(
-        {
-            **({"moves": moves} if moves else {}),
-            "schema": SCHEMA,
-            "scenario": scenario.name,
-            "seed": seed,
-            "duration_s": float(scenario.duration_s),
-            "max_at_once": scenario.max_at_once,
-            "steps": [
-                {"id": str(number), **step_json(step)}
-                for number, step in enumerate(plan(scenario, seed), start=1)
-            ],
-        }
+    steps = enumerate(plan(scenario, seed), start=1)
+    document = Plan(
+        scenario=scenario.name,
+        seed=seed,
+        duration_s=float(scenario.duration_s),
+        max_at_once=scenario.max_at_once,
+        steps=tuple({"id": str(number), **step_json(step)} for number, step in steps),
+        moves=scenario.moves(seed) or None,
     )
+    return canonical_json(as_json(document))
 
 
 def step_json(step: Step) -> dict[str, Any]:

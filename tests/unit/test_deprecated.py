@@ -163,3 +163,12 @@ def test_a_renamed_member_of_the_self_test_is_read_under_its_old_name():
 
     with pytest.warns(DeprecationWarning, match="remove_last_row"):
         assert copy.cut_last_row == copy.remove_last_row
+
+
+def test_a_star_import_of_a_moved_module_gets_its_names():
+    names = {}
+
+    with pytest.warns(DeprecationWarning, match=r"faults\.targets"):
+        exec("from faults.targets import *", names)  # noqa: S102
+
+    assert names["BrokerOfId"].__module__ == "faults.scheduling.targets"

@@ -183,7 +183,10 @@ def test_a_question_is_journalled_only_with_an_effect_that_nobody_saw(tmp_path: 
 def test_the_line_says_what_a_fault_destroys_and_an_older_line_has_the_fault_asked(
     decided: dict[str, Any], destroys_data: bool
 ) -> None:
-    assert recorded_traits(decided).destroys_data is destroys_data
+    assert (
+        recorded_traits(decided.get("fault", "?"), decided.get("traits")).destroys_data
+        is destroys_data
+    )
 
 
 @pytest.mark.parametrize("traits", [{}, {"traits": {"destroys_data": True}}])

@@ -189,4 +189,4 @@ def test_it_can_be_written_on_a_command_line_and_again() -> None:
 
 
 def test_it_has_traits_when_only_its_name_is_recorded():
-    assert isinstance(recorded_traits({"fault": "own_command"}), FaultTraits)
+    assert isinstance(recorded_traits("own_command"), FaultTraits)

@@ -1,7 +1,7 @@
 """Reads a run folder into a `RunRecord`."""
 
 import math
-from collections.abc import Mapping
+from contextlib import suppress
 from dataclasses import replace
 from itertools import pairwise
 from operator import attrgetter, itemgetter
@@ -11,6 +11,7 @@ from harness.core.errors import HistoryUnreadable, UsageError
 from harness.core.fault import recorded_traits
 from harness.core.verdict import Verdict
 from harness.journals.claim import CLAIM
+from harness.journals.effective_config import effective_config_files, read_effective_config
 from harness.journals.faults import FAULT_EVENTS, RecordedFault, combined
 from harness.journals.lanes import LANES
 from harness.journals.plan import PLAN, read_plan_document
@@ -175,7 +176,7 @@ def _fault(entry: VerifiedFault, recorded: RecordedFault | None, origin_ns: int)
         decided_s=None,
         injected_s=entry.injected_at_s,
         healed_s=entry.healed_at_s,
-        proof=recorded_traits({"fault": entry.name}).proof,
+        proof=recorded_traits(entry.name).proof,
     )
     if recorded is None:
         return fault
@@ -260,17 +261,11 @@ def _given(run_dir: Path) -> dict[str, dict[str, str]]:
 
 
 def _effective(run_dir: Path) -> dict[str, dict[str, str]]:
-    """Return the configuration of each node; a value may be bare, or an object with `value`."""
+    """Return the configuration of each node whose file can be read."""
     by_node = {}
-    for path in sorted(run_dir.glob("cluster/*/effective.json")):
-        try:
-            document = read_object(path)
-        except HistoryUnreadable:
-            continue
-        by_node[path.parent.name] = {
-            key: str(value.get("value") if isinstance(value, Mapping) else value)
-            for key, value in sorted(document.items())
-        }
+    for path in effective_config_files(run_dir):
+        with suppress(HistoryUnreadable):
+            by_node[path.parent.name] = read_effective_config(path)
     return by_node
 
 

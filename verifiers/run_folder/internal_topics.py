@@ -3,9 +3,9 @@
 from collections.abc import Mapping, Sequence
 
 from harness.core.coordinators import OFFSETS_TOPIC
+from harness.journals.effective_config import effective_config_files, read_effective_config
 from harness.journals.internal_topics import ReplicationSettings, settings_at_creation
 from harness.journals.parsing import as_unreadable
-from harness.journals.run_dir import read_object
 from verifiers.run_folder.folder import RunInput
 
 
@@ -39,7 +39,7 @@ def internal_settings(run: RunInput, topic: str) -> ReplicationSettings | None:
 
 def _configs(run: RunInput) -> Sequence[Mapping[str, str]]:
     """Return each broker's effective configuration, or else the one that the run requested."""
-    if files := sorted(run.path.glob("cluster/*/effective.json")):
-        return [read_object(file) for file in files]
+    if files := effective_config_files(run.path):
+        return [read_effective_config(file) for file in files]
     cluster = run.info.cluster
     return [] if cluster.compose else [dict(cluster.config)]

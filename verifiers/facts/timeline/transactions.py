@@ -1,9 +1,10 @@
 """The deadline of each open transaction, from its coordinator's log."""
 
+from pathlib import Path
 from typing import Any
 
+from harness.journals.effective_config import effective_config_files, read_effective_config
 from harness.journals.replicas import COPIED_LOGS
-from harness.journals.run_dir import RunDir
 from verifiers.facts.replicas.coordinators import TransactionalId, read_transactional_ids
 from verifiers.facts.timeline.clock import BrokerClock
 from verifiers.run_folder.folder import RunInput
@@ -22,7 +23,6 @@ def read_transactions(run: RunInput, clock: BrokerClock) -> tuple[list[_Row], li
     plus 30 s for the markers. One in a Prepare state has only the 30 s. Both count from the last
     heal if that is later. There are no rows if the coordinators' logs were not copied.
     """
-    folder = RunDir.open(run.path)
     copied = COPIED_LOGS.read(run.path)
     read = None if copied is None else read_transactional_ids(run.path / "cluster", copied)
     if read is None:
@@ -30,7 +30,7 @@ def read_transactions(run: RunInput, clock: BrokerClock) -> tuple[list[_Row], li
     asked_ns, entries = read
     topics = run.info.topic_names
     healed_ns = max((fault.end_ns for fault in run.journal if fault.is_healed), default=0)
-    wait_ms = _cleanup_ms(folder)
+    wait_ms = _cleanup_ms(run.path)
     coordinators = [{"topic": topic, "asked_ns": asked_ns} for topic in topics]
     rows = [
         {
@@ -62,9 +62,8 @@ def _due_ns(txn: TransactionalId, clock: BrokerClock, healed_ns: int, wait_ms: i
     return None if over_ns is None else max(over_ns, healed_ns) + more_ns
 
 
-def _cleanup_ms(folder: RunDir) -> int:
+def _cleanup_ms(run: Path) -> int:
     """Return the brokers' longest cleanup interval for timed-out transactions."""
     name = "transaction.abort.timed.out.transaction.cleanup.interval.ms"
-    files = sorted((folder.path / "cluster").glob("*/effective.json"))
-    entries = [folder.read_json(str(file.relative_to(folder.path))).get(name) for file in files]
+    entries = [read_effective_config(file).get(name) for file in effective_config_files(run)]
     return max((int(value) for value in entries if value is not None), default=_CLEANUP_MS)
