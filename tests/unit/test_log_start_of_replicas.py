@@ -2,7 +2,8 @@
 
 import pytest
 
-from verifiers.facts.replicas.copied import Replica, with_current_start
+from harness.journals.log_starts import LogStart
+from verifiers.facts.replicas.copied import Replica, highest_start, with_current_start
 
 
 @pytest.mark.parametrize(
@@ -23,3 +24,22 @@ def test_a_stale_checkpoint_is_advanced_only_on_two_pieces_of_evidence(
     )  # fmt: skip
 
     assert with_current_start(replica, leader_start).log_start == expected
+
+
+@pytest.mark.parametrize(
+    ("line", "expected"),
+    [
+        pytest.param({"event": "delete-requested"}, 2203, id="a request that was never answered"),
+        pytest.param({"event": "replica", "broker": 1}, 2203, id="its own sample"),
+        pytest.param({"event": "replica", "broker": 2}, 1800, id="another broker's sample"),
+        pytest.param({"event": "delete-requested", "partition": 1}, 1800, id="another partition"),
+    ],
+)
+def test_a_replica_may_start_above_its_leader_only_if_a_record_explains_it(line, expected):
+    replica = Replica(
+        broker=1, topic="t", partition=0, segments=(), sizes_bytes=(), epochs=None,
+        high_watermark=None, recovery_point=None, log_start=0, in_sync=True, leads=False,
+    )  # fmt: skip
+    common = {"topic": "t", "partition": 0, "offset": 2203, "asked_ns": 0, "answered_ns": 0}
+
+    assert highest_start(replica, 1800, [LogStart(**common | line)]) == expected

@@ -7,6 +7,7 @@ from operator import attrgetter
 from pathlib import Path
 
 from harness.core.grouping import by_key
+from harness.journals.log_starts import LogStart, read_log_starts
 from harness.journals.parsing import as_unreadable
 from harness.journals.replicas import COPIED_LOGS, REPLICA_EPOCHS
 from harness.journals.run_dir import RunDir
@@ -130,7 +131,11 @@ def read_copied(run: RunInput) -> CopiedReplicas:
                 reasons.append(f"The logs of broker {number} were not copied: {broker.why}.")
         cuts = tuple(truncations_of(folder, run.journal))
     lows = {(end.topic, end.partition): end.low for end in run.ends}
-    replicas = [with_current_start(each, lows.get(each.topic_partition, 0)) for each in replicas]
+    starts = read_log_starts(run.path)
+    replicas = [
+        with_current_start(each, highest_start(each, lows.get(each.topic_partition, 0), starts))
+        for each in replicas
+    ]
     if run.changes:
         # A broker deletes a replica some time after it was moved, and not at all once it has left.
         replicas = [replica for replica in replicas if _is_assigned(replica, last)]
@@ -177,14 +182,29 @@ def _replicas(
             )
 
 
-def with_current_start(replica: Replica, leader_start: int) -> Replica:
+def highest_start(replica: Replica, leader_start: int, starts: Iterable[LogStart]) -> int:
+    """Return the highest log start offset that the run's records explain for a replica.
+
+    It can be above the final leader's: a leader may carry out a DeleteRecords request and lose
+    leadership before its successor has learned the new start.
+    """
+    explained = (
+        line.offset
+        for line in starts
+        if (line.topic, line.partition) == replica.topic_partition
+        and line.broker in (None, replica.broker)
+    )
+    return max([leader_start, *explained])
+
+
+def with_current_start(replica: Replica, limit: int) -> Replica:
     """Correct a log start offset that is stale, because it is checkpointed only once a minute.
 
     When its log start advances, a replica at once moves its first leader epoch entry there. The
-    log start that the final read saw limits that, so a wrong entry is still found.
+    `highest_start` limits that, so a wrong entry is still found.
     """
     first_entry = replica.epochs[0][1] if replica.epochs else 0
-    return replace(replica, log_start=max(replica.log_start, min(first_entry, leader_start)))
+    return replace(replica, log_start=max(replica.log_start, min(first_entry, limit)))
 
 
 def _is_assigned(replica: Replica, last: Mapping[TopicPartition, PolledState]) -> bool:
