@@ -15,7 +15,8 @@ _SIMILARITY = 0.8
 
 def hooks_of(owner: object, declared: type[_Hooks]) -> _Hooks:
     """Return an object's optional members, with the defaults of the class that declares them."""
-    _warn_of_near_misses(cast("Any", owner if isinstance(owner, type) else type(owner)), declared)
+    classes: Any = (owner if isinstance(owner, type) else type(owner), declared)
+    _warn_of_near_misses(*classes)
     return cast("_Hooks", _View(owner, declared))
 
 

@@ -17,7 +17,7 @@ class GroupEvent:
 class MoveEvent(GroupEvent):
     """A stage of the membership change `id`."""
 
-    id: str
+    id: str | int
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -14,8 +14,7 @@ from pyspark.sql import SparkSession
 from pyspark.sql.pandas.types import to_arrow_schema
 
 from harness.core.op import SEQUENCE_BITS
-from harness.journals.processes import PROCESSES
-from tests.spark.drawn import SPAN_NS, Drawn, Row, draw_run
+from tests.spark.drawn import PROCESSES, SPAN_NS, Drawn, Row, draw_run
 from tests.spark.reference import ANY, Offence, Reference
 from verifiers.checks.checker import CHECKERS, base_frames, checkers_of_runs
 from verifiers.facts.features.feature import feature_frames

@@ -99,7 +99,13 @@ def test_a_run_in_order_with_a_proven_fault_is_valid(judged: Mapping[str, Judged
     assert set(report.checkers) == set(checkers_of_runs())
     assert set(report.checkers.values()) == {"ran", "skipped"}
     states = {name: answer["state"] for name, answer in report.adequacy.items()}
-    unused = ("losses-explained", "records-removed", "share-redelivered", "membership-exercised")
+    unused = (
+        "losses-explained",
+        "records-removed",
+        "share-redelivered",
+        "membership-exercised",
+        "time-left-to-check",
+    )
     assert states == dict.fromkeys(RULES, "held") | dict.fromkeys(unused, "not applicable")
 
 

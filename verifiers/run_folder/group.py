@@ -4,7 +4,6 @@ from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import accumulate
-from operator import attrgetter
 from typing import Any, TypeVar
 
 from harness.core.grouping import by_key
@@ -178,7 +177,7 @@ def read_group(
     """Return a run's group from the lines of members.jsonl; None if it had no group."""
     if group is None:
         return None
-    moves = by_key(_all(MoveEvent, events), attrgetter("id"))
+    moves = by_key(_all(MoveEvent, events), lambda event: str(event.id))
     reports, waits = _all(GroupReported, events), _all(GroupAwaited, events)
     caught_up = [wait for wait in waits if wait.event == "caught-up"]
     counts = _last(GroupCounts, events) or GroupCounts(time_ns=0)

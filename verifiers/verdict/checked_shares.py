@@ -1,14 +1,16 @@
 """The share of the load in which each checker with windows could have failed."""
 
-from collections.abc import Iterable, Sequence
+from collections import Counter
+from collections.abc import Callable, Iterable, Sequence
 
 from verifiers.checks.checker import CHECKERS
-from verifiers.facts.causes.coverage import uncovered_share
+from verifiers.facts.causes.coverage import Covered, uncovered_share
 from verifiers.facts.causes.run_events import RunEvents
 from verifiers.facts.causes.window import CauseWindow, later, tested_partitions
 from verifiers.oracle.causes import Cause
 from verifiers.oracle.circumstances import Circumstances
 from verifiers.oracle.rules import RuleSet
+from verifiers.run_folder.folder import RunInput
 
 
 def checked_shares(
@@ -16,24 +18,34 @@ def checked_shares(
 ) -> dict[str, float]:
     """Return the share from 0 to 1 for each checker whose rules need events under this contract.
 
-    It is the part of the load outside the windows of those events, averaged over the partitions.
-    The result is empty if the run ended before its faults did.
+    It is the part of the load outside the windows of those events, averaged over the partitions
+    and the clients. The result is empty if the run ended before its faults did.
     """
     load_ns = events.run.info.load_ns
     if load_ns is None:
         return {}
-    shares, partitions = {}, tested_partitions(events)
+    shares, partitions, peers_of = {}, tested_partitions(events), _peers(events.run)
     for name in checkers:
         if within_s := _causes_of(CHECKERS[name].chapter, at):
             covered = [
-                (window.tp, *_interval_ns(window, within_s[window.cause]))
+                Covered(window.tp, window.process, *_interval_ns(window, within_s[window.cause]))
                 for window in windows
                 # An event that may not have happened permits nothing.
                 if window.cause in within_s
                 and (window.is_certain or window.cause in CHECKERS[name].chapter.blind_after)
             ]
-            shares[name] = round(uncovered_share(covered, load_ns, partitions), 3)
+            shares[name] = round(uncovered_share(covered, load_ns, partitions, peers_of), 3)
     return shares
+
+
+def _peers(run: RunInput) -> Callable[[int], int]:
+    """Return how many clients do the work of a process. A group counts at its largest."""
+    roles = {client.process: (client.role, client.mode) for client in run.info.clients}
+    counts = Counter(roles.values())
+    peers = {process: counts[role] for process, role in roles.items()}
+    if run.group is not None:
+        peers |= dict.fromkeys(run.subscribed | run.sharing, max(1, run.group.most_members))
+    return lambda process: peers.get(process, 1)
 
 
 def _causes_of(rules: RuleSet, at: Circumstances) -> dict[Cause, float | None]:
