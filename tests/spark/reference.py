@@ -204,13 +204,29 @@ class Reference:
                     for read in one.finals
                     if one.partition is None or read["partition"] == one.partition
                 ]
-                if searched and not there:
+                is_replaced = not searched and not one.finals and self._is_replaced(one)
+                if (searched and not there) or is_replaced:
                     self._add("lost-write", *place, one.value)
-                if not searched and not one.polls and not one.finals:
+                elif not searched and not one.polls and not one.finals:
                     self._add("unseen", *place, one.value)
             if one.polls and not one.finals and searched:
                 at = (lowest(one.polls)[0], max(poll["offset"] for poll in one.polls))
                 self._add("dirty-read", *self._at(one, *at), one.value)
+
+    def _is_replaced(self, one: Value) -> bool:
+        """Whether the final read, or else a later acknowledgement, has another value there."""
+        if one.acked is None or one.acked[1] is None or len(set(one.offsets)) > 1:
+            return False
+        claims = []
+        for other in self.values.values():
+            if other.send is not None and other.acked == one.acked:
+                claims.append((False, other.send["complete_ns"] or 0, other.value))
+            claims += [
+                (True, read["time_ns"], other.value)
+                for read in other.finals
+                if (read["partition"], read["offset"]) == one.acked
+            ]
+        return max(claims)[2] != one.value
 
     def _places(self) -> None:
         for one in self.values.values():

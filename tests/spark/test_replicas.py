@@ -229,22 +229,20 @@ def test_no_kafka_may_diverge_within_the_isr() -> None:
     assert ruled("replica-divergence", "out-of-sync", "4.3.1")
 
 
+@pytest.mark.parametrize("kafka", ["0.11.0.3", "1.1.1", "2.0.1"])
 @pytest.mark.parametrize(
-    ("anomaly", "kind", "kafka", "source"),
+    ("anomaly", "kind"),
     [
-        ("replica-divergence", "in-sync", "0.10.2.2", "scenario 2"),
-        ("replica-divergence", "in-sync", "1.1.1", "KIP-279"),
-        ("replica-divergence", "in-sync", "2.0.1", "KIP-101"),
-        ("epoch-disorder", "renamed", "0.11.0.3", "KIP-279"),
-        ("epoch-disorder", "renamed", "2.0.1", "KIP-101"),
-        ("epoch-disorder", "ambiguous", "0.11.0.3", "KIP-101"),
+        ("replica-divergence", "in-sync"),
+        ("epoch-disorder", "renamed"),
+        ("epoch-disorder", "ambiguous"),
     ],
 )
-def test_what_differs_is_laid_to_what_a_kafka_is_known_for(
-    anomaly: str, kind: str, kafka: str, source: str
+def test_a_difference_is_forbidden_by_the_same_guarantee_on_every_version(
+    anomaly: str, kind: str, kafka: str
 ) -> None:
     found = ruling(anomaly, kind, kafka)
-    assert source in found.why.source
+    assert found.why == ruling(anomaly, kind, "4.4.0").why
     assert not found.permitted
 
 

@@ -75,10 +75,9 @@ def test_a_run_is_judged_by_its_samples(tmp_path: Path) -> None:
         assert report.liveness["verdict"] == "UNKNOWN"
 
 
-def test_old_kafka_is_known_to_give_what_is_not_committed() -> None:
-    def ruled(kafka: str) -> str:
-        at = Circumstances(contract=Contract(acks="all"), kafka=kafka)
-        return str(rule("read-beyond-hw", None, at).why)
+@pytest.mark.parametrize("kafka", ["2.4.1", "2.5.1"])
+def test_a_read_beyond_the_high_watermark_is_forbidden_without_naming_a_defect(kafka: str) -> None:
+    found = rule("read-beyond-hw", None, Circumstances(contract=Contract(acks="all"), kafka=kafka))
 
-    assert "KAFKA-9835" in ruled("2.4.1")
-    assert "KAFKA-9835" not in ruled("2.5.1")
+    assert not found.permitted
+    assert "KAFKA-" not in str(found.why)
