@@ -43,6 +43,7 @@ def told(found: HistoryResults) -> dict[str, list[Offence]]:
     }
 
 
+@pytest.mark.nightly
 def test_spark_finds_what_a_reference_finds(spark: SparkSession, tmp_path: Path) -> None:
     histories = drawn(HISTORIES)
     paths = [tmp_path / f"{number}.jsonl" for number in range(len(histories))]

@@ -151,13 +151,8 @@ def _matches(expected: Offence, found: Offence) -> bool:
     return all(one is ANY or one == other for one, other in pairs)
 
 
-@pytest.mark.parametrize(
-    "few_rows",
-    [
-        pytest.param(1_000_000, id="record by record"),
-        pytest.param(1, id="digest first", marks=pytest.mark.nightly),
-    ],
-)
+@pytest.mark.nightly
+@pytest.mark.parametrize("few_rows", [1_000_000, 1], ids=["record by record", "digest first"])
 def test_spark_finds_what_a_reference_finds(
     spark: SparkSession, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, few_rows: int
 ) -> None:

@@ -180,6 +180,7 @@ def test_a_file_that_cannot_be_used_leaves_no_run_folder(
     assert not store.exists()
 
 
+@pytest.mark.nightly
 def test_a_version_that_does_not_exist_is_answered_with_those_that_do(tmp_path: Path) -> None:
     done = subprocess.run(
         [*CLI, "run", "--kafka", "4.99", "--store", str(tmp_path / "runs")],
