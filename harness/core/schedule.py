@@ -63,7 +63,8 @@ class Mix:
         dense_faults: request faults that follow each other every 3 s throughout the run, beside
             the other faults.
         calm_share: the part of the run without faults, so that checkers whose findings a fault
-            would excuse can fail. It comes first, in each five minutes. Operations continue.
+            would excuse can fail. It comes first, in each five minutes. Operations continue. A run
+            that is too short for both has a fault instead.
     """
 
     faults: tuple[Fault, ...]
@@ -180,10 +181,12 @@ class Mix:
             else:
                 # Keep looking for a shorter pattern, so that success does not depend on the seed.
                 shortest_s = min(shortest_s, needed_s)
+        if not sampled and calm:
+            return self._spread(seed, pairs, duration_s)
         if not sampled:
             raise UsageError(
                 f"{duration_s:g} s is too short for a fault with its quiet time: "
-                f"give at least --duration {math.ceil(shortest_s / (1 - calm))}s."
+                f"give at least --duration {math.ceil(shortest_s)}s."
             )
         slack_s = busy_s - used_s
         random = Random(f"{seed}/gaps")  # noqa: S311 (seeded, not a secret)

@@ -64,7 +64,7 @@ def test_a_group_that_commits_first_loses_what_was_in_hand_and_no_other_may(
             workload_name="consumer_group",
             workload={"commits": "before-processing", "assignor": "cooperative-sticky"},
             faults=("broker_kill",),
-            duration_s=30,
+            duration_s=40,
         )
         path = outcome.run_dir.path
         verdict = json.loads((path / "verdict.json").read_text())

@@ -32,7 +32,7 @@ def test_javas_kip_848_consumer_survives_the_loss_of_its_coordinator(run_scenari
         workload={**MEMBERS, "assignor": "consumer", "subscribers": 2},
         faults=("broker_kill", "partition"),
         targets=("coordinator_of",),
-        duration_s=30,
+        duration_s=40,
         **SMALL,
     )
 

@@ -33,7 +33,7 @@ def test_kills_and_partitions_of_leader_and_share_coordinator_break_no_promise(r
         workload={"transactions": True, "stall_s": 5},
         faults=("broker_kill", "partition"),
         targets=("share_coordinator_of", "leader_of"),
-        duration_s=35,
+        duration_s=47,
         **SMALL,
     )
 

@@ -339,7 +339,7 @@ def test_a_link_is_cut_between_two_old_brokers_alone(cluster: DockerCluster, lea
 def test_the_loss_of_a_group_coordinator_is_seen_in_zookeeper_mode(run_scenario):
     outcome = run_scenario(
         "mixed", seed=3, cluster={"kafka": OLDEST}, workload_name="consumer_group",
-        faults=("broker_kill",), targets=("leader_of(__consumer_offsets)",), duration_s=25,
+        faults=("broker_kill",), targets=("leader_of(__consumer_offsets)",), duration_s=34,
     )  # fmt: skip
 
     assert outcome.report.situations["group-coordinator-lost"]["count"] > 0

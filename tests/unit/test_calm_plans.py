@@ -6,7 +6,6 @@ from dataclasses import replace
 import pytest
 
 from harness.configuration.overrides import Overrides, configure, repeated
-from harness.core.errors import UsageError
 from harness.core.schedule import longest_outage_s
 from harness.journals.run_dir import RunDir
 from harness.run.scenario_run import ScenarioRun
@@ -52,14 +51,6 @@ def test_other_workloads_use_the_whole_run():
     assert steps_of(scenario, 1)[0].at_s == 0
 
 
-def test_the_advised_duration_includes_the_calm_period():
-    scenario = configure("mixed", Overrides(workload_name="retention", hold_s=(12, 12)))
-
-    with pytest.raises(UsageError, match="at least --duration 20s"):
-        scenario.schedule.steps(1, 16)
-    assert len(scenario.schedule.steps(1, 20)) == 1
-
-
 def test_default_tombstones_outlast_every_outage_and_expire_in_the_run():
     scenario = configure("mixed", Overrides(workload_name="compacted"))
 
@@ -97,3 +88,11 @@ def test_a_stored_run_is_repeated_as_it_was(tmp_path, is_released):
 
     assert ScenarioRun(again).plan_json(7) == ScenarioRun(scenario).plan_json(7)
     assert tombstones_s(again, 7) == tombstones_s(scenario, 7)
+
+
+def test_a_run_that_is_too_short_for_calm_time_still_has_its_fault():
+    overrides = Overrides(
+        workload_name="consumer_group", faults=("broker_kill",), hold_s=(8, 8), duration_s=12
+    )
+
+    assert len(configure("mixed", overrides).schedule.steps(1, 12)) == 1
