@@ -23,7 +23,6 @@ from harness.journals.members import (
     Confirmation,
     GroupAwaited,
     GroupCounts,
-    GroupEvent,
     GroupReported,
     MoveDecided,
     MoveFailed,
@@ -104,7 +103,7 @@ class Churn:
         self._stop = stop
         begin_ns = time.monotonic_ns()
         for number, client in enumerate(self._members, start=1):
-            self._decide(f"m{number}", "join", client, at_s=None)
+            self._decide(f"m{number}", "join", client.spec.process, at_s=None)
             self._made(f"m{number}", "join", client)
         for number, move in enumerate(self._moves, start=len(self._members) + 1):
             due_ns = begin_ns + int(move.at_s * 1e9)
@@ -195,7 +194,7 @@ class Churn:
             brokers_well=is_answering and self._has_full_isr(),
             time_ns=time.monotonic_ns(),
         )
-        self._note(awaited)
+        self._journal.append(awaited)
         # If the group was already caught up, the last moves may still be unconfirmed.
         self._await_confirmations(self._context.stop)
 
@@ -233,7 +232,7 @@ class Churn:
             time_ns=time.monotonic_ns(), processed=processed, commits=commits,
             rebalances=rebalances, watch_deaths=self._watch.deaths,
         )  # fmt: skip
-        self._note(counts)
+        self._journal.append(counts)
         self._journal.close()
 
     def _make(self, number: str, move: Move) -> None:
@@ -247,7 +246,7 @@ class Churn:
         ids = [f"{number}.{place}" for place in range(1, len(victims) + 1)]
         numbered = dict(zip(ids if move.everyone else [number], victims, strict=False))
         for id_, client in numbered.items():
-            self._decide(id_, move.kind, client, at_s=move.at_s)
+            self._decide(id_, move.kind, client.spec.process, at_s=move.at_s)
         for id_, client in numbered.items():
             (self._freeze if move.kind == "freeze" else self._remove_member)(id_, move, client)
 
@@ -269,7 +268,9 @@ class Churn:
             # After a stop, the move is left out like those that follow it.
             if not self._stop.is_set():
                 self._decide(number, move.kind, None, at_s=move.at_s)
-                self._note(MoveFailed(id=number, time_ns=time.monotonic_ns(), error=str(error)))
+                self._journal.append(
+                    MoveFailed(id=number, time_ns=time.monotonic_ns(), error=str(error))
+                )
             return []
 
     def _freeze(self, number: str, move: Move, client: ClientProcess) -> None:
@@ -279,10 +280,12 @@ class Churn:
         try:
             order = client.order({"do": "freeze", "limit_s": _FREEZE_S + 2 * _HOLD_S})
         except KafkaChaosError as error:
-            self._note(MoveFailed(id=number, time_ns=time.monotonic_ns(), error=str(error)))
+            self._journal.append(
+                MoveFailed(id=number, time_ns=time.monotonic_ns(), error=str(error))
+            )
             return
         if not self._await(lambda: client.reply(order) is not None, _HOLD_S):
-            self._note(
+            self._journal.append(
                 MoveFailed(
                     id=number, time_ns=time.monotonic_ns(), error="The member did not respond."
                 )
@@ -290,7 +293,7 @@ class Churn:
             return
         frozen_ns = time.monotonic_ns()
         self._say(client, f"is frozen before {move.before}")
-        self._note(MoveMade(id=number, time_ns=time.monotonic_ns()))
+        self._journal.append(MoveMade(id=number, time_ns=time.monotonic_ns()))
         try:
             is_expelled = self._await(lambda: _is_replaced(client, self._last), _FREEZE_S)
             self._await(lambda: False, _TAKE_OVER_S)
@@ -299,7 +302,7 @@ class Churn:
             client.resume()
         details = {"expelled": is_expelled, "frozen_s": _seconds_since(frozen_ns)}
         evidence = Confirmation(observed=is_silent, details=details)
-        self._note(MoveSeen(id=number, time_ns=time.monotonic_ns(), evidence=evidence))
+        self._journal.append(MoveSeen(id=number, time_ns=time.monotonic_ns(), evidence=evidence))
         self._say(client, "resumes")
 
     def _restart(self, number: str, old: ClientProcess, at_s: float | None = None) -> float | None:
@@ -312,11 +315,7 @@ class Churn:
         hold = {"before": "subscribe", "count": 1}
         spec = spec.with_settings(config=config, hold=hold)
         process = old.spec.process
-        decided = MoveDecided(
-            id=number, time_ns=time.monotonic_ns(), move="restart", process=process,
-            successor=spec.process, at_s=at_s,
-        )  # fmt: skip
-        self._note(decided)
+        self._decide(number, "restart", process, at_s=at_s, successor=spec.process)
         new = self._start(spec)
         ready = new.order({"do": "held"})
         self._await(lambda: new.reply(ready) is not None or not new.is_running, _START_S)
@@ -326,7 +325,7 @@ class Churn:
             replaced_id=self._last.member_ids.get(_name(old)) if self._last else None,
         )  # fmt: skip
         self._leaving.add(process)
-        self._note(MoveMade(id=number, time_ns=time.monotonic_ns(), stable=is_stable))
+        self._journal.append(MoveMade(id=number, time_ns=time.monotonic_ns(), stable=is_stable))
         # Under KIP-848, an instance id is free only after its member has left.
         if spec.process % 2 and config.get("group.protocol") != "consumer":
             old.kill()
@@ -341,7 +340,7 @@ class Churn:
             return None
         absent_s = _seconds_since(entry.made_ns)
         self._await(lambda: False, _STABLE_S)
-        self._note(MoveSettled(id=number, time_ns=time.monotonic_ns()))
+        self._journal.append(MoveSettled(id=number, time_ns=time.monotonic_ns()))
         return absent_s
 
     def _is_stable(self, *, without: ClientProcess, for_s: float = 0.0) -> bool:
@@ -382,15 +381,7 @@ class Churn:
 
     def _join(self, number: str, move: Move) -> None:
         spec = self._workload.member(len(self._members))
-        self._note(
-            MoveDecided(
-                id=number,
-                time_ns=time.monotonic_ns(),
-                move="join",
-                process=spec.process,
-                at_s=move.at_s,
-            )
-        )
+        self._decide(number, "join", spec.process, at_s=move.at_s)
         client = self._start(spec)
         self._say(client, "joins")
         self._made(number, "join", client)
@@ -458,7 +449,7 @@ class Churn:
                 protocol=view.protocol,
                 members={name: tuple(places) for name, places in sorted(view.members.items())},
             )
-            self._note(reported)
+            self._journal.append(reported)
         self._last = view
         for entry in list(self._unconfirmed):
             if details := _confirmation(entry, view):
@@ -469,17 +460,24 @@ class Churn:
                     entry.client.await_end(timeout_s=1)
                 self._unconfirmed.remove(entry)
                 evidence = Confirmation(observed=True, details=details)
-                self._note(MoveSeen(id=entry.id, time_ns=time.monotonic_ns(), evidence=evidence))
+                self._journal.append(
+                    MoveSeen(id=entry.id, time_ns=time.monotonic_ns(), evidence=evidence)
+                )
 
     def _decide(
-        self, number: str, kind: str, client: ClientProcess | None, *, at_s: float | None
+        self,
+        number: str,
+        kind: str,
+        process: int | None,
+        *,
+        at_s: float | None,
+        successor: int | None = None,
     ) -> None:
-        process = None if client is None else client.spec.process
-        self._note(
-            MoveDecided(
-                id=number, time_ns=time.monotonic_ns(), move=kind, process=process, at_s=at_s
-            )
-        )
+        decided = MoveDecided(
+            id=number, time_ns=time.monotonic_ns(), move=kind, process=process, at_s=at_s,
+            successor=successor,
+        )  # fmt: skip
+        self._journal.append(decided)
 
     def _made(
         self, number: str, kind: str, client: ClientProcess, hand: dict[str, int] | None = None
@@ -491,13 +489,10 @@ class Churn:
             _UnconfirmedMove(id=number, kind=kind, client=client, made_ns=made_ns)
         )
         exit_code = client.exit_code if kind == "crash" else None
-        self._note(MoveMade(id=number, time_ns=made_ns, exit=exit_code, hand=hand))
+        self._journal.append(MoveMade(id=number, time_ns=made_ns, exit=exit_code, hand=hand))
 
     def _say(self, client: ClientProcess, what: str) -> None:
         self._context.progress.say(f"member {client.spec.process} {what}")
-
-    def _note(self, event: GroupEvent) -> None:
-        self._journal.append(event)
 
 
 def _confirmation(entry: _UnconfirmedMove, view: GroupView) -> dict[str, Any]:

@@ -169,6 +169,6 @@ def test_a_star_import_of_a_moved_module_gets_its_names():
     names = {}
 
     with pytest.warns(DeprecationWarning, match=r"faults\.targets"):
-        exec("from faults.targets import *", names)  # noqa: S102
+        exec("from faults.targets import *", names)  # noqa: S102 (not allowed in a function)
 
     assert names["BrokerOfId"].__module__ == "faults.scheduling.targets"

@@ -72,7 +72,8 @@ def other_counts(finding: AnomalyFinding) -> str:
 def _part(
     name: str, ruling: str, rules: Mapping[Group, ContractRule], found: CheckResults
 ) -> FindingPart:
-    groups = {group: found.groups_of(name)[group] for group in rules}
+    of_anomaly = found.groups_of(name)
+    groups = {group: of_anomaly[group] for group in rules}
     count = sum(each.count for each in groups.values())
     return FindingPart(
         ruling=ruling,

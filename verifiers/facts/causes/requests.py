@@ -55,14 +55,15 @@ def _windows(
     def is_relevant(api: object) -> bool:
         return apis is None or api is None or api in apis
 
+    journalled = fault.hits
     counted = {**fault.details("inject"), **fault.details("heal")}.get(HIT_COUNT)
-    if counted is None or counted > len(fault.hits):
+    if counted is None or counted > len(journalled):
         # The journal is missing or full.
         if is_relevant(fault.parameters.get("api")):
             window = fault_window(events, cause, fault, RECONNECT_NS + aftermath_ns)
-            yield replace(window, attempts=_ANY_NUMBER, is_certain=bool(fault.hits))
+            yield replace(window, attempts=_ANY_NUMBER, is_certain=bool(journalled))
         return
-    hits = [hit for hit in fault.hits if is_relevant(hit.details.get("api"))]
+    hits = [hit for hit in journalled if is_relevant(hit.details.get("api"))]
     if cause is Cause.SHARE_HIT:
         members = events.run.sharing
         hits = [hit for hit in hits if _attempts(hit) and sender_of(hit) in (None, *members)]
