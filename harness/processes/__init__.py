@@ -1,0 +1,1 @@
+"""Runs a user's shell command so that none of its processes outlives the harness."""

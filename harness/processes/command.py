@@ -1,0 +1,71 @@
+"""A user's shell command, running under a supervisor."""
+
+import os
+import signal
+import subprocess
+import sys
+from collections.abc import Mapping
+from contextlib import suppress
+from typing import IO
+
+from harness.processes import supervisor
+
+Stream = int | IO[bytes] | None
+
+_KILL_S = 10.0
+
+
+class ShellCommand:
+    """Starts a command with `sh -c`, in its own session so that Ctrl-C reaches only the harness.
+
+    `variables` are added to the environment. `process` is the supervisor, which has the command's
+    streams and exit status.
+    """
+
+    def __init__(
+        self,
+        command: str,
+        variables: Mapping[str, str],
+        *,
+        cwd: str | None = None,
+        stdin: Stream = subprocess.DEVNULL,
+        stdout: Stream = None,
+        stderr: Stream = None,
+    ) -> None:
+        watched, held = os.pipe()
+        self._held = os.fdopen(held, "wb")
+        try:
+            self.process = subprocess.Popen(  # noqa: S603 (the user's command)
+                [sys.executable, "-I", "-S", supervisor.__file__, str(watched), command],
+                # Buffered lines would be late, or lost when the program is killed.
+                env={"PYTHONUNBUFFERED": "1", **os.environ, **variables},
+                cwd=cwd, stdin=stdin, stdout=stdout, stderr=stderr, pass_fds=(watched,),
+                start_new_session=True,
+            )  # fmt: skip
+        finally:
+            os.close(watched)
+
+    def states(self) -> Mapping[int, str]:
+        """Return the kernel's state of each of its processes, by pid."""
+        return supervisor.descendants(self.process.pid) if self.process.poll() is None else {}
+
+    def signal(self, number: int) -> None:
+        """Send a signal to all of its processes."""
+        if self.process.poll() is not None:
+            return
+        if number == signal.SIGKILL:
+            self._held.close()
+        elif number == signal.SIGTERM:
+            self.process.terminate()
+        else:
+            supervisor.signal_descendants(self.process.pid, number)
+
+    def close(self) -> None:
+        """Kill all of its processes, and wait until they are gone."""
+        self._held.close()
+        with suppress(subprocess.TimeoutExpired):
+            self.process.wait(_KILL_S)
+        if self.process.returncode is None or self.process.returncode < 0:
+            # The supervisor was killed or hangs, and its processes may still run.
+            with suppress(ProcessLookupError):
+                os.killpg(self.process.pid, signal.SIGKILL)
