@@ -150,6 +150,11 @@ class ProxyFault(ABC):
             else f"did a matching request reach a victim's {self._listener(cluster)} listener?",
         )
 
+    def release(self, cluster: Nodes, victims: Sequence[Broker]) -> None:
+        """Remove the rule and the route, without evaluating the journal."""
+        cluster.ask_agent(victims[0], "proxy_disarm")
+        cluster.ask_agent(victims[0], "proxy_unroute")
+
     def _listener(self, cluster: Nodes) -> ProxiedListener:
         return self.listener_on(getattr(cluster, "spec", None))
 

@@ -141,6 +141,7 @@ class Connection:
         self._held: _Held | None = None
         self._delayed: tuple[Rule, Hit] | None = None
         self._timer: asyncio.TimerHandle | None = None
+        self._is_blocked = False
 
     @property
     def is_detached(self) -> bool:
@@ -154,7 +155,7 @@ class Connection:
     # -- requests ----------------------------------------------------------------------------------
 
     def _from_sender(self, data: bytes) -> None:
-        for piece in self._requests.feed(data):
+        for piece in () if self._is_blocked else self._requests.feed(data):
             if piece.is_first and any(rule.is_active for rule in self._shared.rules.values()):
                 self._request_start = bytearray()
             if self._request_start is None:
@@ -163,6 +164,9 @@ class Connection:
                 self._request_start += piece.data
             if piece.head is not None:
                 self._on_request(parse_request(piece.head))
+                if self._is_blocked:
+                    self._request_start = None
+                    return
                 if self._held is None:
                     self._send_request()
             if piece.is_last and self._held is not None:
@@ -184,6 +188,9 @@ class Connection:
             return
         self._identify(request.client_id, request.api_key)
         rules = self._shared.rules.values()
+        if blocking := next((r for r in rules if r.blocks(self.route, request)), None):
+            self._block(blocking)
+            return
         selecting = next(
             (r for r in rules if self._can_apply(r, request) and r.selects(self.route, request)),
             None,
@@ -194,6 +201,16 @@ class Connection:
             self._awaited[request.correlation_id] = request, selecting
             if len(self._awaited) > _MAX_AWAITED:
                 del self._awaited[next(iter(self._awaited))]
+
+    def _block(self, rule: Rule) -> None:
+        """Discard this request and all later ones, and reset the connection when the rule stops."""
+
+        def reset() -> None:
+            del rule.pending[reset]
+            self.reset()
+
+        self._is_blocked = True
+        rule.pending[reset] = reset
 
     def _can_apply(self, rule: Rule, request: Request) -> bool:
         return rule.settings.effect != "hold" or (

@@ -13,9 +13,11 @@ OBSERVER_ID = "kafka-chaos"
 """The client id of the harness's own connections, which are never hit."""
 MAX_JOURNAL = 5000
 """Later hits are only counted. Later requests are not held: the verifier must know each one."""
-_EFFECTS = ("hold", "drop", "delay", "reset")
+_EFFECTS = ("hold", "drop", "delay", "reset", "cut_off")
 _HANDSHAKE_KEYS = (17, 18, 36)
 """SaslHandshake, ApiVersions and SaslAuthenticate, which are hit only if a rule names them."""
+_WRITE_KEYS = (0, 8, 26, 28, 79)
+"""Produce, OffsetCommit, EndTxn, TxnOffsetCommit and ShareAcknowledge."""
 
 Route = tuple[int, int]
 """A container's pid and a listener's port."""
@@ -29,6 +31,9 @@ class Settings:
 
     effect: str
     api_key: int | None = None
+    api_keys: tuple[int, ...] = ()
+    blocked_keys: tuple[int, ...] = ()
+    start_ms: int = 0
     every: int = 1
     share: float | None = None
     seed: int = 0
@@ -64,16 +69,21 @@ class Rule:
     pending: dict[object, Callable[[], None]] = field(default_factory=dict)
     _disconnected: dict[str, list[Hit]] = field(default_factory=dict)
     _random: Random = field(init=False)
+    _start_s: float = field(init=False)
 
     def __post_init__(self) -> None:
         self._random = Random(self.settings.seed)  # noqa: S311 (seeded, not a secret)
+        self._start_s = time.monotonic() + self.settings.start_ms / 1000
 
     def selects(self, route: Route, request: Request) -> bool:
         """Count a request, and return whether to hit it."""
         settings = self.settings
         if not self.is_active or route not in self.routes or settings.effect == "reset":
             return False
-        if settings.api_key is None:
+        if settings.effect == "cut_off":
+            is_due = not self.selected and time.monotonic() >= self._start_s
+            matches = is_due and _is_of_program(request, settings.api_keys)
+        elif settings.api_key is None:
             matches = request.api_key not in _HANDSHAKE_KEYS
         else:
             matches = request.api_key == settings.api_key
@@ -89,6 +99,12 @@ class Rule:
         self.selected += is_selected
         return is_selected
 
+    def blocks(self, route: Route, request: Request) -> bool:
+        """Return whether a request of the program must not reach the broker."""
+        keys = _WRITE_KEYS if self.selected else self.settings.blocked_keys
+        is_cut_off = self.is_active and self.settings.effect == "cut_off"
+        return is_cut_off and route in self.routes and _is_of_program(request, keys)
+
     def record(self, route: Route, sender: str, request: Request | None) -> Hit:
         """Journal a hit on a request, or on a whole connection."""
         hit: Hit = {"node": self.routes[route], "client_id": sender, "hit_ns": time.monotonic_ns()}
@@ -97,7 +113,7 @@ class Rule:
         self.hit_count += 1
         if len(self.hits) < MAX_JOURNAL or self.settings.effect == "hold":
             self.hits.append(hit)
-            if self.settings.effect != "delay":
+            if self.settings.effect not in ("delay", "cut_off"):
                 self._disconnected.setdefault(sender, []).append(hit)
         return hit
 
@@ -123,3 +139,8 @@ class Rule:
         self.is_active = False
         for deliver in list(self.pending.values()):
             deliver()
+
+
+def _is_of_program(request: Request, api_keys: tuple[int, ...]) -> bool:
+    """In a run with a user's program, the ids of all other clients begin with OBSERVER_ID."""
+    return request.api_key in api_keys and not request.client_id.startswith(OBSERVER_ID)
