@@ -27,6 +27,11 @@ from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from faults.address_change import AddressChange as AddressChange
+    from faults.app_kill import AppKill as AppKill
+    from faults.app_pause import AppPause as AppPause
+    from faults.app_scale import AppScale as AppScale
+    from faults.app_stop import AppStop as AppStop
+    from faults.app_wipe import AppWipe as AppWipe
     from faults.bandwidth import Bandwidth as Bandwidth
     from faults.broker_kill import BrokerKill as BrokerKill
     from faults.broker_pause import BrokerPause as BrokerPause
@@ -109,6 +114,7 @@ if TYPE_CHECKING:
     from faults.scheduling.targets import RandomBroker as RandomBroker
     from faults.scheduling.targets import Receivers as Receivers
     from faults.scheduling.targets import ShareCoordinatorOf as ShareCoordinatorOf
+    from faults.scheduling.targets import TheApp as TheApp
     from faults.scheduling.targets import TransactionCoordinatorOf as TransactionCoordinatorOf
     from faults.scheduling.targets import TwoFollowers as TwoFollowers
     from faults.support.checks import answers as answers
@@ -184,6 +190,7 @@ if TYPE_CHECKING:
     from verifiers.checks.checker import Severity as Severity
     from verifiers.checks.checker import checker as checker
     from verifiers.checks.checker import offences as offences
+    from workloads.app import App as App
     from workloads.compacted import Compacted as Compacted
     from workloads.consumer_group import ConsumerGroup as ConsumerGroup
     from workloads.retention import Retention as Retention

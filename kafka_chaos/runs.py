@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 from harness.campaigns.shared.single_run import RunResult, run_and_verify, verify_and_report
 from harness.campaigns.shared.stored_runs import history_or_run, kind_of, open_run, tool_logs
+from harness.configuration.app_settings import APP_SETTINGS
 from harness.configuration.overrides import Overrides, configure
 from harness.configuration.stated_contract import source_lines
 from harness.core.contract import Contract
@@ -51,7 +52,8 @@ def run(
             `harness.configuration.overrides.Overrides`, such as cluster, contract, workload, faults
             and duration_s. docs/python.md lists them all. Unless `contract` sets them,
             replication, minimum ISR and unclean election are those that the cluster's Compose file
-            or `config`, or `topic_config`, state.
+            or `config`, or `topic_config`, state. The fields of the workload `App`, such as app,
+            app_input and guarantee, may be given directly.
 
     Returns:
         The run folder (`run_dir`), the `verdict` and the full `report`.
@@ -62,6 +64,8 @@ def run(
         HealFailed: a fault could not be healed.
     """
     if isinstance(scenario, str):
+        if of_app := {name: overrides.pop(name) for name in APP_SETTINGS & overrides.keys()}:
+            overrides["workload"] = {**overrides.get("workload", {}), **of_app}
         scenario = configure(scenario, Overrides(**overrides))
         for line in source_lines(scenario):
             say(line)

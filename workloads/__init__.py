@@ -9,6 +9,7 @@ WITH_FLAGS = (
     "share_group",
     "compacted",
     "retention",
+    "app",
 )
 """The workloads that declare flags, in the order of `--help`. Each has a module of that name.
 

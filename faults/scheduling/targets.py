@@ -12,6 +12,7 @@ from faults.scheduling.events import (
     ShareCoordinatorElected,
     TransactionCoordinatorElected,
 )
+from harness.core.app import THE_APP
 from harness.core.cluster import FIRST_ZOOKEEPER, Broker, ClusterMetadata, Nodes, Processes
 from harness.core.coordinators import (
     OFFSETS_TOPIC,
@@ -316,6 +317,17 @@ class Receivers:
             for node in cluster.nodes
             if node.node_id < FIRST_ZOOKEEPER or node in cluster.brokers
         )
+
+
+@target("app")
+@dataclass(frozen=True, slots=True)
+class TheApp:
+    """The program of `--app`, for the faults whose names begin with `app_`."""
+
+    traits: ClassVar[TargetTraits] = TargetTraits(is_app=True)
+
+    def choose(self, cluster: Nodes, random: Random) -> tuple[Broker, ...]:  # noqa: ARG002 (protocol signature)
+        return (THE_APP,)
 
 
 def _leader_and_followers(

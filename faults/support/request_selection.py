@@ -6,6 +6,7 @@ from typing import Any, Self
 
 from faults.support.kafka_apis import BETWEEN_BROKERS, TO_CONTROLLERS, api_key
 from faults.support.request_proxy import ProxiedListener, ProxyFault, check_listener
+from harness.core.app import FEED
 from harness.core.cluster import ClusterSpec
 from harness.core.errors import UsageError
 from harness.core.fault import FaultTraits
@@ -102,10 +103,11 @@ def busy_apis(scenario: Scenario) -> tuple[str, ...]:
     workload = scenario.workload
     roles = {client.role for client in workload.clients(scenario.contract)}
     apis = ["Produce"] if "producer" in roles else []
+    app = workload_hooks(workload).application
     is_share = bool(isinstance(workload, Sharing))
     if is_share:
         apis += ["ShareFetch", "ShareAcknowledge", "ShareGroupHeartbeat"]
-    elif "consumer" in roles or isinstance(workload, Grouped):
+    elif "consumer" in roles or isinstance(workload, Grouped) or (app and app.input != FEED):
         apis.append("Fetch")
     if transactional_ids_of(workload):
         apis.append("EndTxn")

@@ -41,7 +41,7 @@ class Command(TyperCommand):
     def parse_args(self, ctx: Any, args: list[str]) -> list[str]:  # noqa: ANN401 (click's own)
         """Join the values of a list flag that is given several times, then parse the flags."""
         lists = {f for p in self.params if (p.metavar or "").endswith(LIST_MARK) for f in p.opts}
-        arguments = list(self.arguments(args))
+        arguments = list(self.arguments(list(_with_switches_on(args))))
         ctx.meta[HELP_ALL] = any(argument.flag == HELP_ALL for argument in arguments)
         words: list[str] = []
         for argument in arguments:
@@ -77,6 +77,15 @@ class Command(TyperCommand):
                 yield Argument((word,) if following is None else (word, following), flag, following)
             else:
                 yield Argument((word,), flag if word.startswith("-") else None, value)
+
+
+def _with_switches_on(args: Sequence[str]) -> Iterator[str]:
+    """Give the value `on` to each on/off setting that has none, such as `--app-ordered`."""
+    for word, following in zip(args, [*args[1:], "-"], strict=False):
+        yield word
+        setting = BY_NAME.get(word[2:].replace("-", "_")) if word.startswith("--") else None
+        if setting is not None and setting.type is bool and following.startswith("-"):
+            yield "on"
 
 
 def _after(spell: Callable[[str], str], convert: Callable[..., Any]) -> Callable[..., Any]:

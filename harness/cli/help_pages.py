@@ -19,8 +19,9 @@ HELP_PAGES = {
             "": "mixed faults, acks=all",
             "--faults broker_kill --duration 5m": "only broker kills",
             "--compose docker-compose.yml": "your own cluster",
+            "--app ./billing --app-input orders --app-output invoices": "your program",
         },
-        f"{_EXPERIMENT} --rate --client --seed --again --store --json",
+        f"{_EXPERIMENT} --app --client --seed --again --store --json",
     ),
     "plan": HelpPage(
         {

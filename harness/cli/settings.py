@@ -61,6 +61,7 @@ class Setting:
     field: str
     help: str
     panel: str
+    metavar: str | None = None
 
     @property
     def flag(self) -> str:
@@ -110,7 +111,9 @@ class Setting:
         kind = types.get(self.syntax, self.type)
         if self.name == "acks":
             kind = Literal["0", "1", "all", "-1"]
-        return self._annotated(Literal["on", "off"] if kind is bool else kind, self.help)
+        return self._annotated(
+            Literal["on", "off"] if kind is bool else kind, self.help, self.metavar
+        )
 
     @property
     def list_parameter(self) -> Any:  # noqa: ANN401 (an annotation)
@@ -379,6 +382,7 @@ def workload_settings(classes: Mapping[str, type]) -> tuple[Setting, ...]:
             owner=classes[names[0]],
             field=flag.field or flag.name,
             help=flag.help,
+            metavar=flag.metavar,
             panel="Workload"
             if len(names) == len(classes)
             else f"For --workload {', '.join(names)}",

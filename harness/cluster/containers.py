@@ -2,7 +2,7 @@
 
 import contextlib
 import shutil
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from subprocess import CompletedProcess
@@ -13,6 +13,7 @@ from tenacity import retry, retry_if_exception_type, stop_after_attempt, wait_fi
 from testcontainers.compose import DockerCompose
 
 from harness.cluster.compose_files.adapt import explain_collision
+from harness.cluster.compose_files.app_service import PROFILE
 from harness.cluster.compose_files.mount_copies import MountCopies
 from harness.cluster.loop_disks import release_disks
 from harness.cluster.mount_check import RunStorage
@@ -56,6 +57,10 @@ class Compose(DockerCompose):
 
     limit_s: float = 120.0
     secrets: Mapping[str, str] = field(default_factory=dict, repr=False)
+
+    def execute(self, *arguments: str) -> None:
+        """Run another subcommand of Compose."""
+        self._run_command([*self.compose_command_property, *arguments])
 
     def _run_command(
         self, cmd: str | list[str], context: str | None = None
@@ -115,6 +120,33 @@ class ComposeProject:
         """Start the containers and check their mounts. Does not wait for Kafka."""
         self._compose.start()
         self.storage().check_mounts()
+
+    @property
+    def name(self) -> str:
+        return self._topology.project
+
+    def create_services(self, names: Sequence[str]) -> None:
+        """Create the containers of the application's services, and check their mounts."""
+        # Later commands need the profile too, or they would not remove these containers.
+        self._compose.compose_command_property.extend(["--profile", PROFILE])
+        self._compose.execute("create", "--no-recreate", *names)
+        self.storage().check_mounts()
+
+    def start_service(self, name: str) -> None:
+        """Start a service once its dependencies meet their conditions."""
+        self._compose.execute("up", "--detach", "--no-recreate", name)
+
+    def run_on_volume(self, volume: str, target: str, script: str) -> str:
+        """Run a shell script in a new container that mounts a volume, and return its output."""
+        image = self.find(self._topology.agent).attrs["Image"]
+        try:
+            output = self._engine.containers.run(
+                image, ["-c", script], entrypoint="sh", volumes=[f"{volume}:{target}"],
+                network_mode="none", labels=dict(self._labels), remove=True,
+            )  # fmt: skip
+        except ENGINE_ERRORS as error:
+            raise ClusterBroken(f"Cannot change the volume {volume}: {error}") from error
+        return output.decode()
 
     def storage(self) -> RunStorage:
         """Inspect the project's containers and the run's volumes."""

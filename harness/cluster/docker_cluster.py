@@ -82,7 +82,7 @@ class DockerCluster(KafkaCluster):
         )
         self.security = security
         self.topology = topology
-        self._project = project
+        self.project = project
         # Node ids. The sets are shared by the copies that `leased` makes.
         self._spares = {node.node_id for node in topology.nodes if node.is_spare}
         self._retired: set[int] = set()
@@ -304,7 +304,7 @@ class DockerCluster(KafkaCluster):
 
     def writable_log_dirs(self, broker: Broker) -> tuple[str, ...]:
         log_dirs, container = self._log_dirs(broker), self._containers[broker.node_id].container
-        self._project.storage().check_log_dirs(str(container.id), log_dirs)
+        self.project.storage().check_log_dirs(str(container.id), log_dirs)
         return log_dirs
 
     def read_data(self, broker: Broker, path: str) -> bytes:
@@ -467,7 +467,7 @@ class DockerCluster(KafkaCluster):
         if self.zookeeper:
             self.zookeeper.close()
         self.agent.close()
-        self._project.remove()
+        self.project.remove()
         if self.security:
             self.security.remove()
         self.timing_s["stopped"] = time.monotonic() - begin

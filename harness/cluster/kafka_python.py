@@ -73,6 +73,12 @@ def reassigning(access: Access) -> frozenset[Partition]:
         return frozenset((p.topic, p.partition) for p in client.list_partition_reassignments())
 
 
+def group_ids(access: Access) -> list[str]:
+    """Return the ids of all groups. Unlike confluent-kafka, it lists those of every protocol."""
+    with _connected(access, "list groups") as client:
+        return [group["group_id"] for group in client.list_groups()]
+
+
 def features(access: Access) -> dict[str, FeatureLevels]:
     with _connected(access, "describe features") as client:
         described = client.describe_features()

@@ -69,7 +69,9 @@ def launch(spec: ClusterSpec, *, run: str, folder: Path, say: Say) -> DockerClus
         undo.callback(_remove, copies.remove)
         if spec.compose:
             file = read_compose_cluster(spec)
-            images = {node.service: image_config(file, node, say=say) for node in file.nodes}
+            images = {n.service: image_config(file, n.service, say=say) for n in file.nodes}
+            if file.app is not None:
+                image_config(file, file.app.name, say=say)
             topology = adapt_compose_file(
                 file, images, labels=run_labels, agent_image=agent_image, make_copies=copies.make,
                 say=say,

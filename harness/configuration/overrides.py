@@ -6,6 +6,7 @@ from pathlib import Path
 from typing import Any
 
 from harness.cluster.compose_files.read import ComposeFile, read_compose_cluster
+from harness.configuration.app_settings import check_app, names_app, with_app_faults
 from harness.configuration.client_settings import check_client_settings, with_producer_keys
 from harness.configuration.descriptions import (
     means_none,
@@ -25,6 +26,7 @@ from harness.configuration.stated_contract import (
     resolve_contract,
     split_topic_config,
 )
+from harness.core.app import APP_WORKLOAD
 from harness.core.client_library import ClientLibrary
 from harness.core.cluster import ClusterSpec
 from harness.core.cluster_needs import cluster_to_start, with_broker_defaults
@@ -53,6 +55,7 @@ from harness.security.access import has_client_tls
 from harness.security.client_properties import read_client_properties
 
 DEFAULT_SCENARIO = "mixed"
+_APP_SCENARIO = "app"
 _SHARED_CLUSTER_TOPIC = "kafka-chaos-orders"
 SCHEDULE_FLAGS = ("faults", "dense_faults", "targets", "patterns", "hold", "gap")
 """The flags that configure a generated schedule. Explicit steps replace them."""
@@ -106,6 +109,7 @@ class Overrides:
 
 def configure(name: str, overrides: Overrides) -> Scenario:
     """Return a registered scenario with overrides, or raise UsageError if it cannot run."""
+    name, overrides = _with_app_defaults(name, overrides)
     scenario = SCENARIOS[registered_spelling(name, SCENARIOS)]()
     overrides = _with_client_settings(_without_none(overrides))
     if overrides.cluster.get("bootstrap"):
@@ -132,6 +136,7 @@ def configure(name: str, overrides: Overrides) -> Scenario:
         steps = (parse_step(step, topic=topics[1]) for step in overrides.steps)
         schedule = Script(script=tuple(steps))
     schedule = _on_topic(schedule, *topics)
+    schedule = with_app_faults(schedule, workload)
     schedule = _with_mix_overrides(name, schedule, overrides, topic=topics[1])
     schedule = with_extra_targets(schedule, has_user_targets=overrides.targets is not None)
     schedule = _with_workload_ids(
@@ -171,8 +176,17 @@ def configure(name: str, overrides: Overrides) -> Scenario:
         **field_values(Scenario, bounds, owner="The scenario"),
     )
     check_client_settings(scenario)
+    check_app(scenario)
     cluster_to_start(scenario)  # Fails if faults need clusters that exclude each other.
     return scenario
+
+
+def _with_app_defaults(name: str, overrides: Overrides) -> tuple[str, Overrides]:
+    """The settings of a program imply the workload `app`, and its scenario as the default."""
+    if overrides.workload_name is None and names_app(overrides.workload):
+        overrides = replace(overrides, workload_name=APP_WORKLOAD)
+    is_app = overrides.workload_name == APP_WORKLOAD
+    return _APP_SCENARIO if is_app and name == DEFAULT_SCENARIO else name, overrides
 
 
 def _without_none(overrides: Overrides) -> Overrides:
@@ -316,13 +330,11 @@ def _without_absent_targets(mix: Mix, cluster: ClusterSpec, workload: Workload) 
 
 
 def with_topic(scenario: Scenario, topic: str) -> Scenario:
-    """Return the scenario with another topic in its workload and steps."""
+    """Return the scenario with another topic in its workload and steps. A program keeps its own."""
     workload: Any = scenario.workload
-    return replace(
-        scenario,
-        workload=replace(workload, topic=topic),
-        schedule=_on_topic(scenario.schedule, workload.topic, topic),
-    )
+    changed = replace(workload, topic=topic)
+    schedule = _on_topic(scenario.schedule, workload.topic, changed.topic)
+    return replace(scenario, workload=changed, schedule=schedule)
 
 
 def _on_topic(schedule: Schedule, old: str | None, new: str | None) -> Schedule:

@@ -110,6 +110,8 @@ class ClusterSpec:
             broker reports its version, and `brokers` comes from the file.
         compose_cluster: any Kafka service of the cluster to use, if the files have several.
         compose_services: services to start although the cluster does not depend on them.
+        app_service, app_instances: a service of `compose` that is the application under test, and
+            its number of instances. The workload sets them.
         bootstrap: `host:port,…` of running brokers outside Docker. Nothing is started, `kafka` is
             taken on trust, and `brokers` is set after connecting.
         log_dirs: the number of log directories of each broker.
@@ -152,6 +154,8 @@ class ClusterSpec:
     cgroup_access: bool = False
     internal_tls: tuple[str, ...] = ()
     native: bool = False
+    app_service: str | None = None
+    app_instances: int = 0
 
     def __post_init__(self) -> None:
         if isinstance(self.compose, list | tuple):

@@ -13,7 +13,9 @@ from harness.core.workload_hooks import workload_hooks
 
 def cluster_to_start(scenario: Scenario) -> ClusterSpec:
     """Return the scenario's cluster after `adapt_cluster` of its workload and of each fault."""
-    cluster = scenario.cluster
+    cluster, app = scenario.cluster, workload_hooks(scenario.workload).application
+    if app is not None and app.service:
+        cluster = replace(cluster, app_service=app.service, app_instances=app.instances)
     if not cluster.is_ours:
         return cluster
     of_faults = (fault_hooks(fault).adapt_cluster for fault in scheduled_faults(scenario.schedule))

@@ -42,6 +42,7 @@ class FaultTraits:
         reads_requests: it inspects requests, which TLS prevents.
         hits_requests: it affects single requests or connections, and its victims keep running.
         hits_code: it is a failpoint. It affects only the victims with a hit, from that moment.
+        hits_app: it affects the user's application, and no broker.
         stops_process: the victims are dead or frozen while it is active.
         destroys_data: it may remove data from a broker's disk.
         damages_data: it may corrupt bytes, in transit or on disk.
@@ -68,6 +69,7 @@ class FaultTraits:
     reads_requests: bool = False
     hits_requests: bool = False
     hits_code: bool = False
+    hits_app: bool = False
     stops_process: bool = False
     destroys_data: bool = False
     damages_data: bool = False
@@ -101,7 +103,7 @@ class FaultTraits:
     @property
     def takes_roles(self) -> bool:
         """Whether a victim can lose leadership, a coordinator role or its place in the ISR."""
-        return not (self.hits_pairs or self.cuts_clients)
+        return not (self.hits_pairs or self.cuts_clients or self.hits_app)
 
     @property
     def causes_elections(self) -> bool:
@@ -130,6 +132,7 @@ class TargetTraits:
         hits_controllers: it may choose an isolated controller, which holds no topic data.
         needs_container: it cannot be resolved on a cluster outside Docker.
         for_requests: a mix uses it for the faults that hit requests, and for no others.
+        is_app: it is the user's application, which only the faults with `hits_app` can hit.
     """
 
     hits_pairs: bool = False
@@ -141,6 +144,7 @@ class TargetTraits:
     hits_controllers: bool = False
     needs_container: bool = False
     for_requests: bool = False
+    is_app: bool = False
 
 
 @runtime_checkable

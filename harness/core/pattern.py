@@ -146,7 +146,7 @@ def fitting(fault: Fault, targets: Sequence[Target]) -> tuple[Target, ...]:
         target
         for target in targets
         if target_traits(target).hits_pairs == traits.hits_pairs
-        and not target_traits(target).for_requests
+        and not (target_traits(target).for_requests or target_traits(target).is_app)
         and not (target_traits(target).hits_all and traits.cuts_links)
     )
 

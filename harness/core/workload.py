@@ -13,7 +13,7 @@ from harness.core.share import ShareLimits
 CALM_SHARE = 0.25
 """The `calm_share` of the workloads whose checkers must be able to fail in a fifth of the load."""
 
-Role = Literal["producer", "consumer", "reader"]
+Role = Literal["producer", "consumer", "reader", "observer"]
 MoveKind = Literal["join", "leave", "crash", "freeze", "restart"]
 Act = Literal["subscribe", "processing", "commit"]
 
@@ -25,6 +25,7 @@ class ClientSpec:
     Attributes:
         process: its number in the history, unique within a run.
         role: producers and consumers run during faults; readers make the final read afterwards.
+            An observer records the output of a user's application during faults.
         module: run as `python -m MODULE SETTINGS_FILE`.
         settings: JSON values for the module. The runner adds `run_id`, `seed`, `bootstrap`,
             `process` and `history` (the file to write).

@@ -3,6 +3,7 @@
 from collections.abc import Callable, Sequence
 from typing import Protocol
 
+from harness.core.app import AppSpec
 from harness.core.client_library import ClientLibrary
 from harness.core.cluster import ClusterSpec
 from harness.core.contract import Contract
@@ -48,6 +49,9 @@ class WorkloadHooks:
 
     calm_share: float = 0.0
     """The part of a generated schedule that its checkers need without faults."""
+
+    application: AppSpec | None = None
+    """The user's program that the run starts, for the workload `app`."""
 
     # The harness also reads these settings of a workload that has them.
     topic: str | None = None

@@ -15,11 +15,13 @@ class Flag:
     Attributes:
         name: the flag without its leading dashes, with underscores: `seek_every`.
         field: the dataclass field, if its name differs from `name`.
+        metavar: names the value in the help. If it ends in `,…`, a repeated flag adds to the list.
     """
 
     name: str
     help: str
     field: str | None = None
+    metavar: str | None = None
 
 
 @dataclass(frozen=True, slots=True)

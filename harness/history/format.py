@@ -17,7 +17,7 @@ Tables of a raw file:
     send     completed sends
     begin    transactions that were begun
     txn      transactions that ended, with any outcome
-    poll, final, event   as sealed, without the process
+    poll, final, event, output   as sealed, without the process
 """
 
 import mmap
@@ -35,7 +35,7 @@ from harness.core.op import OpType
 MAGIC = b"KCh1"
 HEADER = Struct("<4sIII")
 
-Table = Literal["mark", "invoke", "send", "begin", "txn", "poll", "final", "event"]
+Table = Literal["mark", "invoke", "send", "begin", "txn", "poll", "final", "event", "output"]
 
 _OPTIONS = pa.ipc.IpcWriteOptions(compression="lz4")
 _PROCESS = pa.field("process", pa.int32(), nullable=False)
@@ -112,6 +112,21 @@ EVENT_SCHEMA = pa.schema(
     ]
 )
 
+OUTPUT_SCHEMA = pa.schema(
+    [
+        _PROCESS,
+        _field("is_final", pa.bool_()),
+        _field("topic", _TEXT),
+        _field("partition", pa.int32()),
+        _field("offset", pa.int64()),
+        _field("ids", pa.list_(pa.int64())),
+        _field("key", pa.binary(), nullable=True),
+        _field("payload", pa.binary(), nullable=True),
+        _field("time_ns", pa.int64()),
+    ]
+)
+"""The records that a user's application wrote, or the lines of its dump; see docs/run-folder.md."""
+
 SEND_TYPES = (OpType.OK, OpType.FAIL, OpType.INFO)
 """Raw sends and transactions store their type as an index into this tuple."""
 
@@ -133,6 +148,7 @@ RAW_SCHEMAS: dict[Table, pa.Schema] = {
     "poll": _raw(POLL_SCHEMA),
     "final": _raw(POLL_SCHEMA),
     "event": _raw(EVENT_SCHEMA),
+    "output": _raw(OUTPUT_SCHEMA),
 }
 
 
@@ -146,14 +162,13 @@ def pack_frame(batch: pa.RecordBatch) -> bytes:
     return start + zlib.crc32(start).to_bytes(4, "little") + body
 
 
-def read_frames(path: Path) -> Iterator[tuple[int, pa.RecordBatch]]:
-    """Yield the end position in bytes and the batch of each complete frame.
+def read_frames(path: Path, position: int = 0) -> Iterator[tuple[int, pa.RecordBatch]]:
+    """Yield the end position in bytes and the batch of each complete frame from `position` on.
 
     An unfinished last frame is ignored. Any other damage raises HistoryUnreadable.
     """
     with path.open("rb") as file, mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ) as data:
         size = len(data)
-        position = 0
         while size - position >= HEADER.size:
             header = data[position : position + HEADER.size]
             magic, length, body_crc, header_crc = HEADER.unpack(header)

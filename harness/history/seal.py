@@ -15,6 +15,7 @@ from harness.core.errors import HistoryUnreadable
 from harness.core.op import OpType, value_of
 from harness.history.format import (
     EVENT_SCHEMA,
+    OUTPUT_SCHEMA,
     POLL_SCHEMA,
     SEND_SCHEMA,
     SEND_TYPES,
@@ -24,7 +25,7 @@ from harness.history.format import (
 from harness.history.pending import Int64s
 from harness.journals.run_dir import canonical_json, write_atomically
 
-Dataset = Literal["send", "txn", "poll", "final", "event"]
+Dataset = Literal["send", "txn", "poll", "final", "event", "output"]
 
 SCHEMAS: dict[Dataset, pa.Schema] = {
     "send": SEND_SCHEMA,
@@ -32,6 +33,7 @@ SCHEMAS: dict[Dataset, pa.Schema] = {
     "poll": POLL_SCHEMA,
     "final": POLL_SCHEMA,
     "event": EVENT_SCHEMA,
+    "output": OUTPUT_SCHEMA,
 }
 
 INVENTORY = "sealed.json"
@@ -49,7 +51,7 @@ _ADDED_BY_SEALING = {"send": ("type", "info"), "txn": ("type", "info"), "event":
 
 
 def seal(run_dir: Path) -> None:
-    """Convert a run's `history/raw/` to `history/{send,txn,poll,final,event}/` and `ends.json`.
+    """Convert a run's `history/raw/` to one folder per dataset in `history/`, and `ends.json`.
 
     It can be repeated: files that have not grown are skipped, and each file is written atomically.
     One client per CPU is sealed at a time, and each holds at most a row group per dataset in
@@ -206,7 +208,7 @@ class _Sealing:
             self._begun.update((row["txn"], row["invoke_ns"]) for row in batch.to_pylist())
         elif table == "txn":
             self._take_txns(columns)
-        elif table in ("poll", "final", "event"):
+        elif table in ("poll", "final", "event", "output"):
             dataset: Dataset = table
             self._write(dataset, batch.num_rows, **columns)
         else:

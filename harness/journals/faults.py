@@ -6,6 +6,7 @@ from operator import attrgetter
 from pathlib import Path
 from typing import Any
 
+from harness.core.app import INSTANCES
 from harness.core.fault import ALSO_AFFECTED, FaultTraits, recorded_traits
 from harness.core.hit import Hit, recorded_hits, without_hits
 from harness.journals.files import LinesFile
@@ -87,6 +88,12 @@ class RecordedFault:
     def victims(self) -> frozenset[int]:
         """The ids of the affected nodes: the target's, and any others that the evidence names."""
         return frozenset((*self.ordered_victims, *self.details("inject").get(ALSO_AFFECTED, ())))
+
+    @property
+    def instances(self) -> tuple[int, ...]:
+        """The instances of the user's application that it hit, in order."""
+        numbers = self.details("inject").get(INSTANCES, ()) if self.traits.hits_app else ()
+        return tuple(sorted(numbers))
 
     @property
     def is_healed(self) -> bool:

@@ -61,6 +61,7 @@ class RunFields(TypedDict, total=False):
     partitions_at_end: Mapping[str, object]
     clients: Sequence[object]
     group: Mapping[str, object]
+    app: object
     phases: Sequence[object]
     recovery: object
     skipped_steps: Sequence[object]

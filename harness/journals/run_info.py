@@ -8,6 +8,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
+from harness.core.app import AppSpec
 from harness.core.keys import KeySpace
 from harness.core.membership import Membership
 from harness.core.share import ShareLimits
@@ -167,6 +168,7 @@ class RunInfo:
     partitions_at_end: Mapping[str, Mapping[int, int | None]] = field(default_factory=dict)
     clients: tuple[ClientInfo, ...] = ()
     group: GroupInfo | None = None
+    app: AppSpec | None = None
     phases: tuple[PhaseInfo, ...] = ()
     recovery: RecoveryInfo | None = None
     skipped_steps: tuple[SkippedStep, ...] = ()
@@ -177,6 +179,10 @@ class RunInfo:
     def topic_names(self) -> list[str]:
         """The names of the topics under test."""
         return [topic.name for topic in self.topics]
+
+    def is_loaded(self, topic: str) -> bool:
+        """Return whether the harness's clients write a topic under test, and read it at the end."""
+        return self.app is None or topic == self.app.input
 
     @property
     def finished_phases(self) -> list[tuple[str, int, int]]:

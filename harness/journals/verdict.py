@@ -15,6 +15,7 @@ from harness.journals.reasons import LossCause, VerdictReason
 from harness.journals.run_dir import SCHEMA, RunDir, canonical_json, read_object, write_atomically
 from harness.journals.run_info import SkippedStep
 from harness.journals.verdict_sections import (
+    AppSection,
     GroupSection,
     LivenessSection,
     MetricsSection,
@@ -300,6 +301,7 @@ class Report:
         liveness: a separate verdict on whether partitions accepted writes within the bound.
         metrics: measurements that do not affect the verdict.
         group: membership changes of the consumer group; empty if the run had none.
+        app: the inputs and outputs of the user's application; empty if the run had none.
     """
 
     run: str = ""
@@ -326,6 +328,7 @@ class Report:
     known_defects: tuple[DefectMatch, ...] = ()
     skipped_steps: tuple[SkippedStep, ...] = ()
     checked_shares: Mapping[str, float] = field(default_factory=dict)
+    app: AppSection = field(default_factory=AppSection)
 
     def loss_cause_of(self, example: ViolationExample) -> LossCause | None:
         """Return the cause that a lost record is attributed to, if any."""
@@ -341,8 +344,9 @@ class Report:
                 "undecided_count": finding.undecided_count,
                 "permitted_count": finding.permitted_count,
             }
-        if not self.group:
-            del document["group"]
+        for name in ("group", "app"):
+            if not document[name]:
+                del document[name]
         return document
 
     @classmethod

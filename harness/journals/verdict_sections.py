@@ -170,3 +170,36 @@ class GroupSection(_Section, total=False):
     rebalances: int
     processed: int
     caught_up: bool
+
+
+class AppCause(_Section):
+    """The violations of one anomaly and kind that are nearest to one fault, or near none.
+
+    `group` has committed past them, and `was_committed` means that it had when the fault hit.
+    """
+
+    anomaly: str
+    kind: str
+    count: int
+    fault_id: str | None
+    fault: str | None
+    group: str | None
+    was_committed: bool
+
+
+class AppSection(_Section, total=False):
+    """Of the `inputs` that the program had to process, `arrived` are in its output.
+
+    A row of `latency` is the start and width of a bin in seconds, and the p50, p95 and p99 of the
+    time from a send to its first output in milliseconds.
+    """
+
+    guarantee: str
+    ordered: bool
+    inputs: int
+    arrived: int
+    repeated: int
+    not_due: int
+    lost_by_kafka: int
+    causes: Sequence[AppCause]
+    latency: Sequence[Sequence[float]]

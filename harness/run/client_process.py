@@ -36,6 +36,7 @@ class ClientProcess:
     outlives the harness.
 
     Attributes:
+        history: the raw history file that it writes.
         library: the library versions that the client reported; empty until then, or if it has none.
     """
 
@@ -48,6 +49,7 @@ class ClientProcess:
         runtime: ClientRuntime | None = None,
     ) -> None:
         self.spec = spec
+        self.history = Path(settings.get("history", ""))
         self.library: dict[str, str] = {}
         self.counts: dict[str, Any] = {}
         self._orders = 0

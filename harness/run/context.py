@@ -67,6 +67,7 @@ class RunContext:
         ended_early: whether an error ended the run before its plan was complete.
         reasons: why the run cannot be VALID.
         left_down: node ids of brokers that are deliberately not restored or waited for.
+        spoils_cluster: the run leaves topics and groups that must not reach another run.
         deadline_s: when the run must have ended, on the monotonic clock.
         restart_broker: called with the id of a broker that exited unexpectedly; returns whether
             it was restarted.
@@ -91,6 +92,7 @@ class RunContext:
     reasons: list[str] = field(default_factory=list)
     clients: list[ClientProcess] = field(default_factory=list)
     left_down: set[int] = field(default_factory=set)
+    spoils_cluster: bool = False
     deadline_s: float = math.inf
     restart_broker: Callable[[int], bool] = lambda _: False
     await_working: Callable[[], bool] = lambda: True
@@ -118,8 +120,8 @@ class RunContext:
                 "history": str(self.run_dir.raw_history / f"process-{spec.process}.arrows"),
             }
             runtime = self.runtime
-            if runtime.command and spec.role == "reader":
-                # The final read must not depend on the client under test.
+            if runtime.command and spec.role in ("reader", "observer"):
+                # The evidence must not depend on the client under test.
                 runtime = ClientRuntime()
             started.append(ClientProcess(spec, settings, self.run_dir, runtime=runtime))
         self.clients += started

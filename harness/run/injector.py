@@ -12,6 +12,7 @@ from dataclasses import asdict, dataclass, field
 from functools import partial
 from typing import Any, Protocol, runtime_checkable
 
+from harness.core.app import APP, THE_APP, Application
 from harness.core.cluster import LEASE_MARGIN_S, Broker, Cluster, Lease
 from harness.core.errors import HealFailed, KafkaChaosError, NotInjected, UsageError
 from harness.core.evidence import format_details, sources_of
@@ -80,7 +81,8 @@ class Injector:
 
     `executor` runs injections and heals that the caller must not wait for: a restart takes seconds,
     and a controlled shutdown up to half a minute. `host_of` connects an operation to the run, and
-    `stop` interrupts the operations. `healed` does not count operations and their faults.
+    `stop` interrupts the operations. `healed` does not count operations and their faults. `app` is
+    the user's program, if the run has one.
     """
 
     cluster: Cluster
@@ -93,6 +95,7 @@ class Injector:
     active: list[Active] = field(default_factory=list)
     healed: int = 0
     host_of: Callable[["Header"], OperationHost] | None = None
+    app: Application | None = None
     stop: threading.Event = field(default_factory=threading.Event)
     _hit_counts: dict[tuple[str, str], int] = field(default_factory=dict)
     _counting: threading.Lock = field(default_factory=threading.Lock)
@@ -135,6 +138,9 @@ class Injector:
             # The verifier takes victims for unhealthy, and an operation harms no broker.
             ids = []
             cluster.fault_state[HOST] = self.host_of and self.host_of(header)
+        if fault_traits(header.fault).hits_app:
+            ids = []
+            cluster.fault_state[APP] = self.app
         self.journal.append(header.decided(ids, lease_s=lease.limit_s), sync=True)
         self.report(
             f"fault {header.fault_id}: {brief(header.fault)} on {who(victims)} "
@@ -325,7 +331,9 @@ def _has_changed_nothing(fault: Fault, cluster: Cluster) -> bool:
 
 
 def who(brokers: Sequence[Broker]) -> str:
-    """Return "broker 1" or "brokers 1, 2"."""
+    """Return "broker 1", "brokers 1, 2" or "the program"."""
+    if THE_APP in brokers:
+        return "the program"
     ids = ", ".join(str(broker.node_id) for broker in brokers)
     return f"broker{'s' if len(brokers) > 1 else ''} {ids}"
 

@@ -1,5 +1,6 @@
 """The nemesis executes a fault schedule: one thread starts the steps, and workers heal them."""
 
+import math
 import threading
 import time
 from collections import deque
@@ -164,6 +165,7 @@ class Nemesis:
         has_full_isr: awaited before the first step of a pattern, and before any step that starts
             alone and does not follow an event. Faults that are only being healed do not count as
             active here; the step waits for them.
+        await_load: called after that wait with a time limit, for a load that must also recover.
         listen: starts listening for an event.
         destroys_at_most: the maximum number of brokers that may lose data before all ISRs are full
             again; None for no limit.
@@ -179,6 +181,7 @@ class Nemesis:
     seed: int
     max_at_once: int
     has_full_isr: Callable[[], bool]
+    await_load: Callable[[float], None] = lambda _: None
     listen: Callable[[Event], Awaited] = field(default=never_heard)
     destroys_at_most: int | None = None
     is_vain: Callable[[], bool] = lambda: False
@@ -471,6 +474,7 @@ class Nemesis:
             except WaitTimeout as error:
                 self._isr_timeout_s = _FULL_ISR_RETRY_S
                 raise WaitTimeout(f"The in-sync replicas were not full: {error}") from error
+            self.await_load(within(math.inf))
         # A separate stream per fault, so that an extra draw does not affect other faults.
         random = Random(f"{self.seed}/{fault_id}/victims")  # noqa: S311 (a draw that its seed repeats, no secret)
         target = phrase(describe(step.target))

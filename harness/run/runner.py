@@ -80,7 +80,7 @@ class Runner:
     pool: ClusterPool = field(default_factory=ClusterPool)
     deadline_s: float = math.inf
     _is_overdue: bool = False
-    _left_down: bool = False
+    _is_reusable: bool = True
     _ended_early: bool = False
     _has_recovered: bool = True
     _reasons: list[str] = field(default_factory=list)
@@ -191,7 +191,7 @@ class Runner:
         # Clients are stopped before the cluster is released, even after an error.
         stack.callback(context.abandon_clients)
         self.run.carry_out(context)
-        self._left_down = bool(context.left_down)
+        self._is_reusable = not (context.left_down or context.spoils_cluster)
         self._ended_early = context.ended_early
         self._recover(context)
         if (run_dir.path / OPERATIONS_JOURNAL).exists():
@@ -377,7 +377,7 @@ class Runner:
                 f"The cluster is kept at {cluster.bootstrap}; `kafka-chaos clean` removes it."
             )
             return
-        is_sound = not failed and not self._left_down
+        is_sound = not failed and self._is_reusable
         topics = [topic.name for topic in self.run.topics(self.seed)]
         self.pool.release(cluster, topics, is_sound=is_sound, say=self.progress.say)
 

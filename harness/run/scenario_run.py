@@ -30,6 +30,7 @@ from harness.core.workload import (
 )
 from harness.core.workload_hooks import workload_hooks
 from harness.journals.fault_table import FaultJournal
+from harness.run.app.session import AppSession
 from harness.run.backlog import end_full_speed, limit_backlog
 from harness.run.broker_exits import BrokerExits, Restarter
 from harness.run.churn import Churn
@@ -180,11 +181,13 @@ class ScenarioRun:
             "available_within_s": self.scenario.available_within_s,
             "clients": [client.described() for client in clients],
             "settings": settings_of(self.scenario),
-            **self._group(),
+            **self._group_or_app(),
         }
 
-    def _group(self) -> dict[str, Any]:
+    def _group_or_app(self) -> dict[str, Any]:
         workload = self.scenario.workload
+        if app := workload_hooks(workload).application:
+            return {"app": app}
         return {"group": workload.described()} if isinstance(workload, Grouped) else {}
 
     def again(self, run: Path, seed: int) -> str:  # noqa: ARG002 (the folder holds the seed)
@@ -205,6 +208,13 @@ class ScenarioRun:
         limits = configure_share_group(workload, context) if isinstance(workload, Sharing) else None
         prepare_faults(self.scenario, context)
         control_cleanup(self.topics(context.seed), context)
+        if application := workload_hooks(workload).application:
+            app = AppSession(application, context)
+            context.start_clock()
+            with context.phase("steady"):
+                app.start(workload.clients(self.contract))
+            self._inject_faults(context, app=app)
+            return
         context.start_clock()
         with context.phase("steady"):
             context.start_clients(self.scenario.workload.clients(self.contract))
@@ -233,7 +243,10 @@ class ScenarioRun:
         self._inject_faults(context, churn.run)
 
     def _inject_faults(
-        self, context: RunContext, *other_tasks: Callable[[threading.Event], None]
+        self,
+        context: RunContext,
+        *other_tasks: Callable[[threading.Event], None],
+        app: AppSession | None = None,
     ) -> None:
         """Run the nemesis and the other tasks, each in a thread.
 
@@ -241,12 +254,13 @@ class ScenarioRun:
         """
         steps = plan(self.scenario, context.seed)
         journal = FaultJournal(context.run_dir.path)
-        ending = threading.Event()
+        ending = threading.Event() if app is None else app.stop
         injector = Injector(
             cluster=context.cluster,
             journal=journal,
             report=context.progress.say,
             lease_margin_s=self.scenario.lease_margin_s,
+            app=app,
             stop=ending,
         )
         watch = self._watch(context, steps, injector)
@@ -262,6 +276,8 @@ class ScenarioRun:
             limits=limits,
         )
         host_operations(nemesis, steps, context)
+        if app is not None:
+            nemesis.await_load = app.await_processing
         nemeses = map(nemesis.for_lane, sorted({nemesis.lane, *(step.lane for step in steps)}))
         failures: list[BaseException] = []
         tasks = (*(partial(each.run, steps) for each in nemeses), *other_tasks)

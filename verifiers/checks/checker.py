@@ -21,6 +21,7 @@ A checker requests frames by naming its parameters after them. Modules are in `v
 - fatals: fatal client errors (history/fatal_errors.py).
 - processing: the records that group members processed (history/consumption.py).
 - cause_windows: the recorded events that can explain a violation (causes/matching.py).
+- app_inputs, app_outputs: those of a user's application (docs/applications.md).
 - ops, mops, interleaved: for op histories only. `verifiers/op_history/conversion.py` lists which of
   the other frames those have.
 

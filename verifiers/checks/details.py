@@ -41,6 +41,11 @@ def pair_span() -> Column:
     return written(now_ns - client_ns, now_ns + client_ns)
 
 
+def input_span() -> Column:
+    """Return the span of an application's input, which any event since its send may affect."""
+    return written("invoke_ns", None)
+
+
 def difference_details() -> dict[str, Column]:
     """Return the details of a `differences` row: the two replicas and what each holds."""
     return columns(

@@ -67,6 +67,11 @@ class Cause(StrEnum):
     MEMBER_EXIT = "member-exit", "a member that exited or lost the partition"
     CLIENT_REPORT = "client-report", "the member's own report that its session had ended"
 
+    KAFKA_LOSS = (
+        "kafka-loss",
+        "an unclean election or the destruction of a last copy, in any topic",
+    )
+
     UNKNOWN = "leaders-unknown"
     """The run did not record the leaders and ISRs that would show whether the event happened."""
 

@@ -3,6 +3,7 @@
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 
+from harness.core.app import Guarantee
 from harness.core.contract import Contract
 from harness.core.coordinators import OFFSETS_TOPIC, SHARE_TOPIC, TRANSACTIONS_TOPIC
 from harness.core.version import FIRST_RENEWED_EPOCHS, numbers
@@ -54,6 +55,7 @@ class Circumstances:
             not count a retry after an error that refreshes metadata, such as
             NOT_LEADER_OR_FOLLOWER, or of a request that it had not sent yet.
         late_requests: a fault held a client's request, and delivered it later.
+        guarantee: that of the user's application; None if the run has none.
         causes: the types of recorded event that explain the violation in question. None stands for
             every type, to ask what a contract can permit.
     """
@@ -69,6 +71,7 @@ class Circumstances:
     offsets_topic: InternalTopic = InternalTopic()
     transactions_topic: InternalTopic = InternalTopic()
     share_topic: InternalTopic = InternalTopic()
+    guarantee: Guarantee | None = None
     causes: frozenset[Cause] | None = None
 
     @classmethod

@@ -138,7 +138,7 @@ class RuleSet:
                     "not show whether that happened.",
                     source=rule.why.source,
                 )
-            lacking.append(rule)
+            lacking += [rule] if rule.permitted else []
         raise AssertionError("The last rule matches every case.")
 
     def needing_events(self, kind: str | None, circumstances: Circumstances) -> list[ContractRule]:

@@ -1,5 +1,6 @@
 """The rule sets of all built-in anomalies."""
 
+from verifiers.oracle.applications import APPLICATIONS
 from verifiers.oracle.circumstances import Circumstances
 from verifiers.oracle.clients import CLIENTS
 from verifiers.oracle.cluster import CLUSTER
@@ -26,6 +27,7 @@ TABLE: tuple[RuleSet, ...] = (
     *CLUSTER,
     *OPERATIONS,
     *REMOVALS,
+    *APPLICATIONS,
 )
 
 _BY_NAME = {rules.anomaly: rules for rules in TABLE}

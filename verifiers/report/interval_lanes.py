@@ -95,9 +95,7 @@ def _fault_lane(name: str, faults: list[FaultRecord], axis: TimeAxis) -> Drawing
             lane.stretched.append(path(f"b{colour(victim)}", [strip]))
         following = zip(spans[number + 1 :], rows[number + 1 :], strict=True)
         next_x0 = next((span[0] for span, other_row in following if other_row == row), RIGHT)
-        text = ", ".join(map(str, fault.result.victims)) + (
-            "" if fault.result.proven else " not confirmed"
-        )
+        text = fault.victims_text + ("" if fault.result.proven else " not confirmed")
         label = Label(
             text=text.strip(),
             x0=x0,

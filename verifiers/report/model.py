@@ -14,6 +14,7 @@ from harness.journals.lanes import TimeBin
 from harness.journals.run_info import ClusterInfo
 from harness.journals.verdict import RULINGS, AnomalyFinding, Report, VerifiedFault
 from verifiers.report import units
+from verifiers.run_folder.app import AppRecord
 
 Partition = tuple[str, int]
 """Topic and partition number."""
@@ -38,6 +39,7 @@ class FaultRecord:
         injected_s: when the injection returned; None if it never did.
         healed_s: when the heal returned; None if it never did.
         proof: the evidence that is required to confirm it.
+        instances: those of the user's program that it hit; None if it is not a fault on that.
     """
 
     result: VerifiedFault
@@ -47,6 +49,7 @@ class FaultRecord:
     healed_s: float | None
     proof: str
     hits: tuple[Hit, ...] = ()
+    instances: tuple[int, ...] | None = None
 
     def seen(self, phase: str) -> dict[str, Any]:
         """Return the evidence of a phase, "inject" or "heal"; empty if none was written."""
@@ -56,7 +59,12 @@ class FaultRecord:
     @property
     def title(self) -> str:
         """The fault and its victims: partition 2, 3."""
-        return f"{self.result.name} {', '.join(map(str, self.result.victims))}".strip()
+        return f"{self.result.name} {self.victims_text}".strip()
+
+    @property
+    def victims_text(self) -> str:
+        """The node ids of its victims, or the numbers of the program's instances."""
+        return ", ".join(map(str, self.instances or self.result.victims))
 
     @property
     def from_s(self) -> float | None:
@@ -239,6 +247,8 @@ class RunRecord:
     client: str = ""
     broker_origin_ns: int | None = None
     cleanup: Mapping[Partition, list[CleanupSample]] = field(default_factory=dict)
+    app: AppRecord | None = None
+    run_id: str = ""
 
     @property
     def what(self) -> str:

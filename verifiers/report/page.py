@@ -13,6 +13,7 @@ from harness.journals.verdict import RULINGS, AnomalyFinding
 from harness.journals.verdict_sections import SituationEntry
 from verifiers.facts.situations.situation import SITUATIONS
 from verifiers.report import (
+    app_sentences,
     disks,
     interval_lanes,
     log_plots,
@@ -21,6 +22,7 @@ from verifiers.report import (
     sentences,
     units,
 )
+from verifiers.report.app_lanes import app_lanes
 from verifiers.report.cleanup import cleanup_lane
 from verifiers.report.hits import hits_lane
 from verifiers.report.model import Partition, RunRecord
@@ -33,6 +35,7 @@ _HERE = Path(__file__).parent
 _PARTITIONS_FIRST = 4
 _LANES_BUDGET_BYTES = 1_000_000
 _EXAMPLES_OPEN = 5
+_MAX_CAUSES = 10
 _DIVERGENCE = "replica-divergence"
 
 
@@ -63,6 +66,7 @@ def render(record: RunRecord) -> str:
         mark=sentences.SYMBOLS[record.report.verdict],
         headline=sentences.headline(record),
         fault_summary=sentences.fault_summary(record),
+        app_causes=app_sentences.causes(record)[:_MAX_CAUSES],
         reasons=sentences.reasons(record),
         contract=sentences.contract(record),
         counts=sentences.counts(record),
@@ -146,6 +150,7 @@ def _lanes(record: RunRecord, axis: TimeAxis, order: list[Partition]) -> dict[st
     above += interval_lanes.fault_lanes(record, axis)
     if hits := hits_lane(record, axis):
         above.append(hits)
+    above += app_lanes(record, axis)
     if record.pauses:
         above.append(interval_lanes.pauses_lane(record.pauses, axis))
     partitions: list[Markup] = []

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
+from operator import itemgetter
 from typing import Any
 
 import pyarrow as pa
@@ -9,6 +10,7 @@ import pyarrow.compute as pc
 import pyarrow.dataset as ds
 
 from harness.core import share
+from harness.core.app import id_of
 from harness.core.op import producer_of, sequence_of
 from harness.history.seal import SCHEMAS, Dataset
 from harness.journals.verdict import ViolationExample
@@ -32,10 +34,10 @@ _Row = Mapping[str, Any]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class HistoryRow:
-    """What one client did, in seconds since the start of the load."""
+    """What one client or the user's program did, in seconds since the start of the load."""
 
     at_s: float
-    process: int
+    process: int | str
     what: str
 
 
@@ -48,12 +50,13 @@ def record_history(record: RunRecord, example: ViolationExample) -> list[History
     if example.topic is None or sum(file.stat().st_size for file in files) > _MAX_HISTORY_BYTES:
         return []
     try:
-        entries = sorted(_entries(record, example))
+        entries: list[tuple[int, int | str, str]] = [*sorted(_entries(record, example))]
+        entries += _of_app(record, example)
     except (OSError, pa.ArrowException):
         return []
     return [
         HistoryRow(at_s=record.at_s(time_ns) or 0.0, process=process, what=visible(what, 200))
-        for time_ns, process, what in entries
+        for time_ns, process, what in sorted(entries, key=itemgetter(0))
     ]
 
 
@@ -84,6 +87,34 @@ def _entries(record: RunRecord, example: ViolationExample) -> Iterator[tuple[int
         events += [result for result in results if (result["process"], result["op"]) in polls]
     for event in events:
         yield event["time_ns"], event["process"], _EVENTS[event["f"]].format(event["detail"])
+
+
+def _of_app(record: RunRecord, example: ViolationExample) -> Iterator[tuple[int, str, str]]:
+    """Yield what became of an input in the user's program."""
+    app, value = record.app, example.value
+    if app is None or value is None or example.topic != app.spec.input:
+        return
+    name = f"{_name({'value': value})} (id {id_of(record.run_id, value)})"
+    files = sorted((record.folder / "history" / "output").glob("*.parquet"))
+    columns = ["is_final", "topic", "partition", "offset", "ids", "time_ns"]
+    outputs = ds.dataset(files, SCHEMAS["output"]).to_table(columns)
+    is_own = pc.equal(pc.list_flatten(outputs["ids"]), value)
+    own = outputs.take(pc.list_parent_indices(outputs["ids"]).filter(is_own)).to_pylist()
+    for row in own:
+        verb = "the final read of the output has" if row["is_final"] else "the output gets"
+        yield row["time_ns"], "output", f"{verb} {name}{_place(row)}"
+    if app.read and app.is_read and not any(row["is_final"] for row in own):
+        yield app.read.time_ns, "output", f"the final read of {app.spec.output_names} lacks {name}"
+    partition, offset = example.partition, example.offset
+    if (
+        partition is not None
+        and offset is not None
+        and (commit := app.commit_past(partition, offset))
+    ):
+        place = f"{example.topic}/{partition} @{commit.offsets[partition]}"
+        yield commit.time_ns, "program", f"group {commit.group} is seen to have committed {place}"
+    if (fault := example.detail.get("nearest_fault")) and example.time_ns is not None:
+        yield example.time_ns, "fault", fault
 
 
 def _equals(**values: object) -> pc.Expression:

@@ -10,6 +10,7 @@ from pathlib import Path
 from harness.core.errors import HistoryUnreadable, UsageError
 from harness.core.fault import recorded_traits
 from harness.core.verdict import Verdict
+from harness.journals.app import APP_EVENTS
 from harness.journals.claim import CLAIM
 from harness.journals.effective_config import effective_config_files, read_effective_config
 from harness.journals.faults import FAULT_EVENTS, RecordedFault, combined
@@ -34,6 +35,7 @@ from verifiers.report.model import (
     RunRecord,
 )
 from verifiers.report.units import visible
+from verifiers.run_folder.app import AppRecord
 
 _NOT_VERIFIED = "This run was never verified: run `kafka-chaos verify RUN`."
 _MAX_TEXT_CHARS = 4000
@@ -102,6 +104,8 @@ def read_record(run_dir: Path, *, report: Report | None = None) -> RunRecord:
         given=_given(run_dir),
         plan=_plan(run_dir, missing),
         claim=_claim(run_dir),
+        app=AppRecord.of(run.app, APP_EVENTS.salvage(run_dir, missing)) if run.app else None,
+        run_id=_shown(run.run_id or ""),
         missing=tuple(missing),
         client=_shown(run.client or ""),
         broker_origin_ns=None if clock_offset_ns is None else origin_ns + clock_offset_ns,
@@ -197,6 +201,7 @@ def _fault(entry: VerifiedFault, recorded: RecordedFault | None, origin_ns: int)
         healed_s=at_s(recorded.healed_ns, fault.healed_s),
         proof=recorded.traits.proof,
         hits=recorded.hits,
+        instances=recorded.instances if recorded.traits.hits_app else None,
     )
 
 

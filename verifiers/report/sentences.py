@@ -11,7 +11,7 @@ from harness.core.verdict import Verdict
 from harness.journals.verdict import AnomalyFinding, DefectMatch, ViolationExample
 from harness.journals.verdict_sections import UnknownCause
 from verifiers.facts.situations.situation import situations_summary
-from verifiers.report import units
+from verifiers.report import app_sentences, units
 from verifiers.report.hits import preceding_hit
 from verifiers.report.model import FaultRecord, Gap, RunRecord
 from verifiers.verdict.fault_evidence import evidence_sources, evidence_summary
@@ -50,7 +50,8 @@ def lead(record: RunRecord) -> str:
     acked = units.counted(report.counts.acked, "acknowledged record")
     if report.verdict is Verdict.INVALID:
         if forbidden := record.ruled("forbidden"):
-            return f"{finding(*forbidden[0])}, which the contract forbids."
+            of_app = app_sentences.lead(record, *forbidden[0])
+            return of_app or f"{finding(*forbidden[0])}, which the contract forbids."
         return "Something that the contract forbids was found."
     if not record.verified:
         return "This run has no verdict yet."
@@ -60,6 +61,8 @@ def lead(record: RunRecord) -> str:
         return f"Nothing forbidden was found among {acked}, but VALID needs more evidence."
     if _leads_with_permitted(record):
         return _as_permitted(*permitted[0])
+    if of_app := app_sentences.valid_lead(record, _confirmed_count(record)):
+        return of_app
     if permitted:
         return f"None of {acked} was lost under {_confirmed_count(record)}."
     return f"No anomaly among {acked} under {_confirmed_count(record)}."
@@ -154,6 +157,7 @@ def contract(record: RunRecord) -> str:
         return "on" if terms.get(key) is True else "off"
 
     return (
+        f"{app_sentences.guarantee(record.report.app)}"
         f"acks={terms.get('acks', '?')} · min.insync.replicas={terms.get('min_isr', '?')} · "
         f"replication {terms.get('replication_factor', '?')} · "
         f"idempotence {switch('idempotence')} · unclean election {switch('unclean_election')}"
@@ -171,6 +175,8 @@ def counts(record: RunRecord) -> tuple[str, ...]:
         f"{units.count(known.read)} read during the run",
         f"{units.count(known.final)} in the final log",
     ]
+    if record.report.app:
+        operations = [*app_sentences.counts(record.report.app)]
     return (
         *(operations if record.verified else ()),
         _fault_counts(record),
@@ -241,7 +247,8 @@ def _fault_counts(record: RunRecord) -> str:
     text = f"{proven} of {units.counted(len(record.faults), 'fault')} confirmed"
     if not any(fault.result.felt for fault in record.faults):
         return text
-    return f"{text}, {sum(fault.result.felt == 'felt' for fault in record.faults)} affected Kafka"
+    felt = sum(fault.result.felt == "felt" for fault in record.faults)
+    return f"{text}, {felt} affected Kafka{' or the program' if record.app else ''}"
 
 
 def confirmed_by(fault: FaultRecord) -> tuple[str, ...]:

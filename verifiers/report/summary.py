@@ -7,7 +7,7 @@ from harness.core.grouping import by_key
 from harness.core.markdown import code, escape
 from harness.core.verdict import Verdict
 from harness.journals.verdict import AnomalyFinding, ViolationExample
-from verifiers.report import sentences, units
+from verifiers.report import app_sentences, sentences, units
 from verifiers.report.hits import preceding_hit
 from verifiers.report.model import FaultRecord, RunRecord
 from verifiers.run_folder.large_files import LargeFiles
@@ -28,6 +28,7 @@ def console_lines(record: RunRecord) -> list[str]:
             if (note := sentences.control_note(record)) and report.verdict is Verdict.VALID
             else []
         ),
+        *_truncated([f"  {line}" for line in app_sentences.causes(record)], 3, "causes"),
         *(f"  {line}" for line in _about(record)),
     ]
     # For UNKNOWN, the reasons cover nearly the same as `missing_evidence`, which is omitted.
@@ -68,12 +69,18 @@ def _defect_lines(record: RunRecord) -> list[str]:
 
 def _next_steps(record: RunRecord) -> list[str]:
     """Return the commands that follow `again`, unless known defects explain everything."""
-    if not any(sentences.unmatched_kinds(record, name) for name in record.report.anomalies):
+    unmatched = [
+        name for name in record.report.anomalies if sentences.unmatched_kinds(record, name)
+    ]
+    if not unmatched:
         return []
     run = shlex.quote(str(record.folder))
     shrink = [] if record.claim else [f"  shrink: kafka-chaos shrink {run}"]
     is_local = not storage.is_uri(LargeFiles.of(record.folder).home)
-    return [*shrink, f"  bug report: kafka-chaos report {run} --bug-report"] if is_local else []
+    # The draft is for Kafka's and the client libraries' trackers.
+    is_upstream = not all(name.startswith("app-") for name in unmatched)
+    draft = [f"  bug report: kafka-chaos report {run} --bug-report"] if is_upstream else []
+    return [*shrink, *draft] if is_local else []
 
 
 def _limit(line: str, *, first: bool) -> int:
@@ -90,7 +97,7 @@ def markdown(record: RunRecord) -> str:
     what, *items = _about(record)
     lead = sentences.lead(record)
     rest = f"{sentences.headline(record).removeprefix(lead)} {sentences.fault_summary(record)}"
-    items.insert(0, rest.strip())
+    items[:0] = [*app_sentences.causes(record)[:1], rest.strip()]
     if report.verdict is not Verdict.VALID:
         items += _truncated(list(sentences.reasons(record)), 3, "reasons", "")
     anomalies = sentences.anomaly_list(record.findings, limit=8)
@@ -146,9 +153,10 @@ def _fault_lines(record: RunRecord) -> Iterator[str]:
 
 def _effect(faults: list[FaultRecord]) -> str:
     felt = sum(fault.result.felt == "felt" for fault in faults)
+    effect = "affected Kafka" if faults[0].instances is None else "hit the program at work"
     if felt in (0, len(faults)):
-        return "affected Kafka" if felt else "NO VISIBLE EFFECT"
-    return f"{felt} of {len(faults)} affected Kafka"
+        return effect if felt else "NO VISIBLE EFFECT"
+    return f"{felt} of {len(faults)} {effect}"
 
 
 def _first_example(anomaly: AnomalyFinding) -> ViolationExample | None:

@@ -14,6 +14,7 @@ from harness.journals.parsing import as_unreadable
 from harness.journals.run_dir import RunDir
 from harness.journals.run_info import RunInfo, TopicInfo, read_info
 from harness.journals.verdict import VerifiedFault
+from verifiers.run_folder.app import AppRecord, read_app
 from verifiers.run_folder.group import GroupRecord, read_group
 
 TopicPartition = tuple[str, int]
@@ -35,6 +36,7 @@ class RunInput:
         changes: operations.jsonl, in the order of the requests.
         origin_ns: the zero of the run's time axis.
         group: None if the workload has no consumer group whose members join and leave.
+        app: None unless the run tests a user's application.
     """
 
     path: Path
@@ -45,6 +47,7 @@ class RunInput:
     ends: tuple[FinalReadRange, ...] = ()
     origin_ns: int
     group: GroupRecord | None = None
+    app: AppRecord | None = None
 
     @property
     def faults(self) -> tuple[VerifiedFault, ...]:
@@ -61,6 +64,12 @@ class RunInput:
         """The operations that began, in order. They have no victims."""
         began = (fault for fault in self.decided_faults if fault.injected_ns is not None)
         return [fault for fault in began if fault.traits.is_operation]
+
+    @property
+    def app_faults(self) -> list[RecordedFault]:
+        """The faults on the user's application that were injected. They have no victims."""
+        began = (fault for fault in self.decided_faults if fault.injected_ns is not None)
+        return [fault for fault in began if fault.traits.hits_app]
 
     @property
     def final_topics(self) -> list[TopicInfo]:
@@ -129,6 +138,7 @@ def read_run(path: Path) -> RunInput:
         ends=read_ends(folder.path),
         origin_ns=info.origin_ns,
         group=read_group(info.group, MEMBERS.read(folder.path), info.origin_ns),
+        app=read_app(folder.path, info.app),
     )
 
 

@@ -16,6 +16,7 @@ poll   one row per record that a consumer received, in that order
 final  one row per record of the final read, with the columns of poll
 txn    one row per transaction; `txn` is its number within the process
 event  one row per other client event
+output one row per record that a user's application wrote, each time it was read
 """
 
 SEND_SCHEMA, POLL_SCHEMA = HISTORY_SCHEMAS["send"], HISTORY_SCHEMAS["poll"]

@@ -32,6 +32,7 @@ def circumstances_of(
         offsets_topic=internal.get(OFFSETS_TOPIC, InternalTopic()),
         transactions_topic=internal.get(TRANSACTIONS_TOPIC, InternalTopic()),
         share_topic=internal.get(SHARE_TOPIC, InternalTopic()),
+        guarantee=run.app.spec.guarantee if run.app else None,
     )
 
 

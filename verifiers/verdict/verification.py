@@ -8,6 +8,7 @@ from dataclasses import dataclass, replace
 
 from pyspark.sql import DataFrame, SparkSession
 
+from harness.core.app import FEED
 from harness.core.errors import HistoryUnreadable
 from harness.journals.parsing import as_unreadable
 from harness.journals.verdict import Report
@@ -23,6 +24,7 @@ from verifiers.checks.shared_frames import SharedFrames, build
 from verifiers.facts.causes.effects import Latency, effects
 from verifiers.facts.causes.loss_causes import counted_causes
 from verifiers.facts.causes.matching import RunWindows, windows_frame
+from verifiers.facts.features.app import APPLICATION
 from verifiers.facts.features.feature import (
     FeatureFrames,
     FeatureInputs,
@@ -126,8 +128,10 @@ class Verification:
                 comparison_future = background.submit(self._compare)
                 throughput_future = background.submit(self._throughputs, history)
                 txns_future = background.submit(self._unknown_txns, history)
+                has_feed = any(m.run.app and m.run.app.spec.input == FEED for m in self.members)
+                of_kafka = history.without_feed() if has_feed else history
                 results = self._run_checkers(
-                    history, comparison_future, background, digest_first=digest_first
+                    of_kafka, comparison_future, background, digest_first=digest_first
                 )
                 throughput_by_run = throughput_future.result()
                 txns = txns_future.result()
@@ -164,6 +168,7 @@ class Verification:
             ),
             final=recorded["final"],
             events=recorded["event"],
+            outputs=recorded["output"],
             ends=frame_of(self.context.spark, reached, ENDS_SCHEMA),
             aborted_reads=aborted_reads(recorded["poll"], recorded["send"], uncommitted)
             if uncommitted
@@ -370,6 +375,7 @@ class Verification:
             timeline=loaded.timeline.document,
             metrics={METRIC: causes(sends.unknown, txns)},
             group=run.group.to_json() if run.group else {},
+            app=results.features[APPLICATION].app[member.number] if run.app else {},
             liveness=evaluate_liveness(
                 run.info.available_within_s,
                 loaded.timeline.document,

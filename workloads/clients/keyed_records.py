@@ -1,4 +1,4 @@
-"""Keys and tombstones for the clients of a compacted topic.
+"""Records with keys: those of a compacted topic, and the inputs of a user's application.
 
 A tombstone has no value, so it carries its payload in a header. The history records it like any
 other record.
@@ -7,6 +7,7 @@ other record.
 from collections.abc import Callable, Sequence
 from typing import Any
 
+from harness.core.app import key_of
 from harness.core.keys import KeySpace, key_bytes
 from harness.history.recorder import Delivered, RawRecorder
 from workloads.clients.record import HEADER_BYTES, value_in
@@ -50,6 +51,20 @@ def with_keys(produce: Produce, keys: KeySpace) -> Produce:
             produce(topic, None, key, partition, report, headers=[(TOMBSTONE_HEADER, payload)])
         else:
             produce(topic, payload, key, partition, report)
+
+    return send
+
+
+def as_app_inputs(produce: Produce, render: Callable[[int], bytes], partitions: int) -> Produce:
+    """Wrap `Producer.produce` to send each record as an input, to the partition of its key."""
+
+    def send(topic: str, payload: bytes, _key: None, _partition: int, delivered: Produce) -> None:
+        def report(error: object, message: Delivered) -> None:
+            delivered(error, WithPayload(message, payload))
+
+        value = value_in(payload)
+        key = key_of(value)
+        produce(topic, render(value), str(key).encode(), key % partitions, report)
 
     return send
 

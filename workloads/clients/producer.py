@@ -11,10 +11,11 @@ from confluent_kafka import KafkaError, KafkaException, Message, Producer
 
 from harness.core.op import sequence_of
 from harness.history.sends import SendRecorder
+from workloads.clients.app_records import renderer
 from workloads.clients.client_config import PRODUCER_NICENESS
 from workloads.clients.control import Control, main
 from workloads.clients.errors import error_text, underlying_error
-from workloads.clients.keyed_records import with_keys
+from workloads.clients.keyed_records import as_app_inputs, with_keys
 from workloads.clients.new_partitions import NewPartitions
 from workloads.clients.outcome import REFUSED, outcome_of
 from workloads.clients.record import block_encoder, values_of
@@ -104,6 +105,7 @@ class SendingProducer:
         self._encode = block_encoder(
             run_id=settings.run_id, topic=settings.topic, size_bytes=settings.record_size_bytes
         )
+        self._render = settings.app_record and renderer(settings.app_record, settings.run_id)
         self._block = range(0)
         self._chunk = range(0)
         self._encoded_from = 0
@@ -178,6 +180,8 @@ class SendingProducer:
             produce = partial(produce, headers=self._headers)
         if keys := settings.key_space:
             produce = with_keys(produce, keys)
+        elif self._render:
+            produce = as_app_inputs(produce, self._render, partitions)
         for value, payload in zip(values, self._payloads[skip : skip + len(values)], strict=True):
             place = lowest + value % partitions
             if place == quiet:
@@ -333,12 +337,13 @@ class SendingProducer:
 def run(settings: ProducerProcessSettings, control: Control) -> None:
     """Send until stopped, then drain and close the history."""
     producer = SendingProducer(settings)
-    pace = Pace(settings.rate_per_s)
+    pace = Pace(settings.first_rate_per_s or settings.rate_per_s)
 
     def obey(order: Mapping[str, Any]) -> None:
         nonlocal pace
         if order["do"] == "slow":
-            pace = Pace(_SLOW_RATE_PER_S if order["is_slow"] else settings.rate_per_s)
+            slow_per_s = settings.first_rate_per_s or _SLOW_RATE_PER_S
+            pace = Pace(slow_per_s if order["is_slow"] else settings.rate_per_s)
 
     new_partitions = NewPartitions(control, settings.topic, obey)
     while not control.stop.is_set():

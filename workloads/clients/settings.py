@@ -13,6 +13,7 @@ from harness.core.workload import Role
 from harness.history.recorder import Identity, RawRecorder
 from harness.history.sends import SendRecorder
 from harness.security.access import Access
+from workloads.clients.app_records import input_decoder
 from workloads.clients.client_config import Config
 from workloads.clients.keyed_records import KeyedRecorder
 from workloads.clients.record import decoder, values_of
@@ -33,6 +34,7 @@ class ClientSettings:
         interval_s: time between progress lines. The history is flushed twice as often.
         config: librdkafka settings (`workloads.clients.client_config`).
         keys: the fields of `KeySpace`, if the topic is compacted.
+        app_record: the template of the records, if they are the input of a user's application.
     """
 
     run_id: str
@@ -46,6 +48,7 @@ class ClientSettings:
     interval_s: float = 1.0
     config: Config = field(default_factory=dict)
     keys: dict[str, int] | None = None
+    app_record: str | None = None
 
     @property
     def key_space(self) -> KeySpace | None:
@@ -63,14 +66,18 @@ class ClientSettings:
         return kind(
             Path(self.history),
             self.identity(role),
-            decode=decoder(run_id=self.run_id),
+            decode=input_decoder(self.app_record, self.run_id)
+            if self.app_record
+            else decoder(run_id=self.run_id),
             flush_s=self.interval_s / 2,
         )
 
     def kafka_config(self, name: str) -> Config:
         """Return the complete librdkafka settings, with a `client.id` that starts with `name`."""
         access: Config = {**Access(self.bootstrap, self.properties, self.cwd).config()}
-        return self.config | access | {"client.id": f"{name}-{self.process}"}
+        # By this prefix the request proxy tells the run's clients from those of a user's program.
+        prefix = "kafka-chaos-" if self.app_record else ""
+        return self.config | access | {"client.id": f"{prefix}{name}-{self.process}"}
 
     def consumer_config(self, name: str) -> Config:
         """Return `kafka_config` with a `group.id`, which librdkafka needs even for assign."""
@@ -79,10 +86,14 @@ class ClientSettings:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SendingSettings(ClientSettings):
-    """The settings of every producing client. A `rate_per_s` of 0 is unthrottled."""
+    """The settings of every producing client. A `rate_per_s` of 0 is unthrottled.
+
+    A `first_rate_per_s` above 0 applies at the start, and whenever the harness slows the load.
+    """
 
     partitions: int
     rate_per_s: float = 0.0
+    first_rate_per_s: float = 0.0
     record_size_bytes: int
 
     def begin_sends(self, kind: type[R]) -> R:

@@ -16,6 +16,7 @@ from typing import Any
 import yaml
 
 from harness.cluster.agent import Jvm
+from harness.cluster.compose_files.app_service import add_instances
 from harness.cluster.compose_files.broker_config import PROPERTIES_CONFIG, write_properties
 from harness.cluster.compose_files.metadata_addresses import reject_outside_addresses
 from harness.cluster.compose_files.mounts import MakeCopies, escape, isolate_storage
@@ -68,21 +69,17 @@ ImageConfig = Mapping[str, Any]
 """An image's defaults: `Config` in the output of `docker image inspect`."""
 
 
-def image_config(file: ComposeFile, node: ServiceNode, *, say: Say) -> ImageConfig:
-    """Return the defaults of a node's image, pulling or building the image if necessary."""
-    service = file.document["services"][node.service]
+def image_config(file: ComposeFile, name: str, *, say: Say) -> ImageConfig:
+    """Return the defaults of a service's image, pulling or building the image if necessary."""
+    service = file.document["services"][name]
     # Compose itself names an image after the project if the file does not.
-    image = service.get("image") or f"{file.document['name']}-{node.service}"
+    image = service.get("image") or f"{file.document['name']}-{name}"
     inspect = ["docker", "image", "inspect", "--format", "{{json .Config}}", image]
     result = run(inspect, timeout_s=_INSPECT_S)
     if result.returncode != 0:
         subcommand = "build" if service.get("build") else "pull"
         run_logged(
-            [
-                *compose_command(file.paths),
-                subcommand,
-                file.origins.get(node.service, node.service),
-            ],
+            [*compose_command(file.paths), subcommand, file.origins.get(name, name)],
             log=cache_folder() / "compose-image.log",
             timeout_s=_FETCH_S,
             what=f"the image {image}",
@@ -90,7 +87,7 @@ def image_config(file: ComposeFile, node: ServiceNode, *, say: Say) -> ImageConf
         )
         result = run(inspect, timeout_s=_INSPECT_S)
     if result.returncode != 0:
-        raise EnvironmentBroken(f"The image {image} of {node.service}: {last_error_line(result)}")
+        raise EnvironmentBroken(f"The image {image} of {name}: {last_error_line(result)}")
     config: ImageConfig = json.loads(result.stdout)
     return config
 
@@ -148,6 +145,10 @@ def adapt_compose_file(
         agent, image=agent_image, labels=labels
     )
     document["name"] = project
+    if (app := file.app) is not None:
+        document["services"][app.name].setdefault("image", f"{file.document['name']}-{app.name}")
+        brokers = [f"{n.service}:{n.replication_port}" for n in nodes if n.kind == "broker"]
+        add_instances(document, app, bootstrap=brokers)
     files = " + ".join(path.name for path in file.paths)
     header = f"# {files}, as kafka-chaos changed and started it.\n"
 

@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
+from harness.cluster.compose_files.app_service import AppService
 from harness.cluster.compose_files.broker_config import write_properties
 from harness.cluster.compose_files.client_listener import ClientSecurity, internal_tls
 from harness.cluster.compose_files.metadata_addresses import (
@@ -19,7 +20,11 @@ from harness.cluster.compose_files.networks import drop_outside_addresses, rejec
 from harness.cluster.compose_files.nodes import ServiceNode, find_nodes
 from harness.cluster.compose_files.roles import kafka_services
 from harness.cluster.compose_files.selection import expand_replicas, keep_services, needed_services
-from harness.cluster.compose_files.services import image_name, services_at, with_dependencies
+from harness.cluster.compose_files.services import (
+    image_name,
+    services_at,
+    with_dependencies,
+)
 from harness.core.cluster import ClusterSpec, NodeKind
 from harness.core.errors import EnvironmentBroken, UsageError
 from harness.core.input_limits import MAX_SETTINGS_FILE_BYTES
@@ -50,6 +55,7 @@ class ComposeFile:
     skipped: tuple[str, ...] = ()
     origins: Mapping[str, str] = field(default_factory=dict)
     unset_variables: tuple[str, ...] = ()
+    app: AppService | None = None
 
     @property
     def brokers(self) -> int:
@@ -88,6 +94,7 @@ def read_compose_cluster(spec: ClusterSpec) -> ComposeFile:
         cluster=spec.compose_cluster,
         extra_services=spec.compose_services,
         client=client,
+        app=AppService(spec.app_service, spec.app_instances) if spec.app_service else None,
     )
 
 
@@ -96,17 +103,23 @@ def read_compose_file(
     cluster: str | None = None,
     extra_services: Sequence[str] = (),
     client: ClientSecurity | None = None,
+    app: AppService | None = None,
 ) -> ComposeFile:
     """Merge files as `docker compose -f a -f b` does. Raises UsageError if they are unusable."""
     where = " + ".join(map(str, paths))
-    document, unset = _load(paths, where, [*extra_services, *([cluster] if cluster else [])])
+    named = [*([cluster] if cluster else []), *([app.name] if app else [])]
+    document, unset = _load(paths, where, [*extra_services, *named])
     drop_outside_addresses(document)
     services = document.get("services") or {}
     try:
         origins = expand_replicas(document)
         replica = next((name for name in origins if origins[name] == cluster), None)
         nodes = find_nodes(document, cluster=replica or cluster, client=client)
-        started = needed_services(services, nodes) | with_dependencies(extra_services, services)
+        needed = needed_services(services, nodes)
+        started = needed | with_dependencies(extra_services, services)
+        if app is not None:
+            app = app.with_later(services, needed=needed, started=started)
+            started |= app.later
         keep_services(document, started)
         _reject_incomplete_images(document)
         _reject_outside_access(document, nodes)
@@ -122,7 +135,7 @@ def read_compose_file(
     _reject_unknown_storage(document, where)
     return ComposeFile(
         paths=paths, document=document, nodes=nodes, skipped=skipped, origins=origins,
-        unset_variables=unset,
+        unset_variables=unset, app=app,
     )  # fmt: skip
 
 

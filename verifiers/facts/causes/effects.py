@@ -64,7 +64,10 @@ def effects(
         if proven.get(operation.id):
             signs = tuple(_of_operation(events, operation, by_id))
             by_id[operation.id] = Effect(felt="felt" if signs else "unfelt", signs=signs)
-    # A confirmed fault always has victims, so one that is missing here had no recorded effect.
+    for fault in events.run.app_faults:
+        if proven.get(fault.id) and events.run.app and events.run.app.was_processing(fault):
+            by_id[fault.id] = Effect(felt="felt", signs=("the program was processing",))
+    # A confirmed fault that is missing here had no recorded effect.
     return {fault_id: by_id.get(fault_id, Effect(felt="unfelt")) for fault_id in proven}
 
 

@@ -269,7 +269,7 @@ class RunEvents:
         moments = {
             tp: [change.after_ns for change in of_partition] for tp, of_partition in changes.items()
         }
-        faults = (*self.faults, *self.run.operations)
+        faults = (*self.faults, *self.run.operations, *self.run.app_faults)
         spans = {fault.id: (fault.decided_ns, fault.end_ns) for fault in faults}
         return SendsWanted(moments=moments, faults=spans)
 

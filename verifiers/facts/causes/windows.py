@@ -3,6 +3,7 @@
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from verifiers.facts.causes.app import kafka_losses
 from verifiers.facts.causes.groups import coordinator_faults, member_changes, session_ns
 from verifiers.facts.causes.leaders import elections, isr_changes, long_absences
 from verifiers.facts.causes.lost_records import lost_records, lost_state
@@ -30,4 +31,4 @@ def cause_windows(
         *coordinator_faults(events),
         *member_changes(events),
     )
-    return tuple(dict.fromkeys(windows))
+    return tuple(dict.fromkeys((*windows, *kafka_losses(events, windows))))

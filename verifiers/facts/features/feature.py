@@ -6,6 +6,7 @@ from dataclasses import dataclass, field, replace
 from pyspark.sql import DataFrame, SparkSession
 
 from harness.core.registry import Registry
+from harness.journals.verdict_sections import AppSection
 from verifiers.facts.causes.run_events import RunEvents
 from verifiers.facts.causes.window import CauseWindow
 from verifiers.facts.history.recorded import History
@@ -43,11 +44,15 @@ class FeatureInputs:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class FeatureFrames:
-    """A feature's frames, those that the caller must unpersist, and figures by member number."""
+    """A feature's frames, and those that the caller must unpersist.
+
+    `figures`, and the section `app` of the verdict, are by member number.
+    """
 
     by_name: Mapping[str, DataFrame]
     kept: tuple[DataFrame, ...] = ()
     figures: Mapping[int, Figures] = field(default_factory=dict)
+    app: Mapping[int, AppSection] = field(default_factory=dict)
 
 
 Build = Callable[[FeatureInputs], FeatureFrames]

@@ -1,11 +1,12 @@
 """The recorded history of a run as DataFrames, and how to decode its values."""
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
+from harness.core.app import FEED
 from harness.core.op import SEQUENCE_BITS
 from verifiers.facts.history.removals import Removals
 
@@ -33,6 +34,8 @@ class History:
         transactional: False if the run is known to have no transactions.
         files: the Parquet files behind each dataset (send, poll, final). A dataset is absent if its
             frame differs from the files.
+        outputs: the dataset `output`; None for a history that is not a run's.
+        fed: the sends to an application's feed, if `sends` omits them.
     """
 
     sends: DataFrame
@@ -48,6 +51,16 @@ class History:
     transactional: bool = True
     files: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     removals: Removals = field(default_factory=Removals)
+    outputs: DataFrame | None = None
+    fed: DataFrame | None = None
+
+    def without_feed(self) -> "History":
+        """Return the history of Kafka's clients: the sends to a feed went to no topic."""
+        is_fed = F.col("topic").endswith(FEED)
+        files = {dataset: files for dataset, files in self.files.items() if dataset != "send"}
+        return replace(
+            self, sends=self.sends.where(~is_fed), fed=self.sends.where(is_fed), files=files
+        )
 
     def recorded(self) -> Mapping[str, DataFrame]:
         names = ("sends", "txns", "polls", "final", "events", "aborted_reads")

@@ -12,6 +12,7 @@ from typing import Any
 
 import pyarrow as pa
 
+from harness.core.app import values_of_ids
 from verifiers.facts.replicas.segments import (
     COMPRESSION,
     LEADING,
@@ -148,7 +149,8 @@ def _value(content: bytes | None) -> int | None:
     if content is None or len(content) < _VALUE.size:
         return None
     mark, value = _VALUE.unpack_from(content)
-    return int(value) if mark == PAYLOAD_MARK else None
+    # The input of a user's application has its value in an id.
+    return int(value) if mark == PAYLOAD_MARK else next(iter(values_of_ids(content)), None)
 
 
 def records_in(batch: bytes) -> Iterator[LogRecord]:

@@ -223,7 +223,7 @@ def _rows(
                 "to_ns": end,
                 "bound_ns": round(float(bound_s or 0) * 1e9),
             }
-            for topic in run.info.topic_names
+            for topic in filter(run.info.is_loaded, run.info.topic_names)
             for begin, end in spans
         ],
         "group_ends": list(_group_ends(run.group)) if run.group else [],

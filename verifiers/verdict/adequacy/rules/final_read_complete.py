@@ -2,11 +2,12 @@
 
 from collections.abc import Iterator, Mapping
 
+from harness.core.app import FEED
 from harness.journals.final_read import FinalReadRange
 from verifiers.run_folder.folder import TopicPartition, partition_name
 from verifiers.run_folder.retention import compacted_topics, expiring_topics, may_delete_records
 from verifiers.verdict.adequacy.evidence import RunEvidence
-from verifiers.verdict.adequacy.rule import RuleResult, named, rule, rule_result
+from verifiers.verdict.adequacy.rule import RuleResult, named, not_applicable, rule, rule_result
 
 
 @rule("log-read-whole")
@@ -17,6 +18,8 @@ def log_read_whole(evidence: RunEvidence) -> RuleResult:
     the final read must have one row per offset, less control records and aborted records. Every
     acknowledged record must be found, lost, deleted or compacted; none may be unseen.
     """
+    if evidence.run.app and evidence.run.app.spec.input == FEED:
+        return not_applicable("The inputs went to a feed, and not to a topic.")
     ends = {(end.topic, end.partition): end for end in evidence.run.ends}
     if not ends:
         return rule_result(
@@ -49,7 +52,8 @@ def _partitions(evidence: RunEvidence) -> list[TopicPartition]:
         for logs in evidence.replicas.document.get("brokers", {}).values()
         for name in logs
     }
-    return sorted(evidence.planned_partitions | in_metadata | copied)
+    every = evidence.planned_partitions | in_metadata | copied
+    return sorted(tp for tp in every if evidence.run.info.is_loaded(tp[0]))
 
 
 def _unread(

@@ -29,7 +29,7 @@ def load_met_damage(evidence: RunEvidence) -> RuleResult:
         "attempted": attempted,
         "acked_after_healing": evidence.events.sends.acked_after_healing,
     }
-    faults = (*evidence.events.faults, *evidence.run.operations)
+    faults = (*evidence.events.faults, *evidence.run.operations, *evidence.run.app_faults)
     if evidence.is_claim or not faults:
         return rule_result(reasons, **figures)
     # A request fault is confirmed only if it hit a request, and that request is its load.

@@ -1,0 +1,129 @@
+"""The base of the faults on a user's application, and the steps that they share."""
+
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field
+from typing import ClassVar
+
+from faults.scheduling.targets import TheApp
+from harness.core.app import APP, INSTANCES, Application, InstanceState
+from harness.core.cluster import Broker, Nodes
+from harness.core.errors import NotInjected, UsageError, WaitTimeout
+from harness.core.evidence import EvidenceLabel, EvidenceLabels, per_broker
+from harness.core.fault import Evidence, FaultTraits, Target
+from harness.core.wait import wait_until
+
+TAKEOVER_S = 50.0
+"""Above 45 s, the default session timeout of consumers."""
+
+_RUNNING_S = 30.0
+_SIGNAL_S = 10.0
+_SHUTDOWN_S = 30.0
+"""As in Kubernetes, an instance is killed this long after SIGTERM."""
+
+
+def app_traits(proof: str) -> FaultTraits:
+    return FaultTraits(hits_app=True, needs_container=False, exclusive=(APP,), proof=proof)
+
+
+@dataclass(frozen=True, slots=True)
+class AppFault:
+    """A fault that takes instances down, and is healed by starting them again."""
+
+    own_target: ClassVar[Target] = TheApp()
+    extra_lease_s: ClassVar[float] = _RUNNING_S + TAKEOVER_S
+    evidence_labels: ClassVar[EvidenceLabels] = {
+        INSTANCES: EvidenceLabel("", "instances: {}"),
+        "state": EvidenceLabel("process table", per_broker("instance {} is {}")),
+        "killed": EvidenceLabel("", "killed after ignoring SIGTERM: {}"),
+        "delayed": EvidenceLabel("", "its Produce requests were delayed: {}"),
+        "taken_over": EvidenceLabel("the program's output", "every partition was processed: {}"),
+        "removed": EvidenceLabel("state directory", "{} files and directories were removed"),
+        "starts": EvidenceLabel("", "starts: {}"),
+    }
+
+    instance: int | None = field(default=None, kw_only=True)
+
+    def __post_init__(self) -> None:
+        if self.instance is not None and self.instance < 0:
+            raise UsageError(f"Instances are numbered from 0, so there is no {self.instance}.")
+
+    def heal(self, cluster: Nodes, victims: Sequence[Broker]) -> Evidence:
+        del victims
+        app, numbers = application_of(cluster), cluster.fault_state.get(INSTANCES, ())
+        for number in numbers:
+            app.instances.start(number)
+        states = await_state(app, numbers, "running")
+        return Evidence("heal", observed=has_state(states, "running"), details={"state": states})
+
+    def choose(self, cluster: Nodes) -> int:
+        """Return a running instance: the given one, or the one that has run the longest."""
+        app = application_of(cluster)
+
+        def candidates() -> list[int]:
+            return [n for n in app.instances.running() if self.instance in (None, n)]
+
+        try:
+            return wait_until(
+                candidates, timeout_s=_RUNNING_S, stop=app.stop, what="a running instance"
+            )[0]
+        except WaitTimeout as error:
+            raise NotInjected(str(error)) from error
+
+
+def application_of(cluster: Nodes) -> Application:
+    app: Application | None = cluster.fault_state.get(APP)
+    if app is None:
+        raise NotInjected("A fault on the application needs a run with --app or --app-service.")
+    return app
+
+
+def take_down(cluster: Nodes, numbers: Sequence[int], *, is_graceful: bool = False) -> Evidence:
+    """Kill instances, after SIGTERM if `is_graceful`, and keep them down until they are started."""
+    app = application_of(cluster)
+    cluster.fault_state[INSTANCES] = numbers
+    for number in numbers:
+        app.instances.hold_down(number)
+        app.instances.signal(number, "SIGTERM" if is_graceful else "SIGKILL")
+    details: dict[str, object] = {INSTANCES: list(numbers)}
+    if is_graceful and not has_state(await_state(app, numbers, "exited", _SHUTDOWN_S), "exited"):
+        details["killed"] = True
+        for number in numbers:
+            app.instances.signal(number, "SIGKILL")
+    states = details["state"] = await_state(app, numbers, "exited")
+    return Evidence("inject", observed=has_state(states, "exited"), details=details)
+
+
+def await_state(
+    app: Application, numbers: Sequence[int], wanted: InstanceState, timeout_s: float = _SIGNAL_S
+) -> dict[int, InstanceState]:
+    """Return the states of instances once all are as wanted, or after the timeout."""
+    states: dict[int, InstanceState] = {}
+
+    def is_reached() -> bool:
+        states.update((number, app.instances.state(number)) for number in numbers)
+        return has_state(states, wanted)
+
+    with suppress(WaitTimeout):
+        wait_until(is_reached, timeout_s=timeout_s, what=f"the program to be {wanted}")
+    return states
+
+
+def has_state(states: dict[int, InstanceState], wanted: InstanceState) -> bool:
+    return all(state == wanted for state in states.values())
+
+
+def occurs(app: Application, condition: Callable[[], object], timeout_s: float, what: str) -> bool:
+    """Wait for a condition that need not come true, and return whether it did."""
+    try:
+        wait_until(condition, timeout_s=timeout_s, interval_s=0.02, stop=app.stop, what=what)
+    except WaitTimeout:
+        return False
+    return True
+
+
+def await_takeover(app: Application, since_ns: int, timeout_s: float) -> bool:
+    """Return whether the other instances have come to process every partition."""
+    return occurs(
+        app, lambda: app.has_processed_since(since_ns), timeout_s, "other instances to take over"
+    )

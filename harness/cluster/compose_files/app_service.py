@@ -1,0 +1,93 @@
+"""Turn the service of `--app-service` into one service per instance, which start later."""
+
+import copy
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+from typing import Self
+
+from harness.cluster.compose_files.mounts import Document
+from harness.cluster.compose_files.services import Services, with_dependencies
+from harness.core.errors import UsageError
+
+PROFILE = "kafka-chaos-app"
+"""The profile of the services that start only after the run has created its topics."""
+INSTANCE_LABEL = "kafka-chaos.app-instance"
+
+_STATE_DIR = "/var/lib/kafka-chaos-app"
+
+
+@dataclass(frozen=True, slots=True)
+class AppService:
+    """The program's service. `later` has it, and the services that only it depends on."""
+
+    name: str
+    instances: int
+    later: frozenset[str] = frozenset()
+
+    def with_later(self, services: Services, *, needed: set[str], started: set[str]) -> Self:
+        """Find `later`, given the services that the cluster needs and all that start with it."""
+        if self.name not in services or self.name in needed:
+            problem = "is part of the Kafka cluster" if self.name in needed else "is not a service"
+            others = ", ".join(sorted(set(services) - needed)) or "the file has no other"
+            raise UsageError(
+                f"--app-service {self.name} {problem}; choose your program ({others})."
+            )
+        own = with_dependencies([self.name], services) - started
+        return replace(self, later=frozenset({self.name, *own}))
+
+
+def instance_service(service: str, number: int) -> str:
+    return f"{service}-instance-{number}"
+
+
+def container_name(project: str, instance: str) -> str:
+    return f"{project}-{instance}"
+
+
+def state_volume(instance: str) -> str:
+    return f"{instance}-state"
+
+
+def add_instances(document: Document, app: AppService, *, bootstrap: Sequence[str]) -> None:
+    """Replace the program's service by its instances and a spare one, in place.
+
+    The document must have its final name, labels and networks.
+    """
+    services, name = document["services"], app.name
+    for other in app.later:
+        services[other]["profiles"] = [PROFILE]
+    service = services.pop(name)
+    for other in services.values():
+        (other.get("depends_on") or {}).pop(name, None)
+    service.pop("scale", None)
+    for key in ("replicas", "restart_policy"):
+        (service.get("deploy") or {}).pop(key, None)
+    for number in range(app.instances + 1):
+        own, instance = instance_service(name, number), copy.deepcopy(service)
+        instance["container_name"] = container_name(document["name"], own)
+        instance["restart"] = "no"
+        document["volumes"][state_volume(own)] = {"labels": dict(service["labels"])}
+        instance["labels"][INSTANCE_LABEL] = str(number)
+        instance["environment"] = {
+            "KAFKA_BOOTSTRAP_SERVERS": ",".join(bootstrap),
+            **(instance.get("environment") or {}),
+            "APP_INSTANCE": str(number),
+            "APP_STATE_DIR": _STATE_DIR,
+        }
+        state = {"type": "volume", "source": state_volume(own), "target": _STATE_DIR}
+        instance["volumes"] = [*(instance.get("volumes") or []), state]
+        _connect(instance, name, is_first=number == 0)
+        services[own] = instance
+
+
+def _connect(instance: Document, name: str, *, is_first: bool) -> None:
+    """Let the service's name resolve to every instance. The first keeps what must be unique."""
+    if not is_first:
+        for key in ("ports", "hostname", "mac_address"):
+            instance.pop(key, None)
+    if instance.get("network_mode"):
+        return
+    networks = instance["networks"] = instance.get("networks") or {"default": None}
+    for network, given in networks.items():
+        kept = (given or {}) if is_first else {}
+        networks[network] = {**kept, "aliases": [*(given or {}).get("aliases", []), name]}

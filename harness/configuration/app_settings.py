@@ -1,0 +1,55 @@
+"""What the settings of a user's application change in the rest of a scenario."""
+
+from collections.abc import Mapping
+from dataclasses import replace
+
+from harness.cluster.compose_files.read import read_compose_cluster
+from harness.core.cluster_needs import cluster_to_start
+from harness.core.errors import UsageError
+from harness.core.fault import describe, fault_traits, target_traits
+from harness.core.scenario import Scenario, Schedule
+from harness.core.schedule import Mix, Script, scheduled_faults
+from harness.core.workload import Workload
+from harness.core.workload_hooks import workload_hooks
+from harness.scenarios.app import APP_FAULTS
+from workloads.app import App
+
+APP_SETTINGS = frozenset(name for flag in App.cli_flags for name in (flag.name, flag.field) if name)
+"""The flags and fields that only the workload `app` has."""
+
+
+def names_app(settings: Mapping[str, object]) -> bool:
+    """Return whether flags, or the fields of a workload, imply the workload `app`."""
+    return any(settings.get(name) is not None for name in APP_SETTINGS)
+
+
+def with_app_faults(schedule: Schedule, workload: Workload) -> Schedule:
+    """Add the default faults on the program to a scenario's own mix, unless it has some."""
+    if not isinstance(schedule, Mix) or not workload_hooks(workload).application:
+        return schedule
+    if any(fault_traits(fault).hits_app for fault in schedule.faults):
+        return schedule
+    return replace(schedule, faults=(*schedule.faults, *APP_FAULTS))
+
+
+def check_app(scenario: Scenario) -> None:
+    """Raise UsageError if the faults or the cluster do not fit the presence of a program."""
+    app, schedule = workload_hooks(scenario.workload).application, scenario.schedule
+    for fault in scheduled_faults(schedule):
+        name, number = describe(fault)["name"], getattr(fault, "instance", None)
+        if not fault_traits(fault).hits_app:
+            continue
+        if app is None:
+            raise UsageError(f"{name} needs a program to hit: give --app or --app-service.")
+        if number is not None and number >= app.instances:
+            raise UsageError(f"{name}: the instances are 0 to {app.instances - 1}, not {number}.")
+    for step in schedule.script if isinstance(schedule, Script) else ():
+        if fault_traits(step.fault).hits_app != target_traits(step.target).is_app:
+            raise UsageError(
+                f"{describe(step.fault)['name']} cannot hit {describe(step.target)['name']}: the "
+                "target app goes with the faults on the program, and with no others."
+            )
+    if app is not None and app.service:
+        if not scenario.cluster.compose:
+            raise UsageError("--app-service names a service of a Compose file: add --compose FILE.")
+        read_compose_cluster(cluster_to_start(scenario))

@@ -1,0 +1,131 @@
+"""A user's application under test: its description, its input ids, and what faults can do to it."""
+
+import re
+import threading
+from collections import Counter
+from dataclasses import dataclass
+from typing import Literal, Protocol
+
+from harness.core.cluster import Broker
+from harness.core.op import producer_of, sequence_of, value_of
+
+Guarantee = Literal["at-least-once", "exactly-once", "at-most-once"]
+InstanceState = Literal["running", "paused", "exited"]
+Signal = Literal["SIGKILL", "SIGTERM", "SIGSTOP", "SIGCONT"]
+
+APP_WORKLOAD = "app"
+FEED, DUMP = "(feed)", "(dump)"
+"""The history has these in place of a topic. Kafka allows no parentheses in a topic's name."""
+
+KEYS = 120
+"""The number of input keys. Most partition counts divide it, so the partitions get equal loads."""
+KEY_BURST = 4
+"""This many consecutive inputs share a key, so that a program with several threads may race."""
+
+THE_APP = Broker(node_id=0, container="app")
+"""The victim of every fault on the program. The fault itself chooses the instance."""
+APP = "app"
+"""The key of the `Application` in a fault's `fault_state`."""
+INSTANCES = "instances"
+"""The key of the instances that a fault has hit, in its evidence and in its `fault_state`."""
+
+_ID = re.compile(rb"kc([0-9a-f]{8})p(\d\d)n(\d{10})", re.IGNORECASE)
+
+
+def id_of(run_id: str, value: int) -> str:
+    """Return an input's id. Letters and digits need no escaping in JSON, SQL, CSV or a URL."""
+    return f"kc{run_id[:8]}p{producer_of(value):02d}n{sequence_of(value):010d}"
+
+
+def values_of_ids(content: bytes, run_id: str | None = None) -> list[int]:
+    """Return the distinct values whose ids are in some bytes. With `run_id`, only that run's."""
+    values = (
+        value_of(int(producer), int(sequence))
+        for run, producer, sequence in _ID.findall(content)
+        if run_id is None or run.decode().lower() == run_id[:8]
+    )
+    return list(dict.fromkeys(values))
+
+
+def key_of(value: int) -> int:
+    """Return an input's key. Its partition is the key modulo the initial partition count."""
+    return sequence_of(value) // KEY_BURST % KEYS
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class AppSpec:
+    """How to run a program, and what it must guarantee. It is `app` in run.json.
+
+    Attributes:
+        command, service: a shell command, or a service of the user's Compose file.
+        input: the topic that it reads, or FEED.
+        outputs: the topics that it writes, and DUMP if it has a dump command.
+        ordered: it must keep the order of the inputs of each key.
+        stuck_after_s: it is stuck after this long without progress on a healthy cluster.
+    """
+
+    command: str | None = None
+    service: str | None = None
+    instances: int = 2
+    input: str
+    outputs: tuple[str, ...]
+    partitions: int
+    guarantee: Guarantee = "at-least-once"
+    ordered: bool = False
+    ready_within_s: float = 90.0
+    stuck_after_s: float = 90.0
+
+    @property
+    def output_topics(self) -> tuple[str, ...]:
+        return tuple(name for name in self.outputs if name != DUMP)
+
+    @property
+    def output_names(self) -> str:
+        """The outputs for display: "invoices or the dump"."""
+        return " or ".join("the dump" if name == DUMP else name for name in self.outputs)
+
+
+class Instances(Protocol):
+    """The instances of a running program, numbered from 0. One that exits is restarted."""
+
+    def running(self) -> list[int]:
+        """Return the running instances, starting with the one that has run the longest."""
+
+    def state(self, number: int) -> InstanceState:
+        """Return an instance's state, according to the kernel or the container engine."""
+
+    def starts(self, number: int) -> int:
+        """Return how often an instance has been started."""
+
+    def hold_down(self, number: int) -> None:
+        """Do not restart an instance until `start` is called."""
+
+    def start(self, number: int) -> None:
+        """Start an instance unless it is running. One beyond the last adds an instance."""
+
+    def signal(self, number: int, signal: Signal) -> None:
+        """Send a signal to all processes of an instance."""
+
+    def wipe(self, number: int) -> int:
+        """Empty the state directory of an instance; return the number of entries removed."""
+
+
+class Application(Protocol):
+    """A running program, as its faults see it.
+
+    Attributes:
+        startup_s: how long it took from its first start to its first output.
+        stop: set when the faults must end.
+        tally: counts that faults keep from one injection to the next.
+    """
+
+    spec: AppSpec
+    startup_s: float
+    stop: threading.Event
+    tally: Counter[str]
+
+    @property
+    def instances(self) -> Instances: ...
+
+    def has_processed_since(self, time_ns: int) -> bool:
+        """Return whether every partition has an output for an input that was sent after a time."""

@@ -1,0 +1,91 @@
+"""app.jsonl: the instances, progress and committed offsets of a user's application."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Literal
+
+from harness.journals.files import LinesFile
+from harness.journals.records import optional
+
+Outcome = Literal["caught-up", "quiet", "stalled", "unfinished"]
+"""How the wait for the program's last outputs ended.
+
+- caught-up: every due input had arrived, as far as the guarantee requires.
+- quiet: the program had worked past some inputs, and they did not arrive while it was idle.
+- stalled: it did not reach some due inputs, and made no progress on a healthy cluster.
+- unfinished: it was still making progress, the cluster was unhealthy, or the run was stopped.
+"""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class InstanceChange:
+    """`is_expected` means that the harness caused the exit. 128 + n is the exit of signal n."""
+
+    event: Literal["started", "exited", "paused", "resumed"]
+    time_ns: int
+    instance: int
+    exit_code: int | None = optional()
+    is_expected: bool | None = optional()
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class AppReady:
+    """The first outputs have arrived. Inputs that were sent before this need not arrive."""
+
+    event: Literal["ready"] = "ready"
+    time_ns: int
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class AppProgress:
+    """The numbers of acknowledged inputs that have `arrived` at the output, or are `waiting`."""
+
+    event: Literal["progress"] = "progress"
+    time_ns: int
+    arrived: int
+    waiting: int
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class AppCommits:
+    """A group's committed offsets in the input topic by partition, written when they change."""
+
+    event: Literal["committed"] = "committed"
+    time_ns: int
+    group: str
+    offsets: Mapping[int, int]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class AppAwaited:
+    """The end of the wait for the last outputs.
+
+    Attributes:
+        due_ns: a time after the last heal. The inputs that were acknowledged until then are due.
+        still_s: how long the program had made no progress.
+    """
+
+    event: Literal["awaited"] = "awaited"
+    time_ns: int
+    due_ns: int
+    outcome: Outcome
+    still_s: float
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class OutputsRead:
+    """The final read of the outputs. `problems` is empty if each was read to its end."""
+
+    event: Literal["read"] = "read"
+    time_ns: int
+    problems: tuple[str, ...]
+
+
+AppEvent = InstanceChange | AppReady | AppProgress | AppCommits | AppAwaited | OutputsRead
+
+APP_EVENTS = LinesFile[AppEvent](
+    "app.jsonl",
+    "an event of the application",
+    (InstanceChange, AppReady, AppProgress, AppCommits, AppAwaited, OutputsRead),
+    tag="event",
+)

@@ -1,0 +1,61 @@
+"""Runs the instances of `--app` as processes of this machine."""
+
+import shutil
+import signal as signals
+import subprocess
+from collections.abc import Mapping
+from pathlib import Path
+
+from harness.core.app import Signal
+from harness.processes.command import ShellCommand
+
+
+def log_file(folder: Path, number: int) -> Path:
+    """Return the file in the run's `app` folder that has all output of an instance."""
+    return folder / f"instance-{number}.log"
+
+
+class CommandRuntime:
+    """Implements `harness.run.app.instances.Runtime`. `variables` has APP_STATE_ROOT."""
+
+    def __init__(self, command: str, variables: Mapping[str, str], folder: Path) -> None:
+        self._command, self._variables, self._folder = command, variables, folder
+        self._running: dict[int, ShellCommand] = {}
+
+    def start(self, number: int) -> None:
+        if earlier := self._running.get(number):
+            earlier.close()
+        state = self._state_folder(number)
+        state.mkdir(parents=True, exist_ok=True)
+        own = {"APP_INSTANCE": str(number), "APP_STATE_DIR": str(state)}
+        with log_file(self._folder, number).open("ab") as log:
+            self._running[number] = ShellCommand(
+                self._command, {**self._variables, **own}, stdout=log, stderr=subprocess.STDOUT
+            )
+
+    def exit_code(self, number: int) -> int | None:
+        return self._running[number].process.poll()
+
+    def is_paused(self, number: int) -> bool:
+        return set(self._running[number].states().values()) == {"T"}
+
+    def signal(self, number: int, signal: Signal) -> None:
+        self._running[number].signal(signals.Signals[signal])
+
+    def wipe(self, number: int) -> int:
+        state = self._state_folder(number)
+        if state.is_symlink():
+            # What it points to is not the run's.
+            state.unlink()
+        state.mkdir(parents=True, exist_ok=True)
+        count = sum(1 for _ in state.rglob("*"))
+        shutil.rmtree(state)
+        state.mkdir()
+        return count
+
+    def close(self) -> None:
+        for command in self._running.values():
+            command.close()
+
+    def _state_folder(self, number: int) -> Path:
+        return Path(self._variables["APP_STATE_ROOT"], str(number))

@@ -1,0 +1,55 @@
+"""Finds the program's consumer groups, and samples their offsets in the input topic."""
+
+import time
+from collections.abc import Callable
+from contextlib import suppress
+
+from harness.cluster.admin import Admin
+from harness.cluster.kafka_python import group_ids
+from harness.core.app import FEED, AppSpec
+from harness.core.errors import KafkaChaosError
+from harness.journals.app import AppCommits, AppEvent
+from harness.security.access import Access
+
+_REQUEST_S = 2.0
+_LIST_EVERY_S = 10.0
+_MAX_GROUPS = 20
+"""Each group needs its own client. A program that takes a new group at every start has many."""
+
+
+class CommitWatch:
+    """`groups` are the groups that have appeared since the watch was created, oldest first."""
+
+    def __init__(self, access: Access, spec: AppSpec, record: Callable[[AppEvent], None]) -> None:
+        self.groups: list[str] = []
+        self._access, self._spec, self._record = access, spec, record
+        self._admin = Admin(access)
+        self._offsets: dict[str, dict[int, int]] = {}
+        self._listed_s = 0.0
+        self._others: set[str] = set()
+        with suppress(KafkaChaosError):
+            self._others = set(group_ids(access))
+
+    def sample(self) -> None:
+        """Journal the offsets that have changed. A broker that does not respond is skipped."""
+        if not self._offsets or time.monotonic() > self._listed_s + _LIST_EVERY_S:
+            self.list_groups()
+        if self._spec.input == FEED:
+            return
+        for group in self.groups[:_MAX_GROUPS]:
+            offsets = self._admin.group_offsets(
+                group, self._spec.input, range(self._spec.partitions), timeout_s=_REQUEST_S
+            )
+            if offsets and offsets != self._offsets.get(group):
+                self._offsets[group] = offsets
+                self._record(AppCommits(time_ns=time.monotonic_ns(), group=group, offsets=offsets))
+
+    def list_groups(self) -> None:
+        self._listed_s = time.monotonic()
+        with suppress(KafkaChaosError):
+            self.groups += sorted(set(group_ids(self._access)) - self._others - set(self.groups))
+
+    @property
+    def committing(self) -> list[str]:
+        """The groups that have committed an offset of the input topic."""
+        return list(self._offsets)

@@ -1,0 +1,153 @@
+"""Keeps the instances of a program running, as a service manager would, and journals them."""
+
+import threading
+import time
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import dataclass
+from typing import Protocol
+
+from harness.core.app import InstanceState, Signal
+from harness.core.errors import WaitTimeout
+from harness.core.wait import wait_until
+from harness.journals.app import AppEvent, InstanceChange
+from harness.run.watcher import Watcher
+
+_POLL_S = 0.2
+_RESTART_DELAY_S = 1.0
+_SHUTDOWN_S = 10.0
+"""At the end of a run, an instance is killed this long after SIGTERM."""
+
+
+class Runtime(Protocol):
+    """Runs instances as processes or as containers."""
+
+    def start(self, number: int) -> None: ...
+
+    def exit_code(self, number: int) -> int | None:
+        """Return None while an instance that was started has any process."""
+
+    def is_paused(self, number: int) -> bool: ...
+
+    def signal(self, number: int, signal: Signal) -> None: ...
+
+    def wipe(self, number: int) -> int: ...
+
+    def close(self) -> None:
+        """Kill all instances, and complete their log files."""
+
+
+@dataclass(slots=True)
+class _Slot:
+    starts: int = 0
+    started_s: float = 0.0
+    exited_s: float | None = 0.0
+    exit_code: int | None = None
+    is_held: bool = False
+
+
+class InstanceSet:
+    """Implements `harness.core.app.Instances`.
+
+    Attributes:
+        unexpected_exits: the status of each exit that the harness did not cause.
+        signalled_ns: when an instance last got a signal.
+    """
+
+    def __init__(
+        self, runtime: Runtime, record: Callable[[AppEvent], None], say: Callable[[str], None]
+    ) -> None:
+        self._runtime, self._record, self._say = runtime, record, say
+        self._slots: dict[int, _Slot] = {}
+        self._lock = threading.RLock()
+        self._is_closed = False
+        self.unexpected_exits: list[int] = []
+        self.signalled_ns = 0
+        self.watcher = Watcher("watch of the program's instances", self._restart, every_s=_POLL_S)
+
+    def running(self) -> list[int]:
+        with self._lock:
+            numbers = [number for number in self._slots if self.state(number) == "running"]
+            return sorted(numbers, key=lambda number: self._slots[number].started_s)
+
+    def state(self, number: int) -> InstanceState:
+        with self._lock:
+            if self._has_exited(number):
+                return "exited"
+            return "paused" if self._runtime.is_paused(number) else "running"
+
+    def starts(self, number: int) -> int:
+        return self._slots.get(number, _Slot()).starts
+
+    def hold_down(self, number: int) -> None:
+        with self._lock:
+            self._slots.setdefault(number, _Slot()).is_held = True
+
+    def start(self, number: int) -> None:
+        with self._lock:
+            slot = self._slots.setdefault(number, _Slot())
+            if self._has_exited(number) and not self._is_closed:
+                self._runtime.start(number)
+                slot.starts, slot.started_s, slot.exited_s = slot.starts + 1, time.monotonic(), None
+                self._record(
+                    InstanceChange(event="started", time_ns=time.monotonic_ns(), instance=number)
+                )
+            slot.is_held = False
+
+    def signal(self, number: int, signal: Signal) -> None:
+        with self._lock:
+            if self._has_exited(number):
+                return
+            self._runtime.signal(number, signal)
+            now_ns = self.signalled_ns = time.monotonic_ns()
+            if signal == "SIGSTOP":
+                self._record(InstanceChange(event="paused", time_ns=now_ns, instance=number))
+            elif signal == "SIGCONT":
+                self._record(InstanceChange(event="resumed", time_ns=now_ns, instance=number))
+
+    def wipe(self, number: int) -> int:
+        return self._runtime.wipe(number)
+
+    def close(self) -> None:
+        """Shut all instances down. Later calls do nothing."""
+        with self._lock:
+            if self._is_closed:
+                return
+            self._is_closed = True
+        self.watcher.stop()
+        try:
+            for number in self._slots:
+                self.hold_down(number)
+                self.signal(number, "SIGTERM")
+            with suppress(WaitTimeout):
+                wait_until(
+                    lambda: all([self.state(number) == "exited" for number in self._slots]),
+                    timeout_s=_SHUTDOWN_S,
+                    what="the program to shut down",
+                )
+        finally:
+            self._runtime.close()
+
+    def _has_exited(self, number: int) -> bool:
+        """Return whether an instance has no process, and journal its exit the first time."""
+        slot = self._slots.get(number, _Slot())
+        if slot.exited_s is None and (code := self._runtime.exit_code(number)) is not None:
+            # A program that fails in a loop would flood the console.
+            if not slot.is_held and code != slot.exit_code:
+                self._say(f"Instance {number} exited with status {code}, and is restarted.")
+            self.unexpected_exits += [] if slot.is_held else [code]
+            slot.exited_s, slot.exit_code = time.monotonic(), code
+            self._record(
+                InstanceChange(
+                    event="exited", time_ns=time.monotonic_ns(), instance=number, exit_code=code,
+                    is_expected=slot.is_held,
+                )
+            )  # fmt: skip
+        return slot.exited_s is not None
+
+    def _restart(self) -> None:
+        with self._lock:
+            for number, slot in self._slots.items():
+                is_down = self._has_exited(number) and not slot.is_held
+                if is_down and time.monotonic() >= (slot.exited_s or 0) + _RESTART_DELAY_S:
+                    self.start(number)

@@ -1,0 +1,68 @@
+"""Explains why a program has produced no output for its first inputs."""
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+
+from harness.core.app import FEED, AppSpec
+from harness.run.app.commits import CommitWatch
+from harness.run.app.ledger import Ledger
+
+CANNOT_RUN = frozenset({126, 127})
+"""The shell's exit statuses for a command that is not executable, and one that is not found."""
+
+_LOG_LINES = 15
+_TAIL_BYTES = 16_384
+_LINE_CHARS = 300
+
+
+def observations(
+    spec: AppSpec, ledger: Ledger, commits: CommitWatch, exit_codes: Sequence[int]
+) -> Iterator[str]:
+    """Yield what was seen of the program, in the order in which data flows through it."""
+    for code, count in Counter(exit_codes).items():
+        why = ": the shell could not run a command" if code in CANNOT_RUN else ""
+        yield f"It exited {count:,} time{'s' * (count != 1)} with status {code}{why}."
+    if spec.input != FEED:
+        yield _groups(spec, commits)
+    elif not ledger.acknowledged:
+        yield (
+            "The feed command confirmed no record. It must print each id as soon as the record is "
+            "stored, and flush its output."
+        )
+    if not ledger.outputs:
+        yield f"Nothing was written to {spec.output_names}."
+    elif not ledger.with_ids:
+        yield (
+            f"The output has {ledger.outputs:,} records, but without ids. An output must contain "
+            "its input's id, unencoded, in its key, value or a header. The last one was: "
+            f"{_printable(ledger.without_id)}"
+        )
+
+
+def _groups(spec: AppSpec, commits: CommitWatch) -> str:
+    if commits.committing:
+        return f"The group {', '.join(commits.committing)} has committed offsets of {spec.input}."
+    if commits.groups:
+        names = ", ".join(commits.groups)
+        return f"The group {names} joined, but has committed no offset of {spec.input}."
+    return (
+        "No consumer group joined. The program must connect to the brokers in "
+        "KAFKA_BOOTSTRAP_SERVERS."
+    )
+
+
+def log_tail(file: Path) -> list[str]:
+    """Return a heading and the last lines of a log."""
+    content = b""
+    if file.is_file():
+        with file.open("rb") as log:
+            log.seek(max(0, file.stat().st_size - _TAIL_BYTES))
+            content = log.read()
+    lines = [f"    {_printable(line)}" for line in content.splitlines()[-_LOG_LINES:]]
+    return [f"  The end of {file}:", *lines] if lines else [f"  {file} is empty."]
+
+
+def _printable(content: bytes) -> str:
+    text = content.decode(errors="replace").expandtabs(4)[:_LINE_CHARS]
+    return "".join(each if each.isprintable() else repr(each)[1:-1] for each in text)

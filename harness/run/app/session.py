@@ -1,0 +1,263 @@
+"""A user's application during one run: its start, the waits for it, and the final read."""
+
+import os
+import threading
+import time
+from collections import Counter
+from collections.abc import Sequence
+from contextlib import suppress
+
+from harness.cluster.docker_cluster import DockerCluster
+from harness.core.app import DUMP, FEED, AppSpec
+from harness.core.errors import ClusterBroken, UsageError, WaitTimeout
+from harness.core.wait import wait_until
+from harness.core.workload import ClientSpec
+from harness.journals.app import APP_EVENTS, AppProgress, AppReady, OutputsRead
+from harness.run.app import readiness
+from harness.run.app.catch_up import CatchUp
+from harness.run.app.command_runtime import CommandRuntime, log_file
+from harness.run.app.commits import CommitWatch
+from harness.run.app.instances import InstanceSet, Runtime
+from harness.run.app.ledger import Ledger
+from harness.run.app.service_runtime import ServiceRuntime
+from harness.run.client_process import ClientProcess
+from harness.run.context import RunContext
+from harness.run.watcher import Watcher
+
+_POLL_S = 0.25
+_PROGRESS_EVERY_S = 1.0
+_RECENT_NS = 2_000_000_000
+"""The program counts as processing if its outputs are at most this old."""
+_ALL_PARTITIONS_S = 30.0
+"""After its first output, the program gets this long to start on the other partitions."""
+_IDLE_RETRY_S = 5.0
+"""The wait before a fault, once the program has not resumed in time."""
+_BACKLOG_S = 15.0
+"""The program is far behind with more than this many seconds of input."""
+_READ_S = 600.0
+_FIRST_FINAL_READER = 410
+
+
+class AppSession:
+    """Implements `harness.core.app.Application`."""
+
+    def __init__(self, spec: AppSpec, context: RunContext) -> None:
+        self.spec, self._context = spec, context
+        self.startup_s = 0.0
+        self.stop = threading.Event()
+        self.tally = Counter[str]()
+        self._folder = context.run_dir.path / "app"
+        (self._folder / "state").mkdir(parents=True)
+        self._journal = APP_EVENTS.open(context.run_dir.path)
+        self._variables = self._environment()
+        self._commits = CommitWatch(context.cluster.access, spec, self._journal.append)
+        self.instances = InstanceSet(self._runtime(), self._journal.append, context.progress.say)
+        self._ledger = Ledger((), spec.partitions)
+        self._watchers = [self.instances.watcher]
+        self._observers: list[ClientProcess] = []
+        self._paced: list[ClientProcess] = []
+        self._reported_s = 0.0
+        self._has_been_idle = self._lacks_partition = self._is_slow = False
+        context.at_end.append(self._close)
+        context.spoils_cluster = True
+
+    def start(self, clients: Sequence[ClientSpec]) -> None:
+        """Start the program and the clients, and wait for the first outputs.
+
+        Raises:
+            UsageError: none arrived in time. The message says what was seen.
+        """
+        context, spec = self._context, self.spec
+        context.progress.say(f"Starting {spec.instances} × {spec.command or spec.service}")
+        for number in range(spec.instances):
+            self.instances.start(number)
+        begin_s = time.monotonic()
+        started = context.start_clients(
+            [client.with_settings(variables=self._variables, cwd=os.getcwd()) for client in clients]
+        )
+        self._observers = [client for client in started if client.spec.role == "observer"]
+        producers = [client for client in started if client.spec.role == "producer"]
+        self._ledger = Ledger(
+            [client.history for client in (*producers, *self._observers)], spec.partitions
+        )
+        self._watchers += [
+            Watcher("watch of the program's output", self._follow, every_s=_POLL_S),
+            Watcher("watch of the program's offsets", self._commits.sample, every_s=1.0),
+        ]
+        for watcher in self._watchers:
+            watcher.start()
+        self._await_first_output(producers)
+        self.startup_s = time.monotonic() - begin_s
+        with suppress(WaitTimeout):
+            wait_until(
+                lambda: all(self._ledger.active_since(0)), timeout_s=_ALL_PARTITIONS_S,
+                stop=context.stop, what="the program to process every partition",
+            )  # fmt: skip
+        ready = AppReady(time_ns=time.monotonic_ns())
+        self._ledger.begin_at(ready.time_ns)
+        self._journal.append(ready)
+        self._is_slow, self._paced = True, producers
+        self._plan_end()
+
+    def has_processed_since(self, time_ns: int) -> bool:
+        return self._ledger.has_processed_since(time_ns)
+
+    def await_processing(self, limit_s: float) -> None:
+        """Before a fault, wait until the program has recovered from the previous one.
+
+        The fault is injected even if it has not. The verifier then does not count it.
+        """
+        active_since = self._ledger.active_since
+
+        def is_active() -> bool:
+            return any(active_since(time.monotonic_ns() - _RECENT_NS))
+
+        def has_recovered() -> bool:
+            # Outputs from before the signal may still be on their way.
+            resumed = active_since(self.instances.signalled_ns + _RECENT_NS)
+            return is_active() and (self._lacks_partition or all(resumed))
+
+        timeout_s = _IDLE_RETRY_S if self._has_been_idle else self.spec.stuck_after_s
+        try:
+            wait_until(
+                has_recovered, timeout_s=min(limit_s, timeout_s), stop=self.stop,
+                what="the program to process every partition again",
+            )  # fmt: skip
+        except WaitTimeout:
+            # Waiting for as long before every fault would make the run many times longer.
+            self._lacks_partition = True
+        self._has_been_idle = not is_active()
+
+    def _environment(self) -> dict[str, str]:
+        """Return the variables of the program and of the feed and dump commands."""
+        cluster = self._context.cluster
+        variables = {
+            "KAFKA_BOOTSTRAP_SERVERS": cluster.bootstrap,
+            "APP_STATE_ROOT": str(self._folder / "state"),
+        }
+        if cluster.access.properties:
+            variables["KAFKA_CLIENT_PROPERTIES"] = cluster.access.properties
+        if isinstance(cluster, DockerCluster) and cluster.spec.compose:
+            variables["COMPOSE_PROJECT_NAME"] = cluster.topology.project
+        return variables
+
+    def _runtime(self) -> Runtime:
+        cluster, spec = self._context.cluster, self.spec
+        if spec.service and isinstance(cluster, DockerCluster):
+            return ServiceRuntime(cluster.project, spec.service, spec.instances, self._folder)
+        command = (spec.command or "").replace("{bootstrap}", cluster.bootstrap)
+        return CommandRuntime(command, self._variables, self._folder)
+
+    def _follow(self) -> None:
+        ledger = self._ledger
+        ledger.refresh()
+        if time.monotonic() >= self._reported_s + _PROGRESS_EVERY_S:
+            self._reported_s, now_ns = time.monotonic(), time.monotonic_ns()
+            self._journal.append(
+                AppProgress(time_ns=now_ns, arrived=ledger.arrived, waiting=ledger.waiting)
+            )
+        self._pace()
+
+    def _pace(self) -> None:
+        """Keep the input at its first, low rate while the program is far behind."""
+        most = _BACKLOG_S * sum(each.spec.settings["rate_per_s"] for each in self._paced)
+        is_slow = self._ledger.unreached() > (most / 2 if self._is_slow else most)
+        if self._paced and is_slow != self._is_slow:
+            self._is_slow = is_slow
+            for producer in self._paced:
+                # The run reports a client that has exited.
+                with suppress(ClusterBroken):
+                    producer.order({"do": "slow", "is_slow": is_slow})
+
+    def _await_first_output(self, producers: Sequence[ClientProcess]) -> None:
+        context, exits = self._context, self.instances.unexpected_exits
+
+        def is_decided() -> bool:
+            context.report_counts()
+            cannot_run = len(exits) > self.spec.instances and set(exits) <= readiness.CANNOT_RUN
+            return bool(self._ledger.arrived) or cannot_run or context.note_failures()
+
+        begin_s = time.monotonic()
+        with suppress(WaitTimeout):
+            wait_until(
+                is_decided, timeout_s=self.spec.ready_within_s, stop=context.stop,
+                what="the first input to reach the program's output",
+            )  # fmt: skip
+        if self._ledger.arrived or context.stop.is_set():
+            return
+        waited_s = time.monotonic() - begin_s
+        self._commits.list_groups()
+        seen = [*readiness.observations(self.spec, self._ledger, self._commits, exits)]
+        seen += [text for each in self._observers if (text := each.counts.get("problem"))]
+        self.instances.close()
+        logs = [log_file(self._folder, 0)]
+        logs += [each.log_file for each in producers if self.spec.input == FEED or each.failure()]
+        lines = [
+            f"No input reached {self.spec.output_names} within {waited_s:.0f} s "
+            "(--app-ready-within), so no fault was injected.",
+            *(f"  {line}" for line in (*seen, *context.reasons)),
+            *(line for file in logs for line in readiness.log_tail(file)),
+        ]
+        raise UsageError("\n".join(lines))
+
+    def _plan_end(self) -> None:
+        context = self._context
+        catch_up, cluster_serves = CatchUp(self.spec, self._ledger, context), context.await_working
+
+        def await_working() -> bool:
+            serves = cluster_serves()
+            if serves and not context.ended_early:
+                catch_up.await_due()
+            return serves
+
+        def finish() -> None:
+            self._journal.append(catch_up.await_rest())
+            # The program still runs: a dump may query it, and it must end its transactions.
+            self._journal.append(self._read_outputs())
+            context.stop_clients("observer", limit_s=30.0)
+            self._close_program()
+
+        context.await_working = await_working
+        context.after_load.append(finish)
+
+    def _read_outputs(self) -> OutputsRead:
+        """Read every output again from its beginning, with new clients."""
+        context = self._context
+        ends = {topic: self._log_ends(topic) for topic in self.spec.output_topics}
+        readers = context.start_clients(
+            [
+                ClientSpec(
+                    process=_FIRST_FINAL_READER + number,
+                    role="reader",
+                    module=observer.spec.module,
+                    settings={**observer.spec.settings, "is_final": True, "log_ends": ends},
+                )
+                for number, observer in enumerate(self._observers)
+            ]
+        )
+        problems = []
+        for reader in readers:
+            if not reader.await_end(timeout_s=_READ_S):
+                reader.kill()
+            what = "dump" if DUMP in reader.spec.settings["outputs"] else "output topics"
+            unfinished = f"The final read of the {what} did not finish."
+            problems.append(reader.counts.get("problem", unfinished))
+        return OutputsRead(time_ns=time.monotonic_ns(), problems=tuple(filter(None, problems)))
+
+    def _log_ends(self, topic: str) -> dict[int, int]:
+        """Return the log end offset of every partition; -1 if its leader does not report it."""
+        cluster = self._context.cluster
+        count = max(self.spec.partitions, cluster.partition_count(topic))
+        return dict.fromkeys(range(count), -1) | cluster.log_ends(topic)
+
+    def _close_program(self) -> None:
+        for watcher in self._watchers:
+            watcher.stop()
+            self._context.note([watcher.failure] if watcher.failure else [])
+        self.instances.close()
+
+    def _close(self) -> None:
+        try:
+            self._close_program()
+        finally:
+            self._journal.close()

@@ -1,0 +1,36 @@
+"""The default scenario of a run with --app."""
+
+from faults.app_kill import AppKill
+from faults.app_pause import AppPause
+from faults.app_scale import AppScale
+from faults.app_stop import AppStop
+from faults.broker_kill import BrokerKill
+from faults.partition import Partition
+from faults.scheduling.targets import LeaderOf, RandomBroker
+from harness.core.cluster import ClusterSpec
+from harness.core.contract import Contract
+from harness.core.scenario import Scenario, scenario
+from harness.core.schedule import Mix
+from harness.core.time_limits import short_limits
+from workloads.app import App
+
+APP_FAULTS = (AppKill(), AppKill(), AppStop(), AppPause(), AppScale())
+"""Kills come twice as often, because each tests another moment."""
+
+
+@scenario("app")
+def app() -> Scenario:
+    """Kill, stop, freeze and scale the program of --app, and kill and partition brokers."""
+    return Scenario(
+        name="app",
+        cluster=ClusterSpec(),
+        contract=Contract(),
+        workload=App(partitions=6),
+        broker_config=short_limits,
+        schedule=Mix(
+            faults=(*APP_FAULTS, BrokerKill(), Partition()),
+            targets=(LeaderOf("orders", 0), RandomBroker()),
+            hold_s=(3.5, 5.5),
+        ),
+        duration_s=60,
+    )

@@ -1,0 +1,43 @@
+"""Inputs that a user's application has worked past without writing an output."""
+
+from pyspark.sql import DataFrame
+from pyspark.sql import functions as F
+
+from verifiers.checks.checker import Severity, checker, offences
+from verifiers.checks.details import columns, input_span
+
+
+@checker(
+    "app-missing",
+    severity=Severity.LOST,
+    one="input never reached the program's output",
+    many="inputs never reached the program's output",
+    kind_phrases={
+        "output-lost": ("output of the program was lost by Kafka", "outputs of the program were "
+                        "lost by Kafka"),
+        "unfinished": ("input had not reached the output when the run ended", "inputs had not "
+                       "reached the output when the run ended"),
+    },
+)  # fmt: skip
+def app_missing(app_absent: DataFrame) -> DataFrame:
+    """Find inputs that Kafka kept or the feed confirmed, and that no output has.
+
+    One row per input, at its place in the input topic. An input that Kafka lost is a `lost-write`
+    instead, and one that the program has not reached is `app-stuck`. The first matching kind
+    applies:
+
+    - unfinished: the final read of the output is incomplete, or the wait for it was cut short.
+    - output-lost: an output topic had it during the run, and no longer has it.
+    - vanished: the dump had it during the run, and no longer has it.
+    - skipped: the program's group has committed past it.
+    - dropped: a later input with its key has reached the output.
+
+    Source: Kafka's documentation, Message Delivery Semantics.
+    """
+    return offences(
+        app_absent.where(F.col("kind").isNotNull()),
+        span=input_span(),
+        detail=columns(
+            "key", "group", "fault_id", nearest_fault="fault", committed_offset="committed"
+        ),
+    )

@@ -1,0 +1,45 @@
+"""A user's application that has stopped making progress."""
+
+from pyspark.sql import DataFrame
+from pyspark.sql import functions as F
+
+from verifiers.checks.checker import Severity, checker, offences
+from verifiers.checks.details import columns, input_span
+
+
+@checker(
+    "app-stuck",
+    severity=Severity.PASSED_OVER,
+    one="input was not processed, because the program stopped making progress",
+    many="inputs were not processed, because the program stopped making progress",
+    kind_phrases={
+        "unfinished": ("input was not yet processed when the run ended", "inputs were not yet "
+                       "processed when the run ended"),
+    },
+)  # fmt: skip
+def app_stuck(app_absent: DataFrame) -> DataFrame:
+    """Find due inputs of a key for which neither they nor any later input reached the output.
+
+    One row per input. The kind is "stalled" if the program made no progress on a healthy cluster
+    for `still_s` seconds while new inputs arrived, and otherwise "unfinished". A stalled program
+    that keeps committing also has `app-missing`.
+
+    Source: --app-stuck-after in docs/applications.md.
+    """
+    is_stalled = (F.col("wait") == "stalled") & F.col("is_read")
+    is_unreached = F.col("kind").isNull() | (
+        is_stalled & (F.col("kind") == "skipped") & ~F.col("is_overtaken")
+    )
+    return offences(
+        app_absent.where(is_unreached),
+        kind=F.when(is_stalled, "stalled").otherwise("unfinished"),
+        span=input_span(),
+        detail=columns(
+            "key",
+            "group",
+            "still_s",
+            "fault_id",
+            nearest_fault="fault",
+            committed_offset="committed",
+        ),
+    )

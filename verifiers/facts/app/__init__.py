@@ -1,0 +1,1 @@
+"""Joins the inputs of a user's application with its outputs."""

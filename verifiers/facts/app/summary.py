@@ -1,0 +1,123 @@
+"""The section `app` of verdict.json: counts, latencies, and the faults nearest to violations."""
+
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from operator import itemgetter
+
+from pyspark.sql import DataFrame, Row
+from pyspark.sql import functions as F
+
+from harness.core.grouping import by_key
+from harness.journals.verdict_sections import AppCause, AppSection
+from verifiers.facts.app.suspects import is_phantom, is_repeated, is_tested
+from verifiers.facts.causes.app import Suspect
+from verifiers.facts.causes.window import S
+from verifiers.run_folder.app import AppRecord
+from verifiers.run_folder.shared_job import JobRun, number_of
+from verifiers.spark.plans import union
+
+_QUANTILES = (0.5, 0.95, 0.99)
+_ACCURACY = 200
+_MAX_BINS = 500
+_COUNTS = ("tested", "arrived", "repeated", "phantoms", "lost_by_kafka")
+_SAMPLE_NS = 2 * S
+"""A commit shows in a sample within this time."""
+
+
+@dataclass(slots=True)
+class Counted:
+    """One run's `_COUNTS`, and rows of `AppSection.latency`."""
+
+    totals: Counter[str] = field(default_factory=Counter)
+    latency: list[Sequence[float]] = field(default_factory=list)
+
+
+def count(ids: DataFrame, runs: DataFrame, members: Sequence[JobRun]) -> dict[int, Counted]:
+    """Return the counts by member number. Runs one job."""
+    length_s = max((m.run.info.ended_ns or m.run.origin_ns) - m.run.origin_ns for m in members) // S
+    bin_ns = (1 + length_s // _MAX_BINS) * S
+    is_lost = (F.col("type") == "ok") & (F.col("copies") == 0)
+    took_ms = F.when(is_tested(), (F.col("first_ns") - F.col("invoke_ns")) / 1e6)
+    rows = (
+        ids.join(runs.select("topic", "ready_ns"), "topic")
+        .groupBy("topic", F.floor(F.col("first_ns") / bin_ns).alias("bin"))
+        .agg(
+            F.count_if(is_tested()).alias("tested"),
+            F.count_if(is_tested() & (F.col("outputs") > 0)).alias("arrived"),
+            F.count_if(is_repeated()).alias("repeated"),
+            F.count_if(is_phantom()).alias("phantoms"),
+            F.count_if(is_lost).alias("lost_by_kafka"),
+            F.percentile_approx(took_ms, _QUANTILES, _ACCURACY).alias("ms"),
+        )
+        .collect()
+    )
+    counted = {member.number: Counted() for member in members}
+    origins_ns = {member.number: member.run.origin_ns for member in members}
+    for row in sorted(rows, key=lambda row: row["bin"] or 0):
+        number = number_of(row["topic"])
+        counted[number].totals.update({name: row[name] for name in _COUNTS})
+        if row["ms"] is not None:
+            from_s = round((row["bin"] * bin_ns - origins_ns[number]) / 1e9, 3)
+            percentiles = (round(ms, 1) for ms in row["ms"])
+            counted[number].latency.append((from_s, bin_ns / 1e9, *percentiles))
+    return counted
+
+
+def group_violations(frames: Mapping[str, DataFrame]) -> dict[int, list[Row]]:
+    """Count the rows of each anomaly's frame by member number, kind, fault and partition."""
+    if not frames:
+        return {}
+    marked = [
+        frame.select(
+            F.lit(anomaly).alias("anomaly"), "topic", "partition", "offset", "fault_id",
+            (F.col("kind") if "kind" in frame.columns else F.lit("")).alias("kind"),
+        )
+        for anomaly, frame in frames.items()
+    ]  # fmt: skip
+    groups = union(marked).groupBy("topic", "anomaly", "kind", "fault_id", "partition")
+    rows = groups.agg(F.count("*").alias("count"), F.max("offset").alias("last")).collect()
+    return by_key(rows, lambda row: number_of(row["topic"]))
+
+
+def section(
+    app: AppRecord, counted: Counted, groups: Sequence[Row], suspects: Sequence[Suspect]
+) -> AppSection:
+    """Return one run's section, given its rows of `group_violations`."""
+    totals = counted.totals
+    missing = sum(row["count"] for row in groups if row["anomaly"] == "app-missing")
+    by_id = {suspect.fault_id: suspect for suspect in suspects}
+    # A row without a kind is an input that the program has not reached.
+    with_kind = (row for row in groups if row["kind"] is not None)
+    causes = [
+        _cause(app, rows, by_id.get(rows[0]["fault_id"]))
+        for rows in by_key(with_kind, itemgetter("anomaly", "kind", "fault_id")).values()
+    ]
+    return {
+        "guarantee": app.spec.guarantee,
+        "ordered": app.spec.ordered,
+        "inputs": totals["arrived"] + missing,
+        "arrived": totals["arrived"],
+        "repeated": totals["repeated"],
+        "not_due": max(0, totals["tested"] - totals["arrived"] - missing),
+        "lost_by_kafka": totals["lost_by_kafka"],
+        "causes": sorted(causes, key=lambda cause: (-cause["count"], cause["fault_id"] or "")),
+        "latency": counted.latency,
+    }
+
+
+def _cause(app: AppRecord, rows: Sequence[Row], suspect: Suspect | None) -> AppCause:
+    is_skipped = rows[0]["kind"] == "skipped"
+    commits = [app.commit_past(row["partition"], row["last"]) for row in rows if is_skipped]
+    last = max(filter(None, commits), key=lambda commit: commit.time_ns, default=None)
+    # While its victim is down, nothing commits the victim's partitions.
+    is_earlier = last and suspect and last.time_ns <= suspect.at_ns + _SAMPLE_NS
+    return {
+        "anomaly": rows[0]["anomaly"],
+        "kind": rows[0]["kind"],
+        "count": sum(row["count"] for row in rows),
+        "fault_id": suspect.fault_id if suspect else None,
+        "fault": suspect.text if suspect else None,
+        "group": last.group if last else None,
+        "was_committed": bool(is_earlier),
+    }

@@ -1,0 +1,102 @@
+"""Rule sets for a user's application, which is judged by its `--guarantee`."""
+
+from verifiers.oracle.causes import Cause
+from verifiers.oracle.circumstances import Condition
+from verifiers.oracle.rules import forbidden, permitted, rule_set, undecided
+
+_SEMANTICS = "Kafka's documentation, Message Delivery Semantics"
+_JOURNAL = "app.jsonl of the run"
+
+_AT_MOST_ONCE = Condition("--guarantee at-most-once", lambda at: at.guarantee == "at-most-once")
+_AT_LEAST_ONCE = Condition("--guarantee at-least-once", lambda at: at.guarantee == "at-least-once")
+
+_MAY_BE_KAFKA = undecided(
+    "Kafka may have lost the program's outputs, offsets or state, so this cannot be attributed to "
+    "the program. Repeat the run without unclean elections and faults that destroy data.",
+    source="as lost-write",
+).only_after(Cause.KAFKA_LOSS)
+_UNFINISHED = undecided(
+    "The run ended while the program was still working, the cluster was unhealthy, or the output "
+    "was not read to its end. If the program is slow, lower --rate.",
+    "unfinished",
+    source=_JOURNAL,
+)
+
+APPLICATIONS = (
+    rule_set(
+        "app-missing",
+        "An input is in no output of the program, which has worked past it.",
+        permitted(
+            "The program wrote the output, and Kafka lost it.",
+            "output-lost",
+            source="as lost-write",
+            by="Kafka's settings",
+        ).only_after(Cause.KAFKA_LOSS),
+        forbidden(
+            "The program wrote the output, and a consumer read it. Kafka, not the program, has "
+            "lost a committed record.",
+            "output-lost",
+            source="Kafka's documentation, Replication",
+        ),
+        permitted(
+            "At-most-once processing may lose inputs.",
+            source=_SEMANTICS,
+            by="at-most-once",
+            given=_AT_MOST_ONCE,
+        ),
+        _UNFINISHED,
+        _MAY_BE_KAFKA,
+        forbidden(
+            "The program had these inputs, and must not commit or drop one before its output is "
+            "durable.",
+            source=_SEMANTICS,
+        ),
+        kinds=("unfinished", "output-lost", "vanished", "skipped", "dropped"),
+    ),
+    rule_set(
+        "app-stuck",
+        "The program did not reach an input after the last fault was healed.",
+        _UNFINISHED,
+        _MAY_BE_KAFKA,
+        forbidden(
+            "The program made no progress for --app-stuck-after, although the cluster was healthy "
+            "and new inputs arrived.",
+            source=_JOURNAL,
+        ),
+        kinds=("unfinished", "stalled"),
+    ),
+    rule_set(
+        "app-duplicate",
+        "An output of the program has an input more than once.",
+        permitted(
+            "At-least-once processing repeats what was not committed.",
+            source=_SEMANTICS,
+            by="at-least-once",
+            given=_AT_LEAST_ONCE,
+        ),
+        _MAY_BE_KAFKA,
+        forbidden(
+            "The guarantee allows one output per input, even after a crash or a retry.",
+            source=_SEMANTICS,
+        ),
+    ),
+    rule_set(
+        "app-disorder",
+        "The program wrote the inputs of one key in another order.",
+        undecided(
+            "Kafka keeps no order between partitions. Give the outputs of one key the same key, or "
+            "use --topic-partitions 1.",
+            "spread",
+            source="Kafka's documentation, Main Concepts",
+        ),
+        _MAY_BE_KAFKA,
+        forbidden("The order of each key is required.", source="--app-ordered"),
+        kinds=("overtaken", "spread"),
+    ),
+    rule_set(
+        "app-phantom",
+        "An output of the program has the id of an input that was never written.",
+        forbidden("A program can only pass on the ids that it has received.", source="as phantom"),
+        kinds=("failed", "unsent"),
+    ),
+)

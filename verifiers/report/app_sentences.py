@@ -1,0 +1,97 @@
+"""The sentences about a user's application."""
+
+from harness.core.app import FEED, AppSpec
+from harness.journals.verdict import AnomalyFinding
+from harness.journals.verdict_sections import AppCause, AppSection
+from verifiers.report import units
+from verifiers.report.model import RunRecord
+
+_OF_INPUTS = {
+    "app-missing": "never reached {outputs}",
+    "app-duplicate": "reached {outputs} more than once",
+    "app-disorder": "reached {outputs} out of order",
+}
+_SUBJECTS = {
+    "dropped": "The program wrote later inputs of their keys, but not {them}",
+    "vanished": "The dump had {them}, and then lost {them}",
+    "output-lost": "Kafka lost the outputs of {them}",
+    "overtaken": "Later inputs overtook {them}",
+    "": "The program repeated {them}",
+}
+
+
+def lead(record: RunRecord, name: str, finding: AnomalyFinding) -> str:
+    """Describe a forbidden anomaly of the program in one sentence; empty for any other."""
+    if record.app is None or name not in _OF_INPUTS or "output-lost" in finding.kinds:
+        return ""
+    spec = record.app.spec
+    what = _OF_INPUTS[name].format(outputs=spec.output_names)
+    # A program may also repeat the inputs from before it was ready.
+    total = max(finding.count, record.report.app.get("inputs", 0))
+    return units.visible(f"{units.count(finding.count)} of {_inputs(spec, total)} {what}.")
+
+
+def valid_lead(record: RunRecord, faults: str) -> str:
+    """Return the result of a VALID run in one sentence; empty if it has no application."""
+    if record.app is None:
+        return ""
+    spec, section = record.app.spec, record.report.app
+    arrived, total = section.get("arrived", 0), section.get("inputs", 0)
+    share = "All" if arrived == total else f"{units.count(arrived)} of"
+    once = " exactly once" if spec.guarantee == "exactly-once" and arrived == total else ""
+    order = " in order" if spec.ordered else ""
+    how = f"{once}{' and' if once and order else ''}{order}"
+    return units.visible(
+        f"{share} {_inputs(spec, total)} reached {spec.output_names}{how} under {faults}."
+    )
+
+
+def _inputs(spec: AppSpec, count: int) -> str:
+    """A topic whose name is a plural names its records: 11,840 orders."""
+    if spec.input == FEED:
+        return units.counted(count, "record")
+    is_plural = spec.input.isalpha() and spec.input.endswith("s") and count != 1
+    records = f"{units.counted(count, 'record')} of {spec.input}"
+    return f"{units.count(count)} {spec.input}" if is_plural else records
+
+
+def causes(record: RunRecord) -> list[str]:
+    """Return where the violations of the worst forbidden anomaly happened, most frequent first."""
+    name, finding = next(iter(record.ruled("forbidden")), ("", None))
+    own = [
+        cause
+        for cause in record.report.app.get("causes", ())
+        if finding and cause["anomaly"] == name and cause["kind"] in finding.kinds
+    ]
+    return [units.visible(_cause(cause, is_only=len(own) == 1)) for cause in own]
+
+
+def _cause(cause: AppCause, *, is_only: bool) -> str:
+    them = f"{units.count(cause['count'])} of them" if not is_only else "them"
+    fault = cause["fault"]
+    if cause["was_committed"]:
+        return f"Group {cause['group']} had committed past {them} when {fault}."
+    subject = _SUBJECTS.get(cause["kind"], "").format(them=them)
+    subject = subject or f"Group {cause['group']} committed past {them}"
+    return f"{subject}. Nearest fault: {fault}." if fault else f"{subject}, with no fault nearby."
+
+
+def guarantee(section: AppSection) -> str:
+    """Return the start of the contract's line; empty without an application."""
+    order = ", ordered by key" if section.get("ordered") else ""
+    return f"{section['guarantee']}{order} · " if "guarantee" in section else ""
+
+
+def counts(section: AppSection) -> tuple[str, ...]:
+    """Return the counts of a run with an application, each with its noun."""
+    optional = {
+        "repeated": "repeated",
+        "lost_by_kafka": "lost by Kafka before the program",
+        "not_due": "sent too late to be required",
+    }
+    figures: dict[str, object] = dict(section)
+    return (
+        units.counted(section.get("inputs", 0), "input"),
+        f"{units.count(section.get('arrived', 0))} in the output",
+        *(f"{count:,} {what}" for key, what in optional.items() if (count := figures.get(key))),
+    )

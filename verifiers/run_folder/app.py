@@ -1,0 +1,92 @@
+"""What a run recorded about the user's application, apart from its inputs and outputs."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from pathlib import Path
+from typing import TypeVar
+
+from harness.core.app import AppSpec
+from harness.journals.app import (
+    APP_EVENTS,
+    AppAwaited,
+    AppCommits,
+    AppEvent,
+    AppProgress,
+    AppReady,
+    InstanceChange,
+    OutputsRead,
+)
+from harness.journals.faults import RecordedFault
+
+_Event = TypeVar("_Event")
+
+ACTIVE_S = 10.0
+"""The program was processing at a time if a new input reached its output this long before."""
+_SAMPLE_NS = 1_000_000_000
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class AppRecord:
+    """The lines of app.jsonl. A single one is None if the run ended before it was written."""
+
+    spec: AppSpec
+    changes: Sequence[InstanceChange] = ()
+    progress: Sequence[AppProgress] = ()
+    commits: Sequence[AppCommits] = ()
+    ready: AppReady | None = None
+    awaited: AppAwaited | None = None
+    read: OutputsRead | None = None
+
+    @classmethod
+    def of(cls, spec: AppSpec, events: Sequence[AppEvent]) -> "AppRecord":
+        def every(kind: type[_Event]) -> list[_Event]:
+            return [event for event in events if isinstance(event, kind)]
+
+        return cls(
+            spec=spec,
+            changes=every(InstanceChange),
+            progress=every(AppProgress),
+            commits=every(AppCommits),
+            ready=next(iter(every(AppReady)), None),
+            awaited=next(iter(every(AppAwaited)), None),
+            read=next(iter(every(OutputsRead)), None),
+        )
+
+    @property
+    def is_read(self) -> bool:
+        """Whether every output was read to its end."""
+        return self.read is not None and not self.read.problems
+
+    def committed(self) -> dict[int, tuple[int, str]]:
+        """Return by partition the highest final offset of any group, and that group."""
+        last = {
+            (line.group, partition): offset
+            for line in self.commits
+            for partition, offset in line.offsets.items()
+        }
+        by_offset = sorted(last.items(), key=lambda entry: entry[1])
+        return {partition: (offset, group) for (group, partition), offset in by_offset}
+
+    def commit_past(self, partition: int, offset: int) -> AppCommits | None:
+        """Return the first sample in which a group has committed past an offset."""
+        return next((c for c in self.commits if c.offsets.get(partition, -1) > offset), None)
+
+    def hit_ns(self, fault: RecordedFault) -> int:
+        """Return when a fault took effect. One on the program may wait before and after that."""
+        end_ns = fault.injected_ns or fault.decided_ns
+        if not fault.traits.hits_app:
+            return end_ns
+        times = (c.time_ns for c in self.changes if c.instance in fault.instances)
+        return next((at_ns for at_ns in times if fault.decided_ns <= at_ns <= end_ns), end_ns)
+
+    def was_processing(self, fault: RecordedFault) -> bool:
+        """Return whether new inputs were reaching the output when a fault began."""
+        at_ns = fault.decided_ns
+        since_ns = at_ns - round(ACTIVE_S * 1e9)
+        counts = [p.arrived for p in self.progress if since_ns <= p.time_ns <= at_ns + _SAMPLE_NS]
+        return len(set(counts)) > 1
+
+
+def read_app(run: Path, spec: AppSpec | None) -> AppRecord | None:
+    """Return the record of a run's application, or raise HistoryUnreadable; None without one."""
+    return AppRecord.of(spec, APP_EVENTS.read(run)) if spec else None

@@ -1,0 +1,54 @@
+"""The rules `app-processing` and `app-output-read`."""
+
+from harness.core.grouping import by_key
+from verifiers.facts.features.app import APPLICATION
+from verifiers.run_folder.app import ACTIVE_S
+from verifiers.verdict.adequacy.evidence import RunEvidence
+from verifiers.verdict.adequacy.rule import RuleResult, named, not_applicable, rule, rule_result
+from verifiers.verdict.adequacy.rules.load_during_faults import FEWEST_ACKED
+
+_NO_APPLICATION = "The run has no application."
+
+
+@rule("app-processing")
+def app_processing(evidence: RunEvidence) -> RuleResult:
+    """The user's program was processing when it was hit.
+
+    That holds at least once for each kind of fault on the program or, in a run without those, for
+    some other fault. At least 100 inputs reached the output.
+    """
+    run, app = evidence.run, evidence.run.app
+    if app is None:
+        return not_applicable(_NO_APPLICATION)
+    reasons = []
+    if (arrived := evidence.figures[APPLICATION].get("arrived", 0)) < FEWEST_ACKED:
+        reasons.append(
+            f"Only {arrived:,} inputs reached {app.spec.output_names}, and a run needs at least "
+            f"{FEWEST_ACKED:,}. Run for longer, or send faster."
+        )
+    others = [*evidence.events.faults, *run.operations]
+    kinds = by_key(run.app_faults, lambda fault: fault.name) or {"fault": others}
+    idle = [name for name, of in kinds.items() if of and not any(map(app.was_processing, of))]
+    if idle:
+        reasons.append(
+            f"No {named(idle)} hit the program while it was processing: no input had reached its "
+            f"output for {ACTIVE_S:g} s. Use a longer --gap, or shorten its session timeout."
+        )
+    hit = sum(map(app.was_processing, (*run.app_faults, *others)))
+    return rule_result(reasons, arrived=arrived, hit_while_processing=hit)
+
+
+@rule("app-output-read")
+def app_output_read(evidence: RunEvidence) -> RuleResult:
+    """The run waited for the user's program, and then read its output to the end."""
+    app = evidence.run.app
+    if app is None:
+        return not_applicable(_NO_APPLICATION)
+    problems = app.read.problems if app.read else ["There was no final read."]
+    reasons = [f"The program's output was not read to its end. {text}" for text in problems]
+    if app.awaited is None or app.awaited.outcome == "unfinished":
+        reasons.append(
+            "The wait for the program ended before it had caught up or become idle on a healthy "
+            "cluster. If the program is slow, lower --rate."
+        )
+    return rule_result(reasons, wait=app.awaited and app.awaited.outcome)
