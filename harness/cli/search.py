@@ -21,7 +21,9 @@ from harness.cli.options import (
 )
 from harness.cli.session import campaign_session, end
 from harness.cli.settings import Flags, option, scenario_of
+from harness.configuration.app_settings import names_app
 from harness.configuration.stated_contract import source_lines, stated_flags
+from harness.core.app import APP_WORKLOAD
 from harness.core.errors import UsageError
 from harness.core.progress import Say
 from harness.core.scenario import Scenario
@@ -85,6 +87,8 @@ def search(
     from verifiers.oracle.table import rules_for
 
     flags: dict[str, Any] = {**given, "scenario": given["scenario"] or SCENARIO}
+    if flags["workload"] is None and names_app(flags):
+        flags["workload"] = APP_WORKLOAD
     seed = new_seed() if given["seed"] is None else given["seed"]
     findings = AcceptedFindings() if known is None else known_findings(known)
     wanted = frozenset(word.strip() for word in (stop_at or "").split(",") if word.strip())

@@ -7,9 +7,10 @@ from functools import cached_property
 from random import Random
 from typing import Any
 
+from harness.campaigns.search.app_swarm import AppSwarm
 from harness.campaigns.search.sampled_settings import Flags, pair_probabilities, sample_flags
 from harness.campaigns.search.skipped_faults import fault_names
-from harness.campaigns.search.steering import CASCADES, FULL_SPEED, RECIPES, Recipe
+from harness.campaigns.search.steering import APP, CASCADES, FULL_SPEED, RECIPES, Recipe
 from harness.campaigns.search.swarm import OUTAGES, Swarm
 from harness.campaigns.shared.campaign import RUNS_PER_CLUSTER
 from harness.campaigns.shared.rarity import rarity_weights
@@ -177,6 +178,9 @@ class NextRun:
 
     def _recipes(self) -> Iterator[tuple[str, Recipe]]:
         """Yield the recipes to try in order, with the situation of each; last, an empty one."""
+        if APP.fits(self._fixed):
+            yield "", APP
+            return
         if self.space.swarms and self._repeated is None:
             if self._turn == _FULL_SPEED_TURN and FULL_SPEED.fits(self._fixed):
                 yield "", FULL_SPEED
@@ -218,7 +222,7 @@ class NextRun:
         return flags, seed, space.kinds(flags, seed, fixed)
 
     def _swarm_flags(self, flags: Flags, stream: str, recipe: Recipe) -> dict[str, Any]:
-        swarm = Swarm(
+        swarm = (AppSwarm if recipe is APP else Swarm)(
             # The scenario's own faults may not suit this cluster, and are replaced anyway.
             scenario=self.space.make({**flags, "faults": OUTAGES[0]}, topic_of(1, None)),
             random=Random(f"{stream}/swarm"),  # noqa: S311 (seeded, not a secret)

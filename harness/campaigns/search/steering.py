@@ -6,6 +6,7 @@ from typing import Any
 
 from harness.campaigns.search.sampled_settings import Flags
 from harness.campaigns.search.swarm import DESTRUCTIVE
+from harness.core.app import APP_WORKLOAD
 from harness.core.version import SMALLEST_SEGMENT
 
 
@@ -65,6 +66,9 @@ FULL_SPEED = Recipe(
     },
 )
 """For bugs that need contention. The run is short, because every record has to be verified."""
+
+APP = Recipe(workloads=(APP_WORKLOAD,), preferred={"log.segment.bytes": str(SMALLEST_SEGMENT)})
+"""For every run of a user's application, whose batches may not fit into a smaller segment."""
 
 _KILL = ("broker_kill",)
 _SPARE_BROKER = {"brokers": 4}
