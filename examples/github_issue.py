@@ -17,7 +17,7 @@ import sys
 
 
 def gh(*args: str) -> str:
-    done = subprocess.run(["gh", *args], check=True, stdout=subprocess.PIPE, text=True)  # noqa: S603, S607 (gh is found on PATH)
+    done = subprocess.run(["gh", *args], check=True, stdout=subprocess.PIPE, text=True)
     return done.stdout
 
 

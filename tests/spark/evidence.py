@@ -9,7 +9,7 @@ import pyarrow.compute as pc
 import pyarrow.parquet as pq
 
 S = 1_000_000_000
-_ROLES = {"send": "producer", "final": "reader", "poll": "consumer"}
+_ROLES = {"send": "producer", "final": "reader", "poll": "consumer", "output": "observer"}
 _CLOCK = "one machine"
 _STATES = ((0, 2, (1, 2, 3)), (1, 1, (1, 3)), (2, 1, (1, 3, 2)))
 """From when on, in seconds, who led and who was in the ISR: the fault at 1 s is felt."""
@@ -19,7 +19,7 @@ def write_end_of_run(path: Path) -> None:
     """Write down what the history has, as sealing does, who wrote it, and how the run ended."""
     entries: dict[int, dict[str, Any]] = {}
     roles: dict[int, str] = {}
-    for dataset in ("event", "txn", "poll", "send", "final"):
+    for dataset in ("event", "txn", "poll", "send", "final", "output"):
         for file in sorted((path / "history" / dataset).glob("*.parquet")):
             process = int(file.stem)
             entry = entries.setdefault(

@@ -8,7 +8,7 @@ from typing import Any
 
 import pyarrow as pa
 import pyarrow.parquet as pq
-from pyspark.sql.types import BooleanType, DataType, IntegerType, LongType, StructType
+from pyspark.sql.pandas.types import to_arrow_schema
 
 from harness.core.op import value_of
 from tests.spark.evidence import add_evidence
@@ -188,7 +188,7 @@ class Folder:
         for dataset, rows in rows_of(self.ops, self.step_ns).items():
             folder = path / "history" / dataset
             folder.mkdir(parents=True, exist_ok=True)
-            schema = _arrow(HISTORY_SCHEMAS[dataset])
+            schema = to_arrow_schema(HISTORY_SCHEMAS[dataset])
             for process in sorted({row["process"] for row in rows}):
                 mine = [row for row in rows if row["process"] == process]
                 table = pa.Table.from_pylist(mine, schema=schema)
@@ -238,15 +238,3 @@ def witnessed(
 
 
 PROVEN = witnessed(1)
-
-
-def _arrow(schema: StructType) -> pa.Schema:
-    kinds: dict[DataType, pa.DataType] = {
-        IntegerType(): pa.int32(), LongType(): pa.int64(), BooleanType(): pa.bool_(),
-    }  # fmt: skip
-    return pa.schema(
-        [
-            pa.field(column.name, kinds.get(column.dataType, pa.string()), column.nullable)
-            for column in schema.fields
-        ]
-    )

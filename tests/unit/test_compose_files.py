@@ -3,6 +3,7 @@
 import json
 import shutil
 from contextlib import suppress
+from dataclasses import replace
 from pathlib import Path
 from random import Random
 
@@ -38,12 +39,16 @@ def broker(image="confluentinc/cp-kafka", zookeeper="zk:2181", **environment):
     return {"image": image, "environment": {"KAFKA_ZOOKEEPER_CONNECT": zookeeper, **environment}}
 
 
-def adapted(file):
-    """Return the first broker's properties in the run's copy, and its host port."""
-    topology = adapt_compose_file(
+def topology_of(file):
+    return adapt_compose_file(
         file, {node.service: {} for node in file.nodes}, labels=LABELS, agent_image="a", say=print,
         make_copies=lambda sources: {source: Copy(volume="v", root="/v") for source in sources},
     )  # fmt: skip
+
+
+def adapted(file):
+    """Return the first broker's properties in the run's copy, and its host port."""
+    topology = topology_of(file)
     document, node = yaml.safe_load(topology.compose), topology.nodes[0]
     return read_properties(document["services"][node.service], document), node.port
 
@@ -230,3 +235,27 @@ def test_the_native_image_has_no_jvm(fault):
     with pytest.raises(UsageError, match="native image has no JVM"):
         configure("mixed", Overrides(cluster=cluster, faults=(fault,)))
     assert "GcPause" not in str(configure("mixed", Overrides(cluster=cluster)).schedule.faults)
+
+
+def test_the_programs_service_becomes_instances_that_start_later(tmp_path):
+    program = {
+        "image": "billing", "depends_on": ["log", "db"], "ports": ["8080:8080"],
+        "restart": "always", "environment": {"MODE": "fast"},
+    }  # fmt: skip
+    services = ZOOKEEPER | {"log": broker(), "billing": program, "db": {"image": "postgres"}}
+    (tmp_path / "c.yaml").write_text(yaml.safe_dump({"services": services}))
+    spec = ClusterSpec(compose=str(tmp_path / "c.yaml"), app_service="billing", app_instances=2)
+
+    document = yaml.safe_load(topology_of(read_compose_cluster(spec)).compose)["services"]
+
+    instances = [document[f"billing-instance-{number}"] for number in range(3)]
+    assert "billing" not in document
+    assert [each["environment"]["APP_INSTANCE"] for each in instances] == ["0", "1", "2"]
+    assert ["ports" in each for each in instances] == [True, False, False]
+    for each in instances:
+        assert (each["restart"], each["environment"]["MODE"]) == ("no", "fast")
+        assert each["environment"]["KAFKA_BOOTSTRAP_SERVERS"] == "log:9092"
+        assert each["profiles"] == document["db"]["profiles"] == ["kafka-chaos-app"]
+    for name, problem in (("log", "part of the Kafka cluster"), ("biling", "not a service")):
+        with pytest.raises(UsageError, match=f"{problem}; choose your program .billing, db."):
+            read_compose_cluster(replace(spec, app_service=name))

@@ -264,3 +264,34 @@ def test_no_request_is_held_that_the_journal_would_lack(monkeypatch):
         bench.proxy.disarm("r")
 
     run(test)
+
+
+def test_a_program_is_cut_off_after_the_request_that_the_broker_performs():
+    async def test(bench):
+        rule = bench.arm("cut_off", api_keys=[END_TXN], ms=600_000)
+        reader, _ = await bench.connect(request(PRODUCE, 1))
+        assert await reader.readexactly(8) == response(1)
+        await bench.connect(request(END_TXN, 2, b"kafka-chaos-producer"), request(END_TXN, 3))
+        await until(lambda: rule.hits)
+        blocked, _ = await bench.connect(request(PRODUCE, 4))
+        ours, _ = await bench.connect(request(PRODUCE, 5, b"kafka-chaos-producer"))
+        assert await ours.readexactly(8) == response(5)
+        await until(lambda: len(rule.pending) == 2)
+        bench.proxy.disarm("r")
+        assert await is_reset(blocked)
+        assert bench.seen == [1, 2, 3, 5]
+        assert [hit["correlation_id"] for hit in rule.hits] == [3]
+
+    run(test)
+
+
+def test_blocked_requests_of_a_program_never_reach_the_broker():
+    async def test(bench):
+        rule = bench.arm("cut_off", api_keys=[END_TXN], blocked_keys=[PRODUCE], ms=600_000)
+        reader, _ = await bench.connect(request(PRODUCE, 1), request(PRODUCE, 2))
+        await until(lambda: rule.pending)
+        bench.proxy.disarm("r")
+        assert await is_reset(reader)
+        assert (bench.seen, rule.hits) == ([], [])
+
+    run(test)

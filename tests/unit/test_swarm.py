@@ -8,6 +8,7 @@ from itertools import chain, islice, product
 
 import pytest
 
+from harness.campaigns.search.app_swarm import APP_FAMILY
 from harness.campaigns.search.campaign import Search
 from harness.campaigns.search.sampled_settings import sample_flags
 from harness.campaigns.search.steering import CASCADES, FULL_SPEED, RECIPES
@@ -47,12 +48,12 @@ def names(faults):
     return {describe(fault)["name"] for fault in faults}
 
 
-def test_every_built_in_fault_can_be_chosen_except_two():
-    listed = names(map(parse_fault, (*chain(*FAMILIES), *DESTRUCTIVE)))
+def test_every_built_in_fault_can_be_chosen_except_three():
+    listed = names(map(parse_fault, (*chain(*FAMILIES), *DESTRUCTIVE, *APP_FAMILY, "app_kill")))
     dense = names(f for cell in default_cells() for f in cell.run.scenario.schedule.dense_faults)
     built_in = {name for name in FAULTS if FAULTS[name].__module__.startswith("faults.")}
 
-    assert built_in - listed - dense == {"upgrade", "own_command"}
+    assert built_in - listed - dense == {"upgrade", "own_command", "app_wipe"}
 
 
 def test_only_the_destructive_list_destroys_data():

@@ -165,7 +165,7 @@ class RunContents:
         self._rows: dict[str, Rows] = {}
 
     def rows(self, dataset: str) -> Rows:
-        """Return a dataset of the history: send, txn, poll, final or event."""
+        """Return a dataset of the history: send, txn, poll, final, event or output."""
         if dataset not in self._rows:
             self._rows[dataset] = Rows(dataset, self._files[dataset])
         return self._rows[dataset]

@@ -12,6 +12,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
+from harness.core.app import FEED
 from harness.core.errors import KafkaChaosError, UsageError
 from harness.core.grouping import by_key
 from harness.core.verdict import Verdict
@@ -225,6 +226,8 @@ def _why_unsuitable(injection: Injection, run: RunInput) -> str | None:
         return FEATURES[injection.feature].absent
     if not injection.feature and (compacted_topics(run) or expiring_topics(run)):
         return "it needs a topic that keeps every record"
+    if not injection.feature and run.app and run.app.spec.input == FEED:
+        return "it needs inputs that were sent to Kafka"
     return None
 
 

@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from harness.campaigns.search.swarm import OUTAGES, Swarm
+from harness.campaigns.search.swarm import Swarm
 from harness.core.rotation import cycled
 
 APP_FAMILY = ("app_stop", "app_pause", "app_scale")
@@ -19,7 +19,7 @@ class AppSwarm(Swarm):
         del is_destructive
         others = self._possible(APP_FAMILY)
         other = [cycled(others, f"{self.stream}/app", self.index)] if others else []
-        return [*required, "app_kill", *other, *self._one_of(OUTAGES)]
+        return [*required, "app_kill", *other, *self._outage()]
 
     def patterns(self, faults: Sequence[str], *, required: Sequence[str] = ()) -> list[str]:
         """Return only patterns that do not aim at the replicas of one partition."""

@@ -89,11 +89,7 @@ class Swarm:
         families = [each for each in (*FAMILIES, rebalances) if any(map(self.can_inject, each))]
         chosen = [*required]
         if not set(required) & set(OUTAGES):
-            # A crash is the only outage that is followed by log recovery.
-            is_crash = cycled((True, False), f"{self.stream}/crash", self.index)
-            chosen += self._one_of(OUTAGES[:1] if is_crash else OUTAGES[1:]) or self._one_of(
-                OUTAGES
-            )
+            chosen += self._outage()
         if is_destructive and not set(required) & set(DESTRUCTIVE):
             # Not this candidate's choice: the one with the most failpoints would always win.
             possible = self._possible(DESTRUCTIVE)
@@ -108,6 +104,11 @@ class Swarm:
         """Return one of the faults, or none if none can be injected."""
         possible = self._possible(texts)
         return [self.random.choice(possible)] if possible else []
+
+    def _outage(self) -> list[str]:
+        # A crash is the only outage that is followed by log recovery.
+        is_crash = cycled((True, False), f"{self.stream}/crash", self.index)
+        return self._one_of(OUTAGES[:1] if is_crash else OUTAGES[1:]) or self._one_of(OUTAGES)
 
     def dense_faults(self, *, required: Sequence[str] = ()) -> list[str]:
         """Return the required request faults, and those that earlier runs have used least.

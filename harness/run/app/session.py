@@ -32,7 +32,7 @@ _ALL_PARTITIONS_S = 30.0
 """After its first output, the program gets this long to start on the other partitions."""
 _IDLE_RETRY_S = 5.0
 """The wait before a fault, once the program has not resumed in time."""
-_BACKLOG_S = 15.0
+_BACKLOG_S = 5.0
 """The program is far behind with more than this many seconds of input."""
 _READ_S = 600.0
 _FIRST_FINAL_READER = 410

@@ -1,6 +1,7 @@
 """Short histories with their expected anomalies, by subject."""
 
 from tests.spark.stories import (
+    applications,
     causes,
     clean,
     clients,
@@ -42,4 +43,5 @@ STORIES = (
     *compaction.STORIES,
     *retention.STORIES,
     *causes.STORIES,
+    *applications.STORIES,
 )

@@ -1,0 +1,54 @@
+"""A service that writes an invoice for every order. With --auto-commit, it can lose orders.
+
+kafka-chaos run --app 'python examples/billing/billing.py' --app-input orders --app-output invoices
+"""
+
+import json
+import os
+import sys
+
+from confluent_kafka import Consumer, KafkaException, Producer
+
+AUTO_COMMIT = "--auto-commit" in sys.argv
+
+
+def invoice_for(order: bytes) -> bytes:
+    return json.dumps({"order": json.loads(order), "amount": 42}).encode()
+
+
+def exit_unless_delivered(error: object, _message: object) -> None:
+    if error:
+        sys.exit(f"An invoice was not delivered: {error}")
+
+
+def main() -> None:
+    cluster = {"bootstrap.servers": os.environ["KAFKA_BOOTSTRAP_SERVERS"]}
+    producer = Producer({**cluster, "enable.idempotence": True})
+    consumer = Consumer(
+        {
+            **cluster,
+            "group.id": "billing",
+            "auto.offset.reset": "earliest",
+            "session.timeout.ms": 6000,
+            "heartbeat.interval.ms": 1000,
+            # librdkafka's default is true: it commits what the program has only received.
+            "enable.auto.commit": AUTO_COMMIT,
+        }
+    )
+    consumer.subscribe(["orders"])
+    while True:
+        orders = [order for order in consumer.consume(100, timeout=0.5) if not order.error()]
+        for order in orders:
+            invoice = invoice_for(order.value())
+            producer.produce("invoices", invoice, order.key(), on_delivery=exit_unless_delivered)
+        producer.flush()
+        if orders and not AUTO_COMMIT:
+            try:
+                consumer.commit(asynchronous=False)
+            except KafkaException as error:
+                # The partitions have moved, and their new owner repeats these orders.
+                print(f"Not committed: {error}")
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,60 @@
+"""Builders for the history and the journal of a run with a user's application."""
+
+from harness.core.app import DUMP, FEED
+from harness.core.op import value_of
+from tests.spark.ops import TOPIC, Op, Rec, final, ok
+from tests.spark.removal_runs import at
+from tests.spark.run_events import ns
+
+OUTPUT = "invoices"
+READY_S, DUE_S, AWAITED_S = 100, 300, 400
+OBSERVER = 410
+
+
+def spec(guarantee="at-least-once", *, source=TOPIC, outputs=(OUTPUT,), ordered=False):
+    """Return the `meta` of a story."""
+    app = {
+        "command": "./billing", "input": source, "outputs": list(outputs), "partitions": 2,
+        "guarantee": guarantee, "ordered": ordered,
+    }  # fmt: skip
+    return {"app": app}
+
+
+def inputs(*sequences, from_s=200):
+    """Return the sends of producer 1 and their final read. Four inputs in a row share a key."""
+    sends = [at(from_s + n, ok(1, n, n)) for n in sequences]
+    return [*sends, at(900, final(*(Rec(1, n, n) for n in sequences)))]
+
+
+def fed(kind, sequence, at_s=200):
+    (send,) = at(at_s + sequence, ok(1, sequence, None)).rows
+    return Op("send", ({**send, "topic": FEED, "type": kind},))
+
+
+def outputs(*records, topic=OUTPUT, partition=0, seen_s=None):
+    """Return records of the final read or, with `seen_s`, of the read during the run.
+
+    A record is the sequence number of its id, or a tuple of them.
+    """
+    rows = [
+        {
+            "process": OBSERVER + (topic == DUMP), "is_final": seen_s is None, "topic": topic,
+            "partition": partition, "offset": offset, "key": None, "payload": None,
+            "ids": [value_of(1, n) for n in (each if isinstance(each, tuple) else (each,))],
+            "time_ns": ns(910 if seen_s is None else seen_s),
+        }
+        for offset, each in enumerate(records)
+    ]  # fmt: skip
+    return Op("output", tuple(rows))
+
+
+def app_journal(outcome="caught-up", *, committed=None, committed_s=290, problems=(), more=()):
+    """Return app.jsonl. `committed` is the offset of the group billing in partition 0."""
+    lines = [{"event": "ready", "time_ns": ns(READY_S)}, *more]
+    if committed is not None:
+        offsets = {"group": "billing", "offsets": {"0": committed}}
+        lines.append({"event": "committed", "time_ns": ns(committed_s), **offsets})
+    wait = {"due_ns": ns(DUE_S), "outcome": outcome, "still_s": 90.0}
+    lines.append({"event": "awaited", "time_ns": ns(AWAITED_S), **wait})
+    lines.append({"event": "read", "time_ns": ns(910), "problems": list(problems)})
+    return {"app.jsonl": lines}

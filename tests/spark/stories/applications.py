@@ -1,0 +1,193 @@
+"""A user's program: what is its fault, what is Kafka's, and what the guarantee permits."""
+
+from harness.core.app import DUMP, FEED
+from tests.spark.app_runs import DUE_S, OUTPUT, app_journal, fed, inputs, outputs, spec
+from tests.spark.ops import Rec, fail, final, info, ok
+from tests.spark.removal_runs import at
+from tests.spark.run_events import FULL, Fault, journals, unclean, under
+from tests.spark.story import Story, row
+
+WHY = "docs/applications.md"
+FORBIDDEN, PERMITTED, UNDECIDED = [("forbidden", "")], [("permitted", "")], [("unknown", "")]
+EXACTLY, AT_MOST = spec("exactly-once"), spec("at-most-once")
+ORDERED = spec(ordered=True)
+FOUR = inputs(0, 1, 2, 3)
+ANOMALIES = ("app-missing", "app-stuck", "app-duplicate", "app-disorder", "app-phantom")
+CLEAN_ELECTION = ((0, FULL), (205, (2, 3)), (208, (2, 3, 1)))
+
+
+def case(title, ops, expected=None, *, meta=None, files=None, finds=None, **journal):
+    """Return a story. `expected` is the program's only anomaly, with its kind and its ruling."""
+    anomaly, kind, ruling = expected or (None, None, None)
+    return Story(
+        title=f"a program: {title}", why=WHY, ops=ops, finds=finds, meta=meta or spec(),
+        rulings={name: ruling if name == anomaly else [] for name in ANOMALIES},
+        kinds={anomaly: [kind]} if kind else {},
+        files={**(files or journals()), **app_journal(**journal)},
+    )  # fmt: skip
+
+
+def input_row(anomaly, kind, sequence, **detail):
+    place = {"offset": sequence, "value": (1, sequence), "at_s": 200 + sequence}
+    return row(anomaly, kind, **place, key="0", **detail)
+
+
+def missing():
+    yield case("every input arrives", [*FOUR, outputs(0, 1, 2, 3)], meta=EXACTLY, finds=[])
+    yield case("one output has many ids", [*FOUR, outputs((0, 1, 2), 3)], meta=EXACTLY)
+    yield case(
+        "a dead-letter topic counts", [*FOUR, outputs(0, 1, 3), outputs(2, topic="dead")],
+        meta=spec(outputs=(OUTPUT, "dead")),
+    )  # fmt: skip
+    gap = [*FOUR, outputs(0, 1, 3)]
+    yield case(
+        "its group has committed past an input", gap, ("app-missing", "skipped", FORBIDDEN),
+        committed=4,
+        finds=[input_row("app-missing", "skipped", 2, group="billing", committed_offset="4")],
+    )  # fmt: skip
+    yield case("it drops an input, without a group", gap, ("app-missing", "dropped", FORBIDDEN))
+    yield case("at most once", gap, ("app-missing", "dropped", PERMITTED), meta=AT_MOST)
+    yield case(
+        "a gap in an output that was not read", gap, ("app-missing", "unfinished", UNDECIDED),
+        problems=["invoices-0 has no leader."],
+    )  # fmt: skip
+    yield case(
+        "a gap while it was still working", gap, ("app-missing", "unfinished", UNDECIDED),
+        outcome="unfinished",
+    )  # fmt: skip
+    yield case(
+        "an input from before it was ready is not required",
+        [at(50, ok(1, 0, 0)), *FOUR[1:], outputs(1, 2, 3)],
+    )
+    yield case(
+        "an input from after the last heal is not required",
+        [*inputs(0, 1, from_s=DUE_S - 0.6), outputs(0)],
+    )
+    yield case(
+        "an input that Kafka lost is not its loss",
+        [*FOUR[:-1], at(900, final(Rec(1, 0, 0), Rec(1, 1, 1), Rec(1, 3, 3))), outputs(0, 1, 3)],
+    )
+    yield case(
+        "an unanswered input that Kafka kept is required",
+        [at(200, info(1, 0)), *FOUR[1:], outputs(1, 2, 3)], ("app-missing", "dropped", FORBIDDEN),
+    )  # fmt: skip
+
+
+def stuck():
+    half = [*FOUR, outputs(0, 1, 2)]
+    yield case(
+        "it stalls", half, ("app-stuck", "stalled", FORBIDDEN), outcome="stalled", committed=3,
+        finds=[
+            input_row("app-stuck", "stalled", 3, group="billing", committed_offset="3",
+                      still_s="90"),
+        ],
+    )  # fmt: skip
+    yield case(
+        "it stalls at most once", half, ("app-stuck", "stalled", FORBIDDEN), outcome="stalled",
+        meta=AT_MOST,
+    )  # fmt: skip
+    yield case("it is slow", half, ("app-stuck", "unfinished", UNDECIDED), outcome="unfinished")
+
+
+def repeated():
+    twice = [*FOUR, outputs(0, 1, 1, 2, 3)]
+    yield case("a repeat at least once", twice, ("app-duplicate", None, PERMITTED))
+    yield case("a repeat at most once", twice, ("app-duplicate", None, FORBIDDEN), meta=AT_MOST)
+    yield case(
+        "a repeat exactly once", twice, ("app-duplicate", None, FORBIDDEN), meta=EXACTLY,
+        finds=[input_row("app-duplicate", None, 1, output_topic=OUTPUT, times="2")],
+    )  # fmt: skip
+    yield case(
+        "an input goes to two outputs", [*FOUR, outputs(0, 1, 2, 3), outputs(1, topic="audit")],
+        meta=spec("exactly-once", outputs=(OUTPUT, "audit")),
+    )  # fmt: skip
+    written_twice = [FOUR[0], at(900, final(Rec(1, 0, 0), Rec(1, 0, 1)))]
+    yield case("an input that Kafka has twice", [*written_twice, outputs(0, 0)], meta=EXACTLY)
+    yield case(
+        "an input that Kafka has twice arrives three times", [*written_twice, outputs(0, 0, 0)],
+        ("app-duplicate", None, FORBIDDEN), meta=EXACTLY,
+    )  # fmt: skip
+
+
+def order():
+    swapped = [*FOUR, outputs(0, 2, 1, 3)]
+    yield case("no order is required", swapped)
+    yield case(
+        "an input is overtaken", swapped, ("app-disorder", "overtaken", FORBIDDEN), meta=ORDERED,
+        finds=[
+            input_row("app-disorder", "overtaken", 1, output_topic=OUTPUT, output_partition="0",
+                      output_offset="2", after_position="2"),
+        ],
+    )  # fmt: skip
+    yield case("keys have no common order", [*inputs(3, 4), outputs(4, 3)], meta=ORDERED)
+    yield case(
+        "a replay keeps the order", [*FOUR, outputs(0, 1, 2, 1, 2, 3)],
+        ("app-duplicate", None, PERMITTED), meta=ORDERED,
+    )  # fmt: skip
+    yield case(
+        "a key is spread over partitions", [*FOUR, outputs(0, 1), outputs(2, 3, partition=1)],
+        ("app-disorder", "spread", UNDECIDED), meta=ORDERED,
+    )  # fmt: skip
+
+
+def phantoms():
+    yield case(
+        "it writes an id that was never sent", [*FOUR, outputs(0, 1, 2, 3, 4)],
+        ("app-phantom", "unsent", FORBIDDEN),
+        finds=[row("app-phantom", "unsent", partition=None, value=(1, 4), key="1", outputs="1")],
+    )  # fmt: skip
+    yield case(
+        "it writes an id whose send failed", [*FOUR, at(204, fail(1, 4)), outputs(0, 1, 2, 3, 4)],
+        ("app-phantom", "failed", FORBIDDEN),
+    )  # fmt: skip
+    yield case(
+        "it writes an id whose send was not answered",
+        [*FOUR, at(204, info(1, 4)), outputs(0, 1, 2, 3, 4)],
+    )
+
+
+def feeds_and_dumps():
+    source = spec("exactly-once", source=FEED)
+    three = [fed("ok", 0), fed("info", 1), fed("ok", 2)]
+    yield case("an unconfirmed input is absent", [*three, outputs(0, 2)], meta=source, finds=[])
+    yield case("an unconfirmed input is present", [*three, outputs(0, 1, 2)], meta=source)
+    yield case(
+        "a confirmed input is absent", [*three, outputs(2)], ("app-missing", "dropped", FORBIDDEN),
+        meta=source,
+    )  # fmt: skip
+    yield case(
+        "its database forgets an input",
+        [*FOUR, outputs(2, topic=DUMP, seen_s=210), outputs(0, 1, 3, topic=DUMP)],
+        ("app-missing", "vanished", FORBIDDEN), meta=spec(outputs=(DUMP,)),
+    )  # fmt: skip
+
+
+def losses_of_kafka():
+    """Only an event in which Kafka may have lost records excuses the program."""
+    kill, meta = Fault("broker_kill", 204, 207), under(unclean_election=True) | EXACTLY
+    seen_and_lost = [*FOUR, outputs(2, seen_s=203), outputs(0, 1, 3)]
+    for name, ops, anomaly, kind, excused in (
+        ("a lost output", seen_and_lost, "app-missing", "output-lost", "permitted"),
+        ("a gap", [*FOUR, outputs(0, 1, 3)], "app-missing", "dropped", "unknown"),
+        ("a repeat", [*FOUR, outputs(0, 1, 1, 2, 3)], "app-duplicate", None, "unknown"),
+    ):
+        for election, leaders, ruling in (
+            ("an unclean election", unclean(190, 205), [(excused, "kafka-loss")]),
+            ("a clean election", CLEAN_ELECTION, FORBIDDEN),
+            ("an unclean election long before the send", unclean(10, 20), FORBIDDEN),
+        ):
+            yield case(
+                f"{name} and {election}", ops, (anomaly, kind, ruling), meta=meta,
+                files=journals(kill, leaders=leaders),
+            )  # fmt: skip
+
+
+STORIES = (
+    *missing(),
+    *stuck(),
+    *repeated(),
+    *order(),
+    *phantoms(),
+    *feeds_and_dumps(),
+    *losses_of_kafka(),
+)

@@ -1,0 +1,199 @@
+"""Real programs on a real cluster, each with a variant that passes and one that fails."""
+
+import os
+import shlex
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+import yaml
+
+from harness.core.verdict import Verdict
+from harness.core.wait import wait_until
+from harness.journals.run_dir import RunDir
+from harness.journals.verdict import read_verdict
+from harness.machine import apt
+from harness.processes.supervisor import descendants
+from tests.suites.leftovers import left_behind
+from tests.suites.verdicts import kinds_ruled
+from verifiers.self_test.injection import INJECTIONS
+from verifiers.self_test.runner import self_test
+
+pytestmark = pytest.mark.docker
+
+EXAMPLES = Path(__file__).resolve().parents[2] / "examples"
+CLI = [sys.executable, "-m", "harness.cli.main"]
+BILLING = shlex.join([sys.executable, str(EXAMPLES / "billing" / "billing.py")])
+SINK = shlex.join([sys.executable, str(Path(__file__).with_name("sqlite_sink.py"))])
+TOPICS = ("--app-input", "orders", "--app-output", "invoices")
+SHORT = ("--faults", "app_kill", "--duration", "12s", "--app-stuck-after", "20s", "--seed", "1")
+SEEDS = ("1", "2", "3")
+
+
+def execute(*words, **variables):
+    environment = {**os.environ, "CI": "1", **variables}
+    return subprocess.run(
+        words, capture_output=True, text=True, timeout=1800, check=False, env=environment
+    )
+
+
+def verdict_of(done, store, *forbidden):
+    """Return a run's verdict, which must have exactly these forbidden anomalies."""
+    assert (store / "latest" / "verdict.json").is_file(), done.stderr
+    report = read_verdict(RunDir((store / "latest").resolve()))
+    assert {name for name, _ in kinds_ruled(report, "forbidden")} == set(forbidden), report.reasons
+    assert report.verdict is (Verdict.INVALID if forbidden else Verdict.VALID), report.reasons
+    assert done.returncode == report.verdict.exit_code
+    return report
+
+
+def require(program, package):
+    if shutil.which(program) is None:
+        apt.update_lists(say=print)
+        apt.install([package], say=print)
+
+
+@pytest.fixture(scope="module")
+def maven():
+    require("mvn", "maven")
+    require("javac", "default-jdk-headless")
+
+
+def test_auto_commit_loses_orders_and_the_verdict_says_how(tmp_path):
+    done = execute(
+        *CLI, "run", "--app", f"{BILLING} --auto-commit", *TOPICS, *SHORT, "--store", tmp_path
+    )
+
+    report = verdict_of(done, tmp_path, "app-missing")
+    assert kinds_ruled(report, "forbidden") == {("app-missing", "skipped")}
+    console = " ".join(done.stdout.split())
+    assert "orders never reached invoices." in console
+    assert "Group billing had committed past" in console
+    assert "killed at" in console
+
+
+@pytest.mark.nightly
+@pytest.mark.parametrize("seed", SEEDS)
+@pytest.mark.parametrize(("flag", "forbidden"), [("", []), ("--auto-commit", ["app-missing"])])
+def test_the_python_service(tmp_path, seed, flag, forbidden):
+    done = execute(
+        *CLI, "run", "--app", f"{BILLING} {flag}", *TOPICS, "--seed", seed, "--store", tmp_path
+    )
+
+    verdict_of(done, tmp_path, *forbidden)
+
+
+@pytest.mark.nightly
+@pytest.mark.usefixtures("maven")
+@pytest.mark.parametrize("seed", SEEDS)
+@pytest.mark.parametrize(
+    ("setting", "forbidden"),
+    [("exactly_once_v2", []), ("at_least_once", ["app-duplicate", "wrong-count"])],
+)
+def test_kafka_streams(tmp_path, seed, setting, forbidden):
+    program = EXAMPLES / "streams" / "run.py"
+
+    done = execute(sys.executable, program, setting, "--seed", seed, "--store", tmp_path)
+
+    verdict_of(done, tmp_path, *forbidden)
+
+
+@pytest.mark.nightly
+@pytest.mark.usefixtures("maven")
+@pytest.mark.parametrize("seed", SEEDS)
+@pytest.mark.parametrize(
+    ("words", "forbidden"),
+    [
+        ("at-least-once", []),
+        ("exactly-once", ["app-duplicate"]),
+        ("exactly-once --exactly-once-source", []),
+    ],
+)
+def test_kafka_connect_with_debezium(tmp_path, seed, words, forbidden):
+    require("curl", "curl")
+    require("pg_lsclusters", "postgresql")
+    program = EXAMPLES / "connect" / "run.py"
+
+    done = execute(sys.executable, program, *words.split(), "--seed", seed, "--store", tmp_path)
+
+    verdict_of(done, tmp_path, *forbidden)
+
+
+@pytest.mark.nightly
+def test_a_sink_is_judged_by_its_dump_and_injected_anomalies_are_found(run_scenario):
+    result = run_scenario(
+        app=f"{SINK} store {{bootstrap}}", app_input="events", app_dump=f"{SINK} dump",
+        app_record=lambda id_, key: f"{key},{id_}".encode(), guarantee="exactly-once",
+        app_ordered=True, faults=("app_kill", "app_scale"), duration_s=25,
+    )  # fmt: skip
+
+    assert result.verdict is Verdict.VALID, result.report.reasons
+    names = [name for name in INJECTIONS if name.startswith("app-")]
+    outcomes = self_test(result.run_dir.path, only=names).injections
+    assert {each.name: each.outcome for each in outcomes} == dict.fromkeys(names, "found")
+
+
+@pytest.mark.nightly
+def test_a_program_that_cannot_restart_is_stuck(tmp_path):
+    once = f'mkdir "$APP_STATE_DIR/lock" && exec {BILLING}'
+
+    done = execute(*CLI, "run", "--app", once, *TOPICS, *SHORT, "--store", tmp_path)
+
+    verdict_of(done, tmp_path, "app-stuck")
+
+
+@pytest.mark.nightly
+def test_a_program_without_output_ends_the_run_with_its_log(tmp_path):
+    done = execute(
+        *CLI, "run", "--app", "echo 'No [b]config[/b]'; sleep 600", *TOPICS, "--store", tmp_path,
+        "--app-ready-within", "5s",
+    )  # fmt: skip
+
+    assert done.returncode == 2
+    for text in ("No consumer group joined", "Nothing was written to invoices", "No [b]config[/b]"):
+        assert text in " ".join(done.stderr.split())
+    assert left_behind((tmp_path / "latest").resolve()) == []
+
+
+@pytest.mark.nightly
+def test_no_process_of_the_program_outlives_a_killed_harness(tmp_path):
+    program = f"setsid sleep 600 & touch {tmp_path}/started; exec {BILLING}"
+    words = [*CLI, "run", "--app", program, *TOPICS, "--store", tmp_path / "runs"]
+    with subprocess.Popen(words, stderr=subprocess.DEVNULL) as harness:
+        wait_until((tmp_path / "started").is_file, timeout_s=600, what="the program")
+        processes = [Path(f"/proc/{pid}") for pid in descendants(harness.pid)]
+        harness.kill()
+
+    try:
+        wait_until(lambda: not any(map(Path.exists, processes)), timeout_s=120, what="their end")
+    finally:
+        execute(*CLI, "clean")
+
+
+@pytest.mark.nightly
+@pytest.mark.usefixtures("maven")
+def test_a_service_of_a_compose_file(tmp_path, foreign_image):
+    streams = EXAMPLES / "streams"
+    subprocess.run(
+        ["mvn", "-q", "compile", "dependency:copy-dependencies"], cwd=streams, check=True
+    )
+    java = ["java", "-Xmx192m", "-cp", "/app/classes:/app/dependency/*"]
+    service = {
+        "image": foreign_image, "entrypoint": [*java, "Counts", "exactly_once_v2"], "init": True,
+        "volumes": [f"{streams}/target:/app:ro"], "depends_on": ["kafka-1"],
+    }  # fmt: skip
+    (tmp_path / "app.yaml").write_text(yaml.safe_dump({"services": {"counts": service}}))
+
+    done = execute(
+        *CLI, "run", "--compose", EXAMPLES / "compose.yaml", "--compose", tmp_path / "app.yaml",
+        "--app-service", "counts", "--app-input", "orders", "--app-output", "counts",
+        "--guarantee", "exactly-once", "--faults", "app_kill,app_pause,app_wipe,app_scale",
+        "--duration", "40s", "--seed", "1", "--store", tmp_path, KAFKA_IMAGE=foreign_image,
+    )  # fmt: skip
+
+    report = verdict_of(done, tmp_path)
+    assert len({fault.name for fault in report.faults}) == 4
+    assert (tmp_path / "latest" / "app" / "instance-1.log").stat().st_size
+    assert left_behind((tmp_path / "latest").resolve()) == []

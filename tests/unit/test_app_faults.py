@@ -1,0 +1,153 @@
+"""The faults on a user's program, against real processes."""
+
+import threading
+from collections import Counter
+from types import SimpleNamespace
+
+import pytest
+
+from faults.app_kill import AppKill
+from faults.app_pause import AppPause
+from faults.app_scale import AppScale
+from faults.app_stop import AppStop
+from faults.app_wipe import AppWipe
+from faults.support import app_instances
+from harness.core.app import APP, AppSpec
+from harness.core.errors import NotInjected
+from harness.core.wait import wait_until
+from harness.run.app.command_runtime import CommandRuntime, log_file
+from harness.run.app.instances import InstanceSet
+
+STATEFUL = 'echo "$APP_INSTANCE" >> "$APP_STATE_DIR/starts"; echo up; exec sleep 600'
+KILL = AppKill(after="nothing")
+HITS = [KILL, AppStop(), AppPause(), AppScale(change="leave"), AppWipe()]
+
+
+@pytest.fixture
+def start(tmp_path):
+    """Return a function that starts two instances of a command, and returns the faults' cluster."""
+    started = []
+
+    def start_program(command=STATEFUL):
+        events = []
+        runtime = CommandRuntime(command, {"APP_STATE_ROOT": str(tmp_path / "state")}, tmp_path)
+        instances = InstanceSet(runtime, events.append, print)
+        started.append(instances)
+        for number in (0, 1):
+            instances.start(number)
+            wait_until(log_file(tmp_path, number).read_text, timeout_s=60, what="its first line")
+        instances.watcher.start()
+        app = SimpleNamespace(
+            spec=AppSpec(input="in", outputs=("out",), partitions=1), instances=instances,
+            startup_s=0.0, stop=threading.Event(), tally=Counter(),
+            has_processed_since=lambda _: True,
+        )  # fmt: skip
+        return SimpleNamespace(fault_state={APP: app}, app=app, runtime=runtime, events=events)
+
+    yield start_program
+    for instances in started:
+        instances.close()
+
+
+def changes(cluster):
+    return [(each.event, each.instance, each.exit_code) for each in cluster.events[2:]]
+
+
+@pytest.mark.parametrize(
+    ("fault", "expected"),
+    [
+        (KILL, [("exited", 0, 137), ("started", 0, None)]),
+        (AppKill(instance=1), [("exited", 1, 137), ("started", 1, None)]),
+        (AppStop(), [("exited", 0, 143), ("started", 0, None)]),
+        (AppPause(), [("paused", 0, None), ("resumed", 0, None)]),
+        (AppScale(change="leave"), [("exited", 0, 143), ("started", 0, None)]),
+        (AppWipe(), [("exited", 0, 137), ("started", 0, None)]),
+    ],
+)
+def test_a_fault_hits_one_instance_and_is_healed(start, fault, expected):
+    cluster = start()
+
+    assert fault.inject(cluster, ()).observed
+    assert len(cluster.app.instances.running()) == 1
+    assert fault.heal(cluster, ()).observed
+
+    assert changes(cluster) == expected
+    assert len(cluster.app.instances.running()) == 2
+
+
+@pytest.mark.parametrize("fault", HITS)
+def test_a_fault_whose_signal_has_no_effect_is_not_confirmed(start, fault, monkeypatch):
+    cluster = start()
+
+    with monkeypatch.context() as patch:
+        patch.setattr(cluster.runtime, "signal", lambda *_: None)
+        patch.setattr(app_instances, "wait_until", lambda condition, **_: condition())
+        assert not fault.inject(cluster, ()).observed
+
+
+def test_an_instance_joins_and_leaves_again(start):
+    cluster, fault = start(), AppScale(change="join")
+
+    assert fault.inject(cluster, ()).observed
+    assert cluster.app.instances.running() == [0, 1, 2]
+    assert fault.heal(cluster, ()).observed
+    assert cluster.app.instances.running() == [0, 1]
+
+
+def test_a_joining_instance_that_exits_is_not_confirmed(start, monkeypatch):
+    cluster = start(f'[ "$APP_INSTANCE" != 2 ] || exit 1; {STATEFUL}')
+    exits = cluster.app.instances.unexpected_exits
+    monkeypatch.setattr(
+        "faults.app_scale.pause", lambda *_: wait_until(lambda: exits, timeout_s=60, what="exit")
+    )
+
+    assert not AppScale(change="join").inject(cluster, ()).observed
+
+
+@pytest.mark.parametrize(("fault", "starts"), [(KILL, "0\n0\n"), (AppWipe(), "0\n")])
+def test_only_a_wipe_removes_the_state(start, tmp_path, fault, starts):
+    cluster = start()
+
+    fault.inject(cluster, ())
+    fault.heal(cluster, ())
+
+    log = log_file(tmp_path, 0)
+    wait_until(lambda: log.read_text() == "up\nup\n", timeout_s=60, what="the restart")
+    assert (tmp_path / "state" / "0" / "starts").read_text() == starts
+    assert (tmp_path / "state" / "1" / "starts").read_text() == "1\n"
+
+
+def test_a_wipe_of_no_state_is_not_confirmed(start):
+    assert not AppWipe().inject(start("echo up; exec sleep 600"), ()).observed
+
+
+def test_a_wipe_does_not_follow_links(start, tmp_path):
+    (tmp_path / "theirs").mkdir()
+    (tmp_path / "theirs" / "data").touch()
+    cluster = start(f'ln -s {tmp_path}/theirs "$APP_STATE_DIR/link"; echo up; exec sleep 600')
+
+    assert AppWipe().inject(cluster, ()).observed
+    assert (tmp_path / "theirs" / "data").is_file()
+
+
+def test_an_instance_that_ignores_sigterm_is_killed(start, monkeypatch):
+    monkeypatch.setattr(app_instances, "_SHUTDOWN_S", 0.1)
+    cluster = start(f"[ $APP_INSTANCE = 1 ] || trap '' TERM; {STATEFUL}")
+
+    evidence = AppStop().inject(cluster, ())
+
+    assert evidence.observed
+    assert evidence.details["killed"]
+
+
+def test_an_instance_that_exits_is_restarted(start):
+    instances = start("echo up; exit 5").app.instances
+
+    wait_until(lambda: instances.starts(0) > 1, timeout_s=60, what="a restart")
+
+    assert set(instances.unexpected_exits) == {5}
+
+
+def test_a_fault_without_a_program_is_not_injected():
+    with pytest.raises(NotInjected, match="needs a run with --app"):
+        KILL.inject(SimpleNamespace(fault_state={}), ())
