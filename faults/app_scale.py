@@ -34,6 +34,8 @@ class AppScale(AppFault):
 
     Evidence: a new instance runs without having exited, or no process of the old one is left.
 
+    Limits: a joining instance beyond the number of partitions gets none of them.
+
     Attributes:
         instance: the one that leaves. By default the one that has run the longest.
         change: `join` or `leave`. By default the seed chooses, and a single instance never leaves.

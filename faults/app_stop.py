@@ -18,6 +18,8 @@ class AppStop(AppFault):
 
     Evidence: no process of the instance is left. After healing, it runs.
 
+    Limits: a container's main process gets the signal only if it has a handler, or an init process.
+
     Attributes:
         instance: by default the one that has run the longest.
     """

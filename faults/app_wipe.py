@@ -20,6 +20,8 @@ class AppWipe(AppFault):
     Evidence: no process of the instance is left, and at least one file or directory was removed.
     After healing, the instance runs.
 
+    Limits: state that the program keeps anywhere else is not removed.
+
     Attributes:
         instance: by default the one that has run the longest.
     """

@@ -26,6 +26,7 @@ NOT_RUN: Mapping[str, str] = {
     r"kafka-chaos .*--duration 5m.*": HOURS,
     r"kafka-chaos matrix --acks 0,1,all .*": HOURS,
     r"kafka-chaos .*--compose docker-compose\.yml.*": THEIRS,
+    r"kafka-chaos run --app .*": "tests/suites/test_applications.py runs the example",
     r"kafka-chaos .*--kafka-dist .*": THEIRS,
     r"kafka-chaos .*--bootstrap .*": THEIRS,
     r"kafka-chaos (shrink|bisect|compare) .*": FOUND,

@@ -190,7 +190,7 @@ class AppCause(_Section):
 class AppSection(_Section, total=False):
     """Of the `inputs` that the program had to process, `arrived` are in its output.
 
-    A row of `latency` is the start and width of a bin in seconds, and the p50, p95 and p99 of the
+    A row of `latencies` is the start and width of a bin in seconds, and the p50, p95 and p99 of the
     time from a send to its first output in milliseconds.
     """
 
@@ -202,4 +202,4 @@ class AppSection(_Section, total=False):
     not_due: int
     lost_by_kafka: int
     causes: Sequence[AppCause]
-    latency: Sequence[Sequence[float]]
+    latencies: Sequence[Sequence[float]]

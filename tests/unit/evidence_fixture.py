@@ -17,6 +17,7 @@ from verifiers.checks.execution import CheckResults
 from verifiers.facts.replicas.comparison import ReplicaVerdict
 from verifiers.facts.timeline.builder import SCHEMAS, TimelineRows
 from verifiers.facts.timeline.partition_states import Timeline
+from verifiers.run_folder.app import AppRecord
 from verifiers.run_folder.folder import RunInput
 from verifiers.run_folder.group import read_group
 from verifiers.run_folder.sealed import SealedHistory
@@ -142,6 +143,7 @@ class Given:
     forget_states: bool = False
     has_inventory: bool = True
     transactional: bool = False
+    app: AppRecord | None = None
 
     def set(self, **attributes: Any) -> "Given":
         """Set attributes."""
@@ -184,6 +186,7 @@ class Given:
             ends=tuple(self.ends.values()),
             origin_ns=0,
             group=read_group(info_of(self.meta).group, [], 0),
+            app=self.app,
         )
         events.run = run
         timeline = replace(

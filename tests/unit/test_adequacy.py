@@ -7,15 +7,53 @@ from typing import Any
 
 import pytest
 
+from harness.core.app import AppSpec
 from harness.core.registry import first_sentence
+from harness.journals.app import AppAwaited, AppProgress, OutputsRead
 from tests.unit.evidence_fixture import CONSUMER, PRODUCER, READER, RECORDS, Given, complete
+from verifiers.run_folder.app import AppRecord
 from verifiers.verdict.adequacy.counts import ReadCount
 from verifiers.verdict.adequacy.rule import RULES, RuleState, apply_rules, named, reasons_of
 
 S = 1_000_000_000
 Change = Callable[[Given], Any]
 
+AWAITED = AppAwaited(time_ns=99 * S, due_ns=90 * S, outcome="caught-up", still_s=0.1)
+
+
+def with_app(arrived=100, **changes):
+    """Return a change that adds a program, which is busy and complete unless `changes` differ."""
+    app = AppRecord(
+        spec=AppSpec(input="orders", outputs=("invoices",), partitions=2),
+        progress=[AppProgress(time_ns=n * S, arrived=n, waiting=0) for n in range(100)],
+        awaited=AWAITED,
+        read=OutputsRead(time_ns=100 * S, problems=()),
+    )
+    figures = {"application": {"arrived": arrived}}
+    return lambda given: given.set(app=replace(app, **changes), figures=figures)
+
+
 BROKEN: dict[str, list[tuple[str, Change, str]]] = {
+    "app-processing": [
+        ("too few outputs", with_app(arrived=99), "Only 99 inputs reached invoices"),
+        (
+            "idle",
+            with_app(
+                progress=[AppProgress(time_ns=n * S, arrived=5, waiting=n) for n in range(99)]
+            ),
+            "No fault hit the program while it was processing",
+        ),
+    ],
+    "app-output-read": [
+        ("no final read", with_app(read=None), "There was no final read"),
+        (
+            "a failed dump",
+            with_app(read=OutputsRead(time_ns=S, problems=("The dump command exited with 1.",))),
+            "not read to its end. The dump command",
+        ),
+        ("no wait", with_app(awaited=None), "ended before it had caught up"),
+        ("slow", with_app(awaited=replace(AWAITED, outcome="unfinished")), "lower --rate"),
+    ],
     "records-removed": [
         (
             name,
@@ -320,12 +358,20 @@ def test_complete_evidence_breaks_no_rule(given: Given) -> None:
     assert reasons_of(answers) == []
     states = {name: answer.state for name, answer in answers.items()}
     assert states == dict.fromkeys(RULES, RuleState.HELD) | {
+        "app-output-read": RuleState.NOT_APPLICABLE,
+        "app-processing": RuleState.NOT_APPLICABLE,
         "losses-explained": RuleState.NOT_APPLICABLE,
         "membership-exercised": RuleState.NOT_APPLICABLE,
         "share-redelivered": RuleState.NOT_APPLICABLE,
         "records-removed": RuleState.NOT_APPLICABLE,
         "time-left-to-check": RuleState.NOT_APPLICABLE,
     }
+
+
+def test_a_busy_program_with_a_complete_output_breaks_no_rule(given):
+    answers = apply_rules(with_app()(given).evidence())
+
+    assert answers["app-processing"].state is answers["app-output-read"].state is RuleState.HELD
 
 
 def test_every_rule_is_broken_by_something() -> None:

@@ -86,7 +86,8 @@ def test_the_traits_of_the_faults_are_these() -> None:
     assert those("fails_disk") == {"disk_error", "disk_full", "io_error_at"}
     assert those("hits_code") == {"crash_at", "io_error_at", "pause_at"}
     assert those("slows_disk") == {"disk_slow", "disk_stall"}
-    assert PLAIN - those("needs_container") == {
+    assert those("hits_app") == {"app_kill", "app_pause", "app_scale", "app_stop", "app_wipe"}
+    assert PLAIN - those("needs_container") - those("hits_app") == {
         "add_partitions", "config_change", "leader_election", "reassign",
     }  # fmt: skip
 
@@ -142,6 +143,7 @@ def test_the_traits_are_journalled_with_the_decision(tmp_path: Path) -> None:
         "fails_disk": False,
         "slows_disk": False,
         "hits_code": False,
+        "hits_app": False,
         "is_operation": False,
         "once_per_run": False,
         "moves_partitions": False,
@@ -267,11 +269,11 @@ def test_evidence_raises_no_question_by_itself() -> None:
 PACKAGES = ("harness", "workloads", "verifiers")
 WORDS_OF_A_SCRIPT = (
     "harness/scenarios/", "harness/claims/", "harness/campaigns/search/swarm.py",
-    "harness/campaigns/search/steering.py",
+    "harness/campaigns/search/app_swarm.py", "harness/campaigns/search/steering.py",
 )  # fmt: skip
 """Where faults are made, and so are spoken of by class."""
 # What is taken out are words of Kafka's: columns and fields are called after them.
-NAMES = {*FAULTS, *TARGETS} - {"partition", "controller", "all", "random", "link", "id"}
+NAMES = {*FAULTS, *TARGETS} - {"partition", "controller", "all", "random", "link", "id", "app"}
 CLASSES = {entry.__name__ for entry in (*FAULTS.values(), *TARGETS.values())}
 
 

@@ -27,14 +27,15 @@ def rows(fault, entry):
     return list(late_requests(parse_faults(lines), [1, 200]))
 
 
-def test_a_delivered_request_belongs_to_the_process_in_its_client_id():
+@pytest.mark.parametrize("app_record", [None, "{id}"])
+def test_a_delivered_request_belongs_to_the_process_in_its_client_id(app_record):
     settings = type("Settings", (), {"bootstrap": "", "properties": None, "cwd": "."})
-    settings.config, settings.process = {}, 200
+    settings.config, settings.process, settings.app_record = {}, 200, app_record
     client_id = ClientSettings.kafka_config(settings, "member")["client.id"]
 
     assert rows(RequestHold(), ENTRY | {"client_id": client_id, "answered_ns": 6}) == [
         {"process": 200, "api": "OffsetCommit", "held_ns": 3, "delivered_ns": 5, "answered_ns": 6,
-         "cause": "held OffsetCommit request of member-200, which fault 1 (?) delivered at 0.0 s"}
+         "cause": f"held OffsetCommit request of {client_id}, which fault 1 (?) delivered at 0.0 s"}
     ]  # fmt: skip
 
 

@@ -90,7 +90,7 @@ def test_cut_tail_checks_the_storage_before_it_calls_the_agent():
     cluster = SimpleNamespace(
         _log_dirs=lambda broker: ("/data",),
         _containers={1: SimpleNamespace(container=SimpleNamespace(id="abc"))},
-        _project=SimpleNamespace(storage=lambda: storage(volume("users"))),
+        project=SimpleNamespace(storage=lambda: storage(volume("users"))),
         ask_agent=lambda *args, **kwargs: requests.append(args) or {"logs": []},
     )
     cluster.writable_log_dirs = lambda broker: DockerCluster.writable_log_dirs(cluster, broker)

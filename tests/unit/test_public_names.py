@@ -12,25 +12,26 @@ from harness.core.registry import Registry
 from kafka_chaos.__main__ import main
 
 NAMES = """
-    AddPartitions AddressChange After AllBrokers Alone Alternation Answer Bandwidth Blackout
-    BriefLeader Broker BrokerAnswers BrokerKill BrokerOfId BrokerPause BrokerReplace BrokerStop
-    CaughtUp Change Chaos Claim ClientLink ClientSpec ClockJump Cluster ClusterBroken
-    ClusterMetadata ClusterSpec CommitsRest CommitsResume Compacted ConfigChange ConnectionReset
-    ConsumerGroup Contract Controller ControllerElected CoordinatorElected CoordinatorOf
-    CorruptBatch CpuLimit CrashAt Deck DiskError DiskFull DiskSlow DiskStall DiskWipe Disks Divided
-    EnvironmentBroken Event Evidence EvidenceLabel Expectation Fault FaultHit FaultTraits FetchStall
-    FollowerOf GarbageCollections GcPause GroupRebalances HealFailed Healed HistoryUnreadable Hit
-    HostVanish IoErrorAt IsrButOneFollower IsrDownTo IsrGrew IsrShrank KafkaChaosError Lab
-    LastInSync LastRestarted Late Latency LeaderAndFollower LeaderElected LeaderElection LeaderOf
-    Link Links Majority Minority Mix NodeLayout Nodes NotInjected Operation OperationRun OutOfSync
-    OwnCommand PacketLoss Partition Pattern PauseAt PowerLoss PreconditionUnmet Processes Rack
-    RandomBroker Read Reassign Receivers Recorder Recovering Relapse Report RequestHold
-    ResponseDelay ResponseDrop Retention Returned RollingRestart RunResult Scenario Script SendPoll
-    Sent Severity ShareCoordinatorElected ShareCoordinatorOf ShareGroup StaleLeader Step Successor
-    Target TargetTraits TopicSpec TransactionCoordinatorElected TransactionCoordinatorOf
-    TransactionPrepared Transactional Tripwire TwoFollowers Upgrade UsageError Verdict Versions View
-    WaitTimeout Workload answers await_answers checker claim event fault hit_details launch offences
-    pattern read_failpoints run scenario target verify wait_until workload
+    AddPartitions AddressChange After AllBrokers Alone Alternation Answer App AppKill AppPause
+    AppScale AppStop AppWipe Bandwidth Blackout BriefLeader Broker BrokerAnswers BrokerKill
+    BrokerOfId BrokerPause BrokerReplace BrokerStop CaughtUp Change Chaos Claim ClientLink
+    ClientSpec ClockJump Cluster ClusterBroken ClusterMetadata ClusterSpec CommitsRest CommitsResume
+    Compacted ConfigChange ConnectionReset ConsumerGroup Contract Controller ControllerElected
+    CoordinatorElected CoordinatorOf CorruptBatch CpuLimit CrashAt Deck DiskError DiskFull DiskSlow
+    DiskStall DiskWipe Disks Divided EnvironmentBroken Event Evidence EvidenceLabel Expectation
+    Fault FaultHit FaultTraits FetchStall FollowerOf GarbageCollections GcPause GroupRebalances
+    HealFailed Healed HistoryUnreadable Hit HostVanish IoErrorAt IsrButOneFollower IsrDownTo IsrGrew
+    IsrShrank KafkaChaosError Lab LastInSync LastRestarted Late Latency LeaderAndFollower
+    LeaderElected LeaderElection LeaderOf Link Links Majority Minority Mix NodeLayout Nodes
+    NotInjected Operation OperationRun OutOfSync OwnCommand PacketLoss Partition Pattern PauseAt
+    PowerLoss PreconditionUnmet Processes Rack RandomBroker Read Reassign Receivers Recorder
+    Recovering Relapse Report RequestHold ResponseDelay ResponseDrop Retention Returned
+    RollingRestart RunResult Scenario Script SendPoll Sent Severity ShareCoordinatorElected
+    ShareCoordinatorOf ShareGroup StaleLeader Step Successor Target TargetTraits TheApp TopicSpec
+    TransactionCoordinatorElected TransactionCoordinatorOf TransactionPrepared Transactional
+    Tripwire TwoFollowers Upgrade UsageError Verdict Versions View WaitTimeout Workload answers
+    await_answers checker claim event fault hit_details launch offences pattern read_failpoints run
+    scenario target verify wait_until workload
 """
 HEAVY = "pyspark docker confluent_kafka pyarrow numpy typer rich jinja2 yaml"
 

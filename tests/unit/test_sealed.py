@@ -33,6 +33,7 @@ def test_a_history_has_the_rows_and_the_highest_process_of_all_its_files(tmp_pat
     assert (sealed.rows, sealed.processes) == (6, 208)
     assert sealed.files == {
         "send": [str(sends)], "txn": [], "poll": [*map(str, polls)], "final": [], "event": [],
+        "output": [],
     }  # fmt: skip
 
 

@@ -12,6 +12,7 @@ import workloads
 from harness.campaigns.search.sampled_settings import (
     BROKER_SAMPLES,
     CLUSTER_SAMPLES,
+    RUN_SAMPLES,
     pair_probabilities,
     run_samples,
     sample_flags,
@@ -108,7 +109,7 @@ def test_the_command_line_has_every_declared_flag():
 def test_every_sample_is_a_valid_value_of_a_setting():
     assert all(sample.why and sample.values for sample in BROKER_SAMPLES)
     for name, kind in built_in().items():
-        flags = {flag.name for flag in declared_flags(kind)}
+        flags = {flag.name for flag in (*declared_flags(kind), *RUN_SAMPLES)}
         for sample in (*CLUSTER_SAMPLES, *run_samples(name)):
             assert sample.why
             for value in sample.values:

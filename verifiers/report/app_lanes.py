@@ -24,7 +24,7 @@ def app_lanes(record: RunRecord, axis: TimeAxis) -> list[Drawing]:
     lag = lag_lane(list(_lags(record, record.app)), axis)
     lag.name, lag.described = "program's lag", "inputs that the program had yet to process"
     lanes = [_instances_lane(record, record.app, axis), lag]
-    if rows := record.report.app.get("latency"):
+    if rows := record.report.app.get("latencies"):
         bins = tuple(TimeBin(row[0], 0, 0, 0, row[2], row[3], row[4]) for row in rows)
         latency = latency_lane(Lanes(bin_s=rows[0][1], bins=bins, gaps=()), axis)
         latency.name, latency.described = "end to end", "time from a send to its first output"

@@ -71,13 +71,16 @@ class AppRecord:
         """Return the first sample in which a group has committed past an offset."""
         return next((c for c in self.commits if c.offsets.get(partition, -1) > offset), None)
 
+    def first_change(self, fault: RecordedFault) -> InstanceChange | None:
+        """Return what the injection of a fault on the program first did to an instance."""
+        end_ns, instances = fault.injected_ns or fault.decided_ns, fault.instances
+        own = (change for change in self.changes if change.instance in instances)
+        return next((each for each in own if fault.decided_ns <= each.time_ns <= end_ns), None)
+
     def hit_ns(self, fault: RecordedFault) -> int:
         """Return when a fault took effect. One on the program may wait before and after that."""
-        end_ns = fault.injected_ns or fault.decided_ns
-        if not fault.traits.hits_app:
-            return end_ns
-        times = (c.time_ns for c in self.changes if c.instance in fault.instances)
-        return next((at_ns for at_ns in times if fault.decided_ns <= at_ns <= end_ns), end_ns)
+        change = self.first_change(fault)
+        return change.time_ns if change else fault.injected_ns or fault.decided_ns
 
     def was_processing(self, fault: RecordedFault) -> bool:
         """Return whether new inputs were reaching the output when a fault began."""

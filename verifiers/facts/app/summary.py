@@ -27,7 +27,7 @@ _SAMPLE_NS = 2 * S
 
 @dataclass(slots=True)
 class Counted:
-    """One run's `_COUNTS`, and rows of `AppSection.latency`."""
+    """One run's `_COUNTS`, and rows of `AppSection.latencies`."""
 
     totals: Counter[str] = field(default_factory=Counter)
     latency: list[Sequence[float]] = field(default_factory=list)
@@ -102,7 +102,7 @@ def section(
         "not_due": max(0, totals["tested"] - totals["arrived"] - missing),
         "lost_by_kafka": totals["lost_by_kafka"],
         "causes": sorted(causes, key=lambda cause: (-cause["count"], cause["fault_id"] or "")),
-        "latency": counted.latency,
+        "latencies": counted.latency,
     }
 
 

@@ -3,6 +3,7 @@
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 
+from harness.journals.app import InstanceChange
 from harness.journals.faults import RecordedFault
 from harness.journals.reasons import fault_text
 from verifiers.facts.causes.loss_causes import destroyed_copies
@@ -14,12 +15,8 @@ from verifiers.run_folder.app import AppRecord
 _LOSSES = (Cause.UNCLEAN_ELECTION, Cause.COPIES_DESTROYED, Cause.BELOW_MIN_ISR)
 _AFTER_LOSS_NS = 30 * S
 """How long a deposed leader may acknowledge records, or a client need to notice a truncation."""
-_VERBS = {
-    "app_kill": "killed",
-    "app_stop": "stopped",
-    "app_pause": "frozen",
-    "app_wipe": "killed and lost its state",
-}
+_VERBS = {"paused": "frozen", "started": "added"}
+_SIGKILL_EXIT = 137
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -45,7 +42,7 @@ def suspects(events: RunEvents, app: AppRecord) -> list[Suspect]:
     return [
         Suspect(
             fault_id=fault.id,
-            text=_text(fault, at(events, app.hit_ns(fault))),
+            text=_text(fault, app.first_change(fault), at(events, app.hit_ns(fault))),
             at_ns=app.hit_ns(fault),
             from_ns=fault.decided_ns,
             to_ns=min(fault.end_ns, END_NS),
@@ -56,11 +53,11 @@ def suspects(events: RunEvents, app: AppRecord) -> list[Suspect]:
     ]
 
 
-def _text(fault: RecordedFault, when: str) -> str:
-    if not fault.instances:
+def _text(fault: RecordedFault, change: InstanceChange | None, when: str) -> str:
+    if change is None:
         return f"{fault_text(fault.name, fault.id, sorted(fault.victims))} began at {when}"
-    is_join = fault.parameters.get("change") == "join"
-    verb = _VERBS.get(fault.name, "added" if is_join else "removed")
+    verb = _VERBS.get(change.event, "killed" if change.exit_code == _SIGKILL_EXIT else "stopped")
+    verb += " and lost its state" if fault.details("inject").get("removed") else ""
     *others, last = map(str, fault.instances)
     who = f"instances {', '.join(others)} and {last} were" if others else f"instance {last} was"
     after = "".join(f", just after {hit.details.get('api')}" for hit in fault.hits[:1])

@@ -1,0 +1,102 @@
+"""Measure how the join of a program's inputs and outputs grows with the number of ids.
+
+Usage: `kafka-chaos bench verify-app [--ids N]`. It verifies synthetic runs of N and of N / 10 ids.
+Each id is in one output record, which is read during the run and again at its end, except that
+1,000 are missing and 1,000 repeated. Each run is verified by a process of its own.
+"""
+
+import argparse
+import json
+import sys
+import tempfile
+from pathlib import Path
+
+import numpy as np
+import pyarrow as pa
+import pyarrow.parquet as pq
+
+from harness.history.seal import SCHEMAS
+from tests.bench._goals import Goal, exit_code
+from tests.bench._runs import PARTITIONS, TOPIC, Shape, run_child, write_run
+
+WRONG = 1000
+SCALE = 10
+_END_NS = 10**15
+
+CHILD = """
+import json, sys, time
+from pathlib import Path
+from verifiers.verdict.job import verify
+begin = time.monotonic()
+report = verify(Path(sys.argv[1]), say=lambda _: None)
+print(json.dumps({
+    "seconds": round(time.monotonic() - begin, 1),
+    "anomalies": {name: finding.count for name, finding in report.anomalies.items()},
+    "timing_s": {k: v for k, v in report.timing_s.items() if k.startswith("verify")}}))
+"""
+
+
+def write_app_run(path, ids):
+    write_run(path, Shape(sends=ids))
+    sends = pq.read_table(path / "history" / "send", columns=["value", "complete_ns"])
+    sends = sends.sort_by("complete_ns")
+    wrong = np.linspace(ids // 4, ids // 2, 2 * WRONG, dtype=np.int64)
+    kept = np.delete(np.arange(sends.num_rows), wrong[::2])
+    written = sends.take(np.concatenate([kept, wrong[1::2]]))
+    for process, is_final in ((400, False), (410, True)):
+        _save_outputs(path, process, written, is_final=is_final)
+    app = {
+        "command": "./billing", "input": TOPIC, "outputs": ["invoices"], "partitions": PARTITIONS,
+        "guarantee": "exactly-once",
+    }  # fmt: skip
+    run = json.loads((path / "run.json").read_text())
+    (path / "run.json").write_text(json.dumps(run | {"app": app}))
+    events = [
+        {"event": "ready", "time_ns": -_END_NS},
+        {"event": "awaited", "time_ns": _END_NS, "due_ns": _END_NS, "outcome": "quiet",
+         "still_s": 90.0},
+        {"event": "read", "time_ns": _END_NS, "problems": []},
+    ]  # fmt: skip
+    (path / "app.jsonl").write_text("".join(json.dumps(event) + "\n" for event in events))
+
+
+def _save_outputs(path, process, sends, *, is_final):
+    count, values = sends.num_rows, sends["value"].combine_chunks()
+    offsets, partitions = np.divmod(np.arange(count), PARTITIONS)
+    columns = {
+        "process": np.full(count, process),
+        "is_final": np.full(count, is_final),
+        "topic": pa.repeat("invoices", count),
+        "partition": partitions,
+        "offset": offsets,
+        "ids": pa.ListArray.from_arrays(np.arange(count + 1, dtype=np.int32), values),
+        "key": pa.nulls(count),
+        "payload": values.cast(pa.string()) if is_final else pa.nulls(count),
+        "time_ns": sends["complete_ns"].to_numpy() + 5_000_000,
+    }
+    folder = path / "history" / "output"
+    folder.mkdir(exist_ok=True)
+    table = pa.table(columns).cast(SCHEMAS["output"])
+    pq.write_table(table, folder / f"{process}.parquet", row_group_size=1_000_000)
+
+
+def main(arguments):
+    """Print one JSON document; return 1 if time grows faster than the ids, or a count is wrong."""
+    parser = argparse.ArgumentParser(prog="kafka-chaos bench verify-app", description=__doc__)
+    parser.add_argument("--ids", type=int, default=10_000_000)
+    ids = parser.parse_args(arguments).ids
+    results = {}
+    for count in (ids // SCALE, ids):
+        with tempfile.TemporaryDirectory(prefix="kafka-chaos-bench-") as scratch:
+            write_app_run(Path(scratch), count)
+            results[count] = run_child(CHILD, scratch)
+    ratio = round(results[ids]["seconds"] / results[ids // SCALE]["seconds"], 2)
+    sys.stdout.write(json.dumps({"by_ids": results, "ratio": ratio}, indent=2) + "\n")
+    expected = {"app-missing": WRONG, "app-duplicate": WRONG}
+    wrong = sum(result["anomalies"] != expected for result in results.values())
+    return exit_code(
+        [
+            Goal(name="ratio", measured=ratio, at_most=SCALE),
+            Goal(name="runs with wrong counts", measured=wrong, at_most=0),
+        ]
+    )
