@@ -47,6 +47,7 @@ class Fault:
     cut: int | None = None
     hits: tuple = ()
     parameters: dict = field(default_factory=dict)
+    details: dict = field(default_factory=dict)
 
     def lines(self, number):
         begin = {"id": str(number), "time_ns": ns(self.from_s)}
@@ -56,7 +57,8 @@ class Fault:
         return [
             {**begin, "event": "decided", "fault": self.name, "victims": list(self.victims),
              "traits": self.traits, "parameters": self.parameters},
-            {**begin, "event": "injected", "evidence": {"observed": True, "details": cut}},
+            {**begin, "event": "injected",
+             "evidence": {"observed": True, "details": cut | self.details}},
             {**begin, "event": "healed", "time_ns": ns(self.to_s),
              "evidence": {"observed": True, "details": hits}},
         ]  # fmt: skip

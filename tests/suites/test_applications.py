@@ -39,11 +39,12 @@ def execute(*words, **variables):
     )
 
 
-def verdict_of(done, store, *forbidden):
-    """Return a run's verdict, which must have exactly these forbidden anomalies."""
+def verdict_of(done, store, *forbidden, possible=()):
+    """Return a run's verdict, which must forbid these anomalies and at most the `possible` ones."""
     assert (store / "latest" / "verdict.json").is_file(), done.stderr
     report = read_verdict(RunDir((store / "latest").resolve()))
-    assert {name for name, _ in kinds_ruled(report, "forbidden")} == set(forbidden), report.reasons
+    found = {name for name, _ in kinds_ruled(report, "forbidden")}
+    assert found - set(possible) == set(forbidden), report.reasons
     assert report.verdict is (Verdict.INVALID if forbidden else Verdict.VALID), report.reasons
     assert done.returncode == report.verdict.exit_code
     return report
@@ -89,15 +90,16 @@ def test_the_python_service(tmp_path, seed, flag, forbidden):
 @pytest.mark.usefixtures("maven")
 @pytest.mark.parametrize("seed", SEEDS)
 @pytest.mark.parametrize(
-    ("setting", "forbidden"),
-    [("exactly_once_v2", []), ("at_least_once", ["app-duplicate", "wrong-count"])],
+    ("setting", "forbidden"), [("exactly_once_v2", []), ("at_least_once", ["app-duplicate"])]
 )
 def test_kafka_streams(tmp_path, seed, setting, forbidden):
     program = EXAMPLES / "streams" / "run.py"
 
     done = execute(sys.executable, program, setting, "--seed", seed, "--store", tmp_path)
 
-    verdict_of(done, tmp_path, *forbidden)
+    # A repeated input continues the counts if its first update had reached the changelog.
+    report = verdict_of(done, tmp_path, *forbidden, possible=["wrong-count"])
+    assert report.checkers["wrong-count"] == "ran"
 
 
 @pytest.mark.nightly

@@ -25,6 +25,8 @@ from verifiers.report.svg import (
     vertical_scale,
 )
 
+_SCALE_CHARS = 5
+"""The top of the scale is printed in the line of a lane's name."""
 _HEIGHT = 64.0
 _TOP = 8.0
 _STEPS = (1, 1.5, 2, 3, 4, 6, 8, 10)
@@ -50,7 +52,7 @@ def log_lane(
     top = units.nice_ceiling(max(ends, default=1), _STEPS)
     name = f"{units.visible(key[0])}/{key[1]}"
     lane = Drawing(
-        name=units.shortened(f"log of {name}", MAX_NAME_CHARS),
+        name=units.shortened(f"log of {name}", MAX_NAME_CHARS - _SCALE_CHARS),
         note="ends; dots: high watermarks",
         height=_HEIGHT + 4,
         described=f"log end and high watermark of each replica of {name}",

@@ -166,8 +166,9 @@ def _lanes(record: RunRecord, axis: TimeAxis, order: list[Partition]) -> dict[st
         below += [
             quantity_lanes.sends_lane(record.lanes, axis),
             quantity_lanes.latency_lane(record.lanes, axis),
-            quantity_lanes.reads_lane(record.lanes, record.phases, axis),
         ]
+        if record.app is None or record.report.counts.read:
+            below.append(quantity_lanes.reads_lane(record.lanes, record.phases, axis))
         if record.lags:
             below.append(quantity_lanes.lag_lane(record.lags, axis))
         if sentences.widest_gap(record) is not None:

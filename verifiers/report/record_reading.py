@@ -63,7 +63,8 @@ def read_record(run_dir: Path, *, report: Report | None = None) -> RunRecord:
         report = Report(verdict=Verdict.UNKNOWN, reasons=(_NOT_VERIFIED,))
     phases = _phases(run, origin_ns)
     final_s = min((phase.from_s for phase in phases if phase.name == "final"), default=math.inf)
-    faults = _faults(run_dir, report, origin_ns, missing)
+    app = AppRecord.of(run.app, APP_EVENTS.salvage(run_dir, missing)) if run.app else None
+    faults = _faults(run_dir, report, origin_ns, app, missing)
     timeline = _timeline(run_dir, origin_ns, missing)
     samples = SAMPLES.salvage(run_dir)
     clock_offset_ns = log_lines.clock_offset_ns(samples)
@@ -104,7 +105,7 @@ def read_record(run_dir: Path, *, report: Report | None = None) -> RunRecord:
         given=_given(run_dir),
         plan=_plan(run_dir, missing),
         claim=_claim(run_dir),
-        app=AppRecord.of(run.app, APP_EVENTS.salvage(run_dir, missing)) if run.app else None,
+        app=app,
         run_id=_shown(run.run_id or ""),
         missing=tuple(missing),
         client=_shown(run.client or ""),
@@ -163,17 +164,19 @@ def _read_report(run_dir: Path) -> Report | None:
 
 
 def _faults(
-    run_dir: Path, report: Report, origin_ns: int, missing: list[str]
+    run_dir: Path, report: Report, origin_ns: int, app: AppRecord | None, missing: list[str]
 ) -> tuple[FaultRecord, ...]:
     """Merge the faults of the journal and the verdict. The verdict's entry takes precedence."""
     journal = {fault.id: fault for fault in combined(FAULT_EVENTS.salvage(run_dir, missing))}
     entries = {fault_id: fault.verdict_entry(origin_ns) for fault_id, fault in journal.items()}
     entries |= {fault.id: fault for fault in report.faults}
-    faults = [_fault(entry, journal.get(entry.id), origin_ns) for entry in entries.values()]
+    faults = [_fault(entry, journal.get(entry.id), origin_ns, app) for entry in entries.values()]
     return tuple(sorted(faults, key=lambda f: (f.from_s is None, f.from_s or 0.0)))
 
 
-def _fault(entry: VerifiedFault, recorded: RecordedFault | None, origin_ns: int) -> FaultRecord:
+def _fault(
+    entry: VerifiedFault, recorded: RecordedFault | None, origin_ns: int, app: AppRecord | None
+) -> FaultRecord:
     fault = FaultRecord(
         result=replace(entry, id=visible(entry.id), name=visible(entry.name)),
         parameters={},
@@ -188,6 +191,8 @@ def _fault(entry: VerifiedFault, recorded: RecordedFault | None, origin_ns: int)
     def at_s(time_ns: int | None, default_s: float | None = None) -> float | None:
         return default_s if time_ns is None else (time_ns - origin_ns) / 1e9
 
+    # The injection of a fault on the program may end long after it has taken effect.
+    change = app.first_change(recorded) if app else None
     return FaultRecord(
         # The journal keeps the evidence in its original order; verdict.json sorts the keys.
         result=replace(fault.result, evidence=recorded.evidence),
@@ -197,7 +202,7 @@ def _fault(entry: VerifiedFault, recorded: RecordedFault | None, origin_ns: int)
             if value not in (None, False, "", [])
         },
         decided_s=at_s(recorded.decided_ns) if recorded.is_decided else None,
-        injected_s=at_s(recorded.injected_ns, fault.injected_s),
+        injected_s=at_s(change.time_ns if change else recorded.injected_ns, fault.injected_s),
         healed_s=at_s(recorded.healed_ns, fault.healed_s),
         proof=recorded.traits.proof,
         hits=recorded.hits,

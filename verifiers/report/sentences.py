@@ -4,6 +4,7 @@ from collections import Counter
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from harness.core.app import FEED
 from harness.core.evidence import format_details, format_value
 from harness.core.grouping import by_key
 from harness.core.hit import has_missed
@@ -433,7 +434,8 @@ def called(step: object) -> str:
 
 def widest_gap(record: RunRecord) -> Gap | None:
     """Return the longest interval without an acknowledgement, unless it is too short to matter."""
-    if record.lanes is None or not record.lanes.gaps:
+    is_feed = record.app is not None and record.app.spec.input == FEED
+    if record.lanes is None or not record.lanes.gaps or is_feed:
         return None
     widest = record.lanes.gaps[0]
     return widest if widest.width_s >= max(2 * record.lanes.bin_s, _SHORTEST_GAP_S) else None

@@ -78,7 +78,7 @@ def _next_steps(record: RunRecord) -> list[str]:
     shrink = [] if record.claim else [f"  shrink: kafka-chaos shrink {run}"]
     is_local = not storage.is_uri(LargeFiles.of(record.folder).home)
     # The draft is for Kafka's and the client libraries' trackers.
-    is_upstream = not all(name.startswith("app-") for name in unmatched)
+    is_upstream = not any(name.startswith("app-") for name in unmatched)
     draft = [f"  bug report: kafka-chaos report {run} --bug-report"] if is_upstream else []
     return [*shrink, *draft] if is_local else []
 

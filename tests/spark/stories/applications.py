@@ -4,7 +4,7 @@ from harness.core.app import DUMP, FEED
 from tests.spark.app_runs import DUE_S, OUTPUT, app_journal, fed, inputs, outputs, spec
 from tests.spark.ops import Rec, fail, final, info, ok
 from tests.spark.removal_runs import at
-from tests.spark.run_events import FULL, Fault, journals, unclean, under
+from tests.spark.run_events import FULL, Fault, journals, ns, unclean, under
 from tests.spark.story import Story, row
 
 WHY = "docs/applications.md"
@@ -109,6 +109,20 @@ def repeated():
     )  # fmt: skip
 
 
+def nearest_fault():
+    broker = Fault("broker_kill", 195, 230)
+    kill = Fault("app_kill", 229, 240, (), {"hits_app": True}, details={"instances": [1]})
+    exited = {"event": "exited", "time_ns": ns(229), "instance": 1, "exit_code": 137}
+    killed = {"fault_id": "2", "nearest_fault": "instance 1 was killed at 229.0 s (fault 2)"}
+    repeat = input_row("app-duplicate", None, 1, output_topic=OUTPUT, times="2", **killed)
+    yield case(
+        "a repeat is attributed to the kill between its two outputs",
+        [*FOUR, outputs(1, seen_s=205), outputs(1, seen_s=250), outputs(0, 1, 1, 2, 3)],
+        ("app-duplicate", None, PERMITTED), files=journals(broker, kill), more=[exited],
+        finds=[repeat | {"time_ns": ns(229)}],
+    )  # fmt: skip
+
+
 def order():
     swapped = [*FOUR, outputs(0, 2, 1, 3)]
     yield case("no order is required", swapped)
@@ -186,6 +200,7 @@ STORIES = (
     *missing(),
     *stuck(),
     *repeated(),
+    *nearest_fault(),
     *order(),
     *phantoms(),
     *feeds_and_dumps(),

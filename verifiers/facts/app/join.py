@@ -43,6 +43,7 @@ def joined(history: History, outputs: DataFrame, inputs: Sequence[str]) -> DataF
         outputs: the number of records with the id in the final read of all outputs.
         repeats, repeated_in: the most records in one output, and that output's index.
         first_ns: when it was first seen at any output during the run, and `in_topic_ns` in a topic.
+        last_ns: when it was last seen. A dump shows an id only once.
     """
     sends = history.sends if history.fed is None else history.sends.unionByName(history.fed)
     own = {name: F.col(name) for name in ("topic", "value", "partition")}
@@ -80,12 +81,14 @@ def joined(history: History, outputs: DataFrame, inputs: Sequence[str]) -> DataF
         .groupBy("topic", "value", "output")
         .agg(
             *(F.min(name).alias(name) for name in lowest),
+            F.max("seen_ns").alias("last_ns"),
             F.count("offset").alias("copies"),
             F.count_if("is_final").alias("outputs"),
         )
     )
     by_id = by_output.groupBy("topic", "value").agg(
         *(F.min(name).alias(name) for name in lowest),
+        F.max("last_ns").alias("last_ns"),
         F.sum("copies").alias("copies"),
         F.sum("outputs").alias("outputs"),
         F.max("outputs").alias("repeats"),

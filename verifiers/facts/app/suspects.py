@@ -128,7 +128,8 @@ def repeats(ids: DataFrame, runs: DataFrame) -> DataFrame:
     """Return the inputs that one output has too often, with its name as `output_topic`."""
     rows = ids.where(is_repeated()).join(runs, "topic")
     named = rows.withColumn("output_topic", F.get("output_names", F.col("repeated_in")))
-    return _with_fault(named, F.coalesce("first_ns", "complete_ns"))
+    first_ns = F.coalesce("first_ns", "complete_ns")
+    return _with_fault(named, first_ns, F.coalesce("last_ns", first_ns))
 
 
 def disorder(ids: DataFrame, outputs: DataFrame, runs: DataFrame) -> DataFrame:
@@ -170,15 +171,22 @@ def disorder(ids: DataFrame, outputs: DataFrame, runs: DataFrame) -> DataFrame:
     return _with_fault(rows, F.coalesce("first_ns", "complete_ns"))
 
 
-def _with_fault(rows: DataFrame, at_ns: Column) -> DataFrame:
+def _with_fault(rows: DataFrame, at_ns: Column, until_ns: Column | None = None) -> DataFrame:
     """Add `fault_id` and `fault`, which are null if none was near the time, and `time_ns`.
 
-    A crash loses or repeats what came just before it, so `time_ns` is never before that fault.
+    With `until_ns`, the time is an interval. A crash loses or repeats what came just before it. So
+    of equally near faults the next one is chosen, and `time_ns` is never before that fault.
     """
+    end_ns = at_ns if until_ns is None else until_ns
 
     def candidate(suspect: Column) -> Column:
-        distance = F.greatest(F.lit(0), suspect["from_ns"] - at_ns, at_ns - suspect["to_ns"])
-        return F.struct((distance + suspect["handicap_ns"]).alias("distance"), suspect.alias("it"))
+        distance = F.greatest(F.lit(0), suspect["from_ns"] - end_ns, at_ns - suspect["to_ns"])
+        return F.struct(
+            (distance + suspect["handicap_ns"]).alias("distance"),
+            (suspect["at_ns"] < at_ns).alias("is_earlier"),
+            suspect["at_ns"].alias("at_ns"),
+            suspect.alias("it"),
+        )
 
     nearest = F.array_min(F.transform("suspects", candidate))
     fault = F.when(nearest["distance"] <= NEAR_NS, nearest["it"])
