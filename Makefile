@@ -9,7 +9,7 @@ SEED ?= 7
 SPARK_WORKERS ?= 2
 OLD_KAFKA := 0.10.2.2
 SCREENSHOT := chromium --headless --no-sandbox --hide-scrollbars --window-size=1280,1000 --screenshot
-BENCHES ?= segments verify verify-ops op-cycles verify-runs verify-compacted recording throughput faults start-up
+BENCHES ?= segments verify verify-ops op-cycles verify-runs verify-compacted verify-app recording throughput faults start-up
 
 VENV := .venv
 BIN := $(VENV)/bin

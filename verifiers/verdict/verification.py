@@ -298,6 +298,7 @@ class Verification:
             windows={member.number: loaded.windows for member, loaded in self.members.items()},
             scratch=self.context.scratch,
             digest_first=digest_first,
+            rows=sum(loaded.history.rows for loaded in self.members.values()),
         )
         with self.context.stopwatch("verify: build features"):
             return build_features(inputs)

@@ -1,11 +1,11 @@
 """One row per input id, with its send, its copies in the input topic, and its outputs."""
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 
 from pyspark.sql import Column, DataFrame, SparkSession
 from pyspark.sql import functions as F
 
-from harness.core.app import DUMP, FEED, KEY_BURST, KEYS
+from harness.core.app import DUMP, FEED, KEY_BURST, KEYS, AppSpec
 from verifiers.facts.history.recorded import History, readable, sequence_of
 from verifiers.run_folder.shared_job import JobRun
 from verifiers.spark.arrow import frame_of
@@ -17,6 +17,8 @@ _EVIDENCE_SCHEMA = struct(
     complete_ns=LONG, offset=LONG, is_final=BOOL, seen_ns=LONG, in_topic_ns=LONG,
 )  # fmt: skip
 _TYPES = ("ok", "info", "fail")
+_ROWS_PER_TASK = 500_000
+"""The aggregation of a larger part spills to disk, and takes several times as long."""
 
 
 def recorded_outputs(spark: SparkSession, history: History, members: Sequence[JobRun]) -> DataFrame:
@@ -31,8 +33,12 @@ def recorded_outputs(spark: SparkSession, history: History, members: Sequence[Jo
     return history.outputs.join(F.broadcast(frame_of(spark, rows, _OUTPUTS_SCHEMA)), "topic")
 
 
-def joined(history: History, outputs: DataFrame, inputs: Sequence[str]) -> DataFrame:
-    """Return one row per id that was sent to one of the `inputs` or is in an output. One shuffle.
+def joined(
+    history: History, outputs: DataFrame, specs: Mapping[str, AppSpec], *, rows: int
+) -> DataFrame:
+    """Return one row per id that was sent to a program or is in an output, with one shuffle.
+
+    `specs` are by the job's name for their input, and `rows` is the size of the history.
 
     Columns:
         topic, value, key: the input topic or feed, the id as a number, and the input's key.
@@ -49,9 +55,9 @@ def joined(history: History, outputs: DataFrame, inputs: Sequence[str]) -> DataF
     own = {name: F.col(name) for name in ("topic", "value", "partition")}
     live_ns = F.when(~F.col("is_final"), F.col("time_ns"))
     parts = (
-        (sends.where(F.col("topic").isin(*inputs)), own | _send_columns()),
+        (sends.where(F.col("topic").isin(*specs)), own | _send_columns()),
         (
-            readable(history.final).where(F.col("topic").isin(*inputs)),
+            readable(history.final).where(F.col("topic").isin(*specs)),
             own | {"offset": F.col("offset")},
         ),
         (
@@ -63,45 +69,36 @@ def joined(history: History, outputs: DataFrame, inputs: Sequence[str]) -> DataF
             },
         ),
     )  # fmt: skip
-    sent, logged, arrived = (in_columns(rows, _EVIDENCE_SCHEMA, given) for rows, given in parts)
-    lowest = [
-        "outcome",
-        "partition",
-        "invoke_ns",
-        "complete_ns",
-        "offset",
-        "seen_ns",
-        "in_topic_ns",
-    ]
+    sent, logged, arrived = (in_columns(part, _EVIDENCE_SCHEMA, given) for part, given in parts)
+    lowest = ("outcome", "partition", "invoke_ns", "complete_ns", "offset", "in_topic_ns")
+    numbers = range(max(len(spec.outputs) for spec in specs.values()))
+    counts = {f"in_{n}": F.count_if(F.col("is_final") & (F.col("output") == n)) for n in numbers}
     # Ids are almost unique within a file: aggregating before the shuffle would only widen the rows.
-    by_output = (
+    by_id = (
         sent.unionByName(logged)
         .unionByName(arrived)
-        .repartition("value")
-        .groupBy("topic", "value", "output")
+        .repartition(1 + rows // _ROWS_PER_TASK, "value")
+        .groupBy("topic", "value")
         .agg(
             *(F.min(name).alias(name) for name in lowest),
+            F.min("seen_ns").alias("first_ns"),
             F.max("seen_ns").alias("last_ns"),
             F.count("offset").alias("copies"),
             F.count_if("is_final").alias("outputs"),
+            *(count.alias(name) for name, count in counts.items()),
         )
     )
-    by_id = by_output.groupBy("topic", "value").agg(
-        *(F.min(name).alias(name) for name in lowest),
-        F.max("last_ns").alias("last_ns"),
-        F.sum("copies").alias("copies"),
-        F.sum("outputs").alias("outputs"),
-        F.max("outputs").alias("repeats"),
-        F.max_by("output", "outputs").alias("repeated_in"),
-    )
+    repeats = F.greatest(F.lit(0), *counts)
     is_fed = F.col("topic").endswith(FEED) & F.col("outcome").eqNullSafe(_TYPES.index("ok"))
     derived = {
         "key": (F.floor(sequence_of(F.col("value")) / KEY_BURST) % KEYS).cast("int"),
         "type": F.get(F.array(*map(F.lit, _TYPES)), F.col("outcome")),
         "copies": F.when(is_fed, 1).otherwise(F.col("copies")),
+        "repeats": repeats,
+        "repeated_in": F.coalesce(*(F.when(F.col(f"in_{n}") == repeats, n) for n in numbers)),
         "position": F.when(is_fed, F.col("value")).otherwise(F.col("offset")),
     }
-    return by_id.withColumns(derived).withColumnRenamed("seen_ns", "first_ns").drop("outcome")
+    return by_id.withColumns(derived).drop("outcome", *counts)
 
 
 def _send_columns() -> dict[str, Column]:

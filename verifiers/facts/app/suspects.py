@@ -29,6 +29,7 @@ _RUNS_SCHEMA = struct(
     commits=MapType(INT, struct(offset=LONG, group=TEXT)),
 )  # fmt: skip
 _OFFSET_BITS = 48
+_BLOCK_BITS = 8
 
 
 def runs_frame(
@@ -89,7 +90,7 @@ def absent(ids: DataFrame, runs: DataFrame) -> DataFrame:
     earlier = Window.partitionBy("topic", "partition").orderBy("position")
     commit = F.try_element_at("commits", F.col("partition"))
     rows = (
-        ids.where(F.col("copies") > 0)
+        _around_gaps(ids)
         # The program came to a missing input just after the output of the input before it.
         .withColumn("reached_ns", F.last("first_ns", ignorenulls=True).over(earlier))
         .where(F.col("outputs") == 0)
@@ -122,6 +123,18 @@ def absent(ids: DataFrame, runs: DataFrame) -> DataFrame:
     )
     due = rows.where(is_due | was_seen).withColumn("kind", kind)
     return _with_fault(due, F.greatest("reached_ns", "complete_ns"))
+
+
+def _around_gaps(ids: DataFrame) -> DataFrame:
+    """Return the inputs without an output and some before each, so that not all are sorted."""
+    block = F.shiftright("position", _BLOCK_BITS)
+    kept = ids.where(F.col("copies") > 0)
+    blocks = kept.where(F.col("outputs") == 0).select(
+        "topic", "partition", F.explode(F.array(block, block - 1)).alias("block")
+    )
+    return kept.withColumn("block", block).join(
+        F.broadcast(blocks.distinct()), blocks.columns, "left_semi"
+    )
 
 
 def repeats(ids: DataFrame, runs: DataFrame) -> DataFrame:

@@ -32,7 +32,8 @@ def application(inputs: FeatureInputs) -> FeatureFrames:
     ]
     runs = suspects.runs_frame(spark, apps)
     outputs = recorded_outputs(spark, inputs.history, members)
-    ids = keep(joined(inputs.history, outputs, [m.named(app.spec.input) for m, app, _ in apps]))
+    specs = {member.named(app.spec.input): app.spec for member, app, _ in apps}
+    ids = keep(joined(inputs.history, outputs, specs, rows=inputs.rows))
     counted = summary.count(ids, runs, members)
     totals = [each.totals for each in counted.values()]
     candidates = {

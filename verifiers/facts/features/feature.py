@@ -29,6 +29,7 @@ class FeatureInputs:
         windows: the recorded events that can explain each run's violations, by member number.
         scratch: a folder that all workers can access.
         digest_first: the history is long, so extra jobs that narrow it down pay off.
+        rows: the size of the job's history.
     """
 
     spark: SparkSession
@@ -40,6 +41,7 @@ class FeatureInputs:
     scratch: str
     windows: Mapping[int, Sequence[CauseWindow]] = field(default_factory=dict)
     digest_first: bool = False
+    rows: int = 0
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
