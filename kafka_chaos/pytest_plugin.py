@@ -44,6 +44,7 @@ _KNOWN_VARIABLES = frozenset(
         "FAULTS",
         "KAFKA",
         "KAFKA_DIST",
+        "KAFKA_PATCH",
         "SEED",
         "STORE",
         "KEEP_CLUSTER",
@@ -76,6 +77,10 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     group.addoption(
         "--chaos-kafka-dist", default=os.environ.get("KAFKA_CHAOS_KAFKA_DIST"), metavar="PATH",
         help="Kafka release tarball or folder of jars for clusters that specify no version",
+    )  # fmt: skip
+    group.addoption(
+        "--chaos-kafka-patch", default=os.environ.get("KAFKA_CHAOS_KAFKA_PATCH"), metavar="JAR",
+        help="jar of changed Kafka classes for clusters that specify no version",
     )  # fmt: skip
     group.addoption(
         "--chaos-seed", type=int, default=os.environ.get("KAFKA_CHAOS_SEED"), metavar="N",
@@ -119,10 +124,11 @@ def _options(config: pytest.Config) -> list[str]:
 
 
 def _with_build(config: pytest.Config, cluster: dict[str, Any]) -> dict[str, Any]:
-    """Add the options' version or build to cluster settings that name neither."""
+    """Add the options' version, build and patch to cluster settings that name no version."""
     if cluster.get("kafka") or cluster.get("kafka_dist"):
         return cluster
-    options = {name: config.getoption(f"chaos_{name}") for name in ("kafka", "kafka_dist")}
+    names = (name for name in ("kafka", "kafka_dist", "kafka_patch") if not cluster.get(name))
+    options = {name: config.getoption(f"chaos_{name}") for name in names}
     return {**cluster, **{name: value for name, value in options.items() if value}}
 
 
@@ -402,10 +408,12 @@ def run_claim(
     """
     from harness.campaigns.shared.claim_result import claim_result
     from harness.campaigns.shared.single_run import run_and_verify
+    from harness.core.kafka_patch import read_patch
     from harness.core.progress import Progress
     from harness.core.version import DEFAULT_KAFKA
     from harness.lab.claim import find_claim
     from harness.lab.claim_run import ClaimRun
+    from harness.lab.variation import Variation
     from harness.run.runner import Runner
 
     config = request.config
@@ -414,6 +422,8 @@ def run_claim(
         name, claim = find_claim(name_or_number)
         if kafka is None and config.getoption("--chaos-kafka-dist"):
             pytest.fail("Claims run only on releases: leave out --chaos-kafka-dist.", pytrace=False)
+        if kafka is None and (patch := config.getoption("--chaos-kafka-patch")):
+            claim = claim.varied(Variation(patch=read_patch(patch)))
         version = kafka or config.getoption("--chaos-kafka") or DEFAULT_KAFKA
         claim_run = ClaimRun(name=name, claim=claim, kafka=version)
         runner = Runner(
@@ -427,6 +437,6 @@ def run_claim(
         begin = time.monotonic()
         result = run_and_verify(runner)
         request.node.stash[_RUN] = str(result.run_dir.path)
-        return claim_result(result, time.monotonic() - begin, name=name)
+        return claim_result(result, time.monotonic() - begin, name=name, variation=claim.variation)
 
     return run

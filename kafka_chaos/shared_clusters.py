@@ -53,7 +53,7 @@ class BackgroundRun:
         folder: the run folder, whose faults.csv lists the faults.
     """
 
-    def __init__(
+    def __init__(  # noqa: PLR0913 (one for each pytest option)
         self,
         faults: str,
         *,
@@ -61,6 +61,7 @@ class BackgroundRun:
         store: Path,
         kafka: str | None = None,
         kafka_dist: str | None = None,
+        kafka_patch: str | None = None,
         say: Say,
     ) -> None:
         """Start the cluster and wait until it is ready. `faults` is as in `--faults`, or empty."""
@@ -69,7 +70,8 @@ class BackgroundRun:
         self.seed = seed
         self._error: Exception | None = None
         self._stop, self._started = threading.Event(), threading.Event()
-        run = OpenRun(_scenario(faults, {"kafka": kafka, "kafka_dist": kafka_dist}), self._ready)
+        build = {"kafka": kafka, "kafka_dist": kafka_dist, "kafka_patch": kafka_patch}
+        run = OpenRun(_scenario(faults, build), self._ready)
         runner = Runner(
             run=run, seed=seed, store=store, progress=Progress(say=say), stop=self._stop
         )

@@ -26,7 +26,7 @@ NOT_RUN: Mapping[str, str] = {
     r"kafka-chaos .*--duration 5m.*": HOURS,
     r"kafka-chaos matrix --acks 0,1,all .*": HOURS,
     r"kafka-chaos .*--compose docker-compose\.yml.*": THEIRS,
-    r"kafka-chaos .*--kafka-dist .*": THEIRS,
+    r"kafka-chaos .*--kafka-(dist|patch) .*": THEIRS,
     r"kafka-chaos .*--bootstrap .*": THEIRS,
     r"kafka-chaos (shrink|bisect|compare) .*": FOUND,
     r"kafka-chaos index\b.*": "needs a night: tests/suites/test_runs.py",

@@ -15,6 +15,7 @@ from harness.core.distribution import read_distribution
 from harness.core.errors import ClusterBroken, UsageError
 from harness.core.evidence import EvidenceLabel, EvidenceLabels, per_broker
 from harness.core.fault import FaultTraits, Target, fault
+from harness.core.kafka_patch import read_patch
 from harness.core.upgrade_paths import (
     PROTOCOL_VERSION,
     is_release,
@@ -58,8 +59,9 @@ class Upgrade(Operation):
         mixed_s: the total pause between the nodes, in seconds. Default: a third of the hold.
         finalize: `features` also raises every other KRaft feature but `kraft.version`, such as
             `transaction.version`; `never` leaves the old metadata or protocol version.
-        build: the label of the build in `to`. It is filled in, so that a repeated run notices a
-            changed file.
+        build: the label of the build in `to`, or of the patched version. It is filled in, so that
+            a repeated run notices a changed file.
+        patch: a jar that patches the new version, as `--kafka-patch` does the old one.
     """
 
     traits: ClassVar[FaultTraits] = FaultTraits(
@@ -81,22 +83,32 @@ class Upgrade(Operation):
     mixed_s: float | None = None
     finalize: Literal["metadata", "features", "never"] = "metadata"
     build: str | None = None
+    patch: str | None = None
 
     def __post_init__(self) -> None:
         if self.mixed_s is not None and self.mixed_s < 0:
             raise UsageError(f"mixed_s={self.mixed_s:g} is invalid: it must be 0 or more seconds.")
-        if not is_release(self.to) and self.build is None:
-            build = read_distribution(self.to)
-            object.__setattr__(self, "to", str(build.path))
-            object.__setattr__(self, "build", build.label)
+        if self.build is not None or (is_release(self.to) and self.patch is None):
+            return
+        object.__setattr__(self, "build", version_of_target(self.to, self.patch))
+        if not is_release(self.to):
+            object.__setattr__(self, "to", str(read_distribution(self.to).path))
+        if self.patch is not None:
+            object.__setattr__(self, "patch", str(read_patch(self.patch).path))
 
     def unmet_requirement(self, cluster: ClusterSpec) -> str | None:
         if cluster.image or not cluster.is_ours:
             return "upgrade needs the built-in image: leave out --image, --compose and --bootstrap."
         if not is_release(self.to):
             read_distribution(self.to).require(self.build)
-        if cluster.upgrade_to and version_of_target(cluster.upgrade_to) != self._version:
-            return f"A run can upgrade to one version only, not {cluster.upgrade_to} and {self.to}."
+        if self.patch is not None:
+            read_patch(self.patch).require(self.build)
+        if cluster.upgrade_to:
+            installed = version_of_target(cluster.upgrade_to, cluster.upgrade_patch)
+            if installed != self._version:
+                return (
+                    f"A run can upgrade to one version only, not {installed} and {self._version}."
+                )
         return unsupported_upgrade(
             cluster.kafka,
             self._version,
@@ -107,18 +119,21 @@ class Upgrade(Operation):
     def adapt_cluster(self, cluster: ClusterSpec) -> ClusterSpec:
         if reason := self.unmet_requirement(cluster):
             raise UsageError(reason)
-        return replace(cluster, upgrade_to=self.to)
+        return replace(cluster, upgrade_to=self.to, upgrade_patch=self.patch)
 
     @property
     def _version(self) -> str:
-        return self.to if is_release(self.to) else str(self.build)
+        return self.to if is_release(self.to) and self.patch is None else str(self.build)
 
     def perform(self, run: OperationRun) -> None:
         cluster, spec = run.cluster, run.cluster.spec
         if reason := self.unmet_requirement(spec):
             raise UsageError(reason)
         if spec.upgrade_to is None:
-            raise UsageError(f"To upgrade this cluster, start it with upgrade_to={self.to!r}.")
+            patch = f", upgrade_patch={self.patch!r}" if self.patch else ""
+            raise UsageError(
+                f"To upgrade this cluster, start it with upgrade_to={self.to!r}{patch}."
+            )
         candidates = nodes_to_roll(cluster, run.victims)
         nodes = [node for node in candidates if version_of(cluster, node) != self._version]
         run.begun(nodes=[node.node_id for node in nodes])

@@ -11,7 +11,16 @@ from typing import TYPE_CHECKING, Annotated, Any, Literal
 import typer
 
 from harness.cli import console
-from harness.cli.options import DEFAULT_STORE, Json, KafkaList, Keep, Master, Resume, Store
+from harness.cli.options import (
+    DEFAULT_STORE,
+    Json,
+    KafkaList,
+    KafkaPatch,
+    Keep,
+    Master,
+    Resume,
+    Store,
+)
 from harness.cli.session import campaign_session, end
 from harness.cli.settings import SETTINGS, option, pair
 from harness.cli.sources import ConfiguredCommand, RunningCommand
@@ -27,7 +36,10 @@ if TYPE_CHECKING:
 class ClaimsCommand(RunningCommand):
     """Takes only cluster settings from the project; a claim sets its contract, load and faults."""
 
-    must_honour = {each.name for each in SETTINGS if each.owner is ClusterSpec} - {"kafka"}
+    must_honour = {each.name for each in SETTINGS if each.owner is ClusterSpec} - {
+        "kafka",
+        "kafka_patch",
+    }
 
 
 claims = typer.Typer(
@@ -147,6 +159,7 @@ def run(
     ids: Ids = None,
     every: All = False,
     kafka: KafkaList = None,
+    kafka_patch: KafkaPatch = None,
     seed: Annotated[int, option("--seed", help="The seed of every run.", min=0)] = 1,
     varied_acks: Annotated[
         Literal["0", "1", "all"] | None,
@@ -177,7 +190,7 @@ def run(
 
     if bool(ids) == every:
         raise UsageError("Name the claims to run, or give --all: `kafka-chaos claims` lists them.")
-    variation = _variation(varied_acks, varied_min_isr, varied_config or [])
+    variation = _variation(varied_acks, varied_min_isr, varied_config or [], kafka_patch)
     if variation and not ids:
         raise UsageError(f"Name the claims whose experiment is to be varied by {variation}.")
     if step and not sys.stdin.isatty():
@@ -209,13 +222,17 @@ def run(
     end(session, matrix.document(folder), matrix.exit_code, as_json=as_json)
 
 
-def _variation(acks: str | None, min_isr: int | None, config: Sequence[str]) -> "Variation":
+def _variation(
+    acks: str | None, min_isr: int | None, config: Sequence[str], patch: str | None
+) -> "Variation":
+    from harness.core.kafka_patch import read_patch
     from harness.lab.variation import Variation
 
     contract = {"acks": acks, "min_isr": min_isr}
     return Variation(
         contract={name: value for name, value in contract.items() if value is not None},
         config=dict(pair("--set", text) for text in config),
+        patch=None if patch is None else read_patch(patch),
     )
 
 

@@ -11,7 +11,7 @@ from harness.journals.run_dir import canonical_json
 
 _NAMED = (
     "a run folder; the folder of a nightly campaign, search or matrix; or a version such as 3.9.1, "
-    "which selects all nightly runs of that version in the store."
+    "a build or a patch, which selects all its nightly runs in the store."
 )
 SideName = Annotated[str, typer.Argument(show_default=False, help=f"The baseline: {_NAMED}")]
 OtherName = Annotated[

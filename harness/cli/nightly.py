@@ -16,6 +16,7 @@ from harness.cli.options import (
     Json,
     Kafka,
     KafkaDist,
+    KafkaPatch,
     KnownFile,
     Master,
     Resume,
@@ -48,6 +49,7 @@ def nightly(
     budget: Annotated[str, option("--budget", help="Time limit, such as 20m or 8h.")] = "20m",
     kafka: Kafka = None,
     kafka_dist: KafkaDist = None,
+    kafka_patch: KafkaPatch = None,
     workload: WorkloadName = None,
     client: Client = None,
     duration: Duration = None,
@@ -99,6 +101,7 @@ def nightly(
     given = {
         "kafka": kafka,
         "kafka_dist": kafka_dist,
+        "kafka_patch": kafka_patch,
         "workload": workload,
         "client": client,
         "duration": duration,
@@ -113,6 +116,7 @@ def nightly(
         night = Night(
             kafka=kafka,
             kafka_dist=kafka_dist,
+            kafka_patch=kafka_patch,
             workload=workload,
             client=client,
             duration_s=duration_s,

@@ -54,6 +54,7 @@ PlanFile = Annotated[
 ]
 Kafka = Annotated[str | None, option("--kafka", help="Apache Kafka version.")]
 KafkaDist = BY_NAME["kafka_dist"].parameter
+KafkaPatch = BY_NAME["kafka_patch"].parameter
 KafkaList = Annotated[
     str | None,
     option("--kafka", metavar="VERSION,…", help="Comma-separated Apache Kafka versions."),

@@ -119,7 +119,7 @@ class Setting:
 
     def _annotated(self, kind: Any, help_: str, metavar: str | None = None) -> Any:  # noqa: ANN401
         # Without a metavar, the help shows the type or its choices.
-        by_name = {"kafka_dist": "PATH", "bootstrap": "HOST:PORT,…"}
+        by_name = {"kafka_dist": "PATH", "kafka_patch": "JAR", "bootstrap": "HOST:PORT,…"}
         metavar = metavar or {
             "duration": "DURATION", "durations": "DURATION-DURATION", "pairs": "KEY=VALUE",
             "calls": f"{self.name.removeprefix('dense_').removesuffix('s').upper()},…",
@@ -260,6 +260,7 @@ _GENERAL_SETTINGS: tuple[Setting, ...] = (
         "Cluster",
         kafka="Apache Kafka version.",
         kafka_dist="Run this Kafka build: a release tarball (.tgz) or a folder of jars.",
+        kafka_patch="Load the classes in this jar instead of Kafka's own.",
         image="Broker image to use instead of the built-in one.",
         compose="Start the cluster from this Compose file. Repeat it to merge several files.",
         compose_cluster="A broker service of the cluster to use, if the Compose file has several.",

@@ -32,6 +32,7 @@ from harness.core.contract import Contract
 from harness.core.distribution import read_distribution
 from harness.core.errors import UsageError
 from harness.core.fault import Fault, Target, describe, fault_traits, target_traits
+from harness.core.kafka_patch import read_patch
 from harness.core.scenario import SCENARIOS, Scenario, Schedule
 from harness.core.schedule import Mix, Script, scheduled_faults
 from harness.core.time_limits import detection_timeouts_s
@@ -417,10 +418,15 @@ def _cluster(spec: ClusterSpec, changes: dict[str, Any]) -> tuple[ClusterSpec, C
     if (bootstrap or changes.get("image")) and label != _UNKNOWN and not numbers(label):
         raise UsageError(f"{label!r} is not a Kafka version: write that of the brokers.")
     if compose is None and bootstrap is None:
+        requested = changes.get("kafka")
+        if "kafka_patch" in changes:
+            # The label of a stored run has the checksum that the file must still have.
+            read_patch(changes["kafka_patch"]).require(requested)
+            changes = {"kafka": spec.unpatched_kafka, **changes, "kafka_patch_sha512": None}
         if "kafka_dist" in changes:
             # The build replaces the scenario's version, and must match one that the user gave.
             build = read_distribution(changes["kafka_dist"])
-            build.require(changes.get("kafka"))
+            build.require(requested)
             changes = {**changes, "kafka": build.label, "kafka_dist_sha512": None}
         return replace(spec, **changes), None
     if compose is not None and bootstrap is not None:

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any, Literal, Protocol
 
 from harness.core.distribution import Distribution, read_distribution
 from harness.core.errors import UsageError
+from harness.core.kafka_patch import KafkaPatch, patch_suffix, read_patch
 from harness.core.keys import KeySpace
 from harness.core.version import (
     DEFAULT_KAFKA,
@@ -18,7 +19,9 @@ from harness.core.version import (
     FIRST_SCRAM_BY_ADMIN,
     FIRST_SCRAM_IN_KRAFT,
     FIRST_WITHOUT_ZOOKEEPER,
+    PATCH_MARK,
     numbers,
+    without_patch,
 )
 
 if TYPE_CHECKING:
@@ -93,7 +96,10 @@ class ClusterSpec:
         kafka: the Apache Kafka version, as on Maven Central; with `kafka_dist`, the build's label.
         kafka_dist: a release tarball or a folder of jars to run instead.
         kafka_dist_sha512: its checksum. If None, the build is read, which sets this and `kafka`.
+        kafka_patch: a jar whose classes the nodes load instead of those of the release or build.
+        kafka_patch_sha512: its checksum. If None, the jar is read. `kafka` ends with its start.
         upgrade_to: a version, or the path of a build, to install beside it for `upgrade`.
+        upgrade_patch: a jar that patches `upgrade_to`.
         brokers: 1 to 9, with node ids from 1.
         controllers: isolated KRaft controllers, with node ids from 101; 0 means combined mode, with
             up to three brokers as voters. In ZooKeeper mode: extra brokers that hold no replicas
@@ -127,7 +133,10 @@ class ClusterSpec:
     kafka: str = DEFAULT_KAFKA
     kafka_dist: str | None = None
     kafka_dist_sha512: str | None = None
+    kafka_patch: str | None = None
+    kafka_patch_sha512: str | None = None
     upgrade_to: str | None = None
+    upgrade_patch: str | None = None
     brokers: int = 3
     controllers: int = 0
     metadata: Metadata | None = None
@@ -158,7 +167,9 @@ class ClusterSpec:
             # One file is a string, as in the run folders of earlier releases.
             files = tuple(map(str, self.compose))
             object.__setattr__(self, "compose", files[0] if len(files) == 1 else files or None)
+        self._identify_patch()
         self._identify_build()
+        self._label_patch()
         if self.compose is None and (self.compose_cluster or self.compose_services):
             raise UsageError("--compose-cluster and --compose-service need --compose.")
         if not 1 <= self.brokers <= MAX_BROKERS and self.bootstrap is None:
@@ -212,6 +223,42 @@ class ClusterSpec:
                 f"Kafka {self.kafka} supports only one log directory under KRaft: use 3.7 or "
                 "later, or --metadata zookeeper."
             )
+
+    def _identify_patch(self) -> None:
+        if self.upgrade_patch is not None and self.upgrade_to is None:
+            raise UsageError("upgrade_patch needs upgrade_to, the version that it patches.")
+        if self.kafka_patch is None:
+            if PATCH_MARK in self.kafka:
+                raise UsageError(f"Kafka {self.kafka} is patched: give the jar with --kafka-patch.")
+            return
+        if self.image or not self.is_ours:
+            raise UsageError(
+                "--kafka-patch needs the built-in image: leave out --image, --compose and "
+                "--bootstrap."
+            )
+        if self.kafka_patch_sha512 is None:
+            patch = read_patch(self.kafka_patch)
+            patch.require(self.kafka)
+            object.__setattr__(self, "kafka_patch", str(patch.path))
+            object.__setattr__(self, "kafka_patch_sha512", patch.sha512)
+        object.__setattr__(self, "kafka", self.unpatched_kafka)
+
+    def _label_patch(self) -> None:
+        if self.kafka_patch is not None and self.kafka_patch_sha512 is not None:
+            object.__setattr__(self, "kafka", self.kafka + patch_suffix(self.kafka_patch_sha512))
+
+    def patch(self) -> KafkaPatch | None:
+        """Return the jar of `kafka_patch`. Raises UsageError if it is missing or has changed."""
+        if self.kafka_patch is None:
+            return None
+        patch = read_patch(self.kafka_patch)
+        patch.require(self.kafka)
+        return patch
+
+    @property
+    def unpatched_kafka(self) -> str:
+        """`kafka` without the checksum of `kafka_patch`."""
+        return without_patch(self.kafka)
 
     def _identify_build(self) -> None:
         if self.kafka_dist is None and self.upgrade_to is None:

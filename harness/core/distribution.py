@@ -13,7 +13,7 @@ from functools import lru_cache
 from pathlib import Path, PurePosixPath
 
 from harness.core.errors import UsageError
-from harness.core.version import BUILD_MARK, numbers
+from harness.core.version import BUILD_MARK, numbers, without_patch
 
 _CORE_JAR = re.compile(r"kafka_\d+\.\d+-(\d+\.\d+\.\d[\w.-]{0,40})\.jar", re.ASCII)
 _NOT_ON_CLASS_PATH = re.compile(r"-(test|test-sources|src|sources|scaladoc|javadoc)\.jar$")
@@ -45,7 +45,11 @@ class Distribution:
         return f"{self.version}{BUILD_MARK}{self.sha512[:_LABEL_DIGITS]}"
 
     def require(self, kafka: str | None) -> None:
-        """Raise UsageError unless `kafka` is None, or this build's version or label."""
+        """Raise UsageError unless `kafka` is None, or this build's version or label.
+
+        A patch in the label is ignored.
+        """
+        kafka = kafka and without_patch(kafka)
         if kafka in (None, self.version, self.label):
             return
         if BUILD_MARK in str(kafka):

@@ -4,6 +4,7 @@ import re
 from collections.abc import Mapping
 
 from harness.core.distribution import read_distribution
+from harness.core.kafka_patch import read_patch
 from harness.core.version import FIRST_WITHOUT_ZOOKEEPER, numbers
 
 INSTALLED_VERSION = "installed_version"
@@ -21,9 +22,10 @@ def is_release(target: str) -> bool:
     return re.fullmatch(r"[\d.]*\d", target) is not None
 
 
-def version_of_target(target: str) -> str:
-    """Return a target's version, or its label if it is a build."""
-    return target if is_release(target) else read_distribution(target).label
+def version_of_target(target: str, patch: str | None = None) -> str:
+    """Return a target's version, or its label if it is a build or has a patch."""
+    version = target if is_release(target) else read_distribution(target).label
+    return version if patch is None else version + read_patch(patch).suffix
 
 
 def unsupported_upgrade(

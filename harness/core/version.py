@@ -8,6 +8,8 @@ from harness.core.errors import UsageError
 DEFAULT_KAFKA = "4.4.0"
 BUILD_MARK = "+"
 """Separates the version of a user's build from its checksum, as in "4.5.0-rc1+1f0c9a7e"."""
+PATCH_MARK = f"{BUILD_MARK}patch."
+"""Separates a version or a build's label from a patch's checksum, as in "4.4.0+patch.1f0c9a7e"."""
 
 FIRST_IDEMPOTENCE = (0, 11)
 """Idempotent and transactional producers, record format v2, leader epochs, DescribeConfigs."""
@@ -58,6 +60,11 @@ def numbers(version: str) -> tuple[int, ...]:
     (3, 6, 0). A mixed cluster, "3.9.1 and 4.3.1", gives its oldest version.
     """
     return min(_numbers_of_one(part) for part in version.split(" and "))
+
+
+def without_patch(version: str) -> str:
+    """Return the release, or the label of the build, that a patch was applied to."""
+    return version.partition(PATCH_MARK)[0]
 
 
 def _numbers_of_one(version: str) -> tuple[int, ...]:

@@ -1,5 +1,6 @@
 """Run a claim's script on a cluster."""
 
+import shlex
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -28,8 +29,11 @@ class ClaimRun:
 
     @property
     def cluster(self) -> ClusterSpec:
+        patch = self.claim.variation.patch
         return ClusterSpec(
             kafka=self.kafka,
+            kafka_patch=str(patch.path) if patch else None,
+            kafka_patch_sha512=patch.sha512 if patch else None,
             brokers=self.claim.brokers,
             controllers=self.claim.controllers,
             heap_mib=self.claim.heap_mib,
@@ -93,6 +97,8 @@ class ClaimRun:
         flags = {"acks": "--acks", "min_isr": "--min-isr"}
         varied = [f" {flags[name]} {value}" for name, value in variation.contract.items()]
         varied += [f" --set {name}={value}" for name, value in variation.config.items()]
+        if variation.patch:
+            varied.append(f" --kafka-patch {shlex.quote(str(variation.patch.path))}")
         command = f"kafka-chaos claims run {self.name} --kafka {self.kafka} --seed {seed}"
         return command + "".join(varied)
 

@@ -38,7 +38,7 @@ class ScriptContext:
 
     @property
     def kafka(self) -> str:
-        return self.cluster.spec.kafka
+        return self.cluster.spec.unpatched_kafka
 
     def since(self, version: str) -> bool:
         """Return whether the brokers run this Kafka version or a later one."""

@@ -1,18 +1,22 @@
-"""Choose a cluster's broker image; build those for a user's own jars, upgrades and tiering."""
+"""Choose a cluster's broker image; build those for a user's jars, upgrades and tiering."""
 
 import hashlib
 from pathlib import Path
 
 from harness.core.cluster import ClusterSpec
 from harness.core.distribution import Distribution, read_distribution
+from harness.core.errors import UsageError
+from harness.core.kafka_patch import KafkaPatch, read_patch
 from harness.core.progress import Say
 from harness.core.upgrade_paths import is_release, version_of_target
 from harness.core.version import numbers
+from harness.machine.image_jars import files_in_jars
 from harness.machine.images import (
     compose_folder,
     copy_recipe,
     ensure_broker_image,
     ensure_image,
+    image_exists,
     recipe_hash,
 )
 
@@ -24,23 +28,45 @@ def ensure_cluster_image(spec: ClusterSpec, *, say: Say) -> str:
     """Return the image of a built-in cluster's nodes, building it if necessary."""
     if spec.image:
         return spec.image
-    build = spec.distribution()
-    image = _ensure_build_image(build, say) if build else ensure_broker_image(spec.kafka, say=say)
+    build, kafka = spec.distribution(), spec.unpatched_kafka
+    image = _ensure_build_image(build, say) if build else ensure_broker_image(kafka, say=say)
+    if patch := spec.patch():
+        image = _ensure_patched_image(kafka, image, patch, say)
     if spec.tiered:
-        return _ensure_tiered_image(spec.kafka, image, say)
+        return _ensure_tiered_image(kafka, image, say)
     if spec.upgrade_to is None:
         return image
     if is_release(spec.upgrade_to):
         new_image = ensure_broker_image(spec.upgrade_to, say=say)
     else:
         new_image = _ensure_build_image(read_distribution(spec.upgrade_to), say)
-    new = version_of_target(spec.upgrade_to)
+    if spec.upgrade_patch is not None:
+        unpatched = version_of_target(spec.upgrade_to)
+        new_image = _ensure_patched_image(unpatched, new_image, read_patch(spec.upgrade_patch), say)
+    new = version_of_target(spec.upgrade_to, spec.upgrade_patch)
     arguments = {
         "OLD_IMAGE": image, "OLD_VERSION": spec.kafka, "NEW_IMAGE": new_image, "NEW_VERSION": new,
     }  # fmt: skip
     tag = _tag("upgrade", f"{spec.kafka}-to-{new}", image, new_image)
     what = f"the image for the upgrade from Kafka {spec.kafka} to {new}"
     return ensure_image(tag, "upgrade", arguments, what, say)
+
+
+def _ensure_patched_image(kafka: str, broker_image: str, patch: KafkaPatch, say: Say) -> str:
+    tag = _tag("patch", kafka + patch.suffix, broker_image, patch.sha512)
+    if image_exists(tag):
+        return tag
+    # Otherwise the run would test the unpatched version under the patch's name.
+    if patch.classes.isdisjoint(files_in_jars(broker_image)):
+        raise UsageError(
+            f"{patch.path} replaces no class of Kafka {kafka}, which has no {min(patch.classes)}: "
+            "choose the version that the patch was built for."
+        )
+    what = f"the broker image of Kafka {kafka} with the patch {patch.path}"
+    return ensure_image(
+        tag, "patch", {"BROKER": broker_image}, what, say,
+        lambda context: patch.copy_to(context / "patch.jar"),
+    )  # fmt: skip
 
 
 def _ensure_tiered_image(kafka: str, broker_image: str, say: Say) -> str:

@@ -5,14 +5,20 @@ from harness.core.cluster import ClusterSpec
 from harness.core.progress import Say
 from harness.core.upgrade_paths import is_release
 from harness.machine.client_packages import reject_unknown_client
+from harness.machine.derived_images import ensure_cluster_image
 from harness.machine.images import reject_unknown_kafka
 
 
 def reject_unknown_versions(spec: ClusterSpec, client: ClientLibrary | None, *, say: Say) -> None:
-    """Raise UsageError if a Kafka or client version is unknown, or a Kafka build has changed."""
+    """Raise UsageError if a Kafka or client version is unknown, or a Kafka build has changed.
+
+    Also if a patch has changed or does not fit its version, which takes building its image.
+    """
     if client is not None:
         reject_unknown_client(client, say=say)
     if not spec.image and spec.is_ours and spec.distribution() is None:
-        reject_unknown_kafka(spec.kafka, say=say)
+        reject_unknown_kafka(spec.unpatched_kafka, say=say)
     if spec.upgrade_to is not None and is_release(spec.upgrade_to):
         reject_unknown_kafka(spec.upgrade_to, say=say)
+    if spec.kafka_patch is not None or spec.upgrade_patch is not None:
+        ensure_cluster_image(spec, say=say)

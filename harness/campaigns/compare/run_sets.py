@@ -12,13 +12,14 @@ from harness.campaigns.shared.repetitions import AGAIN
 from harness.campaigns.shared.scenario_result import ScenarioResult, stored_result, tally_of
 from harness.core.distribution import read_distribution
 from harness.core.errors import HistoryUnreadable, UsageError
+from harness.core.kafka_patch import read_patch
 from harness.core.verdict import Verdict
 from harness.core.version import BUILD_MARK, numbers
 from harness.journals.run_dir import RunDir, read_lines
 from verifiers.report import units
 from verifiers.verdict.fingerprint import contract_class
 
-_VERSION = re.compile(r"\d+(\.\d+)+([\w.-]*\+[0-9a-f]+)?")
+_VERSION = re.compile(r"\d+(\.\d+)+([\w.-]*\+[0-9a-f]+)?(\+patch\.[0-9a-f]+)?")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -117,12 +118,14 @@ def read_side(name: str, store: Path) -> Side:
 
     `name` is the path, or the name in `store`, of a verified run or of a nightly, search or matrix
     campaign. It can also be a Kafka version or prefix (3.9), which selects all its nightly runs,
-    or the label or path of a build from `--kafka-dist`.
+    or the label or path of a build from `--kafka-dist` or of a patch from `--kafka-patch`.
     """
     folder = next((each for each in (Path(name), store / name) if each.is_dir()), None)
     if name.endswith((".tgz", ".tar.gz")) or (folder and _has_jars(folder)):
         return _of_version(read_distribution(folder or name).label, store)
     if folder is None:
+        if name.endswith(".jar"):
+            return _of_patch(name, store)
         if _VERSION.fullmatch(name):
             return _of_version(name, store)
         raise UsageError(
@@ -165,6 +168,19 @@ def _of_version(name: str, store: Path) -> Side:
     if not runs:
         raise UsageError(f"No nightly campaign has run Kafka {name}. {_available_versions(store)}")
     return Side(name=name, kind="version", runs=runs)
+
+
+def _of_patch(path: str, store: Path) -> Side:
+    suffix = read_patch(path).suffix
+    versions = {line.result.kafka for line in read_nights(store)}
+    labels = sorted(kafka for kafka in versions if kafka.endswith(suffix))
+    if not labels:
+        raise UsageError(
+            f"No nightly campaign has run the patch {path} ({suffix}). {_available_versions(store)}"
+        )
+    if len(labels) > 1:
+        raise UsageError(f"{path} was run on several versions: name one of {', '.join(labels)}.")
+    return _of_version(labels[0], store)
 
 
 def _latest_results(lines: Iterable[tuple[str, ScenarioResult]]) -> tuple[ScenarioResult, ...]:

@@ -209,6 +209,8 @@ def on_release(scenario: Scenario, kafka: str) -> Scenario:
         kafka=kafka,
         kafka_dist=None,
         kafka_dist_sha512=None,
+        kafka_patch=None,
+        kafka_patch_sha512=None,
         metadata=metadata,
         features=(),
         config=tuple(

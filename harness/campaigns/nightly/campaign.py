@@ -43,9 +43,11 @@ from harness.campaigns.shared.shard import WHOLE, Shard
 from harness.campaigns.shared.time_spent import TimeSpent
 from harness.configuration.overrides import DEFAULT_SCENARIO, Overrides, configure
 from harness.core.distribution import read_distribution
+from harness.core.kafka_patch import read_patch
 from harness.core.progress import Say
 from harness.core.scenario import Scenario
 from harness.core.verdict import Verdict
+from harness.core.version import DEFAULT_KAFKA, without_patch
 from harness.journals.run_dir import SCHEMA, canonical_json, write_atomically
 from verifiers.facts.situations.situation import SITUATIONS
 from verifiers.verdict.fingerprint import Fingerprint
@@ -87,18 +89,26 @@ class Night:
 
     kafka: str | None = None
     kafka_dist: str | None = None
+    kafka_patch: str | None = None
     workload: str | None = None
     client: str | None = None
     duration_s: float | None = None
     seed: int | None = None
 
     def __post_init__(self) -> None:
+        # The label is stored, so that --resume notices a changed file.
+        patch = None if self.kafka_patch is None else read_patch(self.kafka_patch)
+        if patch is not None:
+            patch.require(self.kafka)
         if self.kafka_dist is not None:
-            # The label is stored, so that --resume notices a changed file.
             build = read_distribution(self.kafka_dist)
             build.require(self.kafka)
             object.__setattr__(self, "kafka", build.label)
             object.__setattr__(self, "kafka_dist", str(build.path))
+        if patch is not None:
+            unpatched = without_patch(self.kafka or DEFAULT_KAFKA)
+            object.__setattr__(self, "kafka", unpatched + patch.suffix)
+            object.__setattr__(self, "kafka_patch", str(patch.path))
 
     def asked(self) -> dict[str, Any]:
         return asdict(self)
@@ -161,7 +171,11 @@ class Night:
     def _configured(self, name: str, contract: Mapping[str, Any], *, topic: str) -> Scenario:
         """Return the configured scenario. Separate topics let runs share a cluster."""
         overrides = Overrides(
-            cluster={"kafka": self.kafka, "kafka_dist": self.kafka_dist},
+            cluster={
+                "kafka": self.kafka,
+                "kafka_dist": self.kafka_dist,
+                "kafka_patch": self.kafka_patch,
+            },
             contract=contract,
             workload={"topic": topic},
             client=self.client,

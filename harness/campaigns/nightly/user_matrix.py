@@ -21,6 +21,7 @@ from harness.campaigns.shared.shard import WHOLE, Shard
 from harness.configuration.overrides import SCHEDULE_FLAGS
 from harness.core.errors import UsageError
 from harness.core.input_limits import check_combinations
+from harness.core.kafka_patch import read_patch
 from harness.core.scenario import Scenario
 from harness.run.nemesis import plan
 
@@ -29,6 +30,7 @@ Flags = Mapping[str, Any]
 _CLUSTER_SETTINGS = (
     "kafka",
     "kafka_dist",
+    "kafka_patch",
     "image",
     "compose",
     "compose_cluster",
@@ -104,7 +106,13 @@ class NightMatrix:
             ],
             "exclude": self.exclude,
         }
-        return {"matrix": plain(matrix), "seed": self.seed}
+        return {"matrix": plain(matrix), "seed": self.seed, "patches": self._patches() or None}
+
+    def _patches(self) -> list[str]:
+        """Return the checksums of the patches, so that a changed one starts a new campaign."""
+        paths = [choice.value for choice in self.choices.get("kafka_patch", ())]
+        paths.append({**self.below, **self.common}.get("kafka_patch"))
+        return [read_patch(path).sha512 for path in paths if path]
 
     @classmethod
     def read(

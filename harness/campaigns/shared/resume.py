@@ -52,8 +52,8 @@ def on_default_kafka(make: MakeScenario, version: str) -> MakeScenario:
 
     def make_on_version(flags: Settings, topic: str | None) -> Scenario:
         scenario = make(flags, topic)
-        is_default = scenario.cluster.kafka == DEFAULT_KAFKA and flags.get("kafka") is None
-        if is_default and scenario.cluster.is_ours:
+        is_default = scenario.cluster.unpatched_kafka == DEFAULT_KAFKA
+        if is_default and flags.get("kafka") is None and scenario.cluster.is_ours:
             return make({**flags, "kafka": version}, topic)
         return scenario
 
