@@ -158,7 +158,7 @@ def _is_transaction_segment(path: PurePosixPath) -> bool:
 def copy_metadata(agent: Agent, sources: Sequence[BrokerDisk], folder: Path) -> None:
     """Copy the KRaft metadata log to `folder/<service>/metadata/`.
 
-    A failure is only a warning, because any other voter's log can be used instead.
+    A failure is only a warning here: the verifier notices if it needs the missing copy.
     """
     metadata = _log_file_filter([_METADATA])
     for source in sources:

@@ -25,6 +25,7 @@ from harness.cluster.rejected_batches import refusals
 from harness.cluster.security import Security
 from harness.cluster.start_priority import StartPriority
 from harness.cluster.topology import Node, Topology
+from harness.cluster.voter_states import voter_states
 from harness.cluster.zookeeper import ZooKeeper
 from harness.core.cluster import (
     Answer,
@@ -38,6 +39,7 @@ from harness.core.cluster import (
 )
 from harness.core.errors import ClusterBroken
 from harness.journals.processes import PROCESSES
+from harness.journals.quorum import QUORUM
 from harness.journals.refusals import REFUSALS
 from harness.journals.replicas import REPLICA_LIMIT_BYTES
 from harness.machine.engine import ENGINE_ERRORS
@@ -442,6 +444,10 @@ class DockerCluster(KafkaCluster):
             self.agent, brokers, topics, folder, limit_bytes=limit_bytes, transactions=states
         )
         if self.zookeeper is None:
+            # Read first: a log can no longer change below a high watermark that it had earlier.
+            pids = {node: self.pid(node) for node in sources if node.controller_port}
+            if len(pids) > 1:
+                QUORUM.write(self._folder, voter_states(pids, self.agent))
             nodes = [replace(s, log_dirs=self._data_folders(node)) for node, s in sources.items()]
             copy_metadata(self.agent, nodes, folder)
 

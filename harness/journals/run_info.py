@@ -65,6 +65,7 @@ class ClusterInfo:
     spare_brokers: int = 0
     metadata: str | None = None
     config: Mapping[str, Any] = field(default_factory=dict)
+    image: str | None = None
     compose: str | tuple[str, ...] | None = None
     bootstrap: str | None = None
     log_dirs: int = 1

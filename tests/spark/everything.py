@@ -9,6 +9,7 @@ import json
 from pathlib import Path
 from typing import Any
 
+from harness.journals.quorum import QUORUM, Quorum, VoterState
 from tests.batches import marker, transactional, v2, value_of
 from tests.coordinators import COMPLETE_COMMIT, key, state, write_coordinators
 from tests.coordinators import batch as coordinators_batch
@@ -119,7 +120,11 @@ def _write_metadata(path: Path, last_s: int) -> None:
     log = batch(0, at(0.5), states)
     log += batch(3, at(20), [change(0, isr=[1, 2])]) + batch(4, at(40), [change(0, isr=[1, 2, 3])])
     log += leader_change(5, at(40), 1, epoch=1)
-    write_metadata(path, log + batch(6, at(last_s), [no_op()]))
+    log += batch(6, at(last_s), [no_op()])
+    voters = [VoterState(node=n, service=f"broker-{n}", high_watermark=7) for n in (1, 2, 3)]
+    for voter in voters:
+        write_metadata(path, log, service=voter.service)
+    QUORUM.write(path, Quorum(voters=tuple(voters)))
 
 
 def _members(last_s: int) -> list[dict[str, Any]]:

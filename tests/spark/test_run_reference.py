@@ -33,7 +33,7 @@ NEEDS_BROKERS = frozenset(
     {
         "replica-divergence", "replica-gap", "epoch-disorder", "hw-regression", "read-beyond-hw",
         "acked-below-min-isr", "unavailable", "hanging-transaction", "broker-ended",
-        "isr-not-whole", "two-controllers", "corrupt-batch",
+        "isr-not-whole", "two-controllers", "corrupt-batch", "metadata-divergence",
     }
 )  # fmt: skip
 """What cannot be told by what clients did."""

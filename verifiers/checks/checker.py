@@ -64,7 +64,7 @@ NEEDED = frozenset(
     {
         "processing", "txns", "txn_reads", "txn_cycles", "parts", "watermarks", "shortages",
         "ceilings", "demands", "recoveries", "processes", "refusals", "elections", "coordinators",
-        "group_ends", "explanations", "clients",
+        "group_ends", "explanations", "clients", "voter_logs",
     }
 )  # fmt: skip
 """A checker is skipped if it requests any of these frames and that frame is empty."""

@@ -84,6 +84,21 @@ CLUSTER = (
         kinds=("caught-up", "behind", "leaderless", "unregistered", "unanswered", "truncating"),
     ),
     rule_set(
+        "metadata-divergence",
+        "The metadata logs of the KRaft voters differ below their high watermarks.",
+        undecided(
+            "The voter was running, and its high watermark or its log could not be read.",
+            "unread",
+            source="cluster/quorum.json of the run",
+        ),
+        forbidden(
+            "A metadata record is committed once a majority of the voters has flushed it, and "
+            "every later leader has it. No fault destroys flushed metadata.",
+            source="KIP-595",
+        ),
+        kinds=("committed", "truncation", "unread"),
+    ),
+    rule_set(
         "two-controllers",
         "Two nodes were the active controller in one epoch.",
         forbidden(

@@ -18,6 +18,18 @@ _BACK = "replication design: who has caught up is let into the ISR"
 _CHECKSUM = "KIP-98: a batch has a checksum of its records (KAFKA-19012)"
 _ENDS = "a process that no fault ended has no reason to end"
 _ONE = "KIP-595: a voter votes once in an epoch, so an epoch has one leader"
+_SAME = "KIP-595: a committed metadata record is the same on every voter"
+
+
+def voter(node: int, high_watermark: int, *batches: tuple[int, int]) -> list[dict[str, Any]]:
+    """Return a voter's metadata log, given the epoch and CRC of the batch at each offset."""
+    return [
+        {
+            "topic": "", "node": node, "offset": offset, "epoch": epoch, "crc": crc,
+            "high_watermark": high_watermark,
+        }
+        for offset, (epoch, crc) in enumerate(batches)
+    ]  # fmt: skip
 
 
 def left_open(*, epoch: int = 0, then: bytes = b"") -> Disks:
@@ -289,6 +301,61 @@ CLUSTER = (
             ),
         ],
         reasons=["two-controllers was found 1 time: An epoch has at most one active controller"],
+    ),
+    Story(
+        title="voters may lag, and differ from their high watermarks on",
+        why=_SAME,
+        timeline={
+            "voter_logs": [
+                *voter(1, 1, (1, 7), (1, 8)), *voter(2, 3, (1, 7), (2, 9), (2, 5)),
+                *voter(3, 2, (1, 7), (2, 9)),
+            ]
+        },
+    ),
+    Story(
+        title="voters that committed different epochs or contents are found",
+        why=_SAME,
+        timeline={
+            "voter_logs": [
+                *voter(1, 3, (1, 7), (1, 8), (2, 6)), *voter(2, 3, (1, 7), (2, 8), (2, 5))
+            ]
+        },
+        finds=[
+            row(
+                "metadata-divergence", "committed", topic=None, partition=None, offset=1,
+                batches="2", copies="node 1: epoch 1, CRC 8; node 2: epoch 2, CRC 8",
+            ),
+        ],
+        reasons=["metadata-divergence was found 1 time: A metadata record is committed once"],
+    ),
+    Story(
+        title="a voter that is asked to truncate committed metadata is found",
+        why=_SAME,
+        timeline={
+            "voter_logs": [
+                {"topic": "", "node": 1, "kind": "truncation", "offset": 4, "high_watermark": 9}
+            ]
+        },
+        finds=[
+            row(
+                "metadata-divergence", "truncation", topic=None, partition=None, offset=4,
+                node="1", high_watermark="9",
+            ),
+        ],
+        reasons=["metadata-divergence was found 1 time: A metadata record is committed once"],
+    ),
+    Story(
+        title="a running voter that cannot be compared leaves the verdict open",
+        why=_NOTHING,
+        timeline={
+            "voter_logs": [
+                *voter(1, 1, (1, 7)), {"topic": "", "node": 2, "kind": "unread", "why": "frozen"}
+            ]
+        },
+        finds=[
+            row("metadata-divergence", "unread", topic=None, partition=None, node="2", why="frozen")
+        ],
+        reasons=["metadata-divergence: 1 comparison of the voters' metadata logs did not show"],
     ),
 )
 # fmt: on

@@ -28,6 +28,7 @@ from verifiers.facts.timeline.recovery import recoveries, recovery_in
 from verifiers.facts.timeline.rejected_batches import read_refusals
 from verifiers.facts.timeline.transactions import read_transactions
 from verifiers.facts.timeline.truncation_loops import looping_replicas
+from verifiers.facts.timeline.voter_logs import read_voter_logs
 from verifiers.facts.timeline.windows import (
     EpochStarts,
     ceilings,
@@ -81,6 +82,13 @@ SCHEMAS = {
     # One row per claim of a node to be the active controller in an epoch. `told_by` is the source,
     # a server log or a copy of the metadata log, whose clock `at_utc` uses.
     "elections": struct(topic=TEXT, epoch=INT, node=INT, told_by=TEXT, at_utc=TEXT),
+    # One row with a null `kind` per batch of each KRaft voter's metadata log, with that voter's
+    # high watermark. One row of the kind `truncation` per logged refusal to truncate to `offset`,
+    # and one of the kind `unread` per running voter that cannot be compared, which says `why`.
+    "voter_logs": struct(
+        topic=TEXT, node=INT, kind=TEXT, offset=LONG, epoch=INT, crc=LONG, high_watermark=LONG,
+        time_ns=LONG, why=TEXT,
+    ),
     # One row per topic, if all transaction coordinators' logs were copied. They were copied after
     # `asked_ns` and before the replicas.
     "coordinators": struct(topic=TEXT, asked_ns=LONG),
@@ -255,6 +263,7 @@ def _rows_of_cluster(timeline: Timeline, run: RunInput) -> dict[str, Sequence[Ma
             "processes": read_processes(run, timeline.clock),
             "refusals": read_refusals(run),
             "elections": read_elections(run.path / "cluster", timeline),
+            "voter_logs": read_voter_logs(run, timeline.clock),
             "coordinators": coordinators,
             "transactional_ids": transactional_ids,
         }

@@ -2,19 +2,23 @@
 
 import struct
 from dataclasses import replace
+from itertools import islice
 from operator import itemgetter
 
 from crc32c import crc32c
 
 from harness.core.grouping import by_key
 from harness.journals.processes import PROCESSES, Processes, ProcessExit
+from harness.journals.quorum import QUORUM
 from harness.journals.refusals import REFUSALS, RefusalsSample
 from harness.journals.run_info import UnrecoveredPartition
 from harness.journals.samples import SAMPLES, ReplicaSample
 from verifiers.facts.replicas.copied import Replica
+from verifiers.facts.replicas.records import read_v2_batches
 from verifiers.facts.replicas.segments import V2_HEADER
 from verifiers.facts.timeline.elections import read_elections
 from verifiers.facts.timeline.recovery import CAUGHT_UP_S
+from verifiers.facts.timeline.voter_logs import segments_of
 from verifiers.run_folder.folder import partition_name
 from verifiers.self_test.injection import InjectedChange, injected, injection, violation_at
 from verifiers.self_test.run_contents import AnomalyRow, NotInjectable, first_of
@@ -23,7 +27,7 @@ from verifiers.self_test.run_copy import RunCopy, batches_in
 _ABORTED = 134
 _LONG_S = 2 * CAUGHT_UP_S
 _OTHER = 1 << 40
-_CRC_AT, _ATTRIBUTES_AT, _PRODUCER_AT = 17, 21, 43
+_CRC_AT, _ATTRIBUTES_AT, _MAX_TIMESTAMP_AT, _PRODUCER_AT = 17, 21, 35, 43
 _ENDED = ("Empty", "CompleteCommit", "CompleteAbort", "Dead")
 
 
@@ -152,6 +156,37 @@ def second_controller(copy: RunCopy) -> InjectedChange:
     return injected(
         f"node {node} also logged that it became the active controller in epoch {epoch}",
         AnomalyRow(anomaly="two-controllers", detail=detail),
+    )
+
+
+@injection("metadata-divergence")
+def other_metadata_batch(copy: RunCopy) -> InjectedChange:
+    """Change the first batch in one voter's metadata log, with a matching checksum."""
+    contents = copy.contents
+    quorum = QUORUM.read(contents.path)
+    firsts = [
+        (voter.node, segment, batch)
+        for voter in (quorum.voters if quorum else ())
+        for segment in segments_of(voter, contents.path)[:1]
+        for batch, _ in islice(read_v2_batches([segment]), 1)
+        if batch["base_offset"] == 0 and voter.high_watermark
+    ]
+    if len(firsts) < 2:
+        raise NotInjectable("no two voters have committed the start of the metadata log")
+    node, segment, batch = firsts[0]
+
+    def later(content: bytes) -> bytes:
+        changed = bytearray(content)
+        struct.pack_into(">q", changed, _MAX_TIMESTAMP_AT, batch["max_timestamp_ms"] + 1)
+        struct.pack_into(">I", changed, _CRC_AT, crc32c(changed[_ATTRIBUTES_AT:]))
+        return bytes(changed)
+
+    copy.edit_batch(contents.name_within(segment), batch, later)
+    return injected(
+        f"voter {node} has another batch at offset 0 of the metadata log",
+        AnomalyRow(
+            anomaly="metadata-divergence", kind="committed", offset=0, detail={"batches": "1"}
+        ),
     )
 
 

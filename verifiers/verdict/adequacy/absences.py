@@ -135,6 +135,7 @@ _WHY_NO_ROWS: Mapping[str, Callable[[RunEvidence], Absence] | Absence] = {
     "processes": Absence("the state of the broker processes was not recorded", is_missing=True),
     "refusals": Absence("no broker reported its count of rejected batches"),
     "elections": Absence("no broker log shows a controller election"),
+    "voter_logs": Absence("the run did not record the high watermarks of several KRaft voters"),
     "coordinators": _coordinators,
     "group_ends": Absence("the run has no consumer group with changing membership"),
     "explanations": Absence("no client has a history", is_missing=True),
