@@ -11,7 +11,7 @@ from typing import Any
 from harness.campaigns.search.run_choice import Choice, NextRun, SearchSpace
 from harness.campaigns.search.sampled_settings import Flags
 from harness.campaigns.search.skipped_faults import skipped_faults, without_faults
-from harness.campaigns.search.summary import SearchSummary, invalid_runs, shown_by
+from harness.campaigns.search.summary import SearchSummary, invalid_runs, newly_shown_by, shown_by
 from harness.campaigns.shared.accepted_findings import AcceptedFindings
 from harness.campaigns.shared.campaign import (
     Campaign,
@@ -103,8 +103,8 @@ class Search:
         return any(map(self.is_last, invalid_runs(self.results)))
 
     def is_last(self, result: ScenarioResult) -> bool:
-        """Return whether a run found one of the `stop_at` anomalies."""
-        return bool(self.stop_at & shown_by(result))
+        """Return whether a run has a new finding of one of the `stop_at` anomalies."""
+        return bool(self.stop_at & newly_shown_by(result, self.known))
 
     def _cell(self, number: int, again: int | None = None) -> Cell[ScenarioResult]:
         if number not in self._chosen:

@@ -30,6 +30,15 @@ def shown_by(result: ScenarioResult) -> frozenset[str]:
     return frozenset(kinds.union(result.forbidden_counts))
 
 
+def newly_shown_by(result: ScenarioResult, known: AcceptedFindings) -> frozenset[str]:
+    """Return `shown_by` without the anomalies and kinds of which every finding is known."""
+    names_by_known: dict[bool, set[str]] = {True: set(), False: set()}
+    for each in result.fingerprints:
+        is_known = known.of(each, kafka=result.kafka) is not None
+        names_by_known[is_known] |= {each.anomaly, f"{each.anomaly}({each.kind})"}
+    return shown_by(result) - (names_by_known[True] - names_by_known[False])
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SearchSummary:
     """The results of a search so far.
@@ -96,6 +105,7 @@ class SearchSummary:
                     "flags": result.settings["flags"],
                     "forbidden": result.forbidden_counts,
                     "shown": sorted(shown_by(result)),
+                    "new": sorted(newly_shown_by(result, self.known)),
                     "fingerprints": [each.id for each in result.fingerprints],
                     "matches": result.defects,
                     "known": self.known.covers(result),
