@@ -3,38 +3,55 @@
 from collections.abc import Mapping
 from dataclasses import dataclass
 from itertools import pairwise
+from pathlib import Path
 from typing import Literal
 
-from harness.core.errors import UsageError
+from tests.patches.build import digest
+from tests.patches.edits import read_edits
 
 Side = Literal["affected", "fixed"]
+BugSet = Literal["known", "tuning", "held-out"]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Version:
-    """Broker and client versions. None is the newest known Kafka, or the installed client."""
+    """Broker and client versions. None is the newest known Kafka, or the installed client.
+
+    `edits` is the file of a bug that is seeded into Kafka.
+    """
 
     kafka: str | None = None
     client: str | None = None
+    edits: Path | None = None
+
+    @property
+    def patch(self) -> str | None:
+        """The name of the jar of `edits`. It changes with them, which starts a new series."""
+        if self.edits is None:
+            return None
+        file = read_edits(self.edits)
+        return f"{self.edits.stem}-{digest(file.kafka, file.edits)}.jar"
 
     @property
     def arguments(self) -> list[str]:
         kafka = ["--kafka", self.kafka] if self.kafka else []
-        return [*kafka, *(["--client", self.client] if self.client else [])]
+        patch = ["--kafka-patch", self.patch] if self.patch else []
+        return [*kafka, *patch, *(["--client", self.client] if self.client else [])]
 
     def __str__(self) -> str:
-        return ", ".join(filter(None, (self.kafka, self.client)))
+        return ", ".join(filter(None, (self.kafka, self.client, "patched" if self.edits else None)))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Bug:
-    """A known bug.
+    """A known or seeded bug.
 
     Attributes:
         anomalies: the forbidden anomalies that count as finding it, in `--stop-at` syntax.
         fixed: the nearest version without the bug.
         flags: search flags for the contract, workload or client. They never choose the faults,
             their timing or the broker properties.
+        area: the part of Kafka that a seeded bug is in.
     """
 
     id: str
@@ -44,6 +61,12 @@ class Bug:
     fixed: Version
     workload: str = "send_poll"
     flags: tuple[str, ...] = ()
+    bug_set: BugSet = "known"
+    area: str = ""
+
+    @property
+    def is_seeded(self) -> bool:
+        return self.affected.edits is not None
 
     @property
     def allows_unclean_election(self) -> bool:
@@ -176,11 +199,3 @@ _ALL = (
 )
 
 BUGS: Mapping[str, Bug] = {bug.id: bug for bug in _ALL}
-
-
-def bugs_of(ids: list[str]) -> list[Bug]:
-    """Return the named bugs, or all bugs if `ids` is empty."""
-    unknown = sorted(set(ids) - BUGS.keys())
-    if unknown:
-        raise UsageError(f"There is no bug {', '.join(unknown)}; known: {', '.join(BUGS)}.")
-    return [BUGS[name] for name in dict.fromkeys(ids)] if ids else list(BUGS.values())

@@ -36,4 +36,5 @@ def _figures_line(each: Figures) -> str:
     if each.fixed:
         parts.append(f"false alarms {len(each.false_alarms)} of {len(each.fixed)}")
         parts += [f"  in {trial.run}" for trial in each.false_alarms]
+    parts += [f"no conclusive replay of {trial.run}" for trial in each.unreplayed]
     return "; ".join(parts)

@@ -21,7 +21,7 @@ _UNKNOWN = "UNKNOWN"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Trial:
-    """One search of one version: a line of power.jsonl.
+    """One search of one version, or one replay: a line of power.jsonl.
 
     Attributes:
         without: the omitted pattern, if any.
@@ -32,6 +32,7 @@ class Trial:
         situations: the number of situations that any run reached.
         commit: the kafka-chaos commit, with `+` appended if the tree had changes.
         at_utc: the end time of the search.
+        replayed: the `run` of a seeded bug that this trial repeated on the unpatched release.
     """
 
     bug: str
@@ -50,6 +51,7 @@ class Trial:
     elapsed_s: float
     commit: str
     at_utc: str
+    replayed: str = ""
 
     @property
     def runs(self) -> int:
@@ -88,9 +90,23 @@ class Figures:
 
     @property
     def _times_s(self) -> list[float]:
-        """Each trial's time to detection; infinite if it was not within the budget."""
-        times = [math.inf if trial.seconds is None else trial.seconds for trial in self.affected]
-        return [seconds if seconds <= self.budget_s else math.inf for seconds in times]
+        """Each trial's time to detection; infinite if it was late or is not confirmed."""
+        times = [trial.seconds if self._is_confirmed(trial) else None for trial in self.affected]
+        return [math.inf if each is None or each > self.budget_s else each for each in times]
+
+    def _is_confirmed(self, trial: Trial) -> bool:
+        replays = self._replays(trial)
+        return not self.bug.is_seeded or (bool(replays) and not any(r.found for r in replays))
+
+    def _replays(self, trial: Trial) -> list[Trial]:
+        """Return the conclusive replays of a trial's run."""
+        return [each for each in self.fixed if each.replayed == trial.run and each.known]
+
+    @property
+    def unreplayed(self) -> list[Trial]:
+        """The detections of a seeded bug that still need a conclusive replay."""
+        detections = [trial for trial in self.affected if trial.found and self.bug.is_seeded]
+        return [trial for trial in detections if not self._replays(trial)]
 
     @property
     def median_s(self) -> float | None:
@@ -161,6 +177,7 @@ class Figures:
         rate = self.runs_an_hour
         return {
             "bug": self.bug.id,
+            "set": self.bug.bug_set,
             "anomalies": list(self.bug.anomalies),
             "affected": str(self.bug.affected),
             "fixed": str(self.bug.fixed),
@@ -175,6 +192,7 @@ class Figures:
             "fixed_goes": len(self.fixed),
             "fixed_verdicts": dict(_verdicts(self.fixed)),
             "false_alarms": [trial.run for trial in self.false_alarms],
+            "unreplayed": [trial.run for trial in self.unreplayed],
             "others_on_fixed": [dict(run) for run in self.others],
         }
 
@@ -255,6 +273,10 @@ def goals_of(asked: Sequence[Figures]) -> list[Goal]:
         name = f"{figures.bug.id}, on the fixed version {figures.bug.fixed}"
         alarms, known = len(figures.false_alarms), sum(trial.known for trial in figures.fixed)
         goals.append(Goal(name=f"{name}, false alarms", measured=alarms, at_most=0))
-        # The absence of false alarms means nothing if every run was UNKNOWN.
-        goals.append(Goal(name=f"{name}, runs not UNKNOWN", measured=known, at_least=1))
+        if figures.bug.is_seeded:
+            others = len(figures.others)
+            goals.append(Goal(name=f"{name}, other new findings", measured=others, at_most=0))
+        else:
+            # The absence of false alarms means nothing if every run was UNKNOWN.
+            goals.append(Goal(name=f"{name}, runs not UNKNOWN", measured=known, at_least=1))
     return goals

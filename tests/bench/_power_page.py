@@ -1,10 +1,10 @@
 """Generate docs/power.md from the trials of `bench power`, keeping the page's notes."""
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from harness.journals.run_dir import write_atomically
-from tests.bench._power_figures import Contribution, Figures
+from tests.bench._power_figures import GOAL_MIN, Contribution, Figures
 
 NOTES_BEGIN = "<!-- Notes begin: the command keeps the text between these two markers. -->"
 NOTES_END = "<!-- Notes end. -->"
@@ -17,9 +17,33 @@ _NOT_YET = "not measured yet"
 _INTRODUCTION = """\
 # Detection power
 
-`kafka-chaos bench power` measures which known bugs `kafka-chaos search`
-([campaigns.md](campaigns.md)) finds without a script for them, and how quickly.
+`kafka-chaos bench power` measures which bugs `kafka-chaos search`
+([campaigns.md](campaigns.md)) finds without a script for them, and how quickly. It has
+[bugs seeded into Kafka 4.4.0](#seeded-bugs) and known bugs of earlier releases.
 
+"""
+
+_SEEDED_METHOD = """\
+## Seeded bugs
+
+Each seeded bug is an [edit of a few lines](../tests/patches/README.md) that breaks a documented
+guarantee, and runs as a [patch](upgrades.md#patches). A seeded draw within each area split them
+into two sets before any search. The search may be improved with the `tuning` set. The `held-out`
+set estimates what it finds in new code, so each of those bugs gets one trial per store.
+
+A trial is `search --known builtin` with the bug's workload. `--stop-at` ends it at a new finding of
+one of the bug's anomalies, and turns off the repetitions of other findings. That run is then
+replayed once on the unpatched release, and the trial counts only if the replay does not show the
+bug. An UNKNOWN replay confirms nothing, and the next command repeats it. The goal is 10 of the 12
+held-out bugs, within 10 minutes each.
+
+    kafka-chaos bench power --bug ID --resume                             # one tuning bug
+    kafka-chaos bench power --set tuning --resume
+    kafka-chaos bench power --set held-out --page docs/power.md
+
+"""
+
+_METHOD = """\
 ## Method
 
 A *trial* is one search with its own seed. On a version that has the bug, the search runs until it
@@ -66,6 +90,8 @@ def notes_of(page: str) -> str:
 
 
 def page(figures: Sequence[Figures], *, contributions: Sequence[Contribution], notes: str) -> str:
+    seeded = [each for each in figures if each.bug.is_seeded]
+    figures = [each for each in figures if not each.bug.is_seeded]
     lines = [
         *_head(
             *("bug", "affected version", "found", "median, min", "runs per hour"),
@@ -85,7 +111,50 @@ def page(figures: Sequence[Figures], *, contributions: Sequence[Contribution], n
         *_head("bug", "defect", "counted anomalies", "workload", "flags", "budget, min"),
         *map(_bug_row, figures),
     ]
-    return _INTRODUCTION + "\n".join(lines) + "\n"
+    seeded_bugs = [
+        *_head("bug", "set", "area", "defect", "counted anomalies", "workload"),
+        *map(_seeded_bug_row, seeded),
+    ]
+    return "".join(
+        (
+            *(_INTRODUCTION, *_seeded_results(seeded), _METHOD, "\n".join(lines), "\n\n"),
+            *(_SEEDED_METHOD, "\n".join(seeded_bugs), "\n"),
+        )
+    )
+
+
+def _seeded_results(seeded: Sequence[Figures]) -> Iterator[str]:
+    """Yield a section for each set that has trials, the held-out one first."""
+    for bug_set in ("held-out", "tuning"):
+        of_set = [each for each in seeded if each.bug.bug_set == bug_set]
+        if not (tried := [each for each in of_set if each.affected]):
+            continue
+        untried = len(of_set) - len(tried)
+        lines = [
+            f"## Results on the {bug_set} bugs",
+            "",
+            f"**The search found {sum(each.meets_goal for each in tried)} of {len(tried)} "
+            f"{bug_set} bugs within {GOAL_MIN:g} minutes each.**"
+            + (f" Not measured yet: {untried}." if untried else ""),
+            "",
+            *_head("bug", "found", "median, min", "replays that showed it on the release"),
+            *(
+                _row(
+                    f"`{each.bug.id}`",
+                    f"{each.found} of {len(each.affected)}",
+                    each.median_min,
+                    _false_alarms(each) if each.fixed else "no replay",
+                )
+                for each in tried
+            ),
+        ]
+        yield "\n".join(lines) + "\n\n"
+
+
+def _seeded_bug_row(figures: Figures) -> str:
+    bug = figures.bug
+    anomalies = ", ".join(f"`{anomaly}`" for anomaly in bug.anomalies)
+    return _row(f"`{bug.id}`", bug.bug_set, bug.area, bug.meaning, anomalies, f"`{bug.workload}`")
 
 
 def _row(*cells: object) -> str:

@@ -1,13 +1,17 @@
-"""Measure which known bugs an unscripted search finds, how quickly, and its false alarms.
+"""Measure which known or seeded bugs an unscripted search finds, how quickly, and its false alarms.
 
-    kafka-chaos bench power [--bug ID …] [--budget 10m] [--goes 3] [--without PATTERN …]
-        [--resume] [--page docs/power.md] [--json] [--store runs/power]
+    kafka-chaos bench power [--set known|tuning|held-out] [--bug ID …] [--budget 10m] [--goes N]
+        [--without PATTERN …] [--resume] [--page docs/power.md] [--json] [--store runs/power]
 
 A trial runs `kafka-chaos search` with one seed in a separate process. On the affected version it
 runs until the bug is found or the budget is spent. One trial on the fixed version runs for the
 median time to detection plus one run, and must not find the bug. Each trial is appended to
 power.jsonl in the store, and the results cover all trials there that used the current flags. Use a
 new store after changing the search.
+
+A seeded bug must be a new finding under `--known builtin`. Instead of a search on the fixed
+version, the run that showed it is replayed on the unpatched release. A held-out trial is never
+repeated.
 
 After each trial, the run folders without a finding are reduced to their verdicts.
 """
@@ -20,6 +24,7 @@ import signal
 import subprocess
 import sys
 import threading
+import time
 from collections import Counter
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
@@ -27,11 +32,12 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from json import JSONDecodeError, loads
 from pathlib import Path
-from typing import Any
+from typing import Any, get_args
 
 from harness.cli.console import say
 from harness.cli.process import INTERRUPTED, stoppable
 from harness.configuration.overrides import Overrides, configure
+from harness.core.cache import cache_folder
 from harness.core.client_library import ClientLibrary
 from harness.core.cluster import ClusterSpec
 from harness.core.errors import (
@@ -47,8 +53,9 @@ from harness.core.verdict import Verdict
 from harness.inputs.duration import parse_duration_s
 from harness.journals.run_dir import SCHEMA, Journal, canonical_json, write_atomically
 from harness.machine.client_packages import ensure_client
+from harness.machine.derived_images import ensure_cluster_image
 from harness.machine.images import ensure_agent_image, ensure_broker_image
-from tests.bench._bugs import BUGS, Bug, Side, bugs_of
+from tests.bench._bugs import BUGS, Bug, BugSet, Side
 from tests.bench._goals import exit_code
 from tests.bench._power_console import describe_trial, show_results
 from tests.bench._power_figures import (
@@ -62,8 +69,13 @@ from tests.bench._power_figures import (
     read_trials,
 )
 from tests.bench._power_page import write_page
+from tests.bench._power_replay import new_anomalies, write_unpatched_settings
+from tests.bench._seeded_bugs import SEEDED
+from tests.patches.build import build_patch
+from tests.patches.edits import read_edits
 
 _ROOT = Path(__file__).resolve().parents[2]
+_ALL_BUGS = {**BUGS, **SEEDED}
 _TRIALS_FILE = "power.jsonl"
 _ASKED_INTERVAL_S = 0.5
 _LAST_LINES = 15
@@ -94,9 +106,11 @@ class Wanted:
         return (*self.bug.arguments(self.side), *_remaining(self.without, self.bug))
 
     def command(self, store: Path) -> list[str]:
+        # The stored settings name a patch without its folder, which differs between machines.
+        patch = self.bug.version(self.side).patch
         return [
             *(sys.executable, "-m", "kafka_chaos", "search"),
-            *self.settings,
+            *(str(_patch_path(word)) if word == patch else word for word in self.settings),
             *("--budget", f"{math.ceil(self.budget_s)}s"),
             *("--seed", str(self.seed), "--json", "--store", str(store)),
         ]
@@ -114,6 +128,10 @@ class Wanted:
         version = self.bug.version(self.side)
         without = f" without {self.without}" if self.without else ""
         return f"{self.bug.id} on {version} ({self.side}), seed {self.seed}{without}"
+
+
+def _patch_path(name: str) -> Path:
+    return cache_folder() / "patches" / name
 
 
 @functools.cache
@@ -138,7 +156,14 @@ def _remaining(without: str, bug: Bug) -> list[str]:
 def _arguments(arguments: list[str]) -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="kafka-chaos bench power", description=__doc__)
     listed: dict[str, Any] = {"nargs": "+", "action": "extend", "default": []}
-    parser.add_argument("--bug", metavar="ID", help=f"{', '.join(BUGS)}; default: all", **listed)
+    parser.add_argument(
+        "--set",
+        choices=get_args(BugSet),
+        help="the known bugs, or one half of the seeded ones; default: that of --bug, or known",
+    )
+    parser.add_argument(
+        "--bug", metavar="ID", help=f"{', '.join(_ALL_BUGS)}; default: all of the set", **listed
+    )
     parser.add_argument(
         "--budget",
         default=f"{GOAL_MIN:g}m",
@@ -152,8 +177,8 @@ def _arguments(arguments: list[str]) -> argparse.Namespace:
     parser.add_argument(
         "--goes",
         type=int,
-        default=3,
-        help="trials on the affected version; 0 only shows stored results",
+        help="trials on the affected version; 0 only shows stored results; default: 3, or 1 for "
+        "seeded bugs",
     )
     parser.add_argument(
         "--fixed-goes", type=int, default=1, help="trials on the fixed version, at most --goes"
@@ -170,9 +195,28 @@ def _arguments(arguments: list[str]) -> argparse.Namespace:
     parser.add_argument("--json", action="store_true", help="print one JSON document on stdout")
     parser.add_argument("--store", type=Path, default=Path("runs/power"), help="folder for trials")
     given = parser.parse_args(arguments)
-    if min(given.goes, given.fixed_goes, given.seed) < 0:
+    if min(given.goes or 0, given.fixed_goes, given.seed) < 0:
         raise UsageError("--goes, --fixed-goes and --seed must be 0 or more.")
     return given
+
+
+def _chosen_bugs(ids: Sequence[str], bug_set: BugSet | None) -> list[Bug]:
+    """Return the named bugs, which must be of one set, or else all bugs of the set."""
+    if unknown := sorted(set(ids) - _ALL_BUGS.keys()):
+        raise UsageError(f"There is no bug {', '.join(unknown)}; known: {', '.join(_ALL_BUGS)}.")
+    if not ids:
+        return [bug for bug in _ALL_BUGS.values() if bug.bug_set == (bug_set or "known")]
+    bugs = [_ALL_BUGS[name] for name in dict.fromkeys(ids)]
+    expected = bug_set or bugs[0].bug_set
+    for bug in bugs:
+        if bug.bug_set != expected:
+            raise UsageError(f"{bug.id} is in the set {bug.bug_set}, not {expected}.")
+    if expected == "held-out" and bug_set is None:
+        raise UsageError(
+            f"{bugs[0].id} is held out for one trial of the final search: to run that, add "
+            "--set held-out."
+        )
+    return bugs
 
 
 def _reject_unused_patterns(patterns: Sequence[str], bugs: Sequence[Bug]) -> None:
@@ -186,13 +230,17 @@ def _reject_unused_patterns(patterns: Sequence[str], bugs: Sequence[Bug]) -> Non
 def main(arguments: list[str]) -> int:
     """Run the trials and print the results. Return 1 if a goal is missed, 130 if interrupted."""
     given = _arguments(arguments)
-    bugs = bugs_of(given.bug)
+    bugs = _chosen_bugs(given.bug, given.set)
+    is_seeded, is_held_out = bugs[0].is_seeded, bugs[0].bug_set == "held-out"
+    goes = given.goes if given.goes is not None else 1 if is_seeded else 3
+    if is_held_out and (goes > 1 or given.without):
+        raise UsageError("A held-out bug gets one trial: leave out --goes and --without.")
     _reject_unused_patterns(given.without, bugs)
     bench = Bench(
         store=given.store.resolve(),
         budget_s=parse_duration_s(given.budget),
         min_fixed_s=parse_duration_s(given.fixed_budget) if given.fixed_budget else 0.0,
-        seeds=range(given.seed, given.seed + given.goes),
+        seeds=range(given.seed, given.seed + goes),
         fixed_trials=given.fixed_goes,
         resume=given.resume,
     )
@@ -201,10 +249,11 @@ def main(arguments: list[str]) -> int:
             bench.measure(bugs, without=given.without, stop=stop)
         interrupted = stop.is_set()
     trials = read_trials(bench.trials_file)
-    everything = [bench.figures(bug, trials) for bug in BUGS.values()]
+    everything = [bench.figures(bug, trials) for bug in _ALL_BUGS.values()]
     contributions = [
         each
-        for bug in BUGS.values()
+        for bug in _ALL_BUGS.values()
+        if any(trial.bug == bug.id and trial.without for trial in trials)
         for name in mix(bug)
         if (each := contribution_of(name, bug, trials, patterns=_remaining(name, bug)))
     ]
@@ -272,12 +321,19 @@ class Bench:
                 for name in without or [""]:
                     if not name or name in mix(bug):
                         self._make(self._on_affected(bug, name), journal, stop)
-                if not without:
+                if bug.is_seeded:
+                    self._replay(bug, without, journal, stop)
+                elif not without:
                     self._make(self._on_fixed(bug), journal, stop)
         finally:
             journal.close()
 
     def _on_affected(self, bug: Bug, without: str) -> Iterator[Wanted]:
+        if bug.bug_set == "held-out" and any(
+            trial.bug == bug.id for trial in read_trials(self.trials_file)
+        ):
+            say(f"{bug.id}: already measured, and a held-out bug gets one trial.")
+            return
         for seed in self.seeds:
             yield Wanted(
                 bug=bug, side="affected", seed=seed, budget_s=self.budget_s, without=without
@@ -287,6 +343,23 @@ class Bench:
         needed_s = self.figures(bug, read_trials(self.trials_file)).fixed_budget_s
         for seed in self.seeds[: self.fixed_trials]:
             yield Wanted(bug=bug, side="fixed", seed=seed, budget_s=max(needed_s, self.min_fixed_s))
+
+    def _replay(
+        self, bug: Bug, without: Sequence[str], journal: Journal, stop: threading.Event
+    ) -> None:
+        trials = read_trials(self.trials_file)
+        for name in without or [""]:
+            patterns = _remaining(name, bug)
+            figures = figures_of(bug, trials, budget_s=self.budget_s, patterns=patterns)
+            for detection in figures.unreplayed:
+                if stop.is_set():
+                    raise _Interrupted
+                wanted = Wanted(
+                    bug=bug, side="fixed", seed=detection.seed, budget_s=0, without=name
+                )
+                trial = replay(wanted, detection.run, self.store, stop)
+                journal.append(trial.document(), sync=True)
+                say(f"{wanted}: {describe_trial(trial)}")
 
     def _make(self, wanted: Iterator[Wanted], journal: Journal, stop: threading.Event) -> None:
         there = read_trials(self.trials_file) if self.resume else []
@@ -312,26 +385,14 @@ def _drop_partial_line(path: Path) -> None:
 def search(wanted: Wanted, store: Path, stop: threading.Event) -> Trial:
     """Run one trial."""
     prepare(wanted)
-    stamp = datetime.now(UTC).strftime("%Y%m%dT%H%M%S")
-    folder = store / f"{stamp}-{wanted.bug.id}-{wanted.side}-{wanted.seed}"
-    folder.mkdir()
+    folder = _new_folder(wanted, store)
     command = wanted.command(folder)
     begun = folder / "asked.json"
     # This file's mtime is the start time, on the same clock as the mtimes of the verdicts.
     write_atomically(begun, canonical_json({"command": command, "budget_s": wanted.budget_s}))
     log = folder / "search.log"
     say(f"{wanted}: at most {wanted.budget_s / 60:.1f} minutes; log: {log}")
-    code, out = run_search(command, log, stop)
-    if stop.is_set() or code == INTERRUPTED:
-        stop.set()
-        raise _Interrupted
-    if code not in {verdict.exit_code for verdict in Verdict}:
-        last = " ".join(
-            log.read_text(encoding="utf-8", errors="replace").split("\n")[-_LAST_LINES:]
-        )
-        error = _ERRORS.get(code, KafkaChaosError)
-        raise error(f"The search for {wanted} exited with {code}, see {log}: {last.strip()}")
-    document = read_document(out)
+    document = _document_of(f"The search for {wanted}", command, log, stop)
     trial = trial_of(
         wanted,
         document,
@@ -349,11 +410,75 @@ def search(wanted: Wanted, store: Path, stop: threading.Event) -> Trial:
     return trial
 
 
+def replay(wanted: Wanted, run: str, store: Path, stop: threading.Event) -> Trial:
+    """Repeat a run in the store, with its settings and plan, on the unpatched release."""
+    folder = _new_folder(wanted, store)
+    write_unpatched_settings(store / run, folder / "settings")
+    command = [
+        *(sys.executable, "-m", "kafka_chaos", "run", "--again", str(folder / "settings")),
+        *("--json", "--store", str(folder)),
+    ]
+    log, begin_s = folder / "replay.log", time.monotonic()
+    say(f"{wanted}: replaying {run}; log: {log}")
+    verdict = _document_of(f"The replay of {run}", command, log, stop)
+    elapsed_s = round(time.monotonic() - begin_s, 1)
+    own, others = new_anomalies(verdict, wanted.bug)
+    replayed = f"{folder.name}/{verdict['run']}"
+    return Trial(
+        bug=wanted.bug.id,
+        side=wanted.side,
+        seed=wanted.seed,
+        without=wanted.without,
+        settings=wanted.settings,
+        budget_s=wanted.budget_s,
+        found=bool(own),
+        seconds=elapsed_s if own else None,
+        anomalies=own,
+        run=replayed if own else "",
+        others=({"run": replayed, "anomalies": others},) if others else (),
+        verdicts={verdict["verdict"]: 1},
+        situations=sum(bool(each["count"]) for each in verdict["situations"].values()),
+        elapsed_s=elapsed_s,
+        commit=commit(),
+        at_utc=datetime.now(UTC).strftime("%Y-%m-%d %H:%M"),
+        replayed=run,
+    )
+
+
+def _new_folder(wanted: Wanted, store: Path) -> Path:
+    stamp = datetime.now(UTC).strftime("%Y%m%dT%H%M%S")
+    folder = store / f"{stamp}-{wanted.bug.id}-{wanted.side}-{wanted.seed}"
+    folder.mkdir()
+    return folder
+
+
+def _document_of(
+    what: str, command: Sequence[str], log: Path, stop: threading.Event
+) -> dict[str, Any]:
+    """Run a command that ends with a verdict, and return the JSON document that it prints."""
+    code, out = run_search(command, log, stop)
+    if stop.is_set() or code == INTERRUPTED:
+        stop.set()
+        raise _Interrupted
+    if code not in {verdict.exit_code for verdict in Verdict}:
+        last = " ".join(
+            log.read_text(encoding="utf-8", errors="replace").split("\n")[-_LAST_LINES:]
+        )
+        error = _ERRORS.get(code, KafkaChaosError)
+        raise error(f"{what} exited with {code}, see {log}: {last.strip()}")
+    return read_document(out)
+
+
 def prepare(wanted: Wanted) -> None:
-    """Build the images and the client first, so that this is not counted as search time."""
+    """Build the images, patch and client first, so that this is not counted as search time."""
     version = wanted.bug.version(wanted.side)
     ensure_broker_image(version.kafka or ClusterSpec().kafka, say=say)
     ensure_agent_image(say=say)
+    if version.edits and version.patch:
+        file, jar = read_edits(version.edits), _patch_path(version.patch)
+        jar.parent.mkdir(exist_ok=True)
+        build_patch(file.kafka, file.edits, jar)
+        ensure_cluster_image(ClusterSpec(kafka=file.kafka, kafka_patch=str(jar)), say=say)
     if version.client:
         ensure_client(ClientLibrary.parse(version.client), say=say)
 
@@ -416,9 +541,8 @@ def trial_of(
         return float(document["elapsed_s"]) if run_s is None else run_s
 
     def of_bug(entry: Mapping[str, Any]) -> dict[str, int]:
-        shown = {
-            words.partition("(")[0] for words in wanted.bug.anomalies if words in entry["shown"]
-        }
+        counted = entry["new" if wanted.bug.is_seeded else "shown"]
+        shown = {words.partition("(")[0] for words in wanted.bug.anomalies if words in counted}
         return {name: n for name, n in entry["forbidden"].items() if name in shown}
 
     found = [entry for entry in document["found"] if of_bug(entry)]
