@@ -8,6 +8,7 @@ from functools import partial
 from harness.core.cluster import Answer, Broker, Links, Nodes, Processes, ProcessState
 from harness.core.errors import WaitTimeout
 from harness.core.fault import Evidence
+from harness.core.patience import Patience
 from harness.core.wait import wait_until
 
 PROBE_S = 1.0
@@ -108,8 +109,19 @@ def restarted(
     for broker in victims:
         restart.start(broker)
     silent: list[Broker] = []
+    patience = Patience(limit_s=cluster.lease.wait_limit_s)
+
+    def has_answered(broker: Broker) -> bool:
+        if restart.has_answered(broker):
+            return True
+        # A broker that is only slow gets the whole time: a failed heal ends a campaign.
+        waiting = [each for each in victims if each.node_id not in restart.processes]
+        if patience.is_over() and all(_cannot_start(cluster, each) for each in waiting):
+            raise WaitTimeout(f"Node {broker.node_id} exits at every start.")
+        return False
+
     try:
-        _await_each(victims, restart.has_answered, timeout_s=_RESTART_S)
+        _await_each(victims, has_answered, timeout_s=_RESTART_S)
     except WaitTimeout:
         silent = [broker for broker in victims if broker.node_id not in restart.processes]
         if not all(_cannot_start(cluster, broker) for broker in silent):

@@ -1,5 +1,6 @@
 """The specification of a cluster, and the protocols of a running one."""
 
+import math
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
@@ -438,11 +439,13 @@ class Lease:
         fault_id: the fault's id in `faults.jsonl`.
         hold_s: the planned duration of the fault.
         limit_s: the time after which the agent heals the fault itself.
+        wait_limit_s: see `Scenario`.
     """
 
     fault_id: str
     hold_s: float
     limit_s: float
+    wait_limit_s: float = math.inf
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

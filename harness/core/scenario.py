@@ -1,5 +1,6 @@
 """Scenarios and their steps."""
 
+import math
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from random import Random
@@ -116,6 +117,8 @@ class Scenario:
             needs, so that any loss is Kafka's.
         keeps_going: restart a broker that exits unexpectedly, skip a step that has no eligible
             target, and slow the producers while a consumer group is far behind.
+        wait_limit_s: end a wait for the cluster once no fault has been active for this long. The
+            run then continues to its checks, which report the state that the wait ended in.
         broker_config: broker properties for a managed cluster. `cluster.config` overrides them.
         client: the library of the client processes; None for the harness's own.
         contract_sources: where replication, minimum ISR and unclean election came from, if the
@@ -137,6 +140,7 @@ class Scenario:
     broker_config: Callable[[ClusterSpec], Mapping[str, str]] = field(default=lambda _: {})
     client: ClientLibrary | None = None
     keeps_going: bool = False
+    wait_limit_s: float = math.inf
     contract_sources: tuple[ContractSource, ...] = field(default=(), compare=False, repr=False)
 
     def __post_init__(self) -> None:

@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 
 from harness.core.changes import Reading
 from harness.core.errors import WaitTimeout
+from harness.core.patience import Patience
 from harness.core.wait import wait_until
 from harness.journals.operations import Check, RequestedChange
 from harness.operations.client import OperationsClient
@@ -27,7 +28,7 @@ def check_changes(
     client: OperationsClient,
     changes: Sequence[RequestedChange],
     *,
-    is_quiet: Callable[[], bool] = lambda: True,
+    patience: Patience | None = None,
     timeout_s: float = CHECK_TIMEOUT_S,
     stop: threading.Event | None = None,
     is_final: bool = False,
@@ -35,17 +36,18 @@ def check_changes(
     """Wait until each change has a value that it allows, and journal one check per change.
 
     A change is abandoned once a healthy cluster has shown a wrong value for `HEALTHY_BOUND_S`.
-    `is_quiet` returns whether no fault is active. If `stop` is set, no wrong value is journalled.
+    `patience` knows whether a fault is active, and may end the wait sooner. If `stop` is set, no
+    wrong value is journalled.
     """
     if not changes:
         return
-    polling = _Polling(client, dict.fromkeys(changes), is_quiet, is_final)
+    patience = patience or Patience()
+    polling = _Polling(client, dict.fromkeys(changes), patience.is_quiet, is_final)
     more = f" and {len(changes) - 1} more" if len(changes) > 1 else ""
+    what = f"the requested {changes[0].change.what}{more}"
+    is_decided = patience.limited(polling.is_decided, what=what)
     with suppress(WaitTimeout):
-        wait_until(
-            polling.is_decided, timeout_s=timeout_s, interval_s=_INTERVAL_S, stop=stop,
-            what=f"the requested {changes[0].change.what}{more}",
-        )  # fmt: skip
+        wait_until(is_decided, timeout_s=timeout_s, interval_s=_INTERVAL_S, stop=stop, what=what)
     if stop is None or not stop.is_set():
         for requested in list(polling.pending):
             polling.record(requested)

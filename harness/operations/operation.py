@@ -1,5 +1,6 @@
 """Operations: planned administrative work that runs in its own thread while faults continue."""
 
+import math
 import threading
 import time
 from abc import ABC, abstractmethod
@@ -14,6 +15,7 @@ from harness.core.changes import Change
 from harness.core.cluster import Broker, Cluster
 from harness.core.errors import ClusterBroken, HealFailed, KafkaChaosError, UsageError, WaitTimeout
 from harness.core.fault import Evidence, Fault
+from harness.core.patience import Patience
 from harness.core.wait import pause, wait_until
 from harness.journals.operations import RequestedChange, Response
 from harness.operations.change_checks import CHECK_TIMEOUT_S, check_changes
@@ -31,6 +33,8 @@ _REQUEST_S = 180.0
 _UNDO_S = 30.0
 _RETRY_S = 0.5
 _POLL_S = 0.1
+_CONCLUDE_S = 15.0
+"""Added to the wait limit of a check, which needs a minute of readings to be conclusive."""
 _OVERRUN_S = 900.0
 """How long after its lease an operation may still be waiting for the cluster."""
 
@@ -48,6 +52,7 @@ class OperationHost:
         inject: see `OperationRun.inject`; None injects under the operation's own lease.
         is_quiet: returns whether no fault is active.
         partitions_added: called with a topic and its old and new partition counts.
+        wait_limit_s: ends each of the operation's waits once no fault was active for this long.
     """
 
     random: Random = field(default_factory=lambda: Random(0))  # noqa: S311 (not a secret)
@@ -56,6 +61,11 @@ class OperationHost:
     inject: Callable[[Fault, Sequence[Broker], float, bool], bool] | None = None
     is_quiet: Callable[[], bool] = lambda: True
     partitions_added: Callable[[str, int, int], None] = lambda *_: None
+    wait_limit_s: float = math.inf
+
+    def patience(self, *, extra_s: float = 0.0) -> Patience:
+        """Return the limit of a wait that begins now."""
+        return Patience(limit_s=self.wait_limit_s + extra_s, is_quiet=self.is_quiet)
 
 
 class Operation(ABC):
@@ -210,9 +220,10 @@ class OperationRun:
         self._raise_if_stopped()
 
     def wait_until(self, condition: Callable[[], T | None], *, timeout_s: float, what: str) -> T:
-        """Like `harness.core.wait.wait_until`."""
+        """Like `harness.core.wait.wait_until`, within the host's wait limit."""
+        limited = self.host.patience().limited(condition, what=what)
         try:
-            return wait_until(condition, timeout_s=timeout_s, what=what, stop=self.host.stop)
+            return wait_until(limited, timeout_s=timeout_s, what=what, stop=self.host.stop)
         except WaitTimeout:
             self._raise_if_stopped()
             raise
@@ -277,6 +288,7 @@ class OperationRun:
         self._requested |= dict(zip(changes, requested, strict=True))
         end_s, attempts = time.monotonic() + timeout_s, 0
         response: Response = "unanswered"
+        patience = self.host.patience()
         while response == "unanswered":
             attempts, error = attempts + 1, ""
             try:
@@ -286,7 +298,7 @@ class OperationRun:
                 response, error = "rejected", str(rejection)
             except (ClusterBroken, WaitTimeout) as failure:
                 error = str(failure)
-                if time.monotonic() >= end_s or pause(_RETRY_S, stop):
+                if time.monotonic() >= end_s or patience.is_over() or pause(_RETRY_S, stop):
                     break
         client.journal.responded(requested, response, attempts=attempts, error=error)
         return error
@@ -295,7 +307,10 @@ class OperationRun:
         self, changes: Sequence[RequestedChange], timeout_s: float = CHECK_TIMEOUT_S
     ) -> None:
         client, host = self.cluster.operations, self.host
-        check_changes(client, changes, is_quiet=host.is_quiet, stop=host.stop, timeout_s=timeout_s)
+        check_changes(
+            client, changes, patience=host.patience(extra_s=_CONCLUDE_S), stop=host.stop,
+            timeout_s=timeout_s,
+        )  # fmt: skip
         self._raise_if_stopped()
 
     def _raise_if_stopped(self) -> None:

@@ -68,6 +68,7 @@ class RunContext:
         reasons: why the run cannot be VALID.
         left_down: node ids of brokers that are deliberately not restored or waited for.
         deadline_s: when the run must have ended, on the monotonic clock.
+        wait_limit_s: see `Scenario`.
         restart_broker: called with the id of a broker that exited unexpectedly; returns whether
             it was restarted.
         await_working: called after recovery, before producers are stopped; returns whether the
@@ -92,6 +93,7 @@ class RunContext:
     clients: list[ClientProcess] = field(default_factory=list)
     left_down: set[int] = field(default_factory=set)
     deadline_s: float = math.inf
+    wait_limit_s: float = math.inf
     restart_broker: Callable[[int], bool] = lambda _: False
     await_working: Callable[[], bool] = lambda: True
     catch_up: Callable[[], None] = lambda: None

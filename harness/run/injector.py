@@ -1,6 +1,7 @@
 """Inject and heal single faults, journalling each before it starts."""
 
 import logging
+import math
 import sys
 import threading
 import time
@@ -29,7 +30,8 @@ from harness.core.fault import (
     unmet_requirement,
 )
 from harness.core.fault_hooks import fault_hooks
-from harness.core.hit import has_missed, recorded_hits
+from harness.core.hit import Hit, has_missed, recorded_hits
+from harness.core.patience import Patience
 from harness.core.wait import wait_until
 from harness.journals.faults import FaultEvent
 from harness.journals.run_dir import Journal
@@ -81,6 +83,7 @@ class Injector:
     `executor` runs injections and heals that the caller must not wait for: a restart takes seconds,
     and a controlled shutdown up to half a minute. `host_of` connects an operation to the run, and
     `stop` interrupts the operations. `healed` does not count operations and their faults.
+    `wait_limit_s` is that of the `Scenario`.
     """
 
     cluster: Cluster
@@ -94,6 +97,8 @@ class Injector:
     healed: int = 0
     host_of: Callable[["Header"], OperationHost] | None = None
     stop: threading.Event = field(default_factory=threading.Event)
+    wait_limit_s: float = math.inf
+    _last_request_fault: Active | None = None
     _hit_counts: dict[tuple[str, str], int] = field(default_factory=dict)
     _counting: threading.Lock = field(default_factory=threading.Lock)
 
@@ -105,6 +110,10 @@ class Injector:
             for entry in tuple(self.active)
             if not (entry.traits.is_operation or entry.header.dense)
         )
+
+    def patience(self) -> Patience:
+        """Return the limit of a wait that begins now."""
+        return Patience(limit_s=self.wait_limit_s, is_quiet=lambda: not self.faults)
 
     def refuse(self, header: "Header", error: Exception) -> None:
         """Journal a fault that cannot be injected."""
@@ -128,6 +137,7 @@ class Injector:
             fault_id=header.fault_id,
             hold_s=header.hold_s,
             limit_s=header.hold_s + self.lease_margin_s + extra_s,
+            wait_limit_s=self.wait_limit_s,
         )
         cluster = self.cluster.leased(lease)
         ids = [broker.node_id for broker in victims]
@@ -210,12 +220,15 @@ class Injector:
         if is_hit and entry.traits.hits_requests and entry.evidence.observed:
             # The heal reports a missing hit, and an agent that does not respond.
             with suppress(KafkaChaosError):
+                what = f"a request for fault {entry.header.fault_id} to hit"
                 wait_until(
-                    lambda: is_hit(entry.cluster, entry.victims),
+                    self.patience().limited(
+                        lambda: is_hit(entry.cluster, entry.victims), what=what
+                    ),
                     timeout_s=_DENSE_WAIT_S if entry.header.dense else self.lease_margin_s / 2,
                     interval_s=_HIT_POLL_S,
                     stop=self.stop,
-                    what=f"a request for fault {entry.header.fault_id} to hit",
+                    what=what,
                 )
         return self.heal(entry)
 

@@ -58,18 +58,19 @@ class OperationHosting:
             inject=inject,
             is_quiet=lambda: not self.injector.faults,
             partitions_added=self.partitions_added,
+            wait_limit_s=self.injector.wait_limit_s,
         )
 
     def _inject(self, header: Header, victims: Sequence[Broker], *, alone: bool) -> bool:
         stop = self.injector.stop
         self.turns.append(header.fault_id)
+        what = f"other faults to be healed before {header.name} on {header.target}"
+        has_turn = self.injector.patience().limited(
+            lambda: self.turns[0] == header.fault_id and self.admits(header.fault, victims, alone),
+            what=what,
+        )
         try:
-            wait_until(
-                lambda: self.turns[0] == header.fault_id
-                and self.admits(header.fault, victims, alone),
-                timeout_s=_TURN_S, interval_s=_INTERVAL_S, stop=stop,
-                what=f"other faults to be healed before {header.name} on {header.target}",
-            )  # fmt: skip
+            wait_until(has_turn, timeout_s=_TURN_S, interval_s=_INTERVAL_S, stop=stop, what=what)
             entry = self.injector.inject(header, victims)
         except WaitTimeout as error:
             raise (Interrupted(str(error)) if stop.is_set() else error) from None

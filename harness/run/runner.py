@@ -215,8 +215,9 @@ class Runner:
             limit_s = self.run.contract.delivery_timeout_ms / 1000 + 20
             # A cluster that has not recovered by now will not respond to in-flight requests.
             patience_s = None if serves else _UNRESPONSIVE_GRACE_S
-            if serves and self._time_left_s(limit_s) < limit_s:
-                patience_s = self._time_left_s(limit_s)
+            left_s = min(self._time_left_s(limit_s), context.wait_limit_s)
+            if serves and left_s < limit_s:
+                patience_s = left_s
             context.stop_clients("producer", limit_s=limit_s, patience_s=patience_s)
             for step in context.after_load:
                 step()

@@ -197,6 +197,7 @@ class ScenarioRun:
 
     def carry_out(self, context: RunContext) -> None:
         """Start the clients, wait for steady load, and inject the faults."""
+        context.wait_limit_s = self.scenario.wait_limit_s
         context.await_working = partial(_await_working, context)
         context.catch_up = partial(_await_read, context)
         workload = self.scenario.workload
@@ -248,6 +249,7 @@ class ScenarioRun:
             report=context.progress.say,
             lease_margin_s=self.scenario.lease_margin_s,
             stop=ending,
+            wait_limit_s=context.wait_limit_s,
         )
         watch = self._watch(context, steps, injector)
         limits = self._step_limits(context)
@@ -370,7 +372,7 @@ def _await_working(context: RunContext) -> bool:
         # A list, not a generator: every producer's baseline must be set on the first poll.
         wait_until(
             lambda: all([is_served(client) for client in producers]),
-            timeout_s=_WORKING_S, stop=context.stop, interval_s=_POLL_S,
+            timeout_s=min(_WORKING_S, context.wait_limit_s), stop=context.stop, interval_s=_POLL_S,
             what="an acknowledgement for every producer after the last healing",
         )  # fmt: skip
     except WaitTimeout as error:
@@ -434,7 +436,8 @@ def _await_steady(context: RunContext) -> None:
 
     try:
         wait_until(
-            is_steady, timeout_s=_STEADY_S, stop=context.stop, interval_s=0.2,
+            is_steady, timeout_s=min(_STEADY_S, context.wait_limit_s), stop=context.stop,
+            interval_s=0.2,
             what="the first acknowledgement for every producer, and the first record polled",
         )  # fmt: skip
     except WaitTimeout as error:

@@ -106,4 +106,5 @@ def search() -> Scenario:
         max_at_once=3,
         keeps_within_contract=True,
         keeps_going=True,
+        wait_limit_s=60,
     )
