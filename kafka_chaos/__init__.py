@@ -86,6 +86,7 @@ if TYPE_CHECKING:
     from faults.scheduling.patterns import Divided as Divided
     from faults.scheduling.patterns import LastInSync as LastInSync
     from faults.scheduling.patterns import Late as Late
+    from faults.scheduling.patterns import OnRequest as OnRequest
     from faults.scheduling.patterns import Recovering as Recovering
     from faults.scheduling.patterns import Relapse as Relapse
     from faults.scheduling.patterns import Returned as Returned
@@ -100,6 +101,7 @@ if TYPE_CHECKING:
     from faults.scheduling.targets import FollowerOf as FollowerOf
     from faults.scheduling.targets import IsrButOneFollower as IsrButOneFollower
     from faults.scheduling.targets import IsrDownTo as IsrDownTo
+    from faults.scheduling.targets import LastHit as LastHit
     from faults.scheduling.targets import LastRestarted as LastRestarted
     from faults.scheduling.targets import LeaderAndFollower as LeaderAndFollower
     from faults.scheduling.targets import LeaderOf as LeaderOf

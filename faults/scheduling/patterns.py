@@ -10,23 +10,28 @@ from faults.failpoints.catalog import built_in_failpoint
 from faults.fetch_stall import FetchStall
 from faults.link import Link
 from faults.pause_at import PauseAt
-from faults.scheduling.events import BrokerAnswers, Healed, IsrGrew, IsrShrank
+from faults.request_hold import RequestHold
+from faults.response_delay import ResponseDelay
+from faults.scheduling.events import BrokerAnswers, FaultHit, Healed, IsrGrew, IsrShrank
 from faults.scheduling.targets import (
     AllBrokers,
     CoordinatorOf,
     FollowerOf,
     IsrButOneFollower,
     IsrDownTo,
+    LastHit,
     LeaderOf,
     OutOfSync,
     Receivers,
     TransactionCoordinatorOf,
     TwoFollowers,
 )
+from faults.support.request_selection import RequestFault
 from harness.core.event import Event
 from harness.core.fault import Fault, FaultTraits, Target, fault_traits
 from harness.core.fault_hooks import fault_hooks
 from harness.core.pattern import Deck, is_elected, pattern
+from harness.core.registry import registered_name
 from harness.core.scenario import LONGEST_WAIT_S, After, Step
 
 _PARTITION_LEAD_S = 1.0
@@ -37,6 +42,8 @@ _WRITES_S = 4.0
 """Time for producers to find a new leader and write to it."""
 _ARM_S, _REJOIN_S = 1.0, 10.0
 """Time to arm a failpoint, and for a restarted follower to rejoin the ISR."""
+_REQUEST_S = 3.0
+"""The hold of a fault that waits for one request. Without a hit, it is extended."""
 _LATE_S = 5.0
 """How long after a fault's hold to keep waiting for the event that it should cause."""
 
@@ -292,6 +299,36 @@ class Late:
         return (Step(at_s=0, fault=fault, target=target, hold_s=deck.outlasting_s("hold")),)
 
 
+@pattern("on_request")
+@dataclass(frozen=True, slots=True)
+class OnRequest:
+    """Hit one request with a request fault, then at once the broker that received it.
+
+    The request fault decides the moment: `request_hold` keeps the request from the broker, and
+    `response_delay` and `response_drop` act once the broker has handled it.
+    """
+
+    def fits(self, fault: Fault, deck: Deck) -> bool:
+        has_outage = any(map(_can_follow_request, map(fault_traits, deck.faults)))
+        return isinstance(fault, RequestFault) and has_outage
+
+    def steps(self, fault: Fault, deck: Deck) -> tuple[Step, ...]:
+        assert isinstance(fault, RequestFault)  # noqa: S101 (see fits)
+        if isinstance(fault, RequestHold | ResponseDelay):
+            # Keep the request in flight while the harness notices it and injects the outage.
+            fault = replace(fault, ms=max(fault.ms or 0, int(_REQUEST_S * 1000)))
+        return (
+            Step(at_s=0, fault=replace(fault, limit=1), target=Receivers(), hold_s=_REQUEST_S),
+            Step(
+                at_s=0,
+                fault=deck.only(_can_follow_request).fault("next fault"),
+                target=LastHit(),
+                hold_s=_long_hold_s(deck, "next hold"),
+                after=After(event=FaultHit(registered_name(fault)), delay_s=0.0),
+            ),
+        )
+
+
 @pattern("tripwire")
 @dataclass(frozen=True, slots=True)
 class Tripwire:
@@ -332,6 +369,11 @@ class Tripwire:
 
 def _triggers(traits: FaultTraits) -> bool:
     return traits.causes_elections and not (traits.hits_code or traits.destroys_data)
+
+
+def _can_follow_request(traits: FaultTraits) -> bool:
+    # A failpoint strikes later, and an address cannot change while the proxy is in the path.
+    return traits.causes_elections and not (traits.hits_code or traits.changes_address)
 
 
 def _coordinators(deck: Deck) -> list[Target]:

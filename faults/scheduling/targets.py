@@ -318,6 +318,17 @@ class Receivers:
         )
 
 
+@target("last_hit")
+@dataclass(frozen=True, slots=True)
+class LastHit:
+    """The node on which the latest request fault, other than a dense one, first hit a request."""
+
+    traits: ClassVar[TargetTraits] = TargetTraits(follows_hit=True, needs_container=True)
+
+    def choose(self, cluster: Processes, random: Random) -> tuple[Broker, ...]:  # noqa: ARG002 (protocol signature)
+        raise UsageError("last_hit can only be the target of a step that follows a request fault.")
+
+
 def _leader_and_followers(
     cluster: ClusterMetadata, topic: str, partition: int
 ) -> tuple[Broker | None, list[Broker]]:

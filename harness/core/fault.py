@@ -130,6 +130,7 @@ class TargetTraits:
         hits_controllers: it may choose an isolated controller, which holds no topic data.
         needs_container: it cannot be resolved on a cluster outside Docker.
         for_requests: a mix uses it for the faults that hit requests, and for no others.
+        follows_hit: the nemesis chooses for it the node that the latest request fault hit first.
     """
 
     hits_pairs: bool = False
@@ -141,6 +142,7 @@ class TargetTraits:
     hits_controllers: bool = False
     needs_container: bool = False
     for_requests: bool = False
+    follows_hit: bool = False
 
 
 @runtime_checkable

@@ -57,6 +57,7 @@ class Active:
     victims: tuple[Broker, ...]
     due_ns: int
     evidence: Evidence
+    first_hit: Hit | None = None
 
     @property
     def traits(self) -> FaultTraits:
@@ -155,6 +156,8 @@ class Injector:
             evidence=Evidence("inject", observed=False),
         )  # fmt: skip
         self.active.append(entry)
+        if entry.traits.hits_requests and not header.dense:
+            self._last_request_fault = entry
         try:
             evidence = header.fault.inject(cluster, victims)
         except KafkaChaosError as error:
@@ -195,7 +198,7 @@ class Injector:
                 "when its lease ends; `kafka-chaos heal` does now."
             ) from error
         else:
-            self._note_hits(entry.header, len(recorded_hits(evidence.details)))
+            self._note_hits(entry, recorded_hits(evidence.details))
             # Count first: the next step may wait for `healed` as soon as no fault is active.
             self.healed += entry.lane == "faults"
         finally:
@@ -250,18 +253,28 @@ class Injector:
             if hits := fault_hooks(entry.header.fault).hits:
                 # A victim may be down. The fault's heal reports its hits in any case.
                 with suppress(KafkaChaosError):
-                    self._note_hits(entry.header, len(hits(entry.cluster, entry.victims)))
+                    self._note_hits(entry, hits(entry.cluster, entry.victims))
         totals = Counter[str]()
         with self._counting:
             for (name, _), count in self._hit_counts.items():
                 totals[name] += count
         return totals
 
-    def _note_hits(self, header: "Header", count: int) -> None:
-        key = header.name, header.fault_id
+    def last_hit(self) -> tuple[Broker, ...]:
+        """Return the node that the latest request fault, other than a dense one, hit first."""
+        entry = self._last_request_fault
+        if entry is not None and entry.first_hit is None:
+            self.count_hits()
+        if entry is None or entry.first_hit is None:
+            return ()
+        return tuple(node for node in entry.victims if node.node_id == entry.first_hit.node)
+
+    def _note_hits(self, entry: Active, hits: Sequence[Hit]) -> None:
+        key = entry.header.name, entry.header.fault_id
         with self._counting:
-            if count > self._hit_counts.get(key, 0):
-                self._hit_counts[key] = count
+            if len(hits) > self._hit_counts.get(key, 0):
+                self._hit_counts[key] = len(hits)
+                entry.first_hit = entry.first_hit or hits[0]
 
     def _note(
         self,

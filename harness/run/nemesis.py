@@ -12,7 +12,7 @@ from typing import Any
 from harness.core.cluster import Broker
 from harness.core.errors import HealFailed, KafkaChaosError, WaitTimeout
 from harness.core.event import Awaited, Event
-from harness.core.fault import Evidence, Fault, Lane, describe, fault_traits, phrase
+from harness.core.fault import Evidence, Fault, Lane, describe, fault_traits, phrase, target_traits
 from harness.core.fault_hooks import fault_hooks
 from harness.core.hit import HIT_COUNT
 from harness.core.scenario import Scenario, Step
@@ -478,7 +478,10 @@ class Nemesis:
         def eligible_victims() -> tuple[Broker, ...]:
             # There may be no eligible broker until an active fault is healed.
             self._heal_due()
-            victims = step.target.choose(self.injector.cluster, random)
+            if target_traits(step.target).follows_hit:
+                victims = self.injector.last_hit()
+            else:
+                victims = step.target.choose(self.injector.cluster, random)
             is_free = self._is_free(step.fault, victims) and self._survives(step.fault, victims)
             return victims if is_free else ()
 

@@ -21,7 +21,9 @@ from faults.scheduling.targets import Receivers
 from harness.configuration.overrides import Overrides, configure
 from harness.core.cluster import ClusterSpec, Lease, TopicSpec
 from harness.core.errors import ClusterBroken
+from harness.core.hit import recorded_hits
 from harness.core.wait import pause, wait_until
+from harness.journals.faults import read_faults
 from kafka_chaos import Chaos, launch
 from tests.suites.witnesses import READY, ends, packet_filter, produce
 
@@ -283,3 +285,18 @@ def test_request_faults_work_on_a_users_compose_file(foreign_image, monkeypatch)
     with launch(spec) as custom:
         assert_confirmed(custom, RequestHold("Produce"))
         assert_confirmed(custom, ResponseDrop("Fetch", listener="replication"))
+
+
+def test_on_request_partitions_the_broker_that_received_the_request(run_scenario):
+    result = run_scenario(
+        "search", seed=2, duration_s=30, workload_name="consumer_group", cluster={"controllers": 3},
+        faults=("request_hold(api=OffsetCommit)", "partition"), patterns=("on_request",),
+    )  # fmt: skip
+
+    held, partition, *_ = read_faults(result.run_dir.path)
+    (hit,) = recorded_hits(held.details("heal"))
+    assert partition.victims == {hit.node}
+    assert hit.details["hit_ns"] < partition.decided_ns < held.healed_ns
+    assert partition.was_observed("inject")
+    assert result.report.checkers["metadata-divergence"] == "ran"
+    assert "metadata-divergence" not in result.report.anomalies

@@ -61,7 +61,7 @@ def deck(stream: str = "7") -> Deck:
 
 
 @pytest.mark.parametrize("stream", [str(n) for n in range(10)])
-@pytest.mark.parametrize("name", sorted(set(PATTERNS) - {"tripwire"}))
+@pytest.mark.parametrize("name", sorted(set(PATTERNS) - {"tripwire", "on_request"}))
 def test_a_pattern_begins_with_the_fault_it_was_given(name: str, stream: str) -> None:
     pattern = PATTERNS[name]()
     cards = replace(deck(stream), targets=(*EVERYBODY, CoordinatorOf("orders-group")))
