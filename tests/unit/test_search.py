@@ -283,7 +283,7 @@ def test_a_property_that_a_version_lacks_is_not_drawn() -> None:
 @pytest.mark.parametrize(
     ("kafka", "given", "drawn_are"),
     [
-        ("4.3.1", {}, {0, 1}),
+        ("4.3.1", {}, {0, 1, 3}),
         ("2.8.2", {}, {None}),
         ("3.9.1", {"metadata": "zookeeper"}, {None}),
         ("4.3.1", {"compose": "compose.yaml"}, {None}),
@@ -310,7 +310,7 @@ def test_the_few_clusters_of_a_search_have_every_setting_in_turn() -> None:
 
         # One of the brokers' own to two apart from them, in any three clusters.
         for three in (flags[:3], flags[3:]):
-            assert sorted(each["controllers"] for each in three) == [0, 1, 1]
+            assert sorted(each["controllers"] for each in three) == [0, 1, 3]
         buffers = [dict(p.split("=") for p in each["broker_config"])["offsets.load.buffer.size"]
                    for each in flags]  # fmt: skip
         assert all(len({*two}) == 2 for two in (buffers[:2], buffers[2:4], buffers[4:]))

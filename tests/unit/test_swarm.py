@@ -4,18 +4,22 @@ import json
 from collections import Counter
 from dataclasses import replace
 from functools import cache
-from itertools import chain, islice, product
+from itertools import chain, islice, pairwise, product
+from types import SimpleNamespace
 
 import pytest
 
 from harness.campaigns.search.campaign import Search
+from harness.campaigns.search.run_choice import NextRun
 from harness.campaigns.search.sampled_settings import sample_flags
 from harness.campaigns.search.steering import CASCADES, FULL_SPEED, RECIPES
-from harness.campaigns.search.swarm import DESTRUCTIVE, FAMILIES
+from harness.campaigns.search.swarm import DESTRUCTIVE, FAMILIES, ISOLATIONS
 from harness.campaigns.shared.accepted_findings import AcceptedFindings
 from harness.campaigns.shared.scenario_result import ScenarioResult
+from harness.campaigns.shared.shard import WHOLE
 from harness.cli.settings import scenario_of
 from harness.configuration.descriptions import parse_fault
+from harness.core.cluster import voters
 from harness.core.cluster_needs import cluster_to_start
 from harness.core.fault import FAULTS, describe, fault_traits
 from harness.core.schedule import scheduled_faults
@@ -292,3 +296,56 @@ def test_a_resumed_search_does_not_repeat_a_cascade():
     campaign = replace(search(), stored={1: default_cells()[0].settings})
 
     assert cascades_of(islice(campaign.cells(), 3)) == cascades_of(default_cells()[:3])
+
+
+def has_unclean_election(scenarios):
+    return [scenario.contract.unclean_election for scenario in scenarios]
+
+
+def test_unclean_election_is_on_in_one_of_six_runs_unless_the_user_sets_it():
+    is_on = has_unclean_election(cell.run.scenario for cell in default_cells())
+
+    assert {sum(is_on[first : first + 6]) for first in range(len(is_on) - 5)} == {1}
+    assert all(has_unclean_election(scenarios(search(unclean_election="on"), 2)))
+    assert not any(has_unclean_election(scenarios(search(unclean_election="off"), 3)))
+
+
+@pytest.mark.parametrize("count", [2, 5, 6])
+def test_every_workload_of_a_rotation_gets_its_turn_of_unclean_election(count):
+    space = SimpleNamespace(seed=7, shard=WHOLE, workloads=range(count))
+    runs = (NextRun(space=space, number=n, chosen={}, reached={}) for n in range(1, 100))
+
+    numbers = [run.number for run in runs if run._unclean_election]
+
+    assert min(later - earlier for earlier, later in pairwise(numbers)) >= 6
+    assert {number % count for number in numbers} == set(range(count))
+
+
+def test_half_of_the_runs_cut_a_broker_off_from_its_peers():
+    isolations = set(map(parse_fault, ISOLATIONS))
+
+    cut_off = [
+        not isolations.isdisjoint(step.fault for step in plan(cell.run.scenario, cell.seed))
+        for cell in default_cells()
+    ]
+
+    assert sum(cut_off) >= len(cut_off) / 2
+
+
+def test_some_runs_tie_an_outage_to_a_request():
+    tied = [
+        any(step.pattern == "on_request" for step in plan(cell.run.scenario, cell.seed))
+        for cell in default_cells()
+    ]
+
+    assert sum(tied) >= len(tied) / 6
+
+
+def test_an_early_run_cuts_off_the_active_controller_of_three():
+    def is_wanted(cell):
+        cluster, steps = cell.run.cluster, plan(cell.run.scenario, cell.seed)
+        hits = {(describe(step.fault)["name"], describe(step.target)["name"]) for step in steps}
+        quorum = voters(brokers=cluster.brokers, controllers=cluster.controllers)
+        return len(quorum) == 3 and ("partition", "controller") in hits
+
+    assert any(map(is_wanted, default_cells()[:4]))

@@ -1,16 +1,18 @@
 """Choose the settings, faults and seed of a search's next run."""
 
+import math
 from collections import Counter
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
+from itertools import count
 from random import Random
 from typing import Any
 
 from harness.campaigns.search.sampled_settings import Flags, pair_probabilities, sample_flags
 from harness.campaigns.search.skipped_faults import fault_names
 from harness.campaigns.search.steering import CASCADES, FULL_SPEED, RECIPES, Recipe
-from harness.campaigns.search.swarm import OUTAGES, Swarm
+from harness.campaigns.search.swarm import ON_REQUEST, OUTAGES, Swarm
 from harness.campaigns.shared.campaign import RUNS_PER_CLUSTER
 from harness.campaigns.shared.rarity import rarity_weights
 from harness.campaigns.shared.repetitions import topic_of
@@ -30,6 +32,7 @@ _FAULT_KEY, _PATTERN_KEY = "fault ", "pattern "
 _TURNS = 6
 _DESTRUCTIVE_TURNS, _STEERED_TURNS, _FULL_SPEED_TURN, _TURN_WITHOUT_DENSE = (0, 3), (0, 2, 4), 1, 3
 """Runs take six turns in rotation, so that even a short search has each kind of run."""
+_UNCLEAN, _UNCLEAN_TURN = "unclean_election", 2
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -121,7 +124,7 @@ class NextRun:
                     for kind, share in kinds.items()
                 )
                 # A short plan can miss some of the swarm's faults, or of a cascade's patterns.
-                wanted = (_FAULT_KEY, _PATTERN_KEY) if recipe.early_for else _FAULT_KEY
+                wanted = (_FAULT_KEY, _PATTERN_KEY + ("" if recipe.early_for else ON_REQUEST))
                 planned = sum(kind.startswith(wanted) for kind in kinds)
                 score = (planned if self.space.swarms else 0, novelty)
                 if best is None or score > best_score:
@@ -140,6 +143,15 @@ class NextRun:
         # Shift the turns after each round of workloads, so that every workload gets every turn.
         rounds, place = divmod(self.number - 1, max(1, len(self.space.workloads)))
         return (self.space.seed + self.space.shard.index + rounds + place) % _TURNS
+
+    @property
+    def _unclean_election(self) -> str | None:
+        """The value for this run, unless the user has set one: "on" in at most one run of six."""
+        space = self.space
+        # With a common factor, the same workloads would always have it.
+        period = next(n for n in count(_TURNS) if math.gcd(n, len(space.workloads) or 1) == 1)
+        turn = (space.seed + space.shard.index + self.number - 1) % period
+        return "on" if turn == _UNCLEAN_TURN else None
 
     @cached_property
     def _uses(self) -> Counter[str]:
@@ -183,6 +195,9 @@ class NextRun:
             may_destroy = self._turn in _DESTRUCTIVE_TURNS
             for aim in self._aims():
                 recipe = RECIPES[aim]
+                unclean = self._fixed.get(_UNCLEAN, self._unclean_election)
+                if recipe.settings.get(_UNCLEAN, unclean) != unclean:
+                    continue
                 if recipe.fits(self._fixed) and recipe.is_destructive == may_destroy:
                     yield aim, recipe
         yield "", Recipe()
@@ -208,7 +223,7 @@ class NextRun:
             flags = sample_flags(
                 fixed, stream, clusters=f"{space.seed}{space.shard.suffix}", kafka=space.kafka,
                 cluster=(self.number - 1) // (RUNS_PER_CLUSTER * space.jobs),
-                preferred=recipe.preferred,
+                preferred={_UNCLEAN: self._unclean_election, **recipe.preferred},
             )  # fmt: skip
         if repeated is not None:
             seed = repeated.seed

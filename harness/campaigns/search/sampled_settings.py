@@ -23,8 +23,8 @@ Flags = Mapping[str, Any]
 CLUSTER_SAMPLES = (
     Sample(
         "controllers",
-        (0, 1, 1),
-        why="metadata can still change when all brokers but one are down",
+        (0, 1, 3),
+        why="three voters elect a new controller, and isolated ones outlive the brokers",
         since=FIRST_KRAFT,
     ),
 )
@@ -67,7 +67,8 @@ BROKER_SAMPLES = (
 RUN_SAMPLES = (
     Sample("replication_factor", (3, 3, 2), why="fewer replicas survive a fault"),
     Sample("min_isr", (2, 1), why="a smaller ISR keeps acknowledging writes"),
-    Sample("unclean_election", (None, None, "on"), why="a replica outside the ISR may lead"),
+    # It excuses most losses, so `NextRun` gives it a turn instead of leaving it to chance.
+    Sample("unclean_election", (*[None] * 5, "on"), why="a replica outside the ISR may lead"),
     Sample("rate", (), why="each workload declares the rates that it can sustain"),
     Sample("record_size", (100, 100, 2000), why="batch sizes vary"),
     Sample("linger_ms", (0.0, 5.0, 100.0), why="both small and large batches occur"),

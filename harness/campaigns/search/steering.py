@@ -67,6 +67,7 @@ FULL_SPEED = Recipe(
 """For bugs that need contention. The run is short, because every record has to be verified."""
 
 _KILL = ("broker_kill",)
+_KILL_OR_ISOLATE = (*_KILL, "partition")
 _SPARE_BROKER = {"brokers": 4}
 _LAG = "replica.lag.time.max.ms"
 _BUSY_REPLICAS = {
@@ -76,7 +77,7 @@ _BUSY_REPLICAS = {
 
 CASCADES: Mapping[str, Recipe] = {
     "group-coordinator-lost": Recipe(
-        faults=_KILL, patterns=("successor",), workloads=("consumer_group",),
+        faults=_KILL_OR_ISOLATE, patterns=("successor",), workloads=("consumer_group",),
         early_for="consumer_group",
         settings={"targets": "coordinator_of,receivers"},
         preferred={
@@ -84,7 +85,7 @@ CASCADES: Mapping[str, Recipe] = {
         },
     ),
     "transaction-coordinator-lost": Recipe(
-        faults=_KILL, patterns=("successor",), workloads=("transactional",),
+        faults=_KILL_OR_ISOLATE, patterns=("successor",), workloads=("transactional",),
         early_for="transactional",
         settings={"targets": "transaction_coordinator_of,receivers"},
         preferred={"rate": "300", "transaction.state.log.num.partitions": "1"},
@@ -94,6 +95,12 @@ CASCADES: Mapping[str, Recipe] = {
         early_for="send_poll",
         settings={"unclean_election": "on", "min_isr": 1, "hold": "6s-9s"},
         preferred={"replication_factor": 2, "controllers": 1, "topic_partitions": 6, "quiet": "3s"},
+    ),
+    "controller-lost": Recipe(
+        faults=_KILL_OR_ISOLATE, patterns=("successor",), early_for="send_poll",
+        # In combined mode the active controller of three also leads partitions.
+        settings={"metadata": "kraft", "controllers": 0, "targets": "controller,receivers"},
+        preferred=_BUSY_REPLICAS,
     ),
     "two-leader-changes-before-catch-up": Recipe(
         faults=(*_KILL, "broker_pause", "fetch_stall"), patterns=("divided",),

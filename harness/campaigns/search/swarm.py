@@ -30,6 +30,9 @@ OUTAGES = (
 )  # fmt: skip
 """Every run has one of these, which make the cluster elect leaders."""
 
+ISOLATIONS = ("partition", "partition(listener=replication)")
+"""They cut a broker off from its peers while its clients still reach it."""
+
 FAMILIES = (
     OUTAGES,
     ("link", "fetch_stall", "client_link", "partition(shape=bridge)"),
@@ -48,7 +51,9 @@ DESTRUCTIVE = (
     "corrupt_batch",
 )  # fmt: skip
 
+ON_REQUEST = "on_request"
 _EFFECTS = ("request_hold", "response_drop", "response_delay")
+_MAX_FAULTS = 4
 _MIN_DENSE_PER_RUN = 3
 _RUNS_TO_COVER = 4
 """A workload with more APIs gets more dense faults per run, to use most in this many runs."""
@@ -100,9 +105,23 @@ class Swarm:
             chosen += [cycled(possible, f"{self.stream}/destroy", self.index)] if possible else []
         if families and len(required) < 2:
             chosen += self._one_of(cycled(families, f"{self.stream}/family", self.index))
+        chosen += self._common_faults(chosen)[: max(0, _MAX_FAULTS - len(chosen))]
         if families and len(chosen) < 3:
             chosen += self._one_of(cycled(families, f"{self.stream}/second family", self.index))
         return list(dict.fromkeys(chosen))
+
+    def _common_faults(self, chosen: Sequence[str]) -> list[str]:
+        """Return an isolation in one run of two, and a trigger for `on_request` in one of three."""
+        common = []
+        is_isolated = cycled((True, False), f"{self.stream}/isolation", self.index)
+        if is_isolated and set(chosen).isdisjoint(ISOLATIONS):
+            common += self._one_of(ISOLATIONS)
+        if cycled((True, False, False), f"{self.stream}/trigger", self.index):
+            busy, own = busy_apis(self.scenario), workload_hooks(self.scenario.workload).search_apis
+            apis = [api for api in busy if api in own] or busy
+            texts = [f"{effect}(api={api})" for effect in _EFFECTS for api in apis]
+            common += self._one_of([text for text in texts if text not in self.avoided])
+        return common
 
     def _one_of(self, texts: Sequence[str]) -> list[str]:
         """Return one of the faults, or none if none can be injected."""
@@ -144,6 +163,8 @@ class Swarm:
         ]
         if points and any(each.hits_code for each in traits):
             names.append(f"tripwire({self.random.choice(points)})")
+        if any(each.hits_requests for each in traits):
+            names.append(ON_REQUEST)
         return [*names, "alone"]
 
     def can_inject(self, text: str) -> bool:
