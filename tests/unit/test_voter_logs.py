@@ -84,8 +84,9 @@ def test_a_run_of_an_earlier_release_has_nothing_to_compare(tmp_path):
 def refusal(second, offset):
     return (
         f"[1970-01-01 00:00:0{second},000] ERROR Encountered fatal fault\n"
-        f"java.lang.IllegalArgumentException: Attempt to truncate to offset {offset}, which is "
-        "below the current high watermark 90\n\tat org.apache.kafka.raft.KafkaRaftClient.poll\n"
+        "org.apache.kafka.common.KafkaException: The leader requested truncation to offset "
+        f"{offset}, which is below the current high watermark LogOffsetMetadata(offset=90, "
+        "metadata=Optional.empty)\n\tat org.apache.kafka.raft.KafkaRaftClient.poll\n"
     )
 
 

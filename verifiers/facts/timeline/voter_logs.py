@@ -13,10 +13,10 @@ from verifiers.run_folder.broker_logs import broker_logs, logged_ms, utc_offset_
 from verifiers.run_folder.folder import RunInput
 
 _Row = dict[str, Any]
-# KafkaMetadataLog.truncateTo, which is KafkaRaftLog in later releases.
+# KafkaRaftClient.handleFetchResponse, and the log's own check behind it.
 _REFUSAL = re.compile(
-    r"Attempt to truncate to offset (\d+), which is below the current high watermark "
-    r"(?:LogOffsetMetadata\(offset=)?(\d+)"
+    r"(?:The leader requested truncation|Attempt to truncate) to offset (\d+), which is below the "
+    r"current high watermark (?:LogOffsetMetadata\(offset=)?(\d+)"
 )
 
 
