@@ -155,9 +155,9 @@ class Injector:
             header=header, cluster=cluster, victims=tuple(victims), due_ns=_NOT_YET_NS,
             evidence=Evidence("inject", observed=False),
         )  # fmt: skip
-        self.active.append(entry)
         if entry.traits.hits_requests and not header.dense:
             self._last_request_fault = entry
+        self.active.append(entry)
         try:
             evidence = header.fault.inject(cluster, victims)
         except KafkaChaosError as error:

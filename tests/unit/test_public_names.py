@@ -21,8 +21,9 @@ NAMES = """
     EnvironmentBroken Event Evidence EvidenceLabel Expectation Fault FaultHit FaultTraits FetchStall
     FollowerOf GarbageCollections GcPause GroupRebalances HealFailed Healed HistoryUnreadable Hit
     HostVanish IoErrorAt IsrButOneFollower IsrDownTo IsrGrew IsrShrank KafkaChaosError Lab
-    LastInSync LastRestarted Late Latency LeaderAndFollower LeaderElected LeaderElection LeaderOf
-    Link Links Majority Minority Mix NodeLayout Nodes NotInjected Operation OperationRun OutOfSync
+    LastHit LastInSync LastRestarted Late Latency LeaderAndFollower LeaderElected LeaderElection
+    LeaderOf Link Links Majority Minority Mix NodeLayout Nodes NotInjected OnRequest Operation
+    OperationRun OutOfSync
     OwnCommand PacketLoss Partition Pattern PauseAt PowerLoss PreconditionUnmet Processes Rack
     RandomBroker Read Reassign Receivers Recorder Recovering Relapse Report RequestHold
     ResponseDelay ResponseDrop Retention Returned RollingRestart RunResult Scenario Script SendPoll

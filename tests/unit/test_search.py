@@ -308,7 +308,7 @@ def test_the_few_clusters_of_a_search_have_every_setting_in_turn() -> None:
             for number in range(6)
         ]
 
-        # One of the brokers' own to two apart from them, in any three clusters.
+        # Combined mode, one isolated controller and three, in any three clusters.
         for three in (flags[:3], flags[3:]):
             assert sorted(each["controllers"] for each in three) == [0, 1, 3]
         buffers = [dict(p.split("=") for p in each["broker_config"])["offsets.load.buffer.size"]
@@ -321,7 +321,7 @@ def test_the_few_clusters_of_a_search_have_every_setting_in_turn() -> None:
         )
         for seed in range(20)
     }
-    assert len(controllers) == 3
+    assert len(controllers) == 6
 
 
 @pytest.mark.parametrize("kafka", ["0.10.2.2", "2.8.2", "4.3.1"])

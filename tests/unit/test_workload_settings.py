@@ -140,11 +140,11 @@ def test_a_conflicting_flag_is_rejected(flag, message):
 @pytest.mark.parametrize(
     ("workload", "digest"),
     [
-        (None, "93ba15d874447938"),
-        ("send_poll", "ed6f6ec334af0147"),
-        ("transactional", "3f1ae9df2c05093d"),
-        ("consumer_group", "2c3482d8d6f700b7"),
-        ("none", "5461926f8ec1e739"),
+        (None, "35dbc49eebadb7fc"),
+        ("send_poll", "6ce86c0b5f0fd187"),
+        ("transactional", "aba6a97e7fb1b204"),
+        ("consumer_group", "e5e5d5d79a59ba73"),
+        ("none", "6cc24c8defa90e79"),
     ],
 )
 def test_a_seed_keeps_sampling_the_same_settings(workload, digest):
