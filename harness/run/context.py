@@ -69,6 +69,7 @@ class RunContext:
         left_down: node ids of brokers that are deliberately not restored or waited for.
         spoils_cluster: the run leaves topics and groups that must not reach another run.
         deadline_s: when the run must have ended, on the monotonic clock.
+        wait_limit_s: see `Scenario`.
         restart_broker: called with the id of a broker that exited unexpectedly; returns whether
             it was restarted.
         await_working: called after recovery, before producers are stopped; returns whether the
@@ -94,6 +95,7 @@ class RunContext:
     left_down: set[int] = field(default_factory=set)
     spoils_cluster: bool = False
     deadline_s: float = math.inf
+    wait_limit_s: float = math.inf
     restart_broker: Callable[[int], bool] = lambda _: False
     await_working: Callable[[], bool] = lambda: True
     catch_up: Callable[[], None] = lambda: None

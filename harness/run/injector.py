@@ -1,6 +1,7 @@
 """Inject and heal single faults, journalling each before it starts."""
 
 import logging
+import math
 import sys
 import threading
 import time
@@ -30,7 +31,8 @@ from harness.core.fault import (
     unmet_requirement,
 )
 from harness.core.fault_hooks import fault_hooks
-from harness.core.hit import has_missed, recorded_hits
+from harness.core.hit import Hit, has_missed, recorded_hits
+from harness.core.patience import Patience
 from harness.core.wait import wait_until
 from harness.journals.faults import FaultEvent
 from harness.journals.run_dir import Journal
@@ -56,6 +58,7 @@ class Active:
     victims: tuple[Broker, ...]
     due_ns: int
     evidence: Evidence
+    first_hit: Hit | None = None
 
     @property
     def traits(self) -> FaultTraits:
@@ -82,7 +85,7 @@ class Injector:
     `executor` runs injections and heals that the caller must not wait for: a restart takes seconds,
     and a controlled shutdown up to half a minute. `host_of` connects an operation to the run, and
     `stop` interrupts the operations. `healed` does not count operations and their faults. `app` is
-    the user's program, if the run has one.
+    the user's program, if the run has one. `wait_limit_s` is that of the `Scenario`.
     """
 
     cluster: Cluster
@@ -97,6 +100,8 @@ class Injector:
     host_of: Callable[["Header"], OperationHost] | None = None
     app: Application | None = None
     stop: threading.Event = field(default_factory=threading.Event)
+    wait_limit_s: float = math.inf
+    _last_request_fault: Active | None = None
     _hit_counts: dict[tuple[str, str], int] = field(default_factory=dict)
     _counting: threading.Lock = field(default_factory=threading.Lock)
 
@@ -108,6 +113,10 @@ class Injector:
             for entry in tuple(self.active)
             if not (entry.traits.is_operation or entry.header.dense)
         )
+
+    def patience(self) -> Patience:
+        """Return the limit of a wait that begins now."""
+        return Patience(limit_s=self.wait_limit_s, is_quiet=lambda: not self.faults)
 
     def refuse(self, header: "Header", error: Exception) -> None:
         """Journal a fault that cannot be injected."""
@@ -131,6 +140,7 @@ class Injector:
             fault_id=header.fault_id,
             hold_s=header.hold_s,
             limit_s=header.hold_s + self.lease_margin_s + extra_s,
+            wait_limit_s=self.wait_limit_s,
         )
         cluster = self.cluster.leased(lease)
         ids = [broker.node_id for broker in victims]
@@ -150,6 +160,8 @@ class Injector:
             header=header, cluster=cluster, victims=tuple(victims), due_ns=_NOT_YET_NS,
             evidence=Evidence("inject", observed=False),
         )  # fmt: skip
+        if entry.traits.hits_requests and not header.dense:
+            self._last_request_fault = entry
         self.active.append(entry)
         try:
             evidence = header.fault.inject(cluster, victims)
@@ -191,7 +203,7 @@ class Injector:
                 "when its lease ends; `kafka-chaos heal` does now."
             ) from error
         else:
-            self._note_hits(entry.header, len(recorded_hits(evidence.details)))
+            self._note_hits(entry, recorded_hits(evidence.details))
             # Count first: the next step may wait for `healed` as soon as no fault is active.
             self.healed += entry.lane == "faults"
         finally:
@@ -216,12 +228,15 @@ class Injector:
         if is_hit and entry.traits.hits_requests and entry.evidence.observed:
             # The heal reports a missing hit, and an agent that does not respond.
             with suppress(KafkaChaosError):
+                what = f"a request for fault {entry.header.fault_id} to hit"
                 wait_until(
-                    lambda: is_hit(entry.cluster, entry.victims),
+                    self.patience().limited(
+                        lambda: is_hit(entry.cluster, entry.victims), what=what
+                    ),
                     timeout_s=_DENSE_WAIT_S if entry.header.dense else self.lease_margin_s / 2,
                     interval_s=_HIT_POLL_S,
                     stop=self.stop,
-                    what=f"a request for fault {entry.header.fault_id} to hit",
+                    what=what,
                 )
         return self.heal(entry)
 
@@ -243,18 +258,28 @@ class Injector:
             if hits := fault_hooks(entry.header.fault).hits:
                 # A victim may be down. The fault's heal reports its hits in any case.
                 with suppress(KafkaChaosError):
-                    self._note_hits(entry.header, len(hits(entry.cluster, entry.victims)))
+                    self._note_hits(entry, hits(entry.cluster, entry.victims))
         totals = Counter[str]()
         with self._counting:
             for (name, _), count in self._hit_counts.items():
                 totals[name] += count
         return totals
 
-    def _note_hits(self, header: "Header", count: int) -> None:
-        key = header.name, header.fault_id
+    def last_hit(self) -> tuple[Broker, ...]:
+        """Return the node that the latest request fault, other than a dense one, hit first."""
+        entry = self._last_request_fault
+        if entry is not None and entry.first_hit is None:
+            self.count_hits()
+        if entry is None or entry.first_hit is None:
+            return ()
+        return tuple(node for node in entry.victims if node.node_id == entry.first_hit.node)
+
+    def _note_hits(self, entry: Active, hits: Sequence[Hit]) -> None:
+        key = entry.header.name, entry.header.fault_id
         with self._counting:
-            if count > self._hit_counts.get(key, 0):
-                self._hit_counts[key] = count
+            if len(hits) > self._hit_counts.get(key, 0):
+                self._hit_counts[key] = len(hits)
+                entry.first_hit = entry.first_hit or hits[0]
 
     def _note(
         self,

@@ -21,10 +21,10 @@ NAMES = """
     DiskStall DiskWipe Disks Divided EnvironmentBroken Event Evidence EvidenceLabel Expectation
     Fault FaultHit FaultTraits FetchStall FollowerOf GarbageCollections GcPause GroupRebalances
     HealFailed Healed HistoryUnreadable Hit HostVanish IoErrorAt IsrButOneFollower IsrDownTo IsrGrew
-    IsrShrank KafkaChaosError Lab LastInSync LastRestarted Late Latency LeaderAndFollower
+    IsrShrank KafkaChaosError Lab LastHit LastInSync LastRestarted Late Latency LeaderAndFollower
     LeaderElected LeaderElection LeaderOf Link Links Majority Minority Mix NodeLayout Nodes
-    NotInjected Operation OperationRun OutOfSync OwnCommand PacketLoss Partition Pattern PauseAt
-    PowerLoss PreconditionUnmet Processes Rack RandomBroker Read Reassign Receivers Recorder
+    NotInjected OnRequest Operation OperationRun OutOfSync OwnCommand PacketLoss Partition Pattern
+    PauseAt PowerLoss PreconditionUnmet Processes Rack RandomBroker Read Reassign Receivers Recorder
     Recovering Relapse Report RequestHold ResponseDelay ResponseDrop Retention Returned
     RollingRestart RunResult Scenario Script SendPoll Sent Severity ShareCoordinatorElected
     ShareCoordinatorOf ShareGroup StaleLeader Step Successor Target TargetTraits TheApp TopicSpec
