@@ -165,7 +165,9 @@ class SendPoll(Load):
             # Every in-flight record completes within the delivery timeout; 2 s more for reports.
             "flush_s": contract.delivery_timeout_ms / 1000 + 2.0,
             "config": overridden(
-                producer_config(contract, compression=self.compression),
+                producer_config(
+                    contract, compression=self.compression, client_defaults=self.client_defaults
+                ),
                 "producer",
                 self.producer_config,
             ),

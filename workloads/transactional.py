@@ -125,6 +125,11 @@ class Transactional(Load):
                 f"Kafka {kafka} has no transactions, which need 0.11 or later: "
                 "choose another --workload or a newer --kafka."
             )
+        if self.client_defaults and not contract.idempotent:
+            raise UsageError(
+                "Transactions need an idempotent producer, which is not this library's default: "
+                "leave out --client-defaults, or choose another --workload."
+            )
         if not contract.idempotent:
             raise UsageError(
                 f"Transactions need an idempotent producer, and this one (acks={contract.acks}) is "
@@ -191,7 +196,9 @@ class Transactional(Load):
 
     def _producer_config(self, contract: Contract) -> Config:
         # librdkafka rejects delivery and socket timeouts above the transaction timeout.
-        config = producer_config(contract, compression=self.compression)
+        config = producer_config(
+            contract, compression=self.compression, client_defaults=self.client_defaults
+        )
         config = overridden(config, "producer", self.producer_config)
         limits = ("delivery.timeout.ms", "socket.timeout.ms")
         return config | {

@@ -2,7 +2,7 @@
 
 from dataclasses import asdict
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import typer
 
@@ -20,6 +20,9 @@ from harness.core.errors import UsageError
 from harness.core.scenario import Scenario
 from harness.journals.run_dir import canonical_json
 from harness.security.client_properties import ClientConfigSummary, summarize_client_properties
+
+if TYPE_CHECKING:
+    from workloads.clients.conformance.session import CheckResult
 
 _NIGHT_FILE = "kafka-chaos.night-file"
 """The key of a night file's path in the command context's `meta`."""
@@ -68,7 +71,7 @@ def _validate_night(path: Path, context: typer.Context) -> None:
 
 @experiment
 def validate(scenario: Scenario, seed: int, as_json: Json = False) -> None:
-    """Check a scenario, night or Compose file and client settings without starting anything."""
+    """Check a scenario, night or Compose file and client settings without starting a cluster."""
     from harness.cluster.compose_files.preview import planned_changes
     from harness.run.nemesis import plan
 
@@ -94,9 +97,42 @@ def validate(scenario: Scenario, seed: int, as_json: Json = False) -> None:
         summary = summarize_client_properties(Path(spec.client_config))
         document["client_config"] = asdict(summary)
         _print_client_config(summary)
-    console.say(f"Scenario {scenario.name} is valid: {steps:,} steps.")
+    checks = _check_protocol(scenario)
+    document["client_checks"] = None if checks is None else [asdict(each) for each in checks]
+    failed = dict.fromkeys(each.op for each in checks or () if each.is_failure)
+    if failed:
+        console.say(f"The client cannot run this scenario: correct {', '.join(failed)}.")
+    else:
+        console.say(f"Scenario {scenario.name} is valid: {steps:,} steps.")
     if as_json:
         typer.echo(canonical_json(document), nl=False)
+    if failed:
+        raise typer.Exit(UsageError.exit_code)
+
+
+def _check_protocol(scenario: Scenario) -> "list[CheckResult] | None":
+    """Check a custom client or a built-in adapter against a mock cluster, and print the results."""
+    client = scenario.client
+    if client is None or client.kind in ("librdkafka", "java"):
+        return None
+    from harness.core.cache import cache_folder
+    from harness.machine.client_packages import ensure_client, reject_unknown_client
+    from workloads.clients.conformance.session import check_client, needed_ops
+
+    reject_unknown_client(client, say=console.say)
+    command = ensure_client(client, say=console.say).command
+    path = cache_folder() / "validate-client.log"
+    console.say(f"Checking the client against a mock cluster; its stderr: {path}")
+    with path.open("wb") as log:
+        checks = list(check_client(command, needed=needed_ops(scenario.workload), log=log))
+    console.print_table(
+        ["op", "expectation", "result"],
+        [
+            [each.op, each.expectation, ": ".join(filter(None, (each.status, each.detail)))]
+            for each in checks
+        ],
+    )
+    return checks
 
 
 def _other_services(file: ComposeFile) -> list[str]:

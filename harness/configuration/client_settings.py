@@ -6,10 +6,12 @@ from functools import cache
 from pathlib import Path
 from typing import Any
 
+from harness.configuration.client_capabilities import check_capabilities
 from harness.configuration.field_values import field_values
 from harness.core.client_library import ClientLibrary
 from harness.core.contract import Contract
 from harness.core.errors import UsageError
+from harness.core.producer_settings import KEY_OF_FIELD
 from harness.core.scenario import Scenario
 from harness.core.version import numbers
 from harness.core.workload_hooks import workload_hooks
@@ -23,16 +25,7 @@ from harness.security.client_properties import read_client_properties, summarize
 
 _LOG = logging.getLogger(__name__)
 
-_CONTRACT_FIELDS = {
-    "acks": "acks",
-    "enable.idempotence": "idempotence",
-    "retries": "retries",
-    "max.in.flight.requests.per.connection": "max_in_flight",
-    "linger.ms": "linger_ms",
-    "batch.size": "batch_size_bytes",
-    "delivery.timeout.ms": "delivery_timeout_ms",
-    "request.timeout.ms": "request_timeout_ms",
-}
+_CONTRACT_FIELDS = {key: name for name, key in KEY_OF_FIELD.items()}
 _FIRST_JAVA_WITH_PEM = (2, 7)
 """KIP-651."""
 
@@ -98,6 +91,7 @@ def check_client_settings(scenario: Scenario) -> None:
     client = scenario.client
     if client is not None and hooks.refuse_client:
         hooks.refuse_client(client)
+    check_capabilities(scenario)
     # A custom client receives Java's property names.
     library = "librdkafka" if client is None or client.kind == "librdkafka" else "java"
     reject_other_library("producer", producer, library)
@@ -136,14 +130,16 @@ def _check_properties(path: Path, client: ClientLibrary | None) -> None:
             f"Ignored in {path}: {', '.join(ignored)}. Only the settings of its security.protocol "
             "are used; tune clients with --producer-config and --consumer-config."
         )
-    if client is None or client.kind != "java":
+    if client is None or client.kind in ("librdkafka", "command"):
         return
     config = read_client_properties(path)
     if config.get("enable.ssl.certificate.verification") == "false" and "ssl.ca.pem" not in config:
+        name = "The Java client" if client.kind == "java" else f"The adapter for {client.kind}"
         raise UsageError(
-            f"The Java client always verifies certificates: set ssl.truststore.location in {path}."
+            f"{name} always verifies certificates: set ssl.truststore.location in {path}."
         )
-    if numbers(client.version) < _FIRST_JAVA_WITH_PEM and {"ssl.ca.pem", "ssl.key.pem"} & {*config}:
+    lacks_pem = client.kind == "java" and numbers(client.version) < _FIRST_JAVA_WITH_PEM
+    if lacks_pem and {"ssl.ca.pem", "ssl.key.pem"} & {*config}:
         raise UsageError(
             f"The Java client {client.version} cannot take the certificates of {path}, which are "
             "passed in memory: use 2.7 or later."

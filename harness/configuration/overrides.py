@@ -6,6 +6,7 @@ from pathlib import Path
 from typing import Any
 
 from harness.cluster.compose_files.read import ComposeFile, read_compose_cluster
+from harness.configuration.client_capabilities import contract_for_client, workload_for_client
 from harness.configuration.client_settings import check_client_settings, with_producer_keys
 from harness.configuration.descriptions import (
     means_none,
@@ -125,7 +126,14 @@ def configure(name: str, overrides: Overrides) -> Scenario:
         of_brokers=broker_statements(changes.get("config", ()), compose_file),
         brokers=cluster.brokers, is_compose=compose_file is not None,
     )  # fmt: skip
-    workload = _workload(scenario, overrides, contract)
+    client = _client(overrides) or scenario.client
+    workload = _workload(scenario, overrides)
+    hooks = workload_hooks(workload)
+    contract = contract_for_client(
+        contract, client, requested=overrides.contract, uses_defaults=hooks.client_defaults
+    )
+    workload = hooks.under(contract) if hooks.under else workload
+    workload = workload_for_client(workload, client, stated=overrides.workload)
     topics = [workload_hooks(each).topic for each in (scenario.workload, workload)]
     schedule: Schedule = scenario.schedule
     if overrides.steps is not None:
@@ -167,7 +175,7 @@ def configure(name: str, overrides: Overrides) -> Scenario:
         contract_sources=contract_sources,
         workload=workload,
         schedule=schedule,
-        client=_client(overrides) or scenario.client,
+        client=client,
         **field_values(Scenario, bounds, owner="The scenario"),
     )
     check_client_settings(scenario)
@@ -452,7 +460,7 @@ def _cluster(spec: ClusterSpec, changes: dict[str, Any]) -> tuple[ClusterSpec, C
     return described, file
 
 
-def _workload(scenario: Scenario, overrides: Overrides, contract: Contract) -> Workload:
+def _workload(scenario: Scenario, overrides: Overrides) -> Workload:
     workload: Any = scenario.workload
     name = overrides.workload_name and registered_spelling(overrides.workload_name, WORKLOADS)
     if name is not None and name != WORKLOADS.name_of(workload):
@@ -465,8 +473,7 @@ def _workload(scenario: Scenario, overrides: Overrides, contract: Contract) -> W
     changed: Workload = replace(
         workload, **field_values(type(workload), overrides.workload, owner=owner)
     )
-    under = workload_hooks(changed).under
-    return under(contract) if under else changed
+    return changed
 
 
 def repeated(run_dir: RunDir) -> tuple[Scenario, int]:

@@ -57,6 +57,9 @@ class WorkloadHooks:
     subscribers: int = 0
     transformers: int = 0
     assignor: str | None = None
+    commits: str | None = None
+    compression: str | None = None
+    client_defaults: bool = False
     membership: Membership | None = None
 
 

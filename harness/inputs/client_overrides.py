@@ -198,3 +198,15 @@ def reject_other_library(side: Side, pairs: Pairs, library: str) -> None:
                 f"--{side}-config {name} is a setting of the {only} client only: "
                 "remove it, or choose that library with --client."
             )
+
+
+def reject_keys_except(side: Side, pairs: Pairs, keys: Iterable[str], *, library: str) -> None:
+    """Raise UsageError for a setting that is not among a library's `keys`, by Java's names."""
+    # The harness applies these two itself.
+    known = {"auto.offset.reset", "auto.commit.interval.ms", *(_ALIASES.get(k, k) for k in keys)}
+    for name, _ in pairs:
+        if _ALIASES.get(name, name) not in known:
+            raise UsageError(
+                f"--{side}-config {name} cannot be passed to {library}: remove it. "
+                "docs/clients.md lists the settings of each library."
+            )

@@ -4,26 +4,24 @@ Each folder holds one confluent-kafka wheel for one Python version. Client proce
 first on their path to use its librdkafka; the harness keeps the installed version.
 """
 
-import functools
-import re
+import os
 import shutil
 import sys
 from pathlib import Path
 
 from harness.core.cache import cache_folder
 from harness.core.client_library import ClientLibrary, ClientRuntime
-from harness.core.errors import EnvironmentBroken, UsageError
+from harness.core.errors import UsageError
 from harness.core.progress import Say
+from harness.machine import python_packages
+from harness.machine.adapter_builds import ensure_adapter, reject_unbuildable
 from harness.machine.build_lock import build_lock
 from harness.machine.images import reject_unknown_kafka
 from harness.machine.java_client import java_command
-from harness.machine.programs import run_checked, run_logged
+from harness.machine.programs import run_logged
 
 _PACKAGE = "confluent-kafka"
-_INDEX_S = 120
 _INSTALL_S = 600
-# A source distribution would need a compiler and librdkafka's headers.
-_WHEELS_ONLY = "--only-binary=:all:"
 
 
 def package_folder(library: ClientLibrary) -> Path:
@@ -33,6 +31,9 @@ def package_folder(library: ClientLibrary) -> Path:
 
 def reject_unknown_client(library: ClientLibrary, *, say: Say) -> None:
     """Raise UsageError, listing the available versions, if the library does not exist."""
+    if library.adapter:
+        reject_unbuildable(library, library.adapter, say=say)
+        return
     if library.kind == "java":
         reject_unknown_kafka(library.version, say=say)
         return
@@ -45,7 +46,7 @@ def reject_unknown_client(library: ClientLibrary, *, say: Say) -> None:
         return
     if package_folder(library).is_dir():
         return
-    versions = published_versions(say)
+    versions = python_packages.published_versions(_PACKAGE, say)
     if library.version not in versions:
         python = ".".join(map(str, sys.version_info[:2]))
         raise UsageError(
@@ -56,12 +57,14 @@ def reject_unknown_client(library: ClientLibrary, *, say: Say) -> None:
 
 def ensure_client(library: ClientLibrary, *, say: Say) -> ClientRuntime:
     """Return what client processes need to run a library, downloading it if necessary."""
+    if library.adapter:
+        return ensure_adapter(library, library.adapter, say=say)
     match library.kind:
         case "java":
             return ClientRuntime(command=java_command(library.version, say=say))
         case "command":
-            return ClientRuntime(command=tuple(library.words))
-        case "librdkafka":
+            return ClientRuntime(command=_with_absolute_files(library.words))
+        case _:
             return ClientRuntime(packages=ensure_client_package(library, say=say))
 
 
@@ -79,8 +82,8 @@ def ensure_client_package(library: ClientLibrary, *, say: Say) -> Path:
         # A killed process may have left a partial download.
         shutil.rmtree(draft, ignore_errors=True)
         run_logged(
-            [*_pip("install"), "--no-deps", _WHEELS_ONLY, "--target", str(draft),
-             f"{_PACKAGE}=={library.version}"],
+            [*python_packages.pip("install"), "--no-deps", python_packages.WHEELS_ONLY,
+             "--target", str(draft), f"{_PACKAGE}=={library.version}"],
             log=cache_folder() / f"build-{folder.name}.log",
             timeout_s=_INSTALL_S,
             what=what,
@@ -90,26 +93,9 @@ def ensure_client_package(library: ClientLibrary, *, say: Say) -> Path:
     return folder
 
 
-@functools.cache
-def published_versions(say: Say) -> tuple[str, ...]:
-    """Return the versions of confluent-kafka for this Python, newest first."""
-    say(f"Querying the package index for the versions of {_PACKAGE} (at most {_INDEX_S} s).")
-    text = run_checked(
-        [*_pip("index"), "versions", _WHEELS_ONLY, _PACKAGE],
-        timeout_s=_INDEX_S,
-        purpose=(
-            f"query the package index for the versions of {_PACKAGE}; check the network and its "
-            "proxy, and that this Python has pip (`python -m ensurepip`)"
-        ),
+def _with_absolute_files(words: list[str]) -> tuple[str, ...]:
+    """Resolve the files that a command names, because clients run in another folder."""
+    return tuple(
+        str(Path(word).absolute()) if (index or "/" in word) and os.path.isfile(word) else word
+        for index, word in enumerate(words)
     )
-    listed = re.search(r"^Available versions: (.*)$", text, re.MULTILINE)
-    if listed is None:
-        raise EnvironmentBroken(
-            f"pip listed no version of {_PACKAGE} and printed {text[:200]!r}: update it with "
-            "`python -m pip install --upgrade pip`."
-        )
-    return tuple(version.strip() for version in listed[1].split(","))
-
-
-def _pip(command: str) -> list[str]:
-    return [sys.executable, "-m", "pip", command, "--disable-pip-version-check", "--no-input"]

@@ -136,8 +136,8 @@ class ClientProcess:
                 f"see clients/{self.log_file.name}."
             )
         if self._runtime.command:
-            running = self.library.get("java", wanted.version)
-            if wanted.kind == "java" and running != wanted.version:
+            # A command and a checkout have no version to compare.
+            if wanted.version and self.library.get(wanted.kind, wanted.version) != wanted.version:
                 raise EnvironmentBroken(f"{label} runs {self.library}, but {wanted} was requested.")
             return
         loaded = self.library["confluent-kafka"]

@@ -174,7 +174,8 @@ class RunContext:
         # All clients load the same library.
         for client in self.clients:
             if client.library:
-                self.run_dir.update(client_versions=client.library)
+                checkout = {"checkout": self.runtime.checkout} if self.runtime.checkout else {}
+                self.run_dir.update(client_versions=client.library | checkout)
                 break
 
 

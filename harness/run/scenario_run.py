@@ -11,12 +11,13 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from harness.core.client_library import ClientLibrary
+from harness.core.client_library import ClientLibrary, known_defaults
 from harness.core.cluster import ClusterSpec, TopicSpec
 from harness.core.cluster_needs import cluster_to_start, doctor_checks
 from harness.core.contract import Contract
 from harness.core.errors import ClusterBroken, WaitTimeout
 from harness.core.fault import describe
+from harness.core.producer_settings import require_settings
 from harness.core.scenario import Scenario, Step
 from harness.core.schedule import Mix, Script, longest_outage_s
 from harness.core.wait import wait_until
@@ -125,6 +126,8 @@ class ScenarioRun:
         self.contract.check_producer()
         if isinstance(self.scenario.workload, Demanding):
             self.scenario.workload.refuse(self.contract, kafka=self.cluster.kafka)
+        if workload_hooks(self.scenario.workload).client_defaults:
+            require_settings(self.contract, known_defaults(self.client))
 
     @property
     def name(self) -> str:

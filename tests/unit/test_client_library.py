@@ -18,7 +18,7 @@ from harness.core.errors import EnvironmentBroken, UsageError
 from harness.core.progress import Progress
 from harness.core.workload import ClientSpec
 from harness.journals.run_dir import RunDir
-from harness.machine import client_packages
+from harness.machine import client_packages, python_packages
 from harness.machine.versions import reject_unknown_versions
 from harness.run.context import Phases, RunContext
 from harness.security.access import Access
@@ -61,7 +61,7 @@ def test_the_java_client_renews_the_epoch_of_each_transaction_since_4_0(
         ("command:", "has no version"),
         ("command:'a", "No closing quotation"),
         ("2.13.0", "There is no client '2.13.0'"),
-        ("sarama:1.46.0", "There is no client 'sarama:1.46.0'"),
+        ("kafka-go", "There is no client 'kafka-go'.*one of kafka-python, aiokafka, sarama"),
     ],
 )
 def test_what_names_no_library_is_refused_with_how_one_is_written(text: str, sentence: str) -> None:
@@ -119,8 +119,8 @@ class Index:
 def index(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Index:
     made = Index(tmp_path)
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
-    monkeypatch.setattr(client_packages, "_pip", made.command)
-    client_packages.published_versions.cache_clear()
+    monkeypatch.setattr(python_packages, "pip", made.command)
+    python_packages.published_versions.cache_clear()
     return made
 
 
@@ -178,7 +178,7 @@ def test_an_index_that_does_not_answer_is_not_taken_for_an_empty_one(index: Inde
 
 
 def test_what_could_not_be_fetched_leaves_no_folder_and_names_its_log(index: Index) -> None:
-    client_packages.published_versions(print)
+    python_packages.published_versions("confluent-kafka", print)
     index.break_down()
 
     with pytest.raises(EnvironmentBroken, match=r"build-librdkafka-2\.13\.0.*\.log(\n|.)*network"):

@@ -55,7 +55,7 @@ class RunEvidence:
 
     @cached_property
     def client(self) -> str:
-        """The kind of the client library: librdkafka, java or command."""
+        """The kind of the client library: such as librdkafka, java, sarama or command."""
         name = self.run.info.client
         return "librdkafka" if name is None else ClientLibrary.parse(name).kind
 

@@ -165,6 +165,6 @@ LATE_PRODUCE = Condition(
     lambda at: at.late_requests and not at.idempotent,
 )
 SHARES_TXN_EPOCHS = Condition(
-    "Kafka before 4.0, or a client that is not Java's since 4.0",
+    "Kafka before 4.0, or a client that is neither Java's since 4.0 nor franz-go",
     lambda at: at.protocol_is_before(*FIRST_RENEWED_EPOCHS) or not at.clients_renew_epochs,
 )

@@ -9,6 +9,7 @@ from typing import Literal
 
 from harness.core.contract import Contract
 from harness.core.errors import UsageError
+from harness.core.producer_settings import GUARANTEE_KEYS
 from harness.core.workload import ClientSpec
 from harness.inputs.client_overrides import Pairs, Side, parse_overrides
 
@@ -101,7 +102,9 @@ def overridden(config: Config, side: Side, pairs: Pairs) -> Config:
     return merged
 
 
-def producer_config(contract: Contract, *, compression: Compression = "none") -> Config:
+def producer_config(
+    contract: Contract, *, compression: Compression = "none", client_defaults: bool = False
+) -> Config:
     """Return producer settings without `bootstrap.servers` and `client.id`, or raise UsageError."""
     contract.check_producer()
     config: Config = _COMMON | {
@@ -118,7 +121,8 @@ def producer_config(contract: Contract, *, compression: Compression = "none") ->
     }
     if contract.retries is not None:
         config["retries"] = contract.retries
-    return config
+    omitted = GUARANTEE_KEYS.values() if client_defaults else ()
+    return {name: value for name, value in config.items() if name not in omitted}
 
 
 def consumer_config(isolation: Isolation) -> Config:

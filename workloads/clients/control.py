@@ -135,6 +135,12 @@ def loaded_library() -> dict[str, str]:
     return {name: v if isinstance(v, str) else str(v[0]) for name, v in versions.items()}
 
 
+def library_name() -> str:
+    """Return the name that an external client has reported, or "librdkafka"."""
+    loaded = loaded_library()
+    return "librdkafka" if "librdkafka" in loaded else next(iter(loaded))
+
+
 def reduce_gc() -> None:
     """Make garbage collection rare: clients create no cycles, but hold many messages."""
     gc.freeze()

@@ -17,7 +17,17 @@ from typing import Any
 import confluent_kafka
 from confluent_kafka import KafkaError, KafkaException, TopicPartition
 
-from workloads.clients.foreign_pipe import RESPONSE_S, Message, Pipe, error_of, to_bytes, to_text
+from harness.core.errors import EnvironmentBroken
+from workloads.clients.foreign_pipe import (
+    RESPONSE_S,
+    Message,
+    Pipe,
+    differing_settings,
+    error_of,
+    identify,
+    to_bytes,
+    to_text,
+)
 
 _MAX_IN_FLIGHT = 20_000
 """Maximum records in flight. librdkafka allows 100,000, but it has no pipe in between."""
@@ -34,6 +44,12 @@ class Producer:
 
     def __init__(self, config: Mapping[str, Any]) -> None:
         self._pipe = Pipe("producer", config)
+        if differences := differing_settings(config, self._pipe.hello):
+            self._pipe.kill()
+            raise EnvironmentBroken(
+                f"The producer runs with {' and '.join(differences)}, so the contract does not "
+                "apply to it: give the run these settings."
+            )
         self._on_error: Callable[[KafkaError], None] = config.get("error_cb", lambda _: None)
         self._in_flight: dict[int, tuple[Message, Any]] = {}
         self._bytes = 0
@@ -369,11 +385,8 @@ def _to_message(record: Sequence[Any]) -> Message:
 def main() -> None:
     """Run a client module with the replacement classes."""
     module, settings = sys.argv[1:3]
-    hello = Pipe("none", {})
-    versions = {
-        str(hello.hello.get("client", "client")): str(hello.hello.get("version", "unknown"))
-    }
-    hello.kill()
+    hello = identify()
+    versions = {str(hello.get("client", "client")): str(hello.get("version", "unknown"))}
     patched: Any = confluent_kafka
     patched.Producer, patched.Consumer = Producer, Consumer
     patched.stood_in_for = versions

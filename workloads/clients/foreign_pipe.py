@@ -8,13 +8,15 @@ import subprocess
 import sys
 import threading
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
-from typing import Any
+from typing import IO, Any
 
 from confluent_kafka import KafkaError, KafkaException
 
 from harness.core.client_library import CLIENT_COMMAND
+from harness.core.errors import EnvironmentBroken
+from harness.core.producer_settings import GUARANTEE_KEYS
 from harness.security.jaas import format_login
 
 RESPONSE_S = 60.0
@@ -170,10 +172,24 @@ def error_of(error: Mapping[str, Any]) -> KafkaError:
 class Pipe:
     """One client process. `hello` is its response to `open`, with its name and version."""
 
-    def __init__(self, kind: str, config: Mapping[str, Any]) -> None:
-        """Start the process and open the client, or raise KafkaException."""
+    def __init__(
+        self,
+        kind: str,
+        config: Mapping[str, Any],
+        *,
+        command: Sequence[str] = (),
+        log: IO[bytes] | None = None,
+        start_s: float = _START_S,
+    ) -> None:
+        """Start the process and open the client, or raise KafkaException.
+
+        By default, the command is that of `CLIENT_COMMAND`, and it shares this process's stderr.
+        """
         self._process = subprocess.Popen(  # noqa: S603 (the command that is under test)
-            json.loads(os.environ[CLIENT_COMMAND]), stdin=subprocess.PIPE, stdout=subprocess.PIPE
+            command or json.loads(os.environ[CLIENT_COMMAND]),
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            stderr=log,
         )
         # One thread may block in a call while another polls for delivery reports.
         self._lock = threading.RLock()
@@ -187,15 +203,19 @@ class Pipe:
         self._in = self._process.stdin
         self._listener = threading.Thread(target=self._listen, name="answers", daemon=True)
         self._listener.start()
-        self.hello = self.call(
-            {
-                "op": "open",
-                "kind": kind,
-                "config": kafka_config(config),
-                "positions": bool(config.get("enable.partition.eof")),
-            },
-            _START_S,
-        )
+        request: dict[str, Any] = {
+            "op": "open",
+            "kind": kind,
+            "config": kafka_config(config),
+            "positions": bool(config.get("enable.partition.eof")),
+        }
+        if user := config.get("sasl.username"):
+            request["sasl"] = {"username": user, "password": config["sasl.password"]}
+        try:
+            self.hello = self.call(request, start_s)
+        except KafkaException:
+            self.kill()
+            raise
 
     def post(self, request: dict[str, Any]) -> int:
         """Queue a request and return its id. The response arrives in `completed`."""
@@ -268,6 +288,12 @@ class Pipe:
             self.call({"op": "close"}, timeout_s)
         self.kill()
 
+    def end_input(self, timeout_s: float) -> bool:
+        """Close the process's stdin, and return whether it exits in time."""
+        self._in.close()
+        self._listener.join(timeout_s)
+        return not self._listener.is_alive()
+
     def kill(self) -> None:
         """Kill the process."""
         self._process.kill()
@@ -304,6 +330,28 @@ class Pipe:
         )
         for waiting in list(self._responses.values()):
             waiting.put({"error": {"name": "_FATAL", "message": str(code), "fatal": True}})
+
+
+def identify(command: Sequence[str] = ()) -> dict[str, Any]:
+    """Return a client's response to an `open` of no kind, or raise EnvironmentBroken."""
+    try:
+        pipe = Pipe("none", {}, command=command)
+    except KafkaException as error:
+        raise EnvironmentBroken(f"The client did not start: {error.args[0].str()}.") from error
+    pipe.kill()
+    return pipe.hello
+
+
+def differing_settings(config: Mapping[str, Any], hello: Mapping[str, Any]) -> list[str]:
+    """Describe each effective setting in a producer's response to `open` that is not as given."""
+    effective = hello.get("settings", {})
+    return [
+        f"{key}={_property_text(effective[name])} instead of {_property_text(config[key])}"
+        for name, key in GUARANTEE_KEYS.items()
+        if key in config
+        and name in effective
+        and _property_text(effective[name]) != _property_text(config[key])
+    ]
 
 
 def to_text(content: bytes | str | None) -> str | None:

@@ -21,12 +21,16 @@ retries=0 is not enough: librdkafka resends after NOT_LEADER_FOR_PARTITION witho
 ("no chance of duplicate delivery"), and with acks=all that error can follow an append. So the
 reported attempt is the only possible append only with retries=0 and acks other than all.
 
+**A library with an adapter needs its own source** for both conditions. `SINGLE_ATTEMPT` has them.
+
 `workloads.clients.txn_outcome` classifies transactions.
 """
 
+from collections.abc import Iterable
 from functools import cache
 from typing import NamedTuple
 
+from harness.core.client_adapters import ADAPTERS
 from harness.core.contract import Contract
 from harness.core.op import OpType
 
@@ -78,12 +82,33 @@ DEFINITE: dict[str, Definite] = {
 """The definite errors, by their names in `confluent_kafka.KafkaError`."""
 
 
+SINGLE_ATTEMPT: dict[str, str] = {
+    "kafka-python": "Sender._can_retry counts every attempt",
+    "sarama": "brokerProducer.handleSuccess and asyncProducer.retryMessage, with Retry.Max=0",
+    "kafkajs": "producer/sendMessages.js sends inside the retrier of retry/index.js",
+}
+"""The adapters' libraries that send a record once with retries=0, each with the source.
+
+aiokafka cannot turn retries off. franz-go fails all buffered records of a partition with the error
+of the first batch, although later ones may be in flight.
+"""
+
+_OF_PRODUCE_ONLY = (
+    "NOT_ENOUGH_REPLICAS", "MSG_SIZE_TOO_LARGE", "RECORD_LIST_TOO_LARGE", "INVALID_TIMESTAMP",
+    "INVALID_RECORD",
+)  # fmt: skip
+"""The definite errors for those libraries. Any other may come from a later metadata request."""
+
+
 @cache
-def _definite_codes() -> frozenset[int]:
+def _definite_codes(library: str) -> frozenset[int]:
     # Imported here because `plan` and `--help` load this module.
     from confluent_kafka import KafkaError
 
-    return frozenset(getattr(KafkaError, name) for name in DEFINITE)
+    names: Iterable[str] = DEFINITE
+    if library in ADAPTERS:
+        names = _OF_PRODUCE_ONLY if library in SINGLE_ATTEMPT else ()
+    return frozenset(getattr(KafkaError, name) for name in names)
 
 
 def single_attempt(contract: Contract) -> bool:
@@ -91,6 +116,6 @@ def single_attempt(contract: Contract) -> bool:
     return contract.retries == 0 and contract.acks != "all"
 
 
-def outcome_of(code: int, *, single: bool) -> OpType:
+def outcome_of(code: int, *, single: bool, library: str = "librdkafka") -> OpType:
     """Classify a delivery error code. `single` is the result of `single_attempt`."""
-    return OpType.FAIL if single and code in _definite_codes() else OpType.INFO
+    return OpType.FAIL if single and code in _definite_codes(library) else OpType.INFO

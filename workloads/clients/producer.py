@@ -12,7 +12,7 @@ from confluent_kafka import KafkaError, KafkaException, Message, Producer
 from harness.core.op import sequence_of
 from harness.history.sends import SendRecorder
 from workloads.clients.client_config import PRODUCER_NICENESS
-from workloads.clients.control import Control, main
+from workloads.clients.control import Control, library_name, main
 from workloads.clients.errors import error_text, underlying_error
 from workloads.clients.keyed_records import with_keys
 from workloads.clients.new_partitions import NewPartitions
@@ -111,6 +111,7 @@ class SendingProducer:
         self._fatal: KafkaError | None = None
         self._headers = [(f"header-{n}", _HEADER) for n in range(settings.headers)]
         self._delivered = self._delivery_callback()
+        self._library = library_name()
         self._in_doubt = False
         self._created_s = time.monotonic()
         self._producer = self._open()
@@ -270,7 +271,7 @@ class SendingProducer:
 
     def _failed(self, error: KafkaError, message: Message) -> None:
         (value,) = values_of([message])
-        kind = outcome_of(error.code(), single=self._settings.single_attempt)
+        kind = outcome_of(error.code(), single=self._settings.single_attempt, library=self._library)
         self._in_doubt = True
         place = message.partition()
         # An unassigned partition is shown as -1.

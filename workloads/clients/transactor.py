@@ -16,7 +16,7 @@ from confluent_kafka import KafkaError, KafkaException, Message
 from harness.core.op import OpType, sequence_of
 from harness.history.transactions import Delivery, TxnRecorder
 from workloads.clients.client_config import PRODUCER_NICENESS
-from workloads.clients.control import Control, main
+from workloads.clients.control import Control, library_name, main
 from workloads.clients.outcome import REFUSED
 from workloads.clients.producer import Pace
 from workloads.clients.record import encoder, values_of
@@ -95,6 +95,7 @@ class Transactor:
         self._values = self._reserved_values()
         self._keys = settings.key_space
         self._id = settings.name
+        self._library = library_name()
         self._next_value = 0
         self._stopped_at: float | None = None
         self._attempt = Attempt(number=-1)
@@ -187,6 +188,7 @@ class Transactor:
             commit_tried=attempt.commit_tried,
             send_failed=attempt.send_failed,
             taken_over=attempt.taken_over,
+            library=self._library,
         )
         self.recorder.end(kind, committing=attempt.commit_tried, error=attempt.error)
         if self._consumer is not None:

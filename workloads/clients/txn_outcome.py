@@ -9,7 +9,9 @@ A transaction is OK only if its commit was acknowledged. It is FAIL if:
 - no commit was attempted. Only EndTxn(commit) commits, and the coordinator aborts an abandoned
   transaction after transaction.timeout.ms (KIP-98).
 - one of its sends failed. librdkafka then rejects the commit locally, before EndTxn
-  (`rd_kafka_commit_transaction` in rdkafka_txnmgr.c).
+  (`rd_kafka_commit_transaction` in rdkafka_txnmgr.c). So does sarama
+  (`transactionManager.finishTransaction`), and the client protocol requires it of an adapter.
+  This does not hold for the libraries in `_MAY_COMMIT_FAILED_SENDS`.
 - another client completed `init_transactions` with its id before the commit. That aborts the open
   transaction and bumps the epoch, so the coordinator fences the old client (KIP-98).
 
@@ -27,6 +29,9 @@ from harness.core.op import OpType
 
 Remedy = Literal["retry", "abort", "replace"]
 
+_MAY_COMMIT_FAILED_SENDS = frozenset({"kafka-python"})
+"""Its `Sender._dispatch_error` fails an expired batch without failing the transaction."""
+
 
 def remedy_of(error: KafkaError) -> Remedy:
     """Return whether to retry the call, abort the transaction or replace the client."""
@@ -38,10 +43,16 @@ def remedy_of(error: KafkaError) -> Remedy:
 
 
 def txn_outcome(
-    *, committed: bool, commit_tried: bool, send_failed: bool, taken_over: bool
+    *,
+    committed: bool,
+    commit_tried: bool,
+    send_failed: bool,
+    taken_over: bool,
+    library: str = "librdkafka",
 ) -> OpType:
     """Classify a transaction. `send_failed` includes failures reported during the commit."""
     if committed:
         return OpType.OK
-    definite = not commit_tried or send_failed or taken_over
+    is_refused = send_failed and library not in _MAY_COMMIT_FAILED_SENDS
+    definite = not commit_tried or is_refused or taken_over
     return OpType.FAIL if definite else OpType.INFO

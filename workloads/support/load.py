@@ -32,6 +32,7 @@ class Load:
         record_size_bytes: size of a record's value.
         read_limit_s: time limit of the final read.
         consumer_config: never applies to the final read.
+        client_defaults: the producers get no acks, idempotence, retries or requests in flight.
     """
 
     removal: ClassVar[Removal] = "none"
@@ -50,6 +51,11 @@ class Load:
         Flag("subscribers", "Number of consumers in a group (subscribe)."),
         Flag("producer_config", "Producer setting, by Java's or librdkafka's name. Repeatable."),
         Flag("consumer_config", "Consumer setting, by Java's or librdkafka's name. Repeatable."),
+        Flag(
+            "client_defaults",
+            "Leave acks, idempotence, retries and requests in flight at the client library's "
+            "defaults, and verify the contract that follows. Default: off.",
+        ),
     )
 
     topic: str = "orders"
@@ -64,6 +70,7 @@ class Load:
     producer_config: Pairs = ()
     consumer_config: Pairs = ()
     topic_config: Pairs = ()
+    client_defaults: bool = False
 
     @classmethod
     def like(cls, other: object, **changes: Any) -> Self:  # noqa: ANN401 (any field's)

@@ -40,6 +40,10 @@ _RESTARTS_SCHEMA = struct(
 
 
 def _records_ownership(run: RunInput) -> bool:
+    client = _client_of(run)
+    if client is not None and client.adapter is not None and not client.adapter.awaits_revocation:
+        # Such a member may report a revocation after the next owner has reported the assignment.
+        return False
     return run.group is not None and run.group.membership is not None
 
 
@@ -56,7 +60,7 @@ def ownership(inputs: FeatureInputs) -> FeatureFrames:
     for member in inputs.members:
         group, membership = _group_of(member.run)
         names = member.named(group.name), member.named(group.topic)
-        groups.append((*names, _ns(membership.session_s), not _is_custom(member.run)))
+        groups.append((*names, _ns(membership.session_s), _reports_losses(member.run)))
         undisturbed = _undisturbed_restarts(member, inputs.windows[member.number])
         rows = [(*names, *row) for row in undisturbed]
         restarts += rows
@@ -83,8 +87,15 @@ def _group_of(run: RunInput) -> tuple[GroupRecord, Membership]:
     return run.group, membership
 
 
-def _is_custom(run: RunInput) -> bool:
-    return run.info.client is not None and ClientLibrary.parse(run.info.client).kind == "command"
+def _client_of(run: RunInput) -> ClientLibrary | None:
+    return None if run.info.client is None else ClientLibrary.parse(run.info.client)
+
+
+def _reports_losses(run: RunInput) -> bool:
+    client = _client_of(run)
+    if client is not None and client.adapter is not None:
+        return client.adapter.reports_losses
+    return client is None or client.kind != "command"
 
 
 def _undisturbed_restarts(

@@ -1,0 +1,185 @@
+"""Fit a scenario to its client library, and reject what the library does not support.
+
+A setting that the user has given is never changed. One that comes from the scenario takes the
+library's value, so that the contract is what the producers really use.
+"""
+
+import logging
+from collections.abc import Mapping
+from dataclasses import fields, replace
+from functools import cache
+from typing import Any
+
+from harness.configuration.field_values import field_values
+from harness.core.client_adapters import Adapter
+from harness.core.client_library import ClientLibrary, known_defaults
+from harness.core.contract import Contract
+from harness.core.errors import UsageError
+from harness.core.producer_settings import KEY_OF_FIELD, ProducerGuarantees
+from harness.core.scenario import Scenario
+from harness.core.version import numbers
+from harness.core.workload import WORKLOADS, Workload, transactional_ids_of
+from harness.core.workload_hooks import workload_hooks
+from harness.inputs.client_overrides import FLAG_OF_PRODUCER_KEY, reject_keys_except
+from harness.security.access import Access, has_client_tls
+
+_LOG = logging.getLogger(__name__)
+
+_TUNING = ("linger_ms", "batch_size_bytes", "delivery_timeout_ms")
+
+
+class Unsupported(UsageError):
+    """The client library lacks something that the run needs."""
+
+
+def contract_for_client(
+    contract: Contract,
+    client: ClientLibrary | None,
+    *,
+    requested: Mapping[str, Any],
+    uses_defaults: bool,
+) -> Contract:
+    """Return the contract with the settings that the library decides, or raise UsageError."""
+    stated = field_values(Contract, requested, owner="The contract")
+    if uses_defaults:
+        defaults = _defaults_of(client).contract_fields()
+        reason = f"With --client-defaults on, {client or 'librdkafka'} has"
+        _reject_other_values(defaults, stated, reason=reason)
+        return replace(contract, **defaults)
+    if client is None or (adapter := client.adapter) is None:
+        return contract
+    usual = adapter.idempotent if contract.idempotent else adapter.defaults
+    if usual is None:
+        raise Unsupported(f"{adapter.name} has no idempotence: use --idempotence off.")
+    values = usual.contract_fields()
+    fixed = {
+        name: values[name]
+        for name in ("retries", "max_in_flight")
+        if KEY_OF_FIELD[name] not in adapter.keys
+    }
+    any_since = adapter.any_in_flight_since
+    if contract.idempotent and (any_since is None or _is_before(client, any_since)):
+        fixed["max_in_flight"] = usual.max_in_flight
+    condition = "With idempotence, " if contract.idempotent else ""
+    _reject_other_values(fixed, stated, reason=f"{condition}{client} has")
+    for name in _TUNING:
+        key = KEY_OF_FIELD[name]
+        if key not in adapter.keys and getattr(contract, name) != getattr(Contract(), name):
+            raise Unsupported(
+                f"{adapter.name} has no {key}: leave out {FLAG_OF_PRODUCER_KEY[key]}."
+            )
+    retries = values["retries"] if contract.retries is None else contract.retries
+    # Fewer requests in flight must not turn idempotence on.
+    idempotence = contract.idempotence if contract.idempotent else False
+    return replace(contract, **{"retries": retries, "idempotence": idempotence, **fixed})
+
+
+def _reject_other_values(
+    values: Mapping[str, Any], stated: Mapping[str, Any], *, reason: str
+) -> None:
+    for name, value in values.items():
+        if stated.get(name, value) != value:
+            key, text = KEY_OF_FIELD[name], "unlimited" if value is None else str(value).lower()
+            raise Unsupported(f"{reason} {key}={text}: leave out {FLAG_OF_PRODUCER_KEY[key]}.")
+
+
+def _defaults_of(client: ClientLibrary | None) -> ProducerGuarantees:
+    if (known := known_defaults(client)) is not None:
+        return known
+    assert client is not None  # noqa: S101 (the built-in client's are known)
+    return _reported_defaults(client)
+
+
+@cache
+def _reported_defaults(client: ClientLibrary) -> ProducerGuarantees:
+    """Return the defaults that an adapter reads from its library, which may have to be built."""
+    from harness.machine.client_packages import ensure_client, reject_unknown_client
+    from workloads.clients.foreign_pipe import identify
+
+    reject_unknown_client(client, say=_LOG.warning)
+    reported = identify(ensure_client(client, say=_LOG.warning).command).get("defaults")
+    names = {field.name for field in fields(ProducerGuarantees)}
+    if not isinstance(reported, Mapping) or reported.keys() != names:
+        raise UsageError(
+            f"The client {client} does not report its `defaults` (docs/workloads.md): leave out "
+            "--client-defaults."
+        )
+    owner = f"The defaults of {client}"
+    return ProducerGuarantees(**field_values(ProducerGuarantees, reported, owner=owner))
+
+
+def _is_before(client: ClientLibrary, version: tuple[int, ...]) -> bool:
+    """A checkout counts as the newest release."""
+    return bool(client.version) and numbers(client.version) < version
+
+
+def workload_for_client(
+    workload: Workload, client: ClientLibrary | None, *, stated: Mapping[str, Any]
+) -> Workload:
+    """Replace the workload's defaults that the library does not support."""
+    if client is None or (adapter := client.adapter) is None:
+        return workload
+    hooks = workload_hooks(workload)
+    changes: dict[str, Any] = {}
+    if hooks.assignor is not None and hooks.assignor not in adapter.assignors:
+        changes["assignor"] = next(iter(adapter.assignors))
+    if hooks.transformers and not adapter.offsets_in_transactions:
+        changes["transformers"] = 0
+    changes = {name: value for name, value in changes.items() if stated.get(name) is None}
+    return replace(workload, **changes) if changes else workload  # type: ignore[type-var]  # a dataclass
+
+
+def check_capabilities(scenario: Scenario) -> None:
+    """Raise UsageError if the scenario needs something that its library does not support."""
+    client, workload = scenario.client, scenario.workload
+    if client is None or (adapter := client.adapter) is None:
+        return
+    client.check_checkout()
+    hooks = workload_hooks(workload)
+    reject_keys_except("producer", hooks.producer_config, adapter.keys, library=adapter.name)
+    reject_keys_except("consumer", hooks.consumer_config, adapter.keys, library=adapter.name)
+    _check_group(workload, client, adapter)
+    security = Access("", scenario.cluster.client_config).security()
+    mechanism = security.get("sasl.mechanism")
+    if mechanism is None and scenario.cluster.security.startswith("sasl"):
+        mechanism = scenario.cluster.sasl.upper()
+    other_workload = f"choose another --workload than {WORKLOADS.name_of(workload)}"
+    for is_needed, is_supported, feature, advice in (
+        (transactional_ids_of(workload), adapter.transactions, "transactions", other_workload),
+        (
+            hooks.transformers, adapter.offsets_in_transactions,
+            "another client's offsets in a transaction", "set the workload's transformers to 0",
+        ),
+        (
+            hooks.compression, hooks.compression in adapter.codecs,
+            f"{hooks.compression} compression", f"choose one of {', '.join(adapter.codecs)}",
+        ),
+        (has_client_tls(scenario.cluster), adapter.tls, "TLS", "choose another --security"),
+        (mechanism, mechanism in adapter.sasl, f"SASL with {mechanism}", "choose another --sasl"),
+    ):  # fmt: skip
+        if is_needed and not is_supported:
+            raise Unsupported(f"{adapter.name} does not support {feature}: {advice}.")
+
+
+def _check_group(workload: Workload, client: ClientLibrary, adapter: Adapter) -> None:
+    hooks = workload_hooks(workload)
+    if hooks.assignor is None or hooks.membership is None:
+        return
+    assignors = [name for name, since in adapter.assignors.items() if not _is_before(client, since)]
+    if hooks.assignor not in assignors:
+        raise Unsupported(
+            f"{client} does not support --assignor {hooks.assignor}: choose one of "
+            f"{', '.join(assignors)}."
+        )
+    for is_needed, is_supported, flag in (
+        (hooks.membership.mixed, "consumer" in assignors, "--mixed-protocols"),
+        (hooks.membership.static, adapter.static_members, "--static-members"),
+        # After a failed commit, such a member seeks back.
+        (
+            hooks.commits == "before-processing",
+            adapter.seeks_in_group,
+            f"--commits {hooks.commits}",
+        ),
+    ):
+        if is_needed and not is_supported:
+            raise Unsupported(f"{client} does not support {flag}: leave it out.")

@@ -1,0 +1,10 @@
+//go:build !fewer_assignors
+
+package franzgo
+
+import "github.com/twmb/franz-go/pkg/kgo"
+
+var groupProtocols = map[string]opts{
+	"classic":  nil,
+	"consumer": {kgo.ServerSideBalancer(), kgo.Balancers(kgo.StickyBalancer())},
+}

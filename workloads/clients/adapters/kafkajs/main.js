@@ -1,0 +1,64 @@
+// The adapter for KafkaJS: serves the client protocol of docs/workloads.md.
+'use strict'
+
+const readline = require('node:readline')
+const { Consumer } = require('./consumer')
+const { Rejected, describe } = require('./errors')
+const { Producer, defaults } = require('./producer')
+
+const hello = { client: 'kafkajs', version: require('kafkajs/package.json').version }
+const requests = []
+let onRequest = () => {}
+let client = null
+
+function respond(id, response) {
+  // Writes to a pipe are synchronous, so responses keep their order.
+  process.stdout.write(JSON.stringify({ id, ...response }) + '\n')
+}
+
+async function nextRequest() {
+  while (requests.length === 0) await new Promise(resolve => (onRequest = resolve))
+  return requests.shift()
+}
+
+/** Reports an event of a poll, and serves requests until the harness resumes. */
+async function reportRebalance(poll, event, partitions) {
+  respond(poll, { event, partitions })
+  for (let request = await nextRequest(); request.op !== 'resume'; request = await nextRequest()) {
+    await handle(request)
+  }
+}
+
+async function open(request) {
+  if (request.kind === 'none') return { ...hello, defaults: defaults() }
+  client = request.kind === 'producer' ? new Producer(request) : new Consumer(request, reportRebalance)
+  return { ...hello, ...(await client.open()) }
+}
+
+async function perform(request) {
+  if (request.op === 'open') return open(request)
+  const op = client?.ops[request.op]
+  if (op) return op(request)
+  if (request.op !== 'close') throw new Rejected('_NOT_IMPLEMENTED', `no op ${request.op}`)
+}
+
+async function handle(request) {
+  const responded = perform(request).then(
+    response => respond(request.id, response),
+    error => respond(request.id, { error: describe(error) })
+  )
+  if (request.op !== 'produce' && !request.async) await responded
+}
+
+async function main() {
+  readline
+    .createInterface({ input: process.stdin })
+    .on('line', line => {
+      requests.push(JSON.parse(line))
+      onRequest()
+    })
+    .on('close', () => process.exit(0)) // like a crash: no clean disconnect from the cluster
+  for (;;) await handle(await nextRequest())
+}
+
+main()

@@ -1,0 +1,1 @@
+"""Check that a program implements the client protocol, against a mock cluster."""
