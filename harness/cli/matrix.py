@@ -2,10 +2,14 @@
 
 from collections.abc import Sequence
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
-from typing import Any
+from typing import Annotated, Any
+
+import typer
 
 from harness.cli import console
+from harness.cli.client_table import DEFAULT_RUNS, print_table, run_table
 from harness.cli.options import (
     DEFAULT_STORE,
     MATRIX_DEFAULTS,
@@ -27,13 +31,34 @@ _SEED = 1
 @contracts
 def matrix(
     given: Flags,
+    context: typer.Context = None,  # type: ignore[assignment]  # typer always passes it
+    guarantees: Annotated[
+        str | None,
+        typer.Option(
+            "--guarantees",
+            metavar="NAME,…",
+            help="Compare client libraries instead of contracts: all, or some of durability, "
+            "idempotence, transactions, groups and recovery. --client then takes a list; by "
+            "default, all seven.",
+        ),
+    ] = None,
+    runs: Annotated[
+        int | None,
+        typer.Option(
+            "--runs",
+            min=1,
+            max=100,
+            help="With --guarantees, the runs per cell, each with the next seed. "
+            f"Default: {DEFAULT_RUNS}.",
+        ),
+    ] = None,
     store: Store = DEFAULT_STORE,
     master: Master = None,
     keep_cluster: Keep = "never",
     resume: Resume = False,
     as_json: Json = False,
 ) -> None:
-    """Run the same faults under several contracts, and tabulate the verdicts."""
+    """Run the same faults under several contracts or clients, and tabulate the verdicts."""
     from harness.campaigns.matrix.contracts import (
         DEFAULT_SCENARIO,
         ContractMatrix,
@@ -47,6 +72,16 @@ def matrix(
     from harness.machine.versions import reject_unknown_versions
 
     seed = _SEED if given["seed"] is None else given["seed"]
+    new_session = partial(
+        campaign_session, store=store, resume=resume, master=master, keep_cluster=keep_cluster
+    )
+    if guarantees is not None:
+        seeds = range(seed, seed + (runs or DEFAULT_RUNS))
+        with new_session() as session:
+            folder, table = run_table(context, given, guarantees, seeds, session)
+        print_table(folder, table, session, as_json=as_json)
+    if runs is not None:
+        raise UsageError("--runs applies only to --guarantees: leave it out.")
     default = DEFAULT_SCENARIO if given["faults"] is None else DEFAULT_MIX
     common = {**given, "seed": seed, "scenario": given["scenario"] or default}
     dimensions: dict[str, Sequence[Any]] = {
@@ -75,9 +110,7 @@ def matrix(
             reject_unknown_versions(each.cluster, each.client, say=say)
         return run_contracts(scenarios, left_out, session, seed=seed)
 
-    with campaign_session(
-        store=store, resume=resume, master=master, keep_cluster=keep_cluster
-    ) as session:
+    with new_session() as session:
         folder, run = with_own_default_kafka(session, start)
     console.print_table(run.heads, [run.cells(result) for result in run.results])
     console.say(f"{run.verdict.name}  {run.tally}, of {run.wanted} contracts")

@@ -1,1 +1,1 @@
-"""Matrices with one run per cell: contracts by settings, and claims by Kafka version."""
+"""Matrices: contracts by settings, claims by Kafka version, and client libraries by guarantee."""

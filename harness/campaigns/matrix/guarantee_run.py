@@ -1,0 +1,179 @@
+"""The result of one run of the client table."""
+
+from collections.abc import Callable, Iterable, Mapping
+from dataclasses import asdict, dataclass, replace
+from functools import partial
+from typing import Any, Literal
+
+import pyarrow.compute as pc
+import pyarrow.dataset as ds
+
+from harness.campaigns.matrix.guarantees import GUARANTEES, OUTAGE_S, Guarantee
+from harness.campaigns.shared.campaign import Cell
+from harness.campaigns.shared.scenario_result import ScenarioResult
+from harness.campaigns.shared.single_run import RunResult
+from harness.configuration.field_values import read_dataclass
+from harness.journals.run_info import read_info
+
+Outcome = Literal["held", "violated", "unknown"]
+
+_STALL_S = 30.0
+"""A consumer has stalled if it reads nothing although records are acknowledged for this long."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Recovery:
+    """The seconds from the start of the brokers' restart until the slowest client worked again.
+
+    A time is None if some client never did.
+    """
+
+    first_ack_s: float | None
+    first_read_s: float | None
+    has_stalled_consumer: bool = False
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class GuaranteeRun:
+    """A run of one library against one guarantee. `version` is what the clients have loaded."""
+
+    result: ScenarioResult
+    version: str = ""
+    recovery: Recovery | None = None
+
+    @property
+    def settings(self) -> Mapping[str, Any]:
+        return self.result.settings
+
+    @property
+    def run(self) -> str:
+        return self.result.run
+
+    @property
+    def seconds(self) -> float:
+        return self.result.seconds
+
+    @property
+    def stopped(self) -> bool:
+        return self.result.stopped
+
+    @property
+    def guarantee(self) -> Guarantee:
+        return GUARANTEES[self.settings["guarantee"]]
+
+    @property
+    def violations(self) -> list[str]:
+        """The forbidden anomalies that violate the guarantee."""
+        names = [name for name in self.result.forbidden_counts if name in self.guarantee.anomalies]
+        has_stalled = self.recovery is not None and self.recovery.has_stalled_consumer
+        return names + ["a consumer never read again"] * has_stalled
+
+    @property
+    def other_violations(self) -> list[str]:
+        return [name for name in self.result.forbidden_counts if name not in self.violations]
+
+    @property
+    def doubts(self) -> tuple[str, ...]:
+        """Why the run cannot show that the guarantee held."""
+        times = self.recovery and (self.recovery.first_ack_s, self.recovery.first_read_s)
+        if self.guarantee.name == "recovery" and (not times or None in times):
+            return (*self.result.doubts, "Not every client was seen to work after the outage.")
+        return self.result.doubts
+
+    @property
+    def outcome(self) -> Outcome:
+        if self.violations:
+            return "violated"
+        return "unknown" if self.doubts or self.stopped or not self.run else "held"
+
+    def __str__(self) -> str:
+        return f"{self.outcome} · {self.result}"
+
+    def document(self) -> dict[str, Any]:
+        return {
+            **self.result.document(),
+            "outcome": self.outcome,
+            "client_version": self.version,
+            "recovery": self.recovery and asdict(self.recovery),
+        }
+
+    @classmethod
+    def read(cls, document: Mapping[str, Any]) -> "GuaranteeRun":
+        """Parse a line of runs.jsonl, or raise `HistoryUnreadable`."""
+        recovery = document.get("recovery")
+        return cls(
+            result=ScenarioResult.read(document),
+            version=str(document.get("client_version", "")),
+            recovery=read_dataclass(Recovery, recovery) if recovery else None,
+        )
+
+
+def guarantee_cell(cell: Cell[ScenarioResult]) -> Cell[GuaranteeRun]:
+    """Return a scenario's cell with the table's measurements added to its result."""
+    changes: dict[str, Any] = {
+        "interpret": partial(_interpret, cell.interpret),
+        "without_run": lambda failure: GuaranteeRun(result=cell.without_run(failure)),
+    }
+    return replace(cell, **changes)  # type: ignore[arg-type]  # its result type changes
+
+
+def _interpret(
+    interpret: Callable[[RunResult, float], ScenarioResult], verified: RunResult, seconds: float
+) -> GuaranteeRun:
+    result = interpret(verified, seconds)
+    loaded = read_info(verified.run_dir).client_versions
+    version = loaded.get("librdkafka") or next(iter(loaded.values()), None) or ""
+    if checkout := loaded.get("checkout"):
+        version = f"checkout {checkout}"
+    is_recovery = result.settings["guarantee"] == "recovery"
+    return GuaranteeRun(
+        result=result, version=version, recovery=_recovery(verified) if is_recovery else None
+    )
+
+
+def _recovery(verified: RunResult) -> Recovery | None:
+    info, faults = read_info(verified.run_dir), verified.report.faults
+    if not faults or not faults[0].proven or faults[0].injected_at_s is None or not info.origin_ns:
+        return None
+    restart_ns = info.origin_ns + int((faults[0].injected_at_s + OUTAGE_S) * 1e9)
+    history = verified.run_dir.path / "history"
+    acks = ds.dataset(history / "send").to_table(
+        {"process": pc.field("process"), "time_ns": pc.field("complete_ns")},
+        filter=(pc.field("type") == "ok") & (pc.field("complete_ns") > restart_ns),
+    )
+    reads = ds.dataset(history / "poll").to_table(
+        ["process", "time_ns"], filter=pc.field("time_ns") > restart_ns
+    )
+    return recovery_of(
+        zip(*acks.to_pydict().values(), strict=True),
+        zip(*reads.to_pydict().values(), strict=True),
+        roles={client.process: client.role for client in info.clients},
+        restart_ns=restart_ns,
+    )
+
+
+def recovery_of(
+    acks: Iterable[tuple[int, int]],
+    reads: Iterable[tuple[int, int]],
+    *,
+    roles: Mapping[int, str | None],
+    restart_ns: int,
+) -> Recovery:
+    """Measure a recovery from the process and time of each acknowledgement and read after it."""
+    acks = list(acks)
+
+    def slowest_s(times: Iterable[tuple[int, int]], role: str) -> float | None:
+        first_ns = dict(sorted(times, reverse=True))
+        processes = [process for process, each in roles.items() if each == role]
+        if not processes or any(process not in first_ns for process in processes):
+            return None
+        return round((max(first_ns[process] for process in processes) - restart_ns) / 1e9, 1)
+
+    first_ack_s, first_read_s = slowest_s(acks, "producer"), slowest_s(reads, "consumer")
+    last_ack_s = (max((time_ns for _, time_ns in acks), default=0) - restart_ns) / 1e9
+    had_time = first_ack_s is not None and last_ack_s - first_ack_s >= _STALL_S
+    return Recovery(
+        first_ack_s=first_ack_s,
+        first_read_s=first_read_s,
+        has_stalled_consumer=had_time and first_read_s is None and "consumer" in roles.values(),
+    )

@@ -1,0 +1,81 @@
+"""`matrix --guarantees`: the table of what each client library guarantees."""
+
+from functools import partial
+from pathlib import Path
+from typing import TYPE_CHECKING, NoReturn
+
+import typer
+
+from harness.cli import console
+from harness.cli.nightly import explicit_flags
+from harness.cli.session import end
+from harness.cli.settings import Flags, scenario_of
+from harness.core.errors import UsageError
+
+if TYPE_CHECKING:
+    from harness.campaigns.matrix.clients import ClientTable
+    from harness.campaigns.shared.campaign import Session
+
+DEFAULT_RUNS = 2
+_SET_BY_PLANS = (
+    "scenario", "workload", "duration", "faults", "dense_faults", "targets", "patterns", "hold",
+    "gap",
+)  # fmt: skip
+_SELECTORS = ("client", "client_cmd", "seed")
+
+
+def run_table(
+    context: typer.Context, given: Flags, guarantees: str, seeds: range, session: "Session"
+) -> "tuple[Path, ClientTable]":
+    """Run the cells that the flags select, or raise UsageError."""
+    from harness.campaigns.matrix.clients import LIBRARIES, row_name, run_client_table
+    from harness.campaigns.matrix.guarantees import GUARANTEES
+    from harness.campaigns.shared.campaign import with_own_default_kafka
+    from harness.campaigns.shared.resume import on_default_kafka
+
+    if conflicts := explicit_flags(context, {name: given[name] for name in _SET_BY_PLANS}):
+        listed = ", ".join(conflicts).replace("--scenario", "the scenario")
+        raise UsageError(f"Each guarantee has its own plan: leave out {listed}.")
+    names = list(GUARANTEES) if guarantees == "all" else _split(guarantees)
+    if not names or not set(names) <= set(GUARANTEES):
+        raise UsageError(
+            f"--guarantees cannot be {guarantees!r}: choose all, or from {', '.join(GUARANTEES)}."
+        )
+    clients = _split(given["client"] or "")
+    if given["client_cmd"] is not None:
+        clients.append(f"command:{given['client_cmd']}")
+    rows = list(dict.fromkeys(map(row_name, clients or LIBRARIES)))
+    flags = {
+        name: value
+        for name, value in given.items()
+        if name not in (*_SET_BY_PLANS, *_SELECTORS) and value not in (None, (), [])
+    }
+    start = partial(run_client_table, rows, names, flags)
+    return with_own_default_kafka(
+        session, lambda own: start(on_default_kafka(scenario_of, own.default_kafka), own, seeds)
+    )
+
+
+def _split(text: str) -> list[str]:
+    return [part.strip() for part in text.split(",") if part.strip()]
+
+
+def print_table(
+    folder: Path, table: "ClientTable", session: "Session", *, as_json: bool
+) -> NoReturn:
+    """Print the table, and exit with the code of its verdict."""
+    console.print_table(
+        ["library", "guarantee", "result"],
+        [
+            [table.label(client), guarantee.name, str(cell)]
+            for client in table.clients
+            for guarantee in table.guarantees
+            if (cell := table.cell(client, guarantee)).outcome != "not run"
+        ],
+    )
+    console.say(f"{table.verdict.name}  {table.tally}")
+    for reason in table.reasons():
+        console.say(f"  {reason}")
+    console.print_lines(table.state.notes)
+    console.say(f"  table: {folder / 'matrix.html'}")
+    end(session, table.document(folder), table.verdict.exit_code, as_json=as_json)
