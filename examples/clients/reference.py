@@ -27,8 +27,33 @@ def listen():
     os._exit(0)  # like a crash: no clean disconnect from the cluster
 
 
+def decode(text):
+    return None if text is None else base64.b64decode(text)
+
+
+def encode(content):
+    return None if content is None else base64.b64encode(content).decode()
+
+
+def record_of(m):
+    headers = [[name, encode(content)] for name, content in m.headers() or ()]
+    fields = [m.topic(), m.partition(), m.offset(), encode(m.key()), encode(m.value())]
+    return [*fields, headers] if headers else fields
+
+
 def error_of(error):
     return {"code": error.code(), "name": error.name(), "message": error.str()}
+
+
+def assign(partitions):
+    """A null offset continues at the current position, if there is one."""
+    current = {(tp.topic, tp.partition): tp.offset for tp in client.position(client.assignment())}
+    logical = {"beginning": kafka.OFFSET_BEGINNING, "end": kafka.OFFSET_END}
+    starts = [
+        (t, p, current.get((t, p), kafka.OFFSET_STORED) if at is None else logical.get(at, at))
+        for t, p, at in partitions
+    ]
+    client.assign([kafka.TopicPartition(*start) for start in starts])
 
 
 def produce(number, request):
@@ -37,14 +62,16 @@ def produce(number, request):
             return respond(number, error=error_of(error))
         return respond(number, partition=message.partition(), offset=message.offset())
 
-    value = base64.b64decode(request["value"])
-    client.produce(
-        request["topic"], value, partition=request.get("partition", -1), on_delivery=on_delivery
-    )
+    key, value = decode(request.get("key")), decode(request["value"])
+    headers = [(name, decode(text)) for name, text in request.get("headers", ())]
+    partition = request.get("partition", -1)
+    client.produce(request["topic"], value, key, partition, on_delivery, headers=headers)
 
 
 def on_rebalance(event):
     def callback(_, partitions):
+        if op == "close":
+            return
         respond(poll_id, event=event, partitions=[[tp.topic, tp.partition] for tp in partitions])
         while requests.get()["op"] != "resume":
             pass
@@ -54,11 +81,7 @@ def on_rebalance(event):
 
 def poll(request):
     read = client.consume(request["max"], request["timeout_ms"] / 1000)
-    records = [
-        [m.topic(), m.partition(), m.offset(), None, base64.b64encode(m.value()).decode()]
-        for m in read
-        if not m.error()
-    ]
+    records = [record_of(m) for m in read if not m.error()]
     return {"records": records, "errors": [error_of(m.error()) for m in read if m.error()]}
 
 
@@ -82,8 +105,7 @@ while True:
         produce(number, request)
         client.poll(0)
     elif op == "assign":
-        begin = kafka.OFFSET_BEGINNING
-        client.assign([kafka.TopicPartition(t, p, begin) for t, p, _ in request["partitions"]])
+        assign(request["partitions"])
         respond(number)
     elif op == "subscribe":
         client.subscribe(

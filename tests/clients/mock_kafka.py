@@ -1,6 +1,5 @@
 """A mock cluster inside this process (librdkafka's own), and client processes that talk to it."""
 
-import ctypes
 import json
 import subprocess
 import sys
@@ -11,50 +10,30 @@ from pathlib import Path
 from typing import IO, Any
 
 import pyarrow.parquet as pq
-from confluent_kafka import Producer
 
 from harness.core.wait import wait_until
 from harness.core.workload import ClientSpec
-from workloads.clients.librdkafka import handle_of, library
+from workloads.clients.conformance.mock_cluster import MockCluster
 
 RUN_ID = "00112233445566ff"
 TOPIC = "orders"
 PARTITIONS = 4
 """What librdkafka's mock cluster gives a topic that it makes when asked for it."""
-PRODUCE, API_VERSIONS, END_TXN = 0, 18, 26
+PRODUCE, END_TXN = 0, 26
 """API keys of the Kafka protocol."""
 
 
-class MockKafka:
-    """A mock cluster; it lives as long as the object."""
+class MockKafka(MockCluster):
+    """A mock cluster with the topic `TOPIC`."""
 
     def __init__(self, brokers: int = 3) -> None:
-        self._owner = Producer({"test.mock.num.brokers": brokers, "log_level": 0})
-        listed = self._owner.list_topics(TOPIC, timeout=120).brokers.values()
-        self.bootstrap = ",".join(f"{broker.host}:{broker.port}" for broker in listed)
-
-    def fail_next(self, api_key: int, *codes: int) -> None:
-        """Respond to the next requests of one type with these error codes."""
-        library().rd_kafka_mock_push_request_errors_array(
-            self._cluster(),
-            ctypes.c_int16(api_key),
-            ctypes.c_size_t(len(codes)),
-            (ctypes.c_int * len(codes))(*codes),
-        )
-
-    def advertise(self, host: str, port: int) -> None:
-        """Send clients of broker 1 to another address."""
-        library().rd_kafka_mock_broker_set_host_port(self._cluster(), 1, host.encode(), port)
-
-    def _cluster(self) -> ctypes.c_void_p:
-        cluster_of = library().rd_kafka_handle_mock_cluster
-        cluster_of.restype = ctypes.c_void_p
-        return ctypes.c_void_p(cluster_of(handle_of(self._owner)))
+        super().__init__(brokers)
+        self.producer.list_topics(TOPIC, timeout=120)
 
     def append(self, payload: bytes | None, partition: int) -> None:
         """Put a record into the topic that no client of ours made."""
-        self._owner.produce(TOPIC, payload, partition=partition)
-        self._owner.flush(120)
+        self.producer.produce(TOPIC, payload, partition=partition)
+        self.producer.flush(120)
 
 
 @dataclass
