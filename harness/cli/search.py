@@ -21,6 +21,7 @@ from harness.cli.options import (
 )
 from harness.cli.session import campaign_session, end
 from harness.cli.settings import Flags, option, scenario_of
+from harness.configuration.client_capabilities import without_unsupported
 from harness.configuration.stated_contract import source_lines, stated_flags
 from harness.core.errors import UsageError
 from harness.core.progress import Say
@@ -103,7 +104,7 @@ def search(
         )
 
     def start(session: Session) -> SearchSummary:
-        make = on_default_kafka(scenario_of, session.default_kafka)
+        make = without_unsupported(on_default_kafka(scenario_of, session.default_kafka), given)
         workloads = _workloads(flags, make) if flags["workload"] == _ALL else []
         first = make({**flags, "workload": workloads[0]} if workloads else flags, None)
         reject_unknown_versions(first.cluster, first.client, say=session.progress.say)

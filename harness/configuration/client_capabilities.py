@@ -5,7 +5,7 @@ library's value, so that the contract is what the producers really use.
 """
 
 import logging
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import fields, replace
 from functools import cache
 from typing import Any
@@ -25,11 +25,35 @@ from harness.security.access import Access, has_client_tls
 
 _LOG = logging.getLogger(__name__)
 
+MakeScenario = Callable[[Mapping[str, Any], str | None], Scenario]
+
 _TUNING = ("linger_ms", "batch_size_bytes", "delivery_timeout_ms")
 
 
 class Unsupported(UsageError):
-    """The client library lacks something that the run needs."""
+    """The client library lacks something that the run needs. `flag` asks for it, if one does."""
+
+    def __init__(self, message: str, flag: str = "") -> None:
+        super().__init__(message)
+        self.flag = flag
+
+
+def without_unsupported(make: MakeScenario, given: Mapping[str, Any]) -> MakeScenario:
+    """Return `make` for sampled flags: it drops those that the library does not support.
+
+    `given` are the user's flags, which are never dropped.
+    """
+
+    def make_supported(flags: Mapping[str, Any], topic: str | None) -> Scenario:
+        try:
+            return make(flags, topic)
+        except Unsupported as error:
+            name = error.flag.removeprefix("--").replace("-", "_")
+            if flags.get(name) is None or given.get(name) is not None:
+                raise
+            return make_supported({**flags, name: None}, topic)
+
+    return make_supported
 
 
 def contract_for_client(
@@ -65,9 +89,8 @@ def contract_for_client(
     for name in _TUNING:
         key = KEY_OF_FIELD[name]
         if key not in adapter.keys and getattr(contract, name) != getattr(Contract(), name):
-            raise Unsupported(
-                f"{adapter.name} has no {key}: leave out {FLAG_OF_PRODUCER_KEY[key]}."
-            )
+            flag = FLAG_OF_PRODUCER_KEY[key]
+            raise Unsupported(f"{adapter.name} has no {key}: leave out {flag}.", flag)
     retries = values["retries"] if contract.retries is None else contract.retries
     # Fewer requests in flight must not turn idempotence on.
     idempotence = contract.idempotence if contract.idempotent else False
@@ -80,7 +103,8 @@ def _reject_other_values(
     for name, value in values.items():
         if stated.get(name, value) != value:
             key, text = KEY_OF_FIELD[name], "unlimited" if value is None else str(value).lower()
-            raise Unsupported(f"{reason} {key}={text}: leave out {FLAG_OF_PRODUCER_KEY[key]}.")
+            flag = FLAG_OF_PRODUCER_KEY[key]
+            raise Unsupported(f"{reason} {key}={text}: leave out {flag}.", flag)
 
 
 def _defaults_of(client: ClientLibrary | None) -> ProducerGuarantees:
@@ -139,6 +163,12 @@ def check_capabilities(scenario: Scenario) -> None:
     reject_keys_except("producer", hooks.producer_config, adapter.keys, library=adapter.name)
     reject_keys_except("consumer", hooks.consumer_config, adapter.keys, library=adapter.name)
     _check_group(workload, client, adapter)
+    if hooks.compression not in (None, *adapter.codecs):
+        raise Unsupported(
+            f"{adapter.name} does not support {hooks.compression} compression: choose one of "
+            f"{', '.join(adapter.codecs)}.",
+            "--compression",
+        )
     security = Access("", scenario.cluster.client_config).security()
     mechanism = security.get("sasl.mechanism")
     if mechanism is None and scenario.cluster.security.startswith("sasl"):
@@ -149,10 +179,6 @@ def check_capabilities(scenario: Scenario) -> None:
         (
             hooks.transformers, adapter.offsets_in_transactions,
             "another client's offsets in a transaction", "set the workload's transformers to 0",
-        ),
-        (
-            hooks.compression, hooks.compression in adapter.codecs,
-            f"{hooks.compression} compression", f"choose one of {', '.join(adapter.codecs)}",
         ),
         (has_client_tls(scenario.cluster), adapter.tls, "TLS", "choose another --security"),
         (mechanism, mechanism in adapter.sasl, f"SASL with {mechanism}", "choose another --sasl"),
@@ -169,7 +195,8 @@ def _check_group(workload: Workload, client: ClientLibrary, adapter: Adapter) ->
     if hooks.assignor not in assignors:
         raise Unsupported(
             f"{client} does not support --assignor {hooks.assignor}: choose one of "
-            f"{', '.join(assignors)}."
+            f"{', '.join(assignors)}.",
+            "--assignor",
         )
     for is_needed, is_supported, flag in (
         (hooks.membership.mixed, "consumer" in assignors, "--mixed-protocols"),
@@ -182,4 +209,4 @@ def _check_group(workload: Workload, client: ClientLibrary, adapter: Adapter) ->
         ),
     ):
         if is_needed and not is_supported:
-            raise Unsupported(f"{client} does not support {flag}: leave it out.")
+            raise Unsupported(f"{client} does not support {flag}: leave it out.", flag.split()[0])

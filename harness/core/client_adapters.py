@@ -74,7 +74,7 @@ _ADAPTERS = (
         toolchain="python",
         package="kafka-python",
         version="3.0.13",
-        oldest=(2, 2, 0),
+        oldest=(2, 2, 1),
         defaults=IDEMPOTENT,
         idempotent=replace(IDEMPOTENT, max_in_flight=1),
         any_in_flight_since=(3, 0),

@@ -8,6 +8,7 @@ import pytest
 from confluent_kafka import KafkaError
 
 from harness.cli.settings import scenario_of
+from harness.configuration.client_capabilities import without_unsupported
 from harness.configuration.overrides import Overrides, configure
 from harness.core.client_adapters import ADAPTERS
 from harness.core.client_library import ClientLibrary
@@ -76,7 +77,7 @@ def test_a_library_is_stored_with_its_version_or_absolute_path(text, stored):
     ("text", "message"),
     [
         ("sarama:latest", "not a release version of sarama: write it in full, as in sarama:1"),
-        ("kafka-python:2.0.2", "too old for its adapter: use 2.2.0 or later"),
+        ("kafka-python:2.0.2", "too old for its adapter: use 2.2.1 or later"),
         ("sarama:/nowhere", "/nowhere is not a checkout of sarama: it has no go.mod"),
     ],
 )
@@ -286,6 +287,16 @@ def test_every_declared_capability_is_enforced(monkeypatch, lacking, flags, mess
 
     with pytest.raises(UsageError, match=message):
         scenario_of({"client": "sarama", **flags})
+
+
+def test_a_search_drops_an_unsupported_setting_unless_the_user_gave_it():
+    sampled = {"client": "kafkajs", "linger_ms": 100, "compression": "lz4", "rate": 60}
+
+    scenario = without_unsupported(scenario_of, {})(sampled, None)
+
+    assert (scenario.workload.compression, scenario.workload.rate_per_s) == ("none", 60)
+    with pytest.raises(UsageError, match="lz4 compression"):
+        without_unsupported(scenario_of, {"compression": "lz4"})(sampled, None)
 
 
 # -- outcomes --------------------------------------------------------------------------------------

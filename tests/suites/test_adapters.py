@@ -1,0 +1,80 @@
+"""Each built-in adapter against real brokers without faults, where it must cause no anomaly."""
+
+import pytest
+
+from harness.campaigns.shared.single_run import run_and_verify
+from harness.cli.settings import scenario_of
+from harness.cluster.pool import ClusterPool
+from harness.core.client_adapters import ADAPTERS
+from harness.journals.reasons import ReasonCode
+from harness.run.runner import Runner
+from harness.run.scenario_run import ScenarioRun
+from tests.suites.verdicts import kinds_ruled
+
+pytestmark = [pytest.mark.docker, pytest.mark.nightly]
+
+SMALL = {"scenario": "undisturbed", "brokers": 3, "topic_partitions": 3}
+WORKLOADS = {
+    "send_poll": {"duration": "8s", "rate": 300},
+    # Long enough for members to join, leave and be killed.
+    "consumer_group": {"duration": "30s"},
+    "transactional": {"duration": "15s", "transaction_timeout": "15s"},
+}
+
+
+@pytest.fixture(scope="module")
+def pool():
+    pool = ClusterPool(keeps=True)
+    yield pool
+    pool.close(say=print)
+
+
+@pytest.fixture
+def passes(pool, tmp_path):
+    """Run without faults, and assert that only their absence keeps the run from being VALID."""
+
+    def run(name, workload, **flags):
+        flags = {**SMALL, **WORKLOADS[workload], "client": name, "workload": workload, **flags}
+        scenario = scenario_of(flags, f"topic-{tmp_path.name}")
+        runner = Runner(run=ScenarioRun(scenario), seed=1, store=tmp_path, pool=pool)
+
+        result = run_and_verify(runner)
+
+        report = result.report
+        assert [each.code for each in report.reason_details] == [ReasonCode.NO_FAULT], (
+            report.reasons
+        )
+        # Only read_uncommitted consumers and killed members may see anything.
+        assert {name for name, _ in kinds_ruled(report, "permitted")} <= {"G1a", "consume-repeat"}
+        assert min(report.counts.acked, report.counts.read) > 100
+        assert result.run_dir.meta()["client_versions"] == {name: ADAPTERS[name].version}
+        return result
+
+    return run
+
+
+@pytest.mark.parametrize("workload", WORKLOADS)
+@pytest.mark.parametrize("name", ADAPTERS)
+def test_an_adapter_passes_a_workload(passes, name, workload):
+    passes(name, workload)
+
+
+@pytest.mark.parametrize("name", ADAPTERS)
+def test_a_run_with_client_defaults_records_their_contract(passes, name):
+    contract = passes(name, "send_poll", client_defaults="on").run_dir.meta()["contract"]
+
+    defaults = ADAPTERS[name].defaults
+    assert (contract["acks"], contract["idempotence"]) == (defaults.acks, defaults.idempotence)
+
+
+@pytest.mark.parametrize(
+    ("name", "assignor"),
+    [(name, each) for name, adapter in ADAPTERS.items() for each in list(adapter.assignors)[1:]],
+)
+def test_an_adapter_passes_with_each_other_assignor(passes, name, assignor):
+    passes(name, "consumer_group", assignor=assignor)
+
+
+@pytest.mark.parametrize("name", ADAPTERS)
+def test_an_adapter_passes_with_tls_and_sasl(passes, name):
+    passes(name, "send_poll", security="sasl_ssl")
