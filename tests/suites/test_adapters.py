@@ -1,5 +1,7 @@
 """Each built-in adapter against real brokers without faults, where it must cause no anomaly."""
 
+from dataclasses import replace
+
 import pytest
 
 from harness.campaigns.shared.single_run import run_and_verify
@@ -30,15 +32,24 @@ def pool():
 
 
 @pytest.fixture
-def passes(pool, tmp_path):
-    """Run without faults, and assert that only their absence keeps the run from being VALID."""
-
-    def run(name, workload, **flags):
+def run(pool, tmp_path):
+    def verified(name, workload, *, transformers=None, **flags):
         flags = {**SMALL, **WORKLOADS[workload], "client": name, "workload": workload, **flags}
         scenario = scenario_of(flags, f"topic-{tmp_path.name}")
-        runner = Runner(run=ScenarioRun(scenario), seed=1, store=tmp_path, pool=pool)
+        if transformers is not None:
+            changed = replace(scenario.workload, transformers=transformers)
+            scenario = replace(scenario, workload=changed)
+        return run_and_verify(Runner(run=ScenarioRun(scenario), seed=1, store=tmp_path, pool=pool))
 
-        result = run_and_verify(runner)
+    return verified
+
+
+@pytest.fixture
+def passes(run):
+    """Run without faults, and assert that only their absence keeps the run from being VALID."""
+
+    def checked(name, workload, **flags):
+        result = run(name, workload, **flags)
 
         report = result.report
         assert [each.code for each in report.reason_details] == [ReasonCode.NO_FAULT], (
@@ -50,13 +61,24 @@ def passes(pool, tmp_path):
         assert result.run_dir.meta()["client_versions"] == {name: ADAPTERS[name].version}
         return result
 
-    return run
+    return checked
 
 
 @pytest.mark.parametrize("workload", WORKLOADS)
 @pytest.mark.parametrize("name", ADAPTERS)
 def test_an_adapter_passes_a_workload(passes, name, workload):
-    passes(name, workload)
+    # With one transactor no aborted transactions overlap, so KafkaJS filters them correctly.
+    is_single = (name, workload) == ("kafkajs", "transactional")
+    passes(name, workload, **({"producers": 1, "transformers": 0} if is_single else {}))
+
+
+def test_kafkajs_violates_only_isolation_if_transactions_overlap_and_poll(run):
+    """`test_findings.py` shows without the adapter that the library returns aborted records."""
+    report = run("kafkajs", "transactional").report
+
+    assert kinds_ruled(report, "forbidden") <= {("G1a", "read_committed"), ("dirty-read", "")}
+    doubts = {each.code for each in report.reason_details} - {ReasonCode.FORBIDDEN_ANOMALY}
+    assert doubts == {ReasonCode.NO_FAULT}, report.reasons
 
 
 @pytest.mark.parametrize("name", ADAPTERS)

@@ -1,13 +1,17 @@
 """Reproducers of docs/findings.md that need exact steps."""
 
+import subprocess
 from contextlib import nullcontext
+from pathlib import Path
 
 import pytest
 from confluent_kafka import KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient
 
 from harness.cluster.node_storage import VOLUME
+from harness.core.client_library import ClientLibrary
 from harness.core.wait import wait_until
+from harness.machine.client_packages import ensure_client
 from kafka_chaos import BrokerKill, LeaderOf, TopicSpec
 
 pytestmark = [pytest.mark.docker, pytest.mark.nightly]
@@ -55,3 +59,50 @@ def test_a_broker_that_recovers_only_a_marker_rejects_the_next_batch(kafka_clust
 def log_start_checkpoint(cluster):
     pid = cluster.pid(cluster.brokers[0])
     return cluster.agent.read(pid, f"{VOLUME}/log-start-offset-checkpoint")
+
+
+READ_COMMITTED_JS = """
+const { Kafka, logLevel } = require('kafkajs')
+const kafka = new Kafka({ brokers: process.argv[1].split(','), logLevel: logLevel.NOTHING })
+const consumer = kafka.consumer({ groupId: 'reader', retry: { retries: 12 } })
+consumer.subscribe({ topics: ['orders'], fromBeginning: true }).then(() => consumer.run({
+  eachMessage: async ({ message }) => {
+    console.log(message.value.toString())
+    if (message.value.toString() === 'end') process.exit(0)
+  },
+}))
+"""
+
+
+@pytest.mark.chaos(brokers=1)
+@pytest.mark.parametrize(
+    ("abort_order", "expected"),
+    [("ba", ["a", "end"]), ("ab", ["end"])],
+    ids=["kafkajs aborted read", "control"],
+)
+def test_kafkajs_returns_a_record_if_a_later_transaction_aborts_first(
+    kafka_cluster, abort_order, expected
+):
+    kafka_cluster.admin.create_topic(TopicSpec(name="orders", partitions=1, replication_factor=1))
+    servers = {"bootstrap.servers": kafka_cluster.bootstrap}
+    producers = {
+        name: Producer({**servers, "transactional.id": name}) for name in ("a", "b", "end")
+    }
+    for name, producer in producers.items():
+        producer.init_transactions(60)
+        producer.begin_transaction()
+        producer.produce("orders", name.encode())
+        producer.flush(60)
+    for name in abort_order:
+        producers[name].abort_transaction(60)
+        # This returns only when the abort marker has been written.
+        Producer({**servers, "transactional.id": name}).init_transactions(60)
+    producers["end"].commit_transaction(60)
+    adapter = ensure_client(ClientLibrary.parse("kafkajs:2.2.4"), say=print).command[-1]
+
+    read = subprocess.check_output(
+        ["node", "-e", READ_COMMITTED_JS, kafka_cluster.bootstrap],
+        cwd=Path(adapter).parent, text=True, timeout=120,
+    )  # fmt: skip
+
+    assert read.split() == expected

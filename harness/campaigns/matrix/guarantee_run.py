@@ -1,7 +1,7 @@
 """The result of one run of the client table."""
 
 from collections.abc import Callable, Iterable, Mapping
-from dataclasses import asdict, dataclass, replace
+from dataclasses import asdict, dataclass
 from functools import partial
 from typing import Any, Literal
 
@@ -110,11 +110,15 @@ class GuaranteeRun:
 
 def guarantee_cell(cell: Cell[ScenarioResult]) -> Cell[GuaranteeRun]:
     """Return a scenario's cell with the table's measurements added to its result."""
-    changes: dict[str, Any] = {
-        "interpret": partial(_interpret, cell.interpret),
-        "without_run": lambda failure: GuaranteeRun(result=cell.without_run(failure)),
-    }
-    return replace(cell, **changes)  # type: ignore[arg-type]  # its result type changes
+    return Cell(
+        settings=cell.settings,
+        title=cell.title,
+        run=cell.run,
+        seed=cell.seed,
+        shares_cluster=cell.shares_cluster,
+        interpret=partial(_interpret, cell.interpret),
+        without_run=lambda failure: GuaranteeRun(result=cell.without_run(failure)),
+    )
 
 
 def _interpret(

@@ -229,7 +229,7 @@ class Consumer:
             else:
                 result.set_result(records_of(polled))
 
-        _start(poll)
+        asyncio.run_coroutine_threadsafe(poll(), _LOOP)
 
     def commit(self, offsets: Offsets) -> None:
         _run(lambda: self._consumer.commit(_by_partition(offsets)), _COMMIT_MS)

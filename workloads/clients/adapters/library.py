@@ -145,7 +145,7 @@ def describe(error: BaseException) -> Json:
 def _partitions_of(error: BaseException) -> list[Partition]:
     """Return the partitions of an error that invalidates positions."""
     subject = getattr(error, "divergent_offsets", None) or next(iter(error.args), None)
-    named = subject if isinstance(subject, dict | set | list) else [subject]
+    named: Collection[Any] = subject if isinstance(subject, dict | set | list) else [subject]
     return [(each.topic, each.partition) for each in named if hasattr(each, "topic")]
 
 

@@ -181,15 +181,13 @@ def _exits(subject: Subject) -> None:
 
 
 def _initialises(subject: Subject) -> None:
-    in_flight = {"max.in.flight.requests.per.connection": 1}
-    config = producer_config(Contract()) | {
-        "transactional.id": subject.topic, "transaction.timeout.ms": 120_000,
-    }  # fmt: skip
+    config = producer_config(Contract())
+    config |= {"transactional.id": subject.topic, "transaction.timeout.ms": 120_000}
     try:
         subject.open("producer", config)
     except KafkaException:
         # Some libraries allow only one request in flight with idempotence.
-        subject.open("producer", config | in_flight)
+        subject.open("producer", config | {"max.in.flight.requests.per.connection": 1})
     subject.call("init_transactions")
 
 
