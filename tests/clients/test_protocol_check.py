@@ -14,8 +14,10 @@ from harness.cli.settings import scenario_of
 from harness.core.client_adapters import ADAPTERS
 from harness.core.client_library import ClientLibrary
 from harness.core.errors import UsageError
+from harness.core.version import DEFAULT_KAFKA
 from harness.machine.adapter_builds import adapter_command, adapter_folder
 from harness.machine.client_packages import ensure_client
+from harness.machine.java_client import java_command
 from workloads.clients.conformance.session import check_client, needed_ops
 from workloads.clients.foreign_pipe import identify
 
@@ -139,6 +141,14 @@ def test_every_built_in_adapter_passes_the_check(name, is_oldest):
     lacking = {} if adapter.offsets_in_transactions else {"send_offsets": "not implemented"}
     assert not_passed(document["client_checks"]) == lacking, stderr
     assert code == 0
+
+
+@pytest.mark.nightly
+@pytest.mark.docker
+def test_the_java_client_passes_the_check(tmp_path):
+    checks = checked(java_command(DEFAULT_KAFKA, say=print), tmp_path)
+
+    assert not_passed(map(asdict, checks)) == {}
 
 
 @pytest.mark.nightly
