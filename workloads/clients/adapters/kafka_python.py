@@ -148,12 +148,11 @@ class Consumer:
             self._consumer.seek(tp, offset)
 
     def subscribe(self, topics: Sequence[str], on_rebalance: OnRebalance) -> None:
-        # Without metadata, the leader assigns nothing and rejoins, which can stall it for good if a
-        # poll times out meanwhile (docs/clients.md).
-        with suppress(KafkaError):
-            for topic in topics:
-                self._consumer.partitions_for_topic(topic)
         self._consumer.subscribe(list(topics), listener=self._listener(on_rebalance))
+        # If the first metadata arrives after the join, the leader rejoins, and a poll that times
+        # out meanwhile leaves it outside the group for good (docs/clients.md).
+        with suppress(KafkaError):
+            self._consumer.topics()
 
     def _listener(self, on_rebalance: OnRebalance) -> object:
         """Return a rebalance listener in which the harness can commit."""

@@ -83,12 +83,12 @@ class Subject:
         producer.produce(self.topic, None, b"key", partition=1, headers=[("name", b"\xff")])
         producer.flush(self._timeout_s)
 
-    def poll(self, count: int, *, max_records: int = 100) -> list[list[Any]]:
+    def poll(self, count: int, *, max_records: int = 100, wait_ms: int = 100) -> list[list[Any]]:
         """Poll until at least `count` records have arrived."""
         records: list[list[Any]] = []
 
         def has_enough() -> bool:
-            polled = self.call("poll", max=max_records, timeout_ms=100)["records"]
+            polled = self.call("poll", max=max_records, timeout_ms=wait_ms)["records"]
             if len(polled) > max_records:
                 raise Mismatch(f"a poll with max={max_records} returned {len(polled)} records")
             records.extend(polled)
@@ -251,7 +251,8 @@ def _subscribes(subject: Subject) -> None:
     subject.fill()
     subject.open("consumer", subscriber_config("read_committed", group=subject.topic))
     subject.call("subscribe", topics=[subject.topic])
-    subject.poll(1, max_records=1)
+    # One poll should cover the join: kafka-python repeats one that ends between two polls.
+    subject.poll(1, max_records=1, wait_ms=5_000)
     assigned = [tp for e in subject.events if e["event"] == "assigned" for tp in e["partitions"]]
     if [subject.topic, 1] not in assigned:
         raise Mismatch("a record arrived before the `assigned` event of its partition")
