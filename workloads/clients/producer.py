@@ -13,7 +13,7 @@ from harness.core.op import sequence_of
 from harness.history.sends import SendRecorder
 from workloads.clients.app_records import renderer
 from workloads.clients.client_config import PRODUCER_NICENESS
-from workloads.clients.control import Control, main
+from workloads.clients.control import Control, library_name, main
 from workloads.clients.errors import error_text, underlying_error
 from workloads.clients.keyed_records import as_app_inputs, with_keys
 from workloads.clients.new_partitions import NewPartitions
@@ -113,6 +113,7 @@ class SendingProducer:
         self._fatal: KafkaError | None = None
         self._headers = [(f"header-{n}", _HEADER) for n in range(settings.headers)]
         self._delivered = self._delivery_callback()
+        self._library = library_name()
         self._in_doubt = False
         self._created_s = time.monotonic()
         self._producer = self._open()
@@ -274,7 +275,7 @@ class SendingProducer:
 
     def _failed(self, error: KafkaError, message: Message) -> None:
         (value,) = values_of([message])
-        kind = outcome_of(error.code(), single=self._settings.single_attempt)
+        kind = outcome_of(error.code(), single=self._settings.single_attempt, library=self._library)
         self._in_doubt = True
         place = message.partition()
         # An unassigned partition is shown as -1.
