@@ -86,8 +86,9 @@ HELP_PAGES = {
             "": "the default contracts",
             "--acks 1,all --min-isr 2": "compare acks",
             "--kafka 3.9.1,4.4.0 --acks all": "compare versions",
+            "--guarantees all": "compare client libraries",
         },
-        f"{_EXPERIMENT} --idempotence --unclean-election --seed --resume --json",
+        f"{_EXPERIMENT} --idempotence --guarantees --seed --resume --json",
     ),
     "search": HelpPage(
         {

@@ -243,8 +243,8 @@ _FIELDS = {
 
 
 CLIENT_HELP = (
-    "Client library: librdkafka:2.13.0 (the confluent-kafka version that bundles it) or "
-    "java:3.9.1. Default: the installed confluent-kafka."
+    "Client library: librdkafka:2.13.0, java:3.9.1, or kafka-python, aiokafka, sarama, franz-go or "
+    "kafkajs with an optional :VERSION or :PATH. Default: the installed confluent-kafka."
 )
 WORKLOAD_HELP = "Workload to run; see `list workloads`."
 DURATION_HELP = "How long to inject faults, such as 30s, 5m or 8h."

@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 
 _NIGHT_FILE = "kafka-chaos.night-file"
 """The key of a night file's path in the command context's `meta`."""
-_NIGHTLY_SETTINGS = ("kafka", "kafka_dist", "workload", "client", "duration")
+_NIGHTLY_SETTINGS = ("kafka", "kafka_dist", "kafka_patch", "workload", "client", "duration")
 """The settings that `nightly` takes from pyproject.toml."""
 
 
