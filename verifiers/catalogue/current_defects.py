@@ -215,4 +215,11 @@ CURRENT_DEFECTS = (
         advice="Create a new consumer after FENCED_INSTANCE_ID if its session has just timed out.",
         signs={"static-reassignment(fenced)": groups.fenced_after_own_timeout},
     ),
+    Defect(
+        id="finding-26",
+        finding=26,
+        title="KafkaJS returns aborted records",
+        advice="Do not rely on KafkaJS for read_committed if several transactional producers write "
+        "to one partition.",
+    ),
 )
