@@ -34,8 +34,7 @@ set estimates what it finds in new code, so each of those bugs gets one trial pe
 A trial is `search --known builtin` with the bug's workload. `--stop-at` ends it at a new finding of
 one of the bug's anomalies, and turns off the repetitions of other findings. That run is then
 replayed once on the unpatched release, and the trial counts only if the replay does not show the
-bug. An UNKNOWN replay confirms nothing, and the next command repeats it. The goal is 10 of the 12
-held-out bugs, within 10 minutes each.
+bug. An UNKNOWN replay confirms nothing, and the next command repeats it.
 
     kafka-chaos bench power --bug ID --resume                             # one tuning bug
     kafka-chaos bench power --set tuning --resume
@@ -125,6 +124,8 @@ def page(figures: Sequence[Figures], *, contributions: Sequence[Contribution], n
 
 def _seeded_results(seeded: Sequence[Figures]) -> Iterator[str]:
     """Yield a section for each set that has trials, the held-out one first."""
+    if not any(each.affected for each in seeded):
+        yield f"The seeded bugs are {_NOT_YET}.\n\n"
     for bug_set in ("held-out", "tuning"):
         of_set = [each for each in seeded if each.bug.bug_set == bug_set]
         if not (tried := [each for each in of_set if each.affected]):

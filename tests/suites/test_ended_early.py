@@ -56,6 +56,7 @@ def start_run(tmp_path: Path) -> Iterator[StartRun]:
     subprocess.run([*CLI, "clean"], check=False, timeout=300)
 
 
+@pytest.mark.nightly
 def test_leases_heal_what_a_killed_harness_left_broken_and_its_history_is_judged(
     start_run: StartRun, tmp_path: Path
 ) -> None:

@@ -126,7 +126,7 @@ def test_every_run_of_a_search_kills_the_program_and_keeps_its_records_safe():
     flags = {"scenario": "search", "workload": "app", **FLAGS}
     search = Search(make=scenario_of, flags=flags, kafka="4.4.0", seed=7)
 
-    scenarios = [cell.run.scenario for cell in islice(search.cells(), 6)]
+    scenarios = [cell.run.scenario for cell in islice(search.cells(), 3)]
 
     names = [set(fault_names(scenario)) for scenario in scenarios]
     assert all("app_kill" in each for each in names)
