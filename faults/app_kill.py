@@ -14,6 +14,7 @@ from harness.core.cluster import Broker, Cluster, ClusterSpec
 from harness.core.errors import ClusterBroken
 from harness.core.fault import Evidence, FaultTraits, fault
 from harness.core.hit import hit_details
+from harness.core.wait import pause
 from harness.security.access import has_client_tls
 
 _COMMITS = ("OffsetCommit", "EndTxn")
@@ -22,6 +23,8 @@ _STALL_S = 7.0
 """Both exceed 5 s, the default interval of auto-commit."""
 _NAMED_WAIT_S = 45.0
 """Kafka Streams commits every 30 s by default."""
+_REBALANCE_S, _LONGEST_JOIN_S = 3.0, 30.0
+"""The other members learn of a new one within the default heartbeat interval."""
 _ARMING_MS = 1000
 """The rule selects no request until it has reached every broker."""
 
@@ -115,6 +118,8 @@ class AppKill(AppFault):
         trigger = self._trigger(app) if self._may_use_requests(cluster) else None
         if trigger is None:
             return take_down(cluster, [number])
+        if trigger.stalls:
+            _await_members(app)
         is_named = self.after != "auto"
         limit_s = _NAMED_WAIT_S if is_named else _STALL_S if trigger.stalls else _AUTO_WAIT_S
         try:
@@ -163,3 +168,9 @@ class AppKill(AppFault):
         ]
         app.tally["kills"] += 1
         return turns[(app.tally["kills"] - 1) % len(turns)]
+
+
+def _await_members(app: Application) -> None:
+    """Give a restarted instance time to join: a group commits nothing while it rebalances."""
+    join_s = min(app.startup_s + _REBALANCE_S, _LONGEST_JOIN_S)
+    pause(max(0.0, join_s - app.instances.since_start_s()), app.stop)

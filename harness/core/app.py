@@ -97,6 +97,9 @@ class Instances(Protocol):
     def starts(self, number: int) -> int:
         """Return how often an instance has been started."""
 
+    def since_start_s(self) -> float:
+        """Return the time since any instance was last started."""
+
     def hold_down(self, number: int) -> None:
         """Do not restart an instance until `start` is called."""
 

@@ -6,6 +6,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from faults import app_kill
 from faults.app_kill import AppKill
 from faults.app_pause import AppPause
 from faults.app_scale import AppScale
@@ -13,6 +14,7 @@ from faults.app_stop import AppStop
 from faults.app_wipe import AppWipe
 from faults.support import app_instances
 from harness.core.app import APP, AppSpec
+from harness.core.cluster import ClusterSpec
 from harness.core.errors import NotInjected
 from harness.core.wait import wait_until
 from harness.run.app.command_runtime import CommandRuntime, log_file
@@ -151,3 +153,18 @@ def test_an_instance_that_exits_is_restarted(start):
 def test_a_fault_without_a_program_is_not_injected():
     with pytest.raises(NotInjected, match="needs a run with --app"):
         KILL.inject(SimpleNamespace(fault_state={}), ())
+
+
+def test_a_kill_with_delayed_writes_first_lets_a_restarted_instance_join(start, monkeypatch):
+    cluster, steps = start(), []
+    cluster.spec, cluster.brokers, cluster.app.startup_s = ClusterSpec(), (), 20.0
+    monkeypatch.setattr(app_kill, "pause", lambda wait_s, _: steps.append(wait_s))
+    monkeypatch.setattr(cluster.app.instances, "since_start_s", lambda: 5.0)
+    monkeypatch.setattr(app_kill._CutOff, "inject", lambda rule, *_: steps.append(rule.stalls))
+    monkeypatch.setattr(app_kill._CutOff, "release", lambda *_: None)
+    monkeypatch.setattr(app_kill, "occurs", lambda *_: False)
+
+    evidence = AppKill().inject(cluster, ())
+
+    assert steps == [18.0, True]
+    assert (evidence.observed, evidence.details["instances"]) == (True, [0, 1])

@@ -79,6 +79,10 @@ class InstanceSet:
     def starts(self, number: int) -> int:
         return self._slots.get(number, _Slot()).starts
 
+    def since_start_s(self) -> float:
+        with self._lock:
+            return time.monotonic() - max(slot.started_s for slot in self._slots.values())
+
     def hold_down(self, number: int) -> None:
         with self._lock:
             self._slots.setdefault(number, _Slot()).is_held = True
