@@ -64,6 +64,7 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("guarantee", choices=["at-least-once", "exactly-once"])
     parser.add_argument("--exactly-once-source", action="store_true")
+    parser.add_argument("--freeze", action="store_true", help="also freeze unfenced workers")
     parser.add_argument("--seed", type=int)
     parser.add_argument("--store", default="runs")
     arguments = parser.parse_args()
@@ -71,6 +72,8 @@ def main() -> int:
     subprocess.run(["mvn", "-q", "dependency:copy-dependencies"], cwd=HERE, check=True)
     worker = shlex.quote(str(HERE / "worker.sh"))
     support = "enabled" if arguments.exactly_once_source else "disabled"
+    # Only exactly-once source support fences a zombie: see finding 27 in docs/findings.md.
+    freezes = ["app_pause"] if arguments.exactly_once_source or arguments.freeze else []
     with postgres() as port:
         result = kafka_chaos.run(
             app=f"PGPORT={port} REST_PORT=18083 {worker} {support}",
@@ -82,7 +85,7 @@ def main() -> int:
             app_ready_within_s=180,
             app_stuck_after_s=180,
             workload={"rate_per_s": 100},
-            faults=("app_kill", "app_pause", "app_stop", "broker_kill"),
+            faults=("app_kill", *freezes, "app_stop", "broker_kill"),
             duration_s=40,
             seed=arguments.seed,
             store=arguments.store,

@@ -222,4 +222,10 @@ CURRENT_DEFECTS = (
         advice="Do not rely on KafkaJS for read_committed if several transactional producers write "
         "to one partition.",
     ),
+    Defect(
+        id="finding-27",
+        finding=27,
+        title="A zombie Connect worker stops Debezium for good",
+        advice="Set exactly.once.source.support=enabled, and alert on failed tasks.",
+    ),
 )
