@@ -112,6 +112,7 @@ def installed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> str:
     return "first-record-polled"
 
 
+@pytest.mark.nightly
 def test_a_checker_of_another_package_is_run_judged_and_reported(
     installed: str, tmp_path: Path
 ) -> None:

@@ -120,6 +120,7 @@ def test_benchmarks_are_offered_in_the_checkout_only(site: Path, tmp_path: Path)
     assert "benchmark" not in there.stdout
 
 
+@pytest.mark.nightly
 def test_an_op_history_is_verified_in_an_empty_folder(site: Path, tmp_path: Path) -> None:
     history = CHECKOUT / "tests" / "spark" / "histories" / "G1a.jsonl"
 

@@ -69,7 +69,7 @@ def test_auto_commit_loses_orders_and_the_verdict_says_how(tmp_path):
 
     report = verdict_of(done, tmp_path, "app-missing")
     assert kinds_ruled(report, "forbidden") == {("app-missing", "skipped")}
-    console = " ".join(done.stdout.split())
+    console = " ".join(done.stderr.split())
     assert "orders never reached invoices." in console
     assert "Group billing had committed past" in console
     assert "killed at" in console

@@ -34,7 +34,6 @@ CONTROLS = {
     "retry-duplicates-no-idempotence": ("duplicate", 101),
 }
 """What each must be caught with, and how often at the least."""
-GATE_CONTROL = "acks1-loss-on-leader-kill"
 
 
 @dataclass(frozen=True, slots=True)
@@ -118,14 +117,9 @@ def test_two_crashed_replicas_diverge_for_ever_up_to_0_10_2(
         assert "replica-divergence" not in found
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize("kafka", [NEWEST])
-@pytest.mark.parametrize(
-    "claim",
-    [
-        pytest.param(claim, marks=() if claim == GATE_CONTROL else pytest.mark.nightly)
-        for claim in CONTROLS
-    ],
-)
+@pytest.mark.parametrize("claim", CONTROLS)
 def test_a_control_is_caught_and_to_the_last_record(
     tried_on: TriedOn, claim: str, kafka: str
 ) -> None:

@@ -91,11 +91,11 @@ def write_run(path: Path, *, sent: int = _MIN_SENDS) -> Path:
         for op, n in enumerate((0, 3, 1))
     ]
     events = [{"topic": _TOPIC, "process": 2, "op": 0, "f": "start", "time_ns": 5}]
-    rows = {"send": sends, "txn": [], "poll": polls, "final": final, "event": events}
+    rows = {"send": sends, "poll": polls, "final": final, "event": events}
     for dataset, schema in HISTORY_SCHEMAS.items():
         folder = path / "history" / dataset
         folder.mkdir(parents=True)
-        table = pa.Table.from_pylist(rows[dataset], to_arrow_schema(schema))
+        table = pa.Table.from_pylist(rows.get(dataset, []), to_arrow_schema(schema))
         pq.write_table(table, folder / "0.parquet")
     ends = [
         {"topic": _TOPIC, "partition": 0, "complete": True}
