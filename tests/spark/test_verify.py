@@ -100,6 +100,8 @@ def test_a_run_in_order_with_a_proven_fault_is_valid(judged: Mapping[str, Judged
     assert set(report.checkers.values()) == {"ran", "skipped"}
     states = {name: answer["state"] for name, answer in report.adequacy.items()}
     unused = (
+        "app-output-read",
+        "app-processing",
         "losses-explained",
         "records-removed",
         "share-redelivered",
