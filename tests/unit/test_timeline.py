@@ -140,10 +140,20 @@ def test_the_best_of_several_answers_counts() -> None:
     assert late - early < 30 * MS
 
 
-def test_a_clock_that_was_set_is_not_believed() -> None:
-    known = BrokerClock.read(SAMPLES.parse([clock(0), clock(10_000, shift_ms=500)]))
+def test_a_clock_that_was_set_back_is_not_believed() -> None:
+    known = BrokerClock.read(SAMPLES.parse([clock(0), clock(10_000, shift_ms=-500)]))
 
     assert known.span_ns(ERA_MS + 5000) is None
+
+
+@pytest.mark.parametrize("step_ms", [30, 51_000])
+def test_a_clock_that_was_set_forward_places_a_time_between_two_samples(step_ms) -> None:
+    readings = [clock(0), clock(1000), clock(2000, shift_ms=step_ms), clock(3000, shift_ms=step_ms)]
+
+    assert BrokerClock.read(SAMPLES.parse(readings)).span_ns(ERA_MS + 1500) == (
+        1000 * MS,
+        2010 * MS,
+    )
 
 
 def test_a_clock_that_nobody_read_says_nothing() -> None:

@@ -10,6 +10,7 @@ import math
 from bisect import bisect_left
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from itertools import pairwise
 
 from harness.journals.faults import FOR_EVER_NS, RecordedFault
 from harness.journals.samples import ClockSample, Sample, samples_of
@@ -141,8 +142,18 @@ class BrokerClock:
         drifts = [abs(shown_ns - host_ns) // _DRIFT_IN for host_ns, _, _ in around]
         least = max(low - drift for (_, low, _), drift in zip(around, drifts, strict=True))
         most = min(high + drift for (_, _, high), drift in zip(around, drifts, strict=True))
-        # If samples contradict each other, the clock was set in between.
-        return (shown_ns + least, shown_ns + _MS_NS + most) if least <= most else None
+        if least <= most:
+            return shown_ns + least, shown_ns + _MS_NS + most
+        # The samples contradict each other, so the clock was set in between. A virtual machine
+        # does that to catch up after a pause. If it never went back, it still shows the order.
+        if any(low > high for (_, _, high), (_, low, _) in pairwise(around)):
+            return None
+        before = [host_ns + low for host_ns, low, _ in around if host_ns <= shown_ns]
+        after = [host_ns + high for host_ns, _, high in around if host_ns >= shown_ns + _MS_NS]
+        return (
+            max(before) if before else after[0] - _UNSAMPLED_NS,
+            min(after) if after else before[-1] + _UNSAMPLED_NS,
+        )
 
 
 def _covering(spans: Sequence[Span]) -> Span:
