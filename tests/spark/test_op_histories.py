@@ -10,8 +10,12 @@ from pyspark.sql import SparkSession
 
 from harness.core.verdict import Verdict
 from tests.spark.formats.cases import FILES, LOGS, write_inputs
+from tests.tool_logs import acked, failed, read, whole
 from verifiers.checks.checker import checkers_of_ops
+from verifiers.op_history import reading
 from verifiers.op_history.conversion import FRAMES
+from verifiers.op_history.formats import tool_job
+from verifiers.op_history.formats.origin import ToolLogs
 from verifiers.op_history.job import verify_histories
 from verifiers.op_history.verdict import HistoryVerdict, OpOptions
 
@@ -61,6 +65,28 @@ def test_other_formats_are_reported_with_the_users_lines(verdicts):
     assert lost.pop("line").endswith("tools sample:3")
     assert lost == {"key": "orders-0", "record": "1", "offset": 1}
     assert "line 4, completes an op of process 7" in verdicts["bad edn"].reasons[0]
+
+
+def test_tasks_match_large_tool_logs_by_partition(spark, tmp_path, monkeypatch):
+    monkeypatch.setattr(reading, "DRIVER_BYTES", 0)
+    monkeypatch.setattr(tool_job, "PART_LINES", 1)
+    sent = whole(acked(0, 0, 0), acked(1, 0, 1), failed(2), acked(3, 1, 1), acked(4, 2, 1))
+    # The failed send is in partition 2, and partition 1 has lost its second record.
+    polled = whole(read(2, 0, 2), read(1, 0, 1), read(4, 2, 1), read(0, 0, 0), read(0, 1, 0))
+    produced, consumed = tmp_path / "produced", tmp_path / "consumed"
+    produced.write_text("\n".join(sent))
+    consumed.write_text("\n".join(polled))
+    logs = ToolLogs(produced=[produced], consumed=[consumed])
+    swapped = ToolLogs(produced=[consumed], consumed=[produced])
+
+    found, rejected = verify_histories([logs, swapped], master="local[2]")
+
+    examples = {
+        name: [(each["key"], each["record"]) for each in finding["examples"]]
+        for name, finding in found.to_json()["anomalies"].items()
+    }
+    assert examples == {"lost-write": [("orders-1", "3")], "duplicate": [("orders-0", "0")]}
+    assert "pass it with --consumed" in rejected.reasons[0]
 
 
 @pytest.mark.parametrize("path", HISTORIES, ids=lambda path: path.stem)

@@ -11,9 +11,10 @@ from harness.cli.main import app
 from harness.cli.verify import PathResult
 from harness.core.errors import UsageError
 from tests.spark.formats.cases import FILES, LOGS
-from verifiers.op_history.formats.converter import Unreadable, convert
+from verifiers.op_history.formats.converter import convert
 from verifiers.op_history.formats.edn import read_edn
 from verifiers.op_history.formats.origin import ToolLogs
+from verifiers.op_history.formats.source import Unreadable
 from verifiers.op_history.parser import Parser
 
 SAMPLES = {name: content for name, (content, *_) in FILES.items()} | {

@@ -104,10 +104,15 @@ def describe(path: PurePath, rows: Sequence[Any], origin: Origin | None = None) 
         pending=counts.pop(("pending", "info"), 0),
         counts=counts,
         absent=tuple(tuple(entry) for split in splits for entry in split.get("absent", ())),
-        suspects=tuple((key, by_order_only) for key, by_order_only in splits[0].get("suspects", ()))
-        if len(splits) == 1
-        else None,
+        suspects=_suspects(splits),
     )
+
+
+def _suspects(splits: Sequence[Any]) -> tuple[tuple[str | None, bool], ...] | None:
+    if len(splits) > 1 and not all("suspects" in split for split in splits):
+        return None
+    found = (each for split in splits for each in split.get("suspects", ()))
+    return tuple(dict.fromkeys((key, by_order_only) for key, by_order_only in found))
 
 
 def _mixed_keys(key_kinds: Iterable[tuple[int, str]]) -> list[Problem]:

@@ -1,12 +1,12 @@
 """Reads op histories: one Spark job parses the splits of many files."""
 
 import tempfile
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
 from operator import itemgetter
-from pathlib import Path, PurePath
-from typing import Any
+from pathlib import PurePath
+from typing import Any, TypeVar
 
 from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql import functions as F
@@ -16,8 +16,10 @@ from harness.core.errors import EnvironmentBroken
 from harness.core.grouping import by_key
 from verifiers.op_history import pairing, schema
 from verifiers.op_history.file_summary import FileSummary, Problem, describe
-from verifiers.op_history.formats.converter import Unreadable, convert
+from verifiers.op_history.formats.converter import convert
 from verifiers.op_history.formats.origin import HistoryInput, Origin, files_of
+from verifiers.op_history.formats.source import Unreadable
+from verifiers.op_history.formats.tool_job import in_driver
 from verifiers.op_history.frame_cache import FrameCache
 from verifiers.op_history.lags import precomputed_lags, realtime_lags
 from verifiers.op_history.splits import SPLITS_SCHEMA, balanced, parse, splits_of
@@ -27,6 +29,11 @@ from verifiers.spark.hadoop import reject_unknown
 from verifiers.spark.session import is_local
 
 _TASK_ROWS = -1
+DRIVER_BYTES = 16 << 20
+"""The driver converts tool logs up to this size itself, which is quicker than starting tasks."""
+
+_Task = TypeVar("_Task")
+_Result = TypeVar("_Result")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -70,16 +77,16 @@ def read_histories(spark: SparkSession, paths: Sequence[HistoryInput]) -> OpHist
         splits = []
         for run, path in enumerate(paths):
             try:
-                name, origins[run] = _for_tasks(spark, path, storage.join(scratch, f"{run}.jsonl"))
+                files, origins[run] = _for_tasks(spark, path, storage.join(scratch, f"{run}.jsonl"))
             except Unreadable as error:
                 unreadable[run] = error.problem
             else:
-                splits += splits_of(run, name)
+                splits += splits_of(run, *files)
         table = spark.createDataFrame(
             balanced(splits, spark.sparkContext.defaultParallelism), SPLITS_SCHEMA
         )
         parsed = kept.keep(map_in_arrow(table, partial(parse, scratch), schema.PARSED_SCHEMA))
-        paired = pairing.paired_events(parsed) if any(split.number for split in splits) else None
+        paired = pairing.paired_events(parsed) if any(split.begin for split in splits) else None
         by_run = _summary_rows(parsed, paired)
         described = tuple(
             FileSummary(
@@ -166,19 +173,41 @@ def _is_shared_file(name: str) -> bool:
         return False
 
 
-def _for_tasks(spark: SparkSession, history: HistoryInput, copy: str) -> tuple[str, Origin | None]:
-    """Return the name of JSON lines that tasks can open: the input itself, or else `copy`."""
-    name = storage.name_of(files_of(history)[0])
+def _for_tasks(
+    spark: SparkSession, history: HistoryInput, copy: str
+) -> tuple[Sequence[str], Origin | None]:
+    """Return files of JSON lines that tasks can open: the input itself, or `copy` and others."""
+    names = [storage.name_of(file) for file in files_of(history)]
+    name = names[0]
     if not storage.opens_in_tasks(name) and not is_local(spark):
         words = "cannot be read by cluster workers, which only support hdfs, s3 and shared disks"
         raise Unreadable(Problem(line=None, words=words))
-    with tempfile.TemporaryDirectory(prefix="kafka-chaos-") as folder:
-        target = Path(folder, "history.jsonl") if storage.is_uri(copy) else Path(copy)
-        origin = convert(history, target)
-        if origin is None:
-            if storage.opens_in_tasks(name):
-                return name, None
-            storage.fetch(name, target)
-        if storage.is_uri(copy):
-            storage.put(target, copy)
-    return copy, origin
+    is_large = (
+        all(map(_is_shared_file, names)) and sum(map(storage.size_bytes, names)) > DRIVER_BYTES
+    )
+    if origin := convert(history, copy, partial(_in_spark, spark) if is_large else in_driver):
+        return origin.pieces or [copy], origin
+    if storage.opens_in_tasks(name):
+        return [name], None
+    with storage.local_copy(name) as fetched:
+        storage.put(fetched, copy)
+    return [copy], None
+
+
+def _in_spark(
+    spark: SparkSession, function: Callable[[_Task], _Result], tasks: Sequence[_Task]
+) -> list[_Result]:
+    """Apply a function in Spark tasks. Raises the first Unreadable that one of them raised."""
+
+    def attempt(task: _Task) -> _Result | Unreadable:
+        try:
+            return function(task)
+        except Unreadable as error:
+            return error
+
+    results = []
+    for result in spark.sparkContext.parallelize(tasks, len(tasks)).map(attempt).collect():
+        if isinstance(result, Unreadable):
+            raise result
+        results.append(result)
+    return results

@@ -72,21 +72,15 @@ class Split(NamedTuple):
     last: bool
 
 
-def splits_of(run: int, path: str) -> list[Split]:
-    """Return the splits of a file. An empty file has one."""
-    size = storage.size_bytes(path)
-    begins = range(0, max(size, 1), SPLIT_BYTES)
-    return [
-        Split(
-            run=run,
-            number=n,
-            path=path,
-            begin=begin,
-            end=min(begin + SPLIT_BYTES, size),
-            last=begin == begins[-1],
-        )
-        for n, begin in enumerate(begins)
-    ]
+def splits_of(run: int, *paths: str) -> list[Split]:
+    """Return the splits of a history, whose files each have whole keys. An empty file has one."""
+    splits: list[Split] = []
+    for path in paths:
+        size = storage.size_bytes(path)
+        for begin in range(0, max(size, 1), SPLIT_BYTES):
+            end = min(begin + SPLIT_BYTES, size)
+            splits.append(Split(run, len(splits), path, begin, end, last=end == size))
+    return splits
 
 
 def balanced(splits: Sequence[Split], cores: int) -> list[Split]:
@@ -131,8 +125,8 @@ def parse(scratch: str, batches: Iterator[pa.RecordBatch]) -> Iterator[pa.Record
 def _parse_split(
     split: Mapping[str, Any], write: Callable[[str, pa.RecordBatch], None]
 ) -> Iterator[pa.RecordBatch]:
-    parser = Parser(first=split["split"] == 0, last=split["last"])
-    is_only_split = split["split"] == 0 and split["last"]
+    parser = Parser(first=split["begin"] == 0, last=split["last"])
+    is_only_split = split["begin"] == 0 and split["last"]
     retained: dict[str, list[pa.RecordBatch]] = {"ops": [], "mops": []}
 
     def flush() -> Iterator[pa.RecordBatch]:

@@ -305,6 +305,16 @@ def unused(folder: str, stem: str, suffix: str) -> str:
     return join(folder, f"{stem}-{uuid.uuid4().hex}{suffix}")
 
 
+@contextmanager
+def atomic_output(name: str) -> Iterator[IO[bytes]]:
+    """Provide a file that appears under `name` once it is complete."""
+    with TemporaryDirectory(prefix="kafka-chaos-") as folder:
+        draft = Path(folder, "output")
+        with draft.open("wb") as output:
+            yield output
+        put(draft, name)
+
+
 def put(source: Path, name: str) -> None:
     """Copy a local file to `name` atomically."""
     opened, path = filesystem(name)

@@ -32,6 +32,7 @@ class Origin:
     """The input of a converted history.
 
     Attributes:
+        pieces: the files of the converted history, if it can have several. Each has whole keys.
         lines: the number of lines in the user's files.
         line_numbers: the user's line for each converted line; empty if they do not correspond.
         subscribed: a Jepsen test used consumer groups, which implies `--subscribe`.
@@ -42,6 +43,7 @@ class Origin:
     """
 
     format: Literal["json", "edn", "tool-logs"] = "json"
+    pieces: tuple[str, ...] = ()
     lines: int | None = None
     line_numbers: Sequence[int] = ()
     subscribed: bool = False

@@ -8,9 +8,12 @@ import zlib
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
+from pathlib import Path
 from typing import IO, Any, Literal
 
+from verifiers.op_history.file_summary import Problem
 from verifiers.spark import storage
+from verifiers.spark.errors import first_line
 
 _HEAD_CHARS = 1 << 20
 _SNIFFED_BYTES = 64
@@ -32,6 +35,17 @@ class FormatError(ValueError):
         self.line = line
 
 
+class Unreadable(Exception):
+    """A history cannot be converted."""
+
+    def __init__(self, problem: Problem) -> None:
+        super().__init__(problem.words)
+        self.problem = problem
+
+    def __reduce__(self) -> tuple[object, ...]:
+        return Unreadable, (self.problem,)
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Source:
     """An open file.
@@ -48,21 +62,38 @@ class Source:
 
 
 @contextmanager
+def opened(path: Path | str, *, file: str | None = None) -> Iterator[Source]:
+    """Like `open_source`, but raises Unreadable. `file` names one of a history's files."""
+    name = storage.name_of(path)
+    try:
+        if storage.kind_of(name) == "folder":
+            words = "is a folder, but not a run folder" if file is None else "is a folder"
+            raise Unreadable(Problem(line=None, words=words, file=file))
+        with open_source(name) as source:
+            yield source
+    except FormatError as error:
+        raise Unreadable(Problem(line=error.line, words=str(error), file=file)) from error
+    except OSError as error:
+        words = f"cannot be read: {error.strerror or first_line(error)}"
+        raise Unreadable(Problem(line=None, words=words, file=file)) from error
+
+
+@contextmanager
 def open_source(name: str) -> Iterator[Source]:
     """Open a local or remote file. Raises FormatError if it is binary or a damaged archive."""
     try:
-        with ExitStack() as opened:
-            content: Any = opened.enter_context(storage.open_input(name))
+        with ExitStack() as stack:
+            content: Any = stack.enter_context(storage.open_input(name))
             if not content.seekable():
                 raise FormatError(None, "is a pipe: save its content to a file first")
             is_compressed = content.peek(len(_GZIP)).startswith(_GZIP)
             if is_compressed:
-                content = opened.enter_context(gzip.GzipFile(fileobj=content))
+                content = stack.enter_context(gzip.GzipFile(fileobj=content))
             # PowerShell's redirection writes UTF-16.
             is_utf16 = content.peek(2).startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
             encoding = "utf-16" if is_utf16 else "utf-8-sig"
             text = io.TextIOWrapper(content, encoding, "backslashreplace", newline="\n")
-            head = opened.enter_context(text).read(_HEAD_CHARS)
+            head = stack.enter_context(text).read(_HEAD_CHARS)
             text.seek(0)
             yield _detected(text, head, is_plain=not (is_compressed or is_utf16))
     except (EOFError, zlib.error, gzip.BadGzipFile) as error:

@@ -3,7 +3,7 @@
 from collections import defaultdict
 from dataclasses import dataclass, field
 
-from verifiers.op_history.formats.tool_records import NONE, LogEnd, ToolRecords
+from verifiers.op_history.formats.tool_records import NONE, LogEnd, Reversal, ToolRecords
 
 _RECENT_GAPS = 16
 
@@ -17,7 +17,7 @@ class _Pass:
 
     first: int
     last: int
-    last_row: int
+    last_where: int
     gaps: list[tuple[int, int, int]] = field(default_factory=list)
 
 
@@ -42,12 +42,12 @@ class ConsumerLog:
         self._with_gaps: list[tuple[int, _Pass]] = []
         self._recent_gaps: defaultdict[int, list[tuple[int, int]]] = defaultdict(list)
         self._interleaved: set[int] = set()
-        self._reversals: list[tuple[int, int]] = []
+        self._reversals: list[Reversal] = []
         self._ends: dict[int, tuple[int, int]] = {}
         self._unreported_reads = 0
         self._reported_to = NONE
 
-    def read(self, partition: int, offset: int, row: int, where: int, *, running: int) -> None:
+    def read(self, partition: int, offset: int, where: int, *, running: int) -> None:
         """Note a record. `running` is the number of tools that share the lines."""
         if self._began == NONE:
             self._began = where
@@ -56,7 +56,7 @@ class ConsumerLog:
         if current is not None and offset > current.last:
             if offset > current.last + 1:
                 self._add_gap(partition, current, offset, where)
-            current.last, current.last_row = offset, row
+            current.last, current.last_where = offset, where
             return
         if current is not None and running > 1:
             self._interleaved.add(partition)
@@ -64,9 +64,11 @@ class ConsumerLog:
         if current is not None and any(first <= offset <= last for first, last in recent):
             # A late record does not move the position back.
             if running == 1 and not self._is_kcat:
-                self._reversals.append((current.last_row, row))
+                self._reversals.append(
+                    Reversal(partition, current.last, current.last_where, offset, where)
+                )
             return
-        self._current[partition] = _Pass(first=offset, last=offset, last_row=row)
+        self._current[partition] = _Pass(first=offset, last=offset, last_where=where)
 
     def _add_gap(self, partition: int, current: _Pass, next_offset: int, where: int) -> None:
         if not current.gaps:

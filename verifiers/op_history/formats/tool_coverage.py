@@ -33,7 +33,8 @@ class Coverage:
     undecided: Longs
 
 
-def coverage(records: ToolRecords, matching: Matching) -> Coverage:
+def coverage(records: ToolRecords, matching: Matching, finished: Longs) -> Coverage:
+    """`finished` is the last line of each producer."""
     sends, absent = matching.sends, absence(records, matching)
 
     def of_any_read(flags: Flags) -> Flags:
@@ -43,7 +44,7 @@ def coverage(records: ToolRecords, matching: Matching) -> Coverage:
 
     is_acked = sends.offset != NONE
     is_read = of_any_read(np.ones(len(matching.send_of), np.bool_))
-    is_gone, is_skipped = _unread(records, matching, is_acked & ~is_read)
+    is_gone, is_skipped = _unread(records, matching, finished, is_acked & ~is_read)
     # A duplicate is lost only if all its copies are.
     is_missed = is_acked & is_read & ~of_any_read(~(absent.is_gone | absent.is_skipped))
     is_gone |= is_missed & of_any_read(absent.is_gone)
@@ -65,7 +66,9 @@ def coverage(records: ToolRecords, matching: Matching) -> Coverage:
     )
 
 
-def _unread(records: ToolRecords, matching: Matching, is_unread: Flags) -> tuple[Flags, Flags]:
+def _unread(
+    records: ToolRecords, matching: Matching, finished: Longs, is_unread: Flags
+) -> tuple[Flags, Flags]:
     """Return the unread sends that are certainly gone, and those that a consumer passed over."""
     sends, reads = matching.sends, matching.reads
     is_gone, is_skipped = np.zeros((2, len(is_unread)), np.bool_)
@@ -74,8 +77,6 @@ def _unread(records: ToolRecords, matching: Matching, is_unread: Flags) -> tuple
         return is_gone, is_skipped
     unread, gaps = sends.take(rows), Gaps.of(records.gaps)
     # The end of a partition is evidence only about producers that had finished.
-    finished = np.zeros(len(records.producers), np.int64)
-    np.maximum.at(finished, sends.client, sends.where)
     end_offset, began = np.full((2, len(records.partitions)), NONE, np.int64)
     for end in records.last_ends():
         end_offset[end.partition], began[end.partition] = end.offset, end.began

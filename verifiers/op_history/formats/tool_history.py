@@ -1,4 +1,4 @@
-"""Writes tool logs as an op history that states only what the logs prove.
+"""Writes some partitions of tool logs as an op history that states only what the logs prove.
 
 All sends come before all polls, because the clients' clocks cannot be compared. Each record gets a
 unique number as its value. An op holds records at consecutive offsets, which keeps the history
@@ -6,9 +6,9 @@ small. A send that is not polled keeps its offset only if the logs show that it 
 unseen otherwise. The reads of a record that was lost afterwards are left out.
 """
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
 from enum import IntEnum
-from functools import partial
 from itertools import count, pairwise
 from typing import IO, Any
 
@@ -17,11 +17,12 @@ import orjson
 
 from harness.history.op_history import key_of
 from verifiers.facts.cycles.arrays import Longs, changes
-from verifiers.op_history.formats.origin import Origin
+from verifiers.op_history.formats.long_columns import long_writer
 from verifiers.op_history.formats.tool_coverage import coverage
-from verifiers.op_history.formats.tool_matching import Matching, group_numbers, match_reads
-from verifiers.op_history.formats.tool_notes import missing_evidence, notes
-from verifiers.op_history.formats.tool_records import NONE, Columns, ToolRecords
+from verifiers.op_history.formats.tool_matching import Matching, ProducerFacts, group_numbers
+from verifiers.op_history.formats.tool_notes import Tally, Totals
+from verifiers.op_history.formats.tool_records import NONE, Columns, Reversal, ToolRecords
+from verifiers.spark import storage
 
 _OP_RECORDS = 5_000
 
@@ -38,11 +39,30 @@ class _Kind(IntEnum):
     NEVER_SENT = 6
 
 
-def write_tool_history(records: ToolRecords, output: IO[bytes]) -> Origin:
-    matching = match_reads(records)
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Piece:
+    """A file of the op history. Its indices and processes must differ from those of the others."""
+
+    path: str
+    records: ToolRecords
+    first_index: int
+    first_process: int
+    process_step: int
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Written:
+    """The result of a piece. `table` is the file with the `Columns` of its values."""
+
+    totals: Totals
+    table: str
+
+
+def write_piece(piece: Piece, matching: Matching, producers: ProducerFacts) -> Written:
+    records = piece.records
     sends = len(matching.sends.offset)
     table, record_of = _all_records(matching)
-    covered = coverage(records, matching)
+    covered = coverage(records, matching, producers.finished)
     is_lost = np.zeros(len(table.offset), np.bool_)
     is_lost[:sends] = covered.is_lost
     kept_reads = np.flatnonzero(~is_lost[record_of])
@@ -53,7 +73,8 @@ def write_tool_history(records: ToolRecords, output: IO[bytes]) -> Origin:
     is_duplicate = times_read > 1
     is_duplicate[record_of[table.offset[record_of] != matching.reads.offset]] |= True
     is_duplicate[:sends] &= is_acked | (times_read[:sends] > 1)
-    is_ordered = (matching.copies[matching.sends.client] == 1) & ~is_duplicate[:sends]
+    is_shared = producers.copies[matching.sends.client] > 1
+    is_ordered = ~is_shared & ~is_duplicate[:sends]
     kind = np.full(len(table.offset), _Kind.NEVER_SENT, np.int64)
     first_that_holds = {
         _Kind.UNCERTAIN_READ: ~is_acked & is_read[:sends],
@@ -72,21 +93,41 @@ def write_tool_history(records: ToolRecords, output: IO[bytes]) -> Origin:
     # The lowest value at an offset defines the log order, so records that were read come first.
     values = np.arange(len(kind)) + np.where(is_read, 0, len(kind))
 
-    writer = _Writer(records, output)
-    writer.sends(table, kind, values, is_duplicate.astype(np.int64))
-    writer.polls(matching.reads.take(kept_reads), record_of[kept_reads])
-    for pair in records.reversals:
-        rows = matching.read_rows[list(pair)]
-        if not is_lost[record_of[rows]].any():
-            writer.reversal(matching.reads, record_of, rows)
-    return Origin(
-        format="tool-logs",
-        lines=records.lines,
-        notes=tuple(notes(records, matching, compacted=covered.compacted)),
-        missing_evidence=tuple(missing_evidence(records, matching, covered.undecided)),
-        assumed_sends=len(assumed),
-        explain=partial(_explain, records, table),
+    with storage.atomic_output(piece.path) as output:
+        writer = _Writer(piece, output)
+        writer.sends(table, kind, values, is_duplicate.astype(np.int64))
+        writer.polls(matching.reads.take(kept_reads), record_of[kept_reads])
+        for rows in _reversed_reads(records.reversals, matching):
+            if not is_lost[record_of[rows]].any():
+                writer.reversal(matching.reads, record_of, rows)
+    table_path = storage.unused(piece.path.rpartition("/")[0], "values", ".parquet")
+    with long_writer(table_path, Columns._fields) as write:
+        write(*table)
+    where = matching.reads.where
+    totals = Totals(
+        repeated=Tally.of(matching.repeated),
+        undecided=Tally.of(where[covered.undecided]),
+        earlier=Tally.of(where[matching.earlier]),
+        unlogged=Tally.of(where[matching.unlogged]),
+        shared=Tally.of(matching.sends.where[is_shared]),
+        repeated_reads=len(matching.read_rows) - len(where),
+        compacted=covered.compacted,
     )
+    return Written(totals=totals, table=table_path)
+
+
+def _reversed_reads(reversals: Sequence[Reversal], matching: Matching) -> Iterator[Longs]:
+    """Yield the two rows of `matching.reads` of each reversal."""
+    lines = matching.lines
+    wanted = [where for each in reversals for where in (each.last_where, each.where)]
+    row_of = {
+        (lines.partition[line], lines.offset[line], lines.where[line]): matching.read_rows[line]
+        for line in np.flatnonzero(np.isin(lines.where, wanted))
+    }
+    for partition, last_offset, last_where, offset, where in reversals:
+        yield np.array(
+            [row_of[partition, last_offset, last_where], row_of[partition, offset, where]]
+        )
 
 
 def _all_records(matching: Matching) -> tuple[Columns, Longs]:
@@ -103,11 +144,11 @@ def _all_records(matching: Matching) -> tuple[Columns, Longs]:
 
 
 class _Writer:
-    def __init__(self, records: ToolRecords, output: IO[bytes]) -> None:
+    def __init__(self, piece: Piece, output: IO[bytes]) -> None:
         self._output = output
-        self._keys = [key_of(*partition) for partition in records.partitions.names]
-        self._indices = count()
-        self._processes = count(len(records.producers))
+        self._keys = [key_of(*partition) for partition in piece.records.partitions.names]
+        self._indices = count(piece.first_index)
+        self._processes = count(piece.first_process, piece.process_step)
 
     def sends(self, table: Columns, kind: Longs, values: Longs, is_duplicate: Longs) -> None:
         rows = np.lexsort((table.sequence, table.partition, table.client, kind))
@@ -162,7 +203,9 @@ def _batches(*columns: Longs) -> Iterator[slice]:
         yield from (slice(*ends) for ends in pairwise([*begins.tolist(), length]))
 
 
-def _explain(records: ToolRecords, table: Columns, example: Mapping[str, Any]) -> dict[str, Any]:
+def explain_example(
+    records: ToolRecords, table: Columns, example: Mapping[str, Any]
+) -> dict[str, Any]:
     """Replace the history's own numbers in an example by the records, offsets and lines."""
 
     def text_of(value: int) -> str:

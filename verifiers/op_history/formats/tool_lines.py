@@ -22,10 +22,10 @@ from verifiers.op_history.formats.tool_records import (
     LINE_BITS,
     NONE,
     Columns,
+    LogFile,
     ProducerStream,
     RecordLabel,
     Session,
-    ToolRecords,
 )
 
 Role = Literal["produced", "consumed", "both"]
@@ -56,9 +56,9 @@ _DECODER = json.JSONDecoder(strict=False)
 _DAMAGED, _REBALANCED, _RESET = object(), object(), object()
 
 
-def read_tool_log(source: Source, name: str, role: Role, records: ToolRecords) -> None:
-    """Add a file to `records`. Raises FormatError if it is not the output that `role` names."""
-    _LogReader(records, name, role).read(source)
+def read_tool_log(source: Source, name: str, role: Role, file: LogFile) -> None:
+    """Fill `file`. Raises FormatError if it is not the output that `role` names."""
+    _LogReader(file, name, role).read(source)
 
 
 @dataclass(slots=True, kw_only=True)
@@ -77,10 +77,11 @@ class _Stream:
 
 
 class _LogReader:
-    def __init__(self, records: ToolRecords, name: str, role: Role) -> None:
-        self._records, self._name, self._role = records, name, role
-        self._file = len(records.files) << LINE_BITS
-        records.files.append(name)
+    def __init__(self, file: LogFile, name: str, role: Role) -> None:
+        self._records, self._name, self._role = file.records, name, role
+        self._sends, self._send_stamps, self._reads = file.sends, file.send_stamps, file.reads
+        self._file = file.number << LINE_BITS
+        self._records.files.append(name)
         self._line = 0
         self._has_text = self._has_events = self._has_polls = False
         self._damaged: list[int] = []
@@ -89,7 +90,6 @@ class _LogReader:
 
     def read(self, source: Source) -> None:
         records = self._records
-        sends, reads = len(records.sends), len(records.reads)
         events = read_json(source.text) if source.syntax == "json" else self._events(source.text)
         for self._line, event in events:
             if type(event) is dict:
@@ -101,7 +101,8 @@ class _LogReader:
         for stream in self._streams.values():
             stream.verifiable.close()
             stream.kcat.close()
-        has_sends, has_reads = len(records.sends) > sends, len(records.reads) > reads
+        records.sends, records.reads = len(self._sends) // _WIDTH, len(self._reads) // _WIDTH
+        has_sends, has_reads = records.sends > 0, records.reads > 0
         self._check_role(has_sends=has_sends, has_reads=has_reads or self._has_polls)
         records.lines += self._line
         if self._damaged and self._damaged[-1] == self._where:
@@ -249,18 +250,17 @@ class _LogReader:
         if producer is None:
             producer = records.producers[ProducerStream(*name)]
             stream.session.has_records = True
-        records.sends.extend((partition, offset, label, sequence, self._where, producer))
-        records.send_stamps.append(_stamp(event))
+        self._sends.extend((partition, offset, label, sequence, self._where, producer))
+        self._send_stamps.append(_stamp(event))
 
     def _read(self, event: dict[str, Any], value: object, consumer: ConsumerLog) -> None:
-        reads, where = self._records.reads, self._where
+        where = self._where
         partition, offset = self._partition(event), self._integer(event, "offset")
         if consumer.has_exited and not consumer.may_have_read(partition, offset):
             consumer = self._next_kcat()
-        row = len(reads) // _WIDTH
         label, sequence = self._content(event, value)
-        reads.extend((partition, offset, label, sequence, where, consumer.number))
-        consumer.read(partition, offset, row, where, running=self._stream.session.running)
+        self._reads.extend((partition, offset, label, sequence, where, consumer.number))
+        consumer.read(partition, offset, where, running=self._stream.session.running)
 
     def _content(self, event: dict[str, Any], value: object) -> tuple[int, int]:
         numbered = _NUMBERED.fullmatch(value if type(value) is str else _text(value))

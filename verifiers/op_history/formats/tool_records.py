@@ -1,7 +1,7 @@
 """Columns of the records in tool logs, and what the logs show about the clients."""
 
 from array import array
-from collections.abc import Hashable
+from collections.abc import Hashable, Sequence
 from dataclasses import dataclass, field
 from typing import Generic, NamedTuple, TypeVar
 
@@ -51,6 +51,10 @@ class Columns(NamedTuple):
     def of(cls, rows: "array[int]") -> "Columns":
         return cls(*np.frombuffer(rows, np.int64).reshape(-1, len(cls._fields)).T)
 
+    @classmethod
+    def joined(cls, parts: Sequence["Columns"]) -> "Columns":
+        return cls(*map(np.concatenate, zip(cls.of(array("q")), *parts, strict=True)))
+
     def take(self, rows: Longs) -> "Columns":
         return Columns(*(column[rows] for column in self))
 
@@ -90,6 +94,16 @@ class LogEnd(NamedTuple):
     consumer: int
 
 
+class Reversal(NamedTuple):
+    """A consumer went back to an offset that it had passed over. Each read has its line."""
+
+    partition: int
+    last_offset: int
+    last_where: int
+    offset: int
+    where: int
+
+
 class RecordLabel(NamedTuple):
     """A record without its sequence number. `prefix` is the whole value if it has no number."""
 
@@ -123,13 +137,11 @@ class ProducerStream(NamedTuple):
 
 @dataclass(slots=True, kw_only=True)
 class ToolRecords:
-    """The content of all files.
+    """What some files show about their clients. The records themselves are not part of it.
 
     Attributes:
-        sends, reads: the rows of `Columns`, flattened.
-        send_stamps: identifies the time in each send's line; 0 if it has none.
+        sends, reads: the numbers of such lines.
         gaps: the rows of `Gaps`, flattened.
-        reversals: pairs of reads, where a consumer went back to an offset that it had passed over.
         silent_producers: producers that ended abruptly before they logged a send.
         damaged, truncated: lines that could not be parsed, within a file and at its end.
         not_verbose: files whose consumer logged polls but no records.
@@ -141,13 +153,12 @@ class ToolRecords:
     labels: Numbering[RecordLabel] = field(default_factory=Numbering)
     producers: Numbering[ProducerStream] = field(default_factory=Numbering)
     sessions: list[Session] = field(default_factory=list)
-    sends: "array[int]" = field(default_factory=lambda: array("q"))
-    send_stamps: "array[int]" = field(default_factory=lambda: array("q"))
-    reads: "array[int]" = field(default_factory=lambda: array("q"))
+    sends: int = 0
+    reads: int = 0
     gaps: "array[int]" = field(default_factory=lambda: array("q"))
     ends: list[LogEnd] = field(default_factory=list)
     kcat_by_consumer: list[bool] = field(default_factory=list)
-    reversals: list[tuple[int, int]] = field(default_factory=list)
+    reversals: list[Reversal] = field(default_factory=list)
     silent_producers: int = 0
     damaged: list[int] = field(default_factory=list)
     truncated: list[int] = field(default_factory=list)
@@ -161,3 +172,19 @@ class ToolRecords:
     def location(self, where: int) -> str:
         file, line = divmod(int(where), 1 << LINE_BITS)
         return f"{self.files[file]}:{line}"
+
+
+@dataclass(slots=True, kw_only=True)
+class LogFile:
+    """The content of the file with this number.
+
+    Attributes:
+        sends, reads: the rows of `Columns`, flattened.
+        send_stamps: identifies the time in each send's line; 0 if it has none.
+    """
+
+    number: int
+    records: ToolRecords = field(default_factory=ToolRecords)
+    sends: "array[int]" = field(default_factory=lambda: array("q"))
+    send_stamps: "array[int]" = field(default_factory=lambda: array("q"))
+    reads: "array[int]" = field(default_factory=lambda: array("q"))

@@ -32,7 +32,7 @@ class Absence:
 
 
 def absence(records: ToolRecords, matching: Matching) -> Absence:
-    reads, lines = matching.reads, Columns.of(records.reads)
+    reads, lines = matching.reads, matching.lines
     last_line = np.full(len(reads.offset), NONE, np.int64)
     np.maximum.at(last_line, matching.read_rows, lines.where)
     is_skipped, in_doubtful_gap = _passed_over(records, matching, lines)
