@@ -24,7 +24,8 @@ ONE = (Broker(1, "broker-1"),)
 BATCH = v2(5, [1, 2])
 LOST = {"orders-0": {"end_before": 9, "end_after": 5, "bytes": 100}}
 ON_LOOP_DISKS = (
-    DiskStall(), DiskSlow(), DiskFull(), DiskError(), DiskWipe(), PowerLoss(how="device"),
+    DiskStall(), DiskSlow(), DiskFull(), DiskFull(restart=True), DiskError(), DiskWipe(),
+    PowerLoss(how="device"),
 )  # fmt: skip
 CORRUPTIONS = (CorruptBatch(), CorruptBatch(file="index"), CorruptBatch(live=True))
 _EFFECTS = {

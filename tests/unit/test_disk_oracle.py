@@ -25,7 +25,16 @@ METADATA = "Shutdown broker because the metadata log dir /m has failed"
 
 
 def unexplained(
-    path, *exits, error=FULL, node=1, kafka="4.4.0", log_dirs=1, faults=1, details=None, **traits
+    path,
+    *exits,
+    error=FULL,
+    node=1,
+    kafka="4.4.0",
+    log_dirs=1,
+    faults=1,
+    details=None,
+    injection=None,
+    **traits,
 ):
     """Return the kinds of the exits (second, status) of a node with a fault from 20 s to 40 s."""
     (path / "cluster/node").mkdir(parents=True)
@@ -36,10 +45,11 @@ def unexplained(
     (path / "cluster/processes.json").write_text(json.dumps(document))
     decided = {"event": "decided", "victims": [node], "traits": traits or {"fails_disk": True}}
     healed = {"event": "healed", "time_ns": 40 * S, "evidence": {"details": details or {}}}
+    injected = {"event": "injected", "time_ns": 21 * S, "evidence": {"details": injection or {}}}
     lines = [
         {"id": number, **line}
         for number in range(faults)
-        for line in ({**decided, "time_ns": 20 * S}, healed)
+        for line in ({**decided, "time_ns": 20 * S}, injected, healed)
     ]
     (path / "faults.jsonl").write_text("".join(json.dumps(line) + "\n" for line in lines))
     (path / "run.json").write_text("{}")
@@ -84,6 +94,13 @@ def test_a_failed_disk_explains_an_exit(tmp_path, status, settings):
 )  # fmt: skip
 def test_a_disk_fault_explains_no_other_exit(tmp_path, exits, settings, kind):
     assert unexplained(tmp_path, *exits, **settings) == [kind]
+
+
+@pytest.mark.parametrize(("later", "kinds"), [([], []), ([(35, 1)], ["no-space"])])
+def test_a_restart_on_a_full_disk_explains_its_kill_and_one_exit(tmp_path, later, kinds):
+    killed = {"process_before": {"1": {"pid": 7}}}
+
+    assert unexplained(tmp_path, (20, 137), (30, 1), *later, injection=killed) == kinds
 
 
 @pytest.mark.parametrize("isr", [(1, 2, 3), (1, 2), (1,)])

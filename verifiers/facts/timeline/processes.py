@@ -80,7 +80,9 @@ def read_processes(run: RunInput, clock: BrokerClock) -> list[_Row]:
 def _stopped_by(fault: RecordedFault) -> Iterable[int]:
     """Return a node id for each process that a fault may have ended."""
     if not fault.traits.hits_code:
-        return fault.victims if fault.traits.stops_process else ()
+        # disk_full(restart=on) records a kill, besides the exit that the disk explains.
+        has_killed = fault.traits.stops_process or "process_before" in fault.details("inject")
+        return fault.victims if has_killed else ()
     if fault.is_healed:
         # An exit after an I/O error is not listed, because only some are permitted.
         return [int(node) for node in fault.details("heal").get("ended", ())]
