@@ -152,6 +152,15 @@ def test_a_silent_consumer_has_stalled_only_after_30_s_of_acknowledgements(last_
     assert recovery == Recovery(first_ack_s=5, first_read_s=None, has_stalled_consumer=has_stalled)
 
 
+@pytest.mark.parametrize(("last_ack_s", "has_stalled"), [(34, False), (35, True)])
+def test_a_producer_has_stalled_only_after_30_s_of_acknowledgements_to_another(
+    last_ack_s, has_stalled
+):
+    acks = [(1, 5 * SECOND), (1, last_ack_s * SECOND)]
+
+    assert recovery_of(acks, [], roles=ROLES, restart_ns=0).has_stalled_producer is has_stalled
+
+
 @pytest.mark.parametrize(
     ("read_s", "outcome", "remark"),
     [(71, "held", "first ack after 5.0 s; first read after 8.0 s"), (2, "unknown", "Not every")],

@@ -18,7 +18,7 @@ from harness.journals.run_info import read_info
 Outcome = Literal["held", "violated", "unknown"]
 
 _STALL_S = 30.0
-"""A consumer has stalled if it reads nothing although records are acknowledged for this long."""
+"""A client has stalled if it achieves nothing although records are acknowledged for this long."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -31,6 +31,7 @@ class Recovery:
     first_ack_s: float | None
     first_read_s: float | None
     has_stalled_consumer: bool = False
+    has_stalled_producer: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -65,8 +66,10 @@ class GuaranteeRun:
     def violations(self) -> list[str]:
         """The forbidden anomalies that violate the guarantee."""
         names = [name for name in self.result.forbidden_counts if name in self.guarantee.anomalies]
-        has_stalled = self.recovery is not None and self.recovery.has_stalled_consumer
-        return names + ["a consumer never read again"] * has_stalled
+        if self.recovery is not None:
+            names += ["a consumer never read again"] * self.recovery.has_stalled_consumer
+            names += ["a producer never wrote again"] * self.recovery.has_stalled_producer
+        return names
 
     @property
     def other_violations(self) -> list[str]:
@@ -176,7 +179,9 @@ def recovery_of(
     first_ack_s, first_read_s = slowest_s(acks, "producer"), slowest_s(reads, "consumer")
     last_ack_s = (max((time_ns for _, time_ns in acks), default=0) - restart_ns) / 1e9
     had_time = first_ack_s is not None and last_ack_s - first_ack_s >= _STALL_S
+    acked_s = last_ack_s - (min((time_ns for _, time_ns in acks), default=0) - restart_ns) / 1e9
     return Recovery(
+        has_stalled_producer=first_ack_s is None and acked_s >= _STALL_S,
         first_ack_s=first_ack_s,
         first_read_s=first_read_s,
         has_stalled_consumer=had_time and first_read_s is None and "consumer" in roles.values(),
