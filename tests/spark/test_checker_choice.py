@@ -80,5 +80,5 @@ def test_in_a_history_in_order_only_what_reads_records_themselves_is_run() -> No
     empty = SUSPECTS | NEEDED | feature_frames()
     needed = {name for name in checkers_of_runs() if can_find(CHECKERS[name], empty)}
 
-    assert needed == {"corrupt-record", "nonmonotonic-send", "int-nonmonotonic-send"}
+    assert needed == {"corrupt-record"}
     assert all(RECORDED.intersection(frames_wanted(CHECKERS[name])) for name in needed)

@@ -54,11 +54,13 @@ def attributed(
     # Without a rule that needs an event, the prefix is null, and no windows are joined.
     topic = F.when(F.col("prefix").isNotNull(), F.coalesce("topic", "prefix"))
     event = best(F.filter("windows", _explains), rank=lambda window: _need(window)["rank"])
-    facts = [part for name, fact in cause_details(event).items() for part in (F.lit(name), fact)]
+    details = cause_details(F.col("event"))
+    facts = [part for name, fact in details.items() for part in (F.lit(name), fact)]
     named = F.map_filter(F.create_map(*facts), lambda _, fact: fact.isNotNull())
     others = F.map_filter("detail", lambda name, _: ~F.map_contains_key("named", name))
     return (
         with_windows(rows, cause_windows, topic)
+        .withColumn("event", event)
         .withColumn("named", named)
         .withColumn("detail", F.map_concat(others, "named"))
         .select(*(name for name in found.columns if name != SPAN))

@@ -65,12 +65,18 @@ NEEDED = frozenset(
     {
         "processing", "txns", "txn_reads", "txn_cycles", "parts", "watermarks", "shortages",
         "ceilings", "demands", "recoveries", "processes", "refusals", "elections", "coordinators",
-        "group_ends", "explanations", "clients", "voter_logs",
+        "group_ends", "explanations", "clients", "voter_logs", "producing",
     }
 )  # fmt: skip
 """A checker is skipped if it requests any of these frames and that frame is empty."""
 
-RECORDED = frozenset({"sends", "polls", "final", "producing"})
+SCREENS = frozenset({"answers", "failed_clients", "fetches_behind", "groups_behind", "reprocessed"})
+"""Derived frames without whose rows a checker finds nothing.
+
+For a short history they are computed first, because that is cheaper than planning the checker.
+"""
+
+RECORDED = frozenset({"sends", "polls", "final"})
 """Frames that can show violations without any suspect. Requesting one overrides SUSPECTS."""
 
 

@@ -2,15 +2,17 @@
 
 from collections import Counter
 from collections.abc import Callable, Collection, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
+from functools import cache
 
-from pyspark.sql import DataFrame, Row, SparkSession, Window
+from pyspark.sql import Column, DataFrame, Row, SparkSession, Window
 from pyspark.sql import functions as F
 from pyspark.sql.types import IntegerType, StringType, StructField, StructType
 
 from harness.journals.verdict import CAUSE_CODE, ViolationExample
 from verifiers.checks.attribution import attributed
-from verifiers.checks.checker import CHECKERS, can_find, checkers_of_runs, frames_wanted
+from verifiers.checks.checker import CHECKERS, SCREENS, can_find, checkers_of_runs, frames_wanted
 from verifiers.checks.crashes import Crashes
 from verifiers.checks.shared_frames import SharedFrames
 from verifiers.facts.causes.matching import SPAN, seen
@@ -21,7 +23,8 @@ from verifiers.run_folder.shared_job import MEMBER, JobRun, assigned_to_members
 from verifiers.spark import storage
 from verifiers.spark.columns import converted
 from verifiers.spark.errors import SPARK_ERRORS, is_unreadable
-from verifiers.spark.plans import union
+from verifiers.spark.plans import keep, known_size, union
+from verifiers.spark.session import is_short
 
 MAX_EXAMPLES = 32
 """Maximum number of examples per kind and cause. `anomalies/` holds every violation."""
@@ -93,7 +96,13 @@ def run_checkers(
     crashes = Crashes([member.run.path for member in members])
     checks = checkers_of_runs()
     possible = [name for name in checks if can_find(CHECKERS[name], built.empty)]
-    plans = plans_of(possible, built.by_name, crashes, _named)
+    frames, kept = built.by_name, list[DataFrame]()
+    if is_short(spark):
+        screens = _screens(possible, frames)
+        frames, kept = {**frames, **screens}, [*screens.values()]
+        empty = {name for name, frame in screens.items() if known_size(frame) == 0}
+        possible = [name for name in possible if empty.isdisjoint(frames_wanted(CHECKERS[name]))]
+    plans = plans_of(possible, frames, crashes, _named)
     target = storage.join(scratch, FOUND)
 
     def begin() -> None:
@@ -101,14 +110,23 @@ def run_checkers(
         storage.make_folder(target)
 
     def write(plans: Sequence[DataFrame]) -> None:
-        if plans:
-            found = attributed(
-                union(plans), possible, built.by_name["cause_windows"], circumstances
+        if not plans:
+            return
+        found = union(plans)
+        if is_short(spark):
+            # Most runs have no violation, and then nothing has to be attributed or written.
+            kept.append(found := keep(found))
+        if known_size(found) != 0:
+            _write(
+                attributed(found, possible, frames["cause_windows"], circumstances), members, target
             )
-            _write(found, members, target)
 
     begin()
-    in_one_job(plans, write, crashes.note, again=begin)
+    try:
+        in_one_job(plans, write, crashes.note, again=begin)
+    finally:
+        for frame in kept:
+            frame.unpersist()
     # No file is written if there are no violations.
     summaries = _summarise(read_violations(spark, scratch)) if storage.files_below(target) else {}
     checkers = {name: "crashed" if name in crashes.sentences else "ran" for name in checks}
@@ -120,6 +138,17 @@ def run_checkers(
         )
         for member in members
     }
+
+
+def _screens(checks: Collection[str], by_name: Mapping[str, DataFrame]) -> dict[str, DataFrame]:
+    """Compute the SCREENS that these checkers request. The caller must unpersist them."""
+    frames, screens = Frames(by_name), {}
+    wanted = {name for check in checks for name in frames_wanted(CHECKERS[check])}
+    for name in sorted(SCREENS & wanted):
+        # A frame that fails here fails again in its checkers, which are recorded as crashed.
+        with suppress(*SPARK_ERRORS):
+            screens[name] = keep(frames[name])
+    return screens
 
 
 def plans_of(
@@ -177,10 +206,14 @@ def read_violations(spark: SparkSession, scratch: str) -> DataFrame:
 
 
 def _named(anomaly: str, found: DataFrame) -> DataFrame:
-    columns = [converted(field.name, field) for field in ANOMALY_SCHEMA.fields]
+    return found.select(F.lit(anomaly).alias("anomaly"), *_columns(has_span=SPAN in found.columns))
+
+
+@cache
+def _columns(*, has_span: bool) -> tuple[Column, ...]:
     at_its_time = seen("time_ns")
-    span = F.coalesce(SPAN, at_its_time) if SPAN in found.columns else at_its_time
-    return found.select(F.lit(anomaly).alias("anomaly"), *columns, span.alias(SPAN))
+    span = F.coalesce(SPAN, at_its_time) if has_span else at_its_time
+    return *(converted(field.name, field) for field in ANOMALY_SCHEMA.fields), span.alias(SPAN)
 
 
 def _write(violations: DataFrame, members: Sequence[JobRun], target: str) -> None:

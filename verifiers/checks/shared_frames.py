@@ -14,7 +14,7 @@ from verifiers.facts.history import consumption, order, records, transactions
 from verifiers.facts.history.recorded import History
 from verifiers.facts.scanning import digests, offsets, presorted, removed_blocks
 from verifiers.spark.arrow import frame_of, nothing_like
-from verifiers.spark.plans import keep, union
+from verifiers.spark.plans import keep, known_size, union
 
 _LOG = logging.getLogger(__name__)
 
@@ -117,6 +117,10 @@ def build(
     if "turns" in suspects:
         empty |= _without_rows({"turns": suspects["turns"]})
     session = history.polls.sparkSession
+    producing = persist(
+        removals.with_hidden_losses(order.producing(history, all_values, checked.sends))
+    )
+    empty |= {"producing"} if known_size(producing) == 0 else set()
     by_name = {
         **history.recorded(),
         "txns": known("txns", history.txns),
@@ -124,9 +128,7 @@ def build(
         "values": values,
         "log": log,
         "turns": frame_of(session, [], polling.TURNS_SCHEMA),
-        "producing": persist(
-            removals.with_hidden_losses(order.producing(history, all_values, checked.sends))
-        ),
+        "producing": producing,
         "slots": slots,
         "processing": known("processing", processing),
         **suspects,
@@ -155,11 +157,19 @@ def _with_slots(
 
 
 def _without_rows(frames: Mapping[str, DataFrame]) -> frozenset[str]:
-    """Return the names of the empty frames; runs one job."""
-    marks = [frame.select(F.lit(name).alias("frame")) for name, frame in frames.items()]
-    sizes = {row["frame"]: row["count"] for row in union(marks).groupBy("frame").count().collect()}
+    """Return the names of the empty frames; runs at most one job."""
+    sizes = {
+        name: size for name, frame in frames.items() if (size := known_size(frame)) is not None
+    }
+    marks = [
+        frames[name].select(F.lit(name).alias("frame")) for name in frames if name not in sizes
+    ]
+    if marks:
+        sizes |= {
+            row["frame"]: row["count"] for row in union(marks).groupBy("frame").count().collect()
+        }
     _LOG.debug("suspects: %s", sizes)
-    return frozenset(frames.keys() - sizes.keys())
+    return frozenset(name for name in frames if not sizes.get(name))
 
 
 def _jumps_with_removals(

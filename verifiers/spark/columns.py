@@ -1,6 +1,7 @@
 """Helpers to declare DataFrame schemas and convert rows to them."""
 
 from collections.abc import Mapping
+from functools import cache
 
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
@@ -45,4 +46,9 @@ def converted(given: Column | str | None, field: StructField) -> Column:
     kind = field.dataType.simpleString()
     if isinstance(given, Column):
         return given.cast(kind).alias(field.name)
-    return F.expr(f"cast({'null' if given is None else f'`{given}`'} as {kind}) as `{field.name}`")
+    return _expression(
+        f"cast({'null' if given is None else f'`{given}`'} as {kind}) as `{field.name}`"
+    )
+
+
+_expression = cache(F.expr)

@@ -1,10 +1,13 @@
 """Keeps query plans short, because Spark re-analyses the whole plan for each derived DataFrame."""
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import Any
 
-from pyspark.sql import DataFrame
+from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql.classic.dataframe import DataFrame as ClassicDataFrame
+
+from verifiers.spark.arrow import nothing_like
+from verifiers.spark.session import is_short
 
 
 def union(frames: Sequence[DataFrame]) -> DataFrame:
@@ -20,23 +23,55 @@ def union(frames: Sequence[DataFrame]) -> DataFrame:
 
 
 def keep(frame: DataFrame) -> DataFrame:
-    """Cache a DataFrame from its first use until `unpersist`, and hide its lineage.
+    """Cache a DataFrame until `unpersist`, and hide its lineage. It must not be used afterwards.
 
     Derived plans refer directly to the cached rows. With plain `persist` they contain the whole
-    lineage, which Spark analyses and matches against the cache every time.
+    lineage, which Spark analyses and matches against the cache every time. The frame of a short
+    history is computed at once, and any other at its first use.
     """
+    if is_short(frame.sparkSession):
+        return _computed(frame)
     frame.persist()
-    return _CachedFrame(frame, _planned(frame, frame._jdf.queryExecution().withCachedData()))
+    rows = _planned(frame, frame._jdf.queryExecution().withCachedData())
+    return _KeptFrame(rows, frame.sparkSession, frame.unpersist)
 
 
-class _CachedFrame(ClassicDataFrame):
-    def __init__(self, source: DataFrame, rows: Any) -> None:  # noqa: ANN401  (a Java object)
-        super().__init__(rows, source.sparkSession)
-        self._source = source
+def known_size(frame: DataFrame) -> int | None:
+    """Return the number of rows of a frame that `keep` has computed; None for any other frame."""
+    return frame.size if isinstance(frame, _KeptFrame) else None
+
+
+def _computed(frame: DataFrame) -> DataFrame:
+    """Compute a frame into one partition. If it is empty, the planner drops what derives from it.
+
+    A checkpoint also removes the lineage of the RDD, which every task would deserialise.
+    """
+    rows = frame._jdf.coalesce(1).localCheckpoint(False)  # noqa: FBT003  (Java: not eager)
+    stored = rows.logicalPlan().rdd()
+    size = stored.count()
+    if size == 0:
+        rows = nothing_like(frame)._jdf
+    return _KeptFrame(rows, frame.sparkSession, stored.unpersist, size)
+
+
+class _KeptFrame(ClassicDataFrame):
+    def __init__(
+        self,
+        rows: Any,  # noqa: ANN401  (a Java object)
+        session: SparkSession,
+        release: Callable[[bool], object],
+        size: int | None = None,
+    ) -> None:
+        super().__init__(rows, session)
+        self._release = release
+        self.size = size
+
+    def __new__(cls, *_: object) -> "_KeptFrame":
+        return object.__new__(cls)
 
     def unpersist(self, blocking: bool = False) -> DataFrame:  # noqa: FBT001, FBT002  (as Spark's)
-        """Free the cached rows. Any later use recomputes them."""
-        self._source.unpersist(blocking)
+        """Free the cached rows."""
+        self._release(blocking)
         return self
 
 

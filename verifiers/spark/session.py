@@ -39,18 +39,33 @@ HEAP_MIB = 2048
 """Heap of the local JVM, which is both driver and executor."""
 TINY_ROWS = 10_000
 """Below this, generating code for a plan takes longer than interpreting it."""
+SMALL_ROWS = 250_000
+"""Below this, it pays to generate code for expressions, but not for whole stages."""
 FEW_ROWS = 1_000_000
 """Below this, a history is processed in one partition."""
+OPTIMISED_ROWS = 5_000_000
+"""Below this, the JVM's optimising compiler takes more time than it saves."""
 MANY_ROWS = 50_000_000
 """Below this, adaptive query execution costs more time than it saves."""
 OLDEST_JAVA = 17
+_SHORT = "spark.kafkaChaos.shortHistory"
+_OFF_IF_SHORT = (
+    "spark.sql.constraintPropagation.enabled",
+    "spark.sql.subexpressionElimination.enabled",
+    "spark.sql.codegen.aggregate.map.twolevel.enabled",
+)
+"""Optimisations that take longer to plan than they save on a short history."""
 _VERSION = re.compile(r'version "(?:1\.)?(\d+)')
 _USUAL_PLACES = ("/usr/lib/jvm/default-java", "/usr/lib/jvm/java-21-openjdk-amd64",
                  "/usr/lib/jvm/java-17-openjdk-amd64")  # fmt: skip
 
 
 def open_session(
-    master: str | None = None, *, heap_mib: int = HEAP_MIB, archive_to: Path | None = None
+    master: str | None = None,
+    *,
+    heap_mib: int = HEAP_MIB,
+    archive_to: Path | None = None,
+    rows: int = 0,
 ) -> SparkSession:
     """Return a session in UTC, starting a JVM if this process has none.
 
@@ -58,6 +73,7 @@ def open_session(
         master: any Spark master; None uses all local cores. A remote master keeps its own settings.
         heap_mib: heap of a local JVM.
         archive_to: where a local JVM writes a class archive on exit; None uses the existing one.
+        rows: the expected size of the work, which decides how a new local JVM compiles its code.
 
     Raises:
         EnvironmentBroken: Java 17 or later is missing, or Spark did not start.
@@ -67,20 +83,14 @@ def open_session(
     if active is not None and active.sparkContext.master == wanted:
         return active
     java = find_java()
-    os.environ["JAVA_HOME"] = str(java.parent.parent)
-    # Unless this is set, workers use the first `python3` on the PATH.
-    os.environ.setdefault("PYSPARK_PYTHON", sys.executable)
-    # Let local workers import this project's packages even if they are not installed.
-    project_root = str(Path(__file__).parents[2])
-    known = os.environ.get("PYTHONPATH", "").split(os.pathsep)
-    os.environ["PYTHONPATH"] = os.pathsep.join(dict.fromkeys([project_root, *filter(None, known)]))
-    if wanted.startswith("local"):
-        # Spark resolves this machine's name and fails if it does not resolve.
-        os.environ.setdefault("SPARK_LOCAL_HOSTNAME", "localhost")
     archive = [f'"-XX:ArchiveClassesAtExit={archive_to}"'] if archive_to else archive_options(java)
-    conf = _configuration(wanted, heap_mib, archive)
+    compiler = ["-XX:TieredStopAtLevel=1"] if rows < OPTIMISED_ROWS else []
+    conf = _configuration(wanted, heap_mib, [*compiler, *archive])
     # The JVM inherits this file and may keep writing to it. It is read only if startup fails.
-    with tempfile.NamedTemporaryFile(prefix="kafka-chaos-spark-", suffix=".log") as log:
+    with (
+        _environment(java, wanted),
+        tempfile.NamedTemporaryFile(prefix="kafka-chaos-spark-", suffix=".log") as log,
+    ):
         try:
             # If the master never responds, the context still starts, and stops a minute later.
             session = SparkSession(_start(conf, log))
@@ -98,6 +108,30 @@ def open_session(
     storage.set_fallback_opener(lambda scheme, authority: hadoop_files(session, scheme, authority))
     _LOG.debug("spark %s at %s", session.version, wanted)
     return session
+
+
+@contextmanager
+def _environment(java: Path, master: str) -> Iterator[None]:
+    """Set the variables that Spark starts with, and restore them for other child processes."""
+    # Let local workers import this project's packages even if they are not installed.
+    paths = [str(Path(__file__).parents[2]), *os.environ.get("PYTHONPATH", "").split(os.pathsep)]
+    # Unless this is set, workers use the first `python3` on the PATH.
+    defaults = {"PYSPARK_PYTHON": sys.executable}
+    if master.startswith("local"):
+        # Spark resolves this machine's name and fails if it does not resolve.
+        defaults["SPARK_LOCAL_HOSTNAME"] = "localhost"
+    wanted = {name: os.environ.get(name, value) for name, value in defaults.items()} | {
+        "JAVA_HOME": str(java.parent.parent),
+        "PYTHONPATH": os.pathsep.join(dict.fromkeys(filter(None, paths))),
+    }
+    before = {name: os.environ[name] for name in wanted if name in os.environ}
+    os.environ.update(wanted)
+    try:
+        yield
+    finally:
+        for name in wanted:
+            del os.environ[name]
+        os.environ.update(before)
 
 
 def archive_of(java: Path) -> Path:
@@ -227,20 +261,27 @@ def tuned(session: SparkSession, *, rows: int) -> Iterator[None]:
             "spark.sql.shuffle.partitions": str(parts),
         }
         if rows < FEW_ROWS:
-            # Inferred filters do not pay off for a short history.
-            wanted["spark.sql.constraintPropagation.enabled"] = "false"
-        if rows < TINY_ROWS:
+            wanted |= dict.fromkeys(_OFF_IF_SHORT, "false") | {_SHORT: "true"}
+        if rows < SMALL_ROWS:
             wanted["spark.sql.codegen.wholeStage"] = "false"
+        if rows < TINY_ROWS:
             wanted["spark.sql.codegen.factoryMode"] = "NO_CODEGEN"
-    before = {key: session.conf.get(key) for key in wanted}
+    before = {key: session.conf.get(key, None) for key in wanted}
     try:
         for key, value in wanted.items():
             session.conf.set(key, value)
         yield
     finally:
         for key, known in before.items():
-            if known is not None:
+            if known is None:
+                session.conf.unset(key)
+            else:
                 session.conf.set(key, known)
+
+
+def is_short(session: SparkSession) -> bool:
+    """Return whether the session is `tuned` for a history that one local task can process."""
+    return session.conf.get(_SHORT, None) is not None
 
 
 def find_java() -> Path:
@@ -280,7 +321,7 @@ def _version_of(java: Path) -> int | None:
     return int(match[1]) if match else None
 
 
-def _configuration(master: str, heap_mib: int, archive: Sequence[str]) -> SparkConf:
+def _configuration(master: str, heap_mib: int, flags: Sequence[str]) -> SparkConf:
     conf = (
         SparkConf()
         .setMaster(master)
@@ -301,7 +342,7 @@ def _configuration(master: str, heap_mib: int, archive: Sequence[str]) -> SparkC
     log4j = Path(__file__).with_name("log4j2.properties")
     options = [
         f"-Dlog4j2.configurationFile={log4j.as_uri()}",
-        *("-XX:+UseParallelGC", "-XX:TieredStopAtLevel=1", "-Xshare:auto", *archive),
+        *("-XX:+UseParallelGC", "-Xshare:auto", *flags),
         # Otherwise the JVM runs a full collection each time its heap or its class metadata grows.
         *(f"-Xms{heap_mib // 2}m", "-XX:MetaspaceSize=400m", "-XX:ReservedCodeCacheSize=200m"),
         # Huge pages save four fifths of the page faults. Only Linux knows the option.
@@ -325,6 +366,8 @@ def _configuration(master: str, heap_mib: int, archive: Sequence[str]) -> SparkC
         .set("spark.sql.codegen.cache.maxEntries", "5000")
         # Spark's own extensions register machine learning functions, which takes up to a second.
         .set("spark.sql.extensions.test.loadFromCp", "false")
+        # With a class loader per session, the driver and the tasks each compile the same code.
+        .set("spark.sql.artifact.isolation.enabled", "false")
         .set("spark.cleaner.referenceTracking.blocking", "false")
         .set("spark.driver.extraJavaOptions", " ".join(options))
     )

@@ -82,7 +82,7 @@ def verify_all(
     if ready:
         stopwatch = Stopwatch()
         with stopwatch("verify: start Spark"):
-            spark = open_session(master)
+            spark = open_session(master, rows=sum(each.history.rows for each in ready.values()))
             for number, loaded in ready.items():
                 if (why := _why_inaccessible(spark, loaded)) is not None:
                     results[number] = why

@@ -3,7 +3,7 @@
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import Executor, Future, ThreadPoolExecutor
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, replace
 
 from pyspark.sql import DataFrame, SparkSession
@@ -50,7 +50,8 @@ from verifiers.run_folder.shared_job import MEMBER, JobRun, assigned_to_members
 from verifiers.spark import storage
 from verifiers.spark.arrow import frame_of
 from verifiers.spark.errors import SPARK_ERRORS, first_line, is_unreadable
-from verifiers.spark.session import FEW_ROWS, in_service, is_local, tuned
+from verifiers.spark.plans import keep
+from verifiers.spark.session import FEW_ROWS, in_service, is_short, tuned
 from verifiers.verdict.adequacy.counts import Counted, count
 from verifiers.verdict.adequacy.evidence import RunEvidence
 from verifiers.verdict.adequacy.rule import apply_rules
@@ -119,8 +120,9 @@ class Verification:
             in_service(self.context.spark),
             _unreadable_named([LargeFiles.of(member.run.path).home for member in self.members]),
             tuned(self.context.spark, rows=rows),
+            ExitStack() as cleanup,
         ):
-            history = self._history(divided=rows >= FEW_ROWS or not is_local(self.context.spark))
+            history = self._history(cleanup)
             # Checking every record of a short history takes less time than comparing digests.
             digest_first = not self.context.exact and rows >= FEW_ROWS
             # These small jobs spend most of their time in planning, so they run in the background.
@@ -145,7 +147,7 @@ class Verification:
                 reports.append(error)
         return reports
 
-    def _history(self, *, divided: bool) -> History:
+    def _history(self, cleanup: ExitStack) -> History:
         recorded: dict[str, DataFrame] = {}
         for dataset, schema in HISTORY_SCHEMAS.items():
             paths = [storage.spark_name(file) for file in self.files[dataset]]
@@ -153,11 +155,13 @@ class Verification:
             reader = self.context.spark.read.schema(schema)
             if not paths:
                 recorded[dataset] = frame_of(self.context.spark, [], schema)
-            elif divided:
-                recorded[dataset] = reader.parquet(*paths)
+            elif is_short(self.context.spark):
+                # A single partition is grouped, joined and sorted without a shuffle, and each
+                # scan of a file costs more than its rows do.
+                recorded[dataset] = keep(reader.parquet(*paths))
+                cleanup.callback(recorded[dataset].unpersist)
             else:
-                # A single partition is grouped, joined and sorted without a shuffle.
-                recorded[dataset] = reader.parquet(*paths).coalesce(1)
+                recorded[dataset] = reader.parquet(*paths)
         reached = [row for member in self.members for row in _ends(member)]
         uncommitted = self._processes(lambda run: run.uncommitted)
         history = History(

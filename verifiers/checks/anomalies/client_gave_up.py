@@ -7,6 +7,7 @@ from harness.journals.verdict import CAUSE
 from verifiers.checks.checker import Severity, checker, offences
 from verifiers.checks.details import columns
 from verifiers.facts.causes.matching import seen
+from verifiers.facts.history.shared import shared_frame
 from verifiers.oracle.reasons import CLIENT_S
 
 FENCED = ("_FENCED", "PRODUCER_FENCED", "INVALID_PRODUCER_EPOCH")
@@ -27,13 +28,31 @@ _CRASHES = (-4, -6, -7, -8, -11)
 """SIGILL, SIGABRT, SIGBUS, SIGFPE and SIGSEGV: signals that the process itself causes."""
 
 
+@shared_frame("failed_clients")
+def failed_clients(events: DataFrame, clients: DataFrame) -> DataFrame:
+    """Return the `process` of each fatal error and each unexpected exit."""
+    return (
+        events.where(F.col("f") == "fatal")
+        .select("process")
+        .union(_died(clients).select("process"))
+    )
+
+
+def _died(clients: DataFrame) -> DataFrame:
+    exit_code = F.col("exit_code")
+    is_done = (exit_code == 0) & (F.col("asked_to_stop") | (F.col("role") == "reader"))
+    return clients.where(exit_code.isNotNull() & ~F.col("killed") & ~is_done)
+
+
 @checker(
     "client-gave-up",
     severity=Severity.DELAYED,
     one="client failed with a fatal error",
     many="clients failed with a fatal error",
 )
-def client_gave_up(fatals: DataFrame, clients: DataFrame, late_requests: DataFrame) -> DataFrame:
+def client_gave_up(
+    failed_clients: DataFrame, fatals: DataFrame, clients: DataFrame, late_requests: DataFrame
+) -> DataFrame:
     """Find fatal client errors, and clients that exited unexpectedly.
 
     Zombies that a takeover fences, and group members that the workload kills, do not count.
@@ -57,6 +76,7 @@ def client_gave_up(fatals: DataFrame, clients: DataFrame, late_requests: DataFra
 
     Source: librdkafka, INTRODUCTION.md, fatal errors; KIP-98.
     """
+    del failed_clients  # Requested only so that runs without any skip this checker.
     client_facts = clients.select(
         "process", "txn_timeout_s", "copy_taken_ns", "all_taken_ns", *_SHIFTS, *_STALLS
     )
@@ -81,10 +101,8 @@ def client_gave_up(fatals: DataFrame, clients: DataFrame, late_requests: DataFra
         },
     )
     exit_code = F.col("exit_code")
-    is_done = (exit_code == 0) & (F.col("asked_to_stop") | (F.col("role") == "reader"))
-    died = clients.where(exit_code.isNotNull() & ~F.col("killed") & ~is_done)
     exits = offences(
-        died,
+        _died(clients),
         time_ns="ended_ns",
         kind=F.when(exit_code.isin(*_CRASHES), "crashed")
         .when(exit_code < 0, "killed")

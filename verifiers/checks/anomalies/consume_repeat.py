@@ -14,7 +14,16 @@ from verifiers.facts.history.consumption import (
     with_copy_destroyed,
 )
 from verifiers.facts.history.late_commits import with_late_commit
+from verifiers.facts.history.shared import shared_frame
 from verifiers.facts.history.unanswered_commits import with_unanswered_commit
+
+_KEY = ("group", "topic", "partition", "offset")
+
+
+@shared_frame("reprocessed")
+def reprocessed(processing: DataFrame) -> DataFrame:
+    """Return the group, topic, partition and offset of what was processed more than once."""
+    return processing.groupBy(*_KEY).count().where("count > 1").select(*_KEY)
 
 
 @checker(
@@ -25,6 +34,7 @@ from verifiers.facts.history.unanswered_commits import with_unanswered_commit
 )
 def consume_repeat(
     processing: DataFrame,
+    reprocessed: DataFrame,
     events: DataFrame,
     polls: DataFrame,
     taken_commits: DataFrame,
@@ -48,18 +58,17 @@ def consume_repeat(
 
     Source: at least once, in Kafka's documentation of message delivery semantics.
     """
-    key = ["group", "topic", "partition", "offset"]
+    key = list(_KEY)
     # Repeats are rare, so only they are joined with the polls.
-    repeated = processing.groupBy(*key).count().where("count > 1").select(*key)
     delivery = ["process", "op", "topic", "partition", "offset"]
     # A poll that returns a record twice does not show that it was processed twice.
     deliveries = (
-        polls.join(repeated, key[1:], "left_semi")
+        polls.join(reprocessed, key[1:], "left_semi")
         .groupBy(*delivery)
         .agg(F.min("value").alias("value"), F.min("time_ns").alias("given_ns"))
     )
     dated = (
-        processing.join(repeated, key, "left_semi")
+        processing.join(reprocessed, key, "left_semi")
         .join(deliveries, delivery, "left")
         .withColumn("given_ns", F.coalesce("given_ns", "time_ns"))
         # If a client does not record values, assume the value that other clients read there.

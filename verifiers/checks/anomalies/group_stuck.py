@@ -8,8 +8,14 @@ from verifiers.checks.checker import Severity, checker, offences
 from verifiers.checks.details import columns
 from verifiers.facts.history.consumption import acknowledged
 from verifiers.facts.history.late_commits import with_late_commit
+from verifiers.facts.history.shared import shared_frame
 from verifiers.facts.history.unanswered_commits import with_unanswered_commit
 from verifiers.run_folder.group import STALLED
+
+
+@shared_frame("groups_behind")
+def groups_behind(group_ends: DataFrame) -> DataFrame:
+    return group_ends.where(F.col("why").isNotNull())
 
 
 @checker(
@@ -18,7 +24,9 @@ from verifiers.run_folder.group import STALLED
     one="partition was not committed to its end by its consumer group",
     many="partitions were not committed to their ends by their consumer group",
 )
-def group_stuck(group_ends: DataFrame, events: DataFrame, late_requests: DataFrame) -> DataFrame:
+def group_stuck(
+    group_ends: DataFrame, groups_behind: DataFrame, events: DataFrame, late_requests: DataFrame
+) -> DataFrame:
     """Find partitions that a consumer group never committed up to the end.
 
     The wait starts once all faults are healed and the producers have stopped. It ends when the
@@ -32,6 +40,7 @@ def group_stuck(group_ends: DataFrame, events: DataFrame, late_requests: DataFra
 
     Source: KIP-62 and KIP-848, which bound how long a rebalance waits for a member.
     """
+    del group_ends  # Requested only so that runs without a consumer group skip this checker.
     place = ["group", "topic", "partition"]
     last_commits = (
         acknowledged(events)
@@ -44,7 +53,7 @@ def group_stuck(group_ends: DataFrame, events: DataFrame, late_requests: DataFra
             F.col("last.committed").alias("reached"),
         )
     )
-    behind = group_ends.where(F.col("why").isNotNull()).join(last_commits, place, "left")
+    behind = groups_behind.join(last_commits, place, "left")
     behind = with_late_commit(behind, events, late_requests, back_to="committed", seen_ns="time_ns")
     went_back = (F.col("why") == STALLED) & (F.col("reached") >= F.col("end"))
     return offences(

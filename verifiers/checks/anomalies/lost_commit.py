@@ -9,29 +9,13 @@ from verifiers.checks.details import columns
 from verifiers.facts.causes.matching import seen
 from verifiers.facts.history.consumption import acknowledged, fetched, with_copy_destroyed
 from verifiers.facts.history.late_commits import with_late_commit
+from verifiers.facts.history.shared import shared_frame
 from verifiers.facts.history.unanswered_commits import with_unanswered_commit
 
 
-@checker(
-    "lost-commit",
-    severity=Severity.PASSED_OVER,
-    one="acknowledged offset commit was lost",
-    many="acknowledged offset commits were lost",
-)
-def lost_commit(
-    processing: DataFrame, events: DataFrame, taken_commits: DataFrame, late_requests: DataFrame
-) -> DataFrame:
-    """Find offset fetches that returned an earlier offset than the group had committed.
-
-    One row per response that is behind the last commit acknowledged before its request. The offset
-    is the committed one, and `fetched` is the returned one (absent if the coordinator had none).
-    The kind is "late" if a held OffsetCommit request may have overwritten the commit,
-    "partly-destroyed" if a fault destroyed a copy of it in between, "unanswered" if a
-    request that the member had abandoned may have overwritten it, otherwise "in-sync".
-
-    Source: KAFKA-5600 and KAFKA-20634, in which a new coordinator returned older commits.
-    """
-    del processing  # Requested only so that runs without a consumer group skip this checker.
+@shared_frame("fetches_behind")
+def fetches_behind(events: DataFrame) -> DataFrame:
+    """Return the offset fetches that are behind the last commit before them, which is `offset`."""
     fetches = fetched(events)
     earlier = (
         fetches.join(acknowledged(events), ["group", "topic", "partition"])
@@ -44,8 +28,36 @@ def lost_commit(
             F.max("committed_ns").alias("committed_ns"),
         )
     )
-    gone = earlier.where(F.coalesce(F.col("fetched"), F.lit(-1)) < F.col("offset"))
-    gone = with_late_commit(gone, events, late_requests, back_to="fetched", seen_ns="time_ns")
+    return earlier.where(F.coalesce(F.col("fetched"), F.lit(-1)) < F.col("offset"))
+
+
+@checker(
+    "lost-commit",
+    severity=Severity.PASSED_OVER,
+    one="acknowledged offset commit was lost",
+    many="acknowledged offset commits were lost",
+)
+def lost_commit(
+    processing: DataFrame,
+    fetches_behind: DataFrame,
+    events: DataFrame,
+    taken_commits: DataFrame,
+    late_requests: DataFrame,
+) -> DataFrame:
+    """Find offset fetches that returned an earlier offset than the group had committed.
+
+    One row per response that is behind the last commit acknowledged before its request. The offset
+    is the committed one, and `fetched` is the returned one (absent if the coordinator had none).
+    The kind is "late" if a held OffsetCommit request may have overwritten the commit,
+    "partly-destroyed" if a fault destroyed a copy of it in between, "unanswered" if a
+    request that the member had abandoned may have overwritten it, otherwise "in-sync".
+
+    Source: KAFKA-5600 and KAFKA-20634, in which a new coordinator returned older commits.
+    """
+    del processing  # Requested only so that runs without a consumer group skip this checker.
+    gone = with_late_commit(
+        fetches_behind, events, late_requests, back_to="fetched", seen_ns="time_ns"
+    )
     gone = with_unanswered_commit(gone, events, back_to="fetched")
     return offences(
         with_copy_destroyed(gone, taken_commits, "time_ns"),
