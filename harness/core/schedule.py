@@ -65,6 +65,8 @@ class Mix:
         calm_share: the part of the run without faults, so that checkers whose findings a fault
             would excuse can fail. It comes first, in each five minutes. Operations continue. A run
             that is too short for both has a fault instead.
+        prefers_short_holds: choose a timeout in inverse proportion to its length, so that each gets
+            the same share of the run, instead of the same number of holds.
     """
 
     faults: tuple[Fault, ...]
@@ -78,6 +80,7 @@ class Mix:
     unclean_election: bool = True
     dense_faults: tuple[Fault, ...] = ()
     calm_share: float = 0.0
+    prefers_short_holds: bool = False
 
     def __post_init__(self) -> None:
         if not self.faults or not self.targets:
@@ -233,6 +236,9 @@ class Mix:
         clients = tuple(s for s in self.client_limits_s if s <= duration_s / _MIN_FAULTS)
         # Repeat the entries, so that cluster and client timeouts are sampled equally often.
         usable_limits_s = cluster * max(1, len(clients)) + clients * max(1, len(cluster))
+        if self.prefers_short_holds:
+            distinct_s = sorted(set(usable_limits_s))
+            usable_limits_s = tuple(s for s in distinct_s for _ in range(round(distinct_s[-1] / s)))
         return Deck(
             stream="",
             faults=self._lane("faults"),

@@ -97,8 +97,9 @@ def search() -> Scenario:
                 Blackout(),
                 Late(),
             ),
-            gap_s=2.0,
+            gap_s=1.0,
             around_clients=True,
+            prefers_short_holds=True,
         ),
         duration_s=90,
         # Limits the time lost to a hung cluster, which happens before Kafka 1.1 (KAFKA-2729).

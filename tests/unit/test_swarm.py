@@ -243,7 +243,10 @@ def test_the_fault_that_provoked_a_known_defect_is_not_used_again(builtin):
 
 
 def test_no_family_is_starved_by_those_with_more_steps():
-    plans = [names(step.fault for step in plan(c.run.scenario, c.seed)) for c in default_cells()]
+    plans = [
+        names(step.fault for step in plan(c.run.scenario, c.seed))
+        for c in islice(search().cells(), 30)
+    ]
 
     runs = [
         sum(
@@ -253,7 +256,7 @@ def test_no_family_is_starved_by_those_with_more_steps():
         for family in FAMILIES[1:]
     ]
 
-    assert 2 <= min(runs) <= max(runs) <= 7
+    assert 3 <= min(runs) <= max(runs) <= 11
 
 
 def test_a_sampled_contract_tolerates_one_outage():
