@@ -101,6 +101,7 @@ def run(
     as_json: Json = False,
 ) -> None:
     """Start a cluster, inject faults under load, verify the history and write a report."""
+    from harness.campaigns.shared.early_spark import EarlySpark
     from harness.campaigns.shared.single_run import run_and_verify
     from harness.run.runner import Runner
     from harness.run.scenario_run import ScenarioRun
@@ -121,7 +122,8 @@ def run(
             progress=progress,
             stop=stop,
         )
-        result = run_and_verify(runner, master=master)
+        spark = None if master else EarlySpark(scenario.duration_s)
+        result = run_and_verify(runner, master=master, spark=spark)
     console.print_lines(result.summary)
     if as_json:
         typer.echo(canonical_json(result.report.to_json()), nl=False)

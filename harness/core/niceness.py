@@ -2,7 +2,12 @@
 
 import contextlib
 import os
+import sys
 from pathlib import Path
+
+VERIFIER_NICENESS = 5
+"""Gives a third of a normal process's CPU share. At 19 (a seventieth), two busy processes on two
+cores starve the verifier for minutes."""
 
 
 def lower_priority(niceness: int) -> None:
@@ -17,3 +22,9 @@ def lower_priority(niceness: int) -> None:
         # The file exists only on Linux kernels with autogroups.
         with contextlib.suppress(OSError):
             Path("/proc/self/autogroup").write_text(str(niceness))
+
+
+def lower_thread_priority(niceness: int) -> None:
+    """Lower the CPU priority of this thread and its future children. Only Linux can."""
+    if sys.platform == "linux":
+        os.nice(niceness)

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import partial
 
+from harness.campaigns.shared.early_spark import EarlySpark
 from harness.core.errors import KafkaChaosError
 from harness.core.progress import Progress
 from harness.core.verdict import Verdict
@@ -36,14 +37,25 @@ class RunResult:
         return self.report.verdict
 
 
-def run_and_verify(runner: Runner, *, master: str | None = None) -> RunResult:
-    """Execute a run, verify it and write its report.
+def run_and_verify(
+    runner: Runner, *, master: str | None = None, spark: EarlySpark | None = None
+) -> RunResult:
+    """Execute a run, verify it and write its report. `spark` is warmed up during the run.
 
     Raises:
         UsageError: the Kafka or client version does not exist. Nothing was started or created.
         KafkaChaosError: the run failed. What it recorded is sealed in its folder for verification.
     """
-    return verify_and_report(runner.execute(), master=master, progress=runner.progress)
+    if spark is None:
+        run_dir = runner.execute()
+    else:
+        runner.progress = spark.following(runner.progress)
+        try:
+            run_dir = runner.execute()
+        finally:
+            spark.cancel()
+        spark.wait()
+    return verify_and_report(run_dir, master=master, progress=runner.progress)
 
 
 def verify_and_report(

@@ -20,14 +20,10 @@ from typing import Generic, TypeVar
 
 from harness.campaigns.shared.single_run import RunResult, verify_and_report
 from harness.core.errors import EnvironmentBroken, KafkaChaosError, SparkEnded
-from harness.core.niceness import lower_priority
+from harness.core.niceness import VERIFIER_NICENESS, lower_priority
 from harness.core.text import VisibleFormatter
 from harness.core.wait import waiting_for
 from harness.journals.run_dir import RunDir
-
-_NICENESS = 5
-"""Gives a third of a normal process's CPU share. At 19 (a seventieth), two busy processes on two
-cores starve the verifier for minutes."""
 
 _TRIES = 2
 """The number of verifier processes that may die on a run before it is left without a verdict."""
@@ -152,7 +148,7 @@ def _verify_in_worker(
 def _prepare_process() -> None:
     """Lower the priority, leave Ctrl-C to the parent, and exit when the parent does."""
     os.setsid()
-    lower_priority(_NICENESS)
+    lower_priority(VERIFIER_NICENESS)
     handler = logging.StreamHandler()
     handler.setFormatter(VisibleFormatter())
     logging.basicConfig(handlers=[handler])

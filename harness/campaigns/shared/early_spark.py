@@ -1,0 +1,72 @@
+"""Starts Spark during a single run, so that the verification does not begin with a cold JVM."""
+
+import logging
+import tempfile
+import threading
+from dataclasses import replace
+from pathlib import Path
+
+from harness.core.niceness import VERIFIER_NICENESS, lower_thread_priority
+from harness.core.progress import Progress
+from verifiers.spark.session import TINY_ROWS, open_session
+from verifiers.verdict.job import verify
+from verifiers.verdict.warm_up import write_run
+
+log = logging.getLogger(__name__)
+
+_DELAY_S = 3.0
+"""A run that cannot start fails within this time, and needs no Spark."""
+_REHEARSAL_S = 45.0
+"""A shorter run would end before the verification of a synthetic run does."""
+
+
+class EarlySpark:
+    """Opens a local session while the cluster starts, and rehearses a verification under load."""
+
+    def __init__(self, duration_s: float) -> None:
+        self._rehearses = duration_s >= _REHEARSAL_S
+        self._is_open, self._has_load = threading.Event(), threading.Event()
+        self._is_cancelled = threading.Event()
+        self._thread = threading.Thread(target=self._warm_up, name="spark", daemon=True)
+
+    def following(self, progress: Progress) -> Progress:
+        """Return the callbacks with which a run also drives this."""
+
+        def phase(name: str) -> None:
+            if self._thread.ident is None:
+                self._thread.start()
+            progress.phase(name)
+
+        def load_started(origin_ns: int) -> None:
+            # A user's program must not inherit the environment that Spark is started with.
+            self._is_open.wait()
+            self._has_load.set()
+            progress.load_started(origin_ns)
+
+        return replace(progress, phase=phase, load_started=load_started)
+
+    def cancel(self) -> None:
+        """Begin no further work."""
+        self._is_cancelled.set()
+        self._has_load.set()
+
+    def wait(self) -> None:
+        """After `cancel`, wait until the session is free."""
+        if self._thread.ident is not None:
+            self._thread.join()
+
+    def _warm_up(self) -> None:
+        try:
+            if self._is_cancelled.wait(_DELAY_S):
+                return
+            lower_thread_priority(VERIFIER_NICENESS)
+            open_session()
+            self._is_open.set()
+            self._has_load.wait()
+            if self._rehearses and not self._is_cancelled.is_set():
+                with tempfile.TemporaryDirectory(prefix="kafka-chaos-warm-up-") as folder:
+                    verify(write_run(Path(folder, "run"), sent=TINY_ROWS), say=log.debug)
+        except Exception:
+            log.debug("Spark was not warmed up.", exc_info=True)
+        finally:
+            self._is_open.set()
