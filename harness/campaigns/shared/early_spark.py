@@ -1,5 +1,6 @@
 """Starts Spark during a single run, so that the verification does not begin with a cold JVM."""
 
+import inspect
 import logging
 import tempfile
 import threading
@@ -9,7 +10,7 @@ from pathlib import Path
 from harness.core.niceness import VERIFIER_NICENESS, lower_thread_priority
 from harness.core.progress import Progress
 from verifiers.spark.session import TINY_ROWS, open_session
-from verifiers.verdict.job import verify
+from verifiers.verdict.job import verify_all
 from verifiers.verdict.warm_up import write_run
 
 log = logging.getLogger(__name__)
@@ -65,7 +66,9 @@ class EarlySpark:
             self._has_load.wait()
             if self._rehearses and not self._is_cancelled.is_set():
                 with tempfile.TemporaryDirectory(prefix="kafka-chaos-warm-up-") as folder:
-                    verify(write_run(Path(folder, "run"), sent=TINY_ROWS), say=log.debug)
+                    run = write_run(Path(folder, "run"), sent=TINY_ROWS)
+                    # Its decorator would print that the user's run is waiting for Spark.
+                    inspect.unwrap(verify_all)([run], say=log.debug)
         except Exception:
             log.debug("Spark was not warmed up.", exc_info=True)
         finally:
