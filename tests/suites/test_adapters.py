@@ -56,7 +56,11 @@ def passes(run):
             report.reasons
         )
         # Only read_uncommitted consumers and killed members may see anything.
-        assert {name for name, _ in kinds_ruled(report, "permitted")} <= {"G1a", "consume-repeat"}
+        expected = {"G1a", "consume-repeat"}
+        if workload == "consumer_group":
+            # A member that gets a partition back skips what another member has processed.
+            expected.add("poll-skip")
+        assert {name for name, _ in kinds_ruled(report, "permitted")} <= expected
         assert min(report.counts.acked, report.counts.read) > 100
         assert result.run_dir.meta()["client_versions"] == {name: ADAPTERS[name].version}
         return result
