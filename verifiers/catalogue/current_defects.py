@@ -228,4 +228,10 @@ CURRENT_DEFECTS = (
         title="A zombie Connect worker stops Debezium for good",
         advice="Set exactly.once.source.support=enabled, and alert on failed tasks.",
     ),
+    Defect(
+        id="finding-28",
+        finding=28,
+        title="aiokafka's idempotent producer never recovers from an expired batch",
+        advice="Create a new producer after an OutOfOrderSequenceNumber error.",
+    ),
 )
