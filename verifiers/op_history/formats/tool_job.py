@@ -117,11 +117,10 @@ def _pieces(
     records: ToolRecords, parts: Sequence[_Part], explanations: Sequence[Explanation], target: str
 ) -> Iterator[Piece]:
     gaps, first_index = Gaps.of(records.gaps), 0
+    gap_rows = np.column_stack(gaps)
     for number, (part, explanation) in enumerate(zip(parts, explanations, strict=True)):
         own = part.partitions
-        own_gaps = np.column_stack(gaps)[
-            (own.start <= gaps.partition) & (gaps.partition < own.stop)
-        ]
+        own_gaps = gap_rows[(own.start <= gaps.partition) & (gaps.partition < own.stop)]
         reversals = [each for each in records.reversals if each.partition in own]
         yield Piece(
             path=f"{target}.{number}" if number else target,
