@@ -48,7 +48,13 @@ def short_limits(spec: ClusterSpec) -> Mapping[str, str]:
     if spec.mode == "zookeeper":
         session = session_timeout(spec, 4)
     else:
-        session = {**session_timeout(spec, 3), "broker.heartbeat.interval.ms": "500"}
+        session = {
+            **session_timeout(spec, 3),
+            "broker.heartbeat.interval.ms": "500",
+            # The heartbeat interval is also the timeout of a registration request. On a busy
+            # machine each one can take longer, and by default the broker then exits after 60 s.
+            "initial.broker.registration.timeout.ms": "3600000",
+        }
     return {
         **session,
         _LAG: "3000",

@@ -27,6 +27,7 @@ from faults.scheduling.targets import (
     Minority,
     TransactionCoordinatorOf,
 )
+from faults.support import checks
 from harness.configuration.descriptions import parse_fault, parse_target
 from harness.configuration.overrides import Overrides, configure
 from harness.core import schedule
@@ -328,6 +329,12 @@ def test_without_settings_the_limits_are_the_defaults_of_the_version(
     kafka: str, limits: tuple[float, ...]
 ) -> None:
     assert detection_timeouts_s(ClusterSpec(kafka=kafka)) == limits
+
+
+def test_a_broker_with_short_heartbeats_does_not_exit_while_the_harness_waits_for_it() -> None:
+    config = dict(configure("mixed", Overrides()).cluster.config)
+
+    assert int(config["initial.broker.registration.timeout.ms"]) > 1000 * checks._RESTART_S
 
 
 def test_what_a_caller_configures_counts_more_than_the_short_limits() -> None:
