@@ -197,6 +197,7 @@ ERASED = (
     "[LeaderEpochCache {}] New epoch entry EpochEntry(epoch={}, startOffset={}) caused truncation "
     "of conflicting entries"
 )
+ERASED_4_4 = ERASED.replace("(", "[").replace(")", "]")
 DIVERGED = one(at_s=None, last_offset=10, broker=1, other_broker=2)
 TRUNCATED = "Truncating log orders-{} to offset {}."
 UNCLEAN = ((0, 1, (1,)), (50, 2, (2,)))
@@ -244,6 +245,10 @@ REPLICA_CASES = [
       {"logged": line(50, ERASED.format("orders-1", 3, 10))},
       {"logged": line(50, ERASED.format("orders-1", 3, 20), broker=2)},
       {"logged": line(2, ERASED.format("orders-1", 3, 20))}]),
+    ("finding-6",
+     Case("epoch-disorder(checkpoint)", one(at_s=None, broker=1, epoch=3),
+          logged=line(50, ERASED_4_4.format("orders-1", 3, 20))),
+     [{"logged": line(50, ERASED_4_4.format("orders-1", 4, 20))}]),
     ("finding-7",
      Case("replica-divergence(in-sync)", DIVERGED, kafka="2.8.2", faults=(power_loss(50, 1),),
           others={"epoch-disorder(ambiguous)": DIVERGED}),

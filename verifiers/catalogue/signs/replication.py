@@ -21,7 +21,8 @@ from verifiers.catalogue.logs import logged_about
 from verifiers.catalogue.signs.destroyed_data import destroyed_copies
 from verifiers.facts.situations.situation import SITUATIONS
 
-_NEW_ENTRY = re.compile(r"New epoch entry EpochEntry\(epoch=(\d+), startOffset=(\d+)\)")
+_NEW_ENTRY = re.compile(r"New epoch entry EpochEntry[(\[]epoch=(\d+), startOffset=(\d+)")
+"""Square brackets are the format of a Java record, which EpochEntry is in Kafka 4.4."""
 _SKIPPING_EPOCHS = ("two-leader-changes-before-catch-up", "unclean-election")
 
 
