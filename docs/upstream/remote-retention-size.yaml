@@ -5,6 +5,7 @@ tiered: on
 brokers: 3
 controllers: 1
 topic-partitions: 2
+transactors: 0
 delete-records-every: 3s
 topic-config: [retention.ms=-1, retention.bytes=400000]
 broker-config:
