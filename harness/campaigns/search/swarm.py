@@ -113,11 +113,16 @@ class Swarm:
         if is_isolated and set(chosen).isdisjoint(ISOLATIONS):
             common += self._one_of(ISOLATIONS)
         if cycled((True, False, False), f"{self.stream}/trigger", self.index):
-            busy, own = busy_apis(self.scenario), workload_hooks(self.scenario.workload).search_apis
-            apis = [api for api in busy if api in own] or busy
-            texts = [f"{effect}(api={api})" for effect in _EFFECTS for api in apis]
-            common += self._one_of([text for text in texts if text not in self.avoided])
+            common += self.triggers(1)
         return common
+
+    def triggers(self, count: int) -> list[str]:
+        """Return request faults for `on_request`, on the workload's own APIs if it has any."""
+        busy, own = busy_apis(self.scenario), workload_hooks(self.scenario.workload).search_apis
+        apis = [api for api in busy if api in own] or busy
+        texts = [f"{effect}(api={api})" for effect in _EFFECTS for api in apis]
+        possible = self._possible([text for text in texts if text not in self.avoided])
+        return self.random.sample(possible, min(count, len(possible)))
 
     def _one_of(self, texts: Sequence[str]) -> list[str]:
         """Return one of the faults, or none if none can be injected."""
