@@ -48,8 +48,9 @@ def broken_transaction(sign: Sign) -> dict[str, Sign]:
         )
         return sign(evidence, violation) if is_aborted else None
 
+    direct = "G1a", "lost-write(aborted)", "torn-transaction(decided)", "wrong-transaction-marker"
     return {
-        **dict.fromkeys(("G1a", "lost-write(aborted)", "torn-transaction(decided)"), sign),
+        **dict.fromkeys(direct, sign),
         "dirty-read": was_aborted,
     }
 
