@@ -246,6 +246,15 @@ def test_the_fault_that_provoked_a_known_defect_is_not_used_again(builtin):
     assert any("request_hold(api=EndTxn)" in faults for faults in later) is not builtin
 
 
+@pytest.mark.parametrize("builtin", [True, False])
+def test_the_openings_do_not_provoke_a_known_defect(builtin):
+    campaign = replace(search(workload="transactional"), known=AcceptedFindings(builtin=builtin))
+
+    flags = str([cell.settings["flags"] for cell in islice(campaign.cells(), 3)])
+
+    assert ("request_hold(api=EndTxn)" in flags) is not builtin
+
+
 def test_no_family_is_starved_by_those_with_more_steps():
     plans = [
         names(step.fault for step in plan(c.run.scenario, c.seed))

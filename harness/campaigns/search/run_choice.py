@@ -95,7 +95,7 @@ class NextRun:
         reached: by run, its situations. Runs whose verification may be pending are left out, so
             that the choice is deterministic.
         with_known_findings: those of the same runs that found only what is known.
-        avoided: see `Swarm`.
+        avoided, avoided_in_openings: see `Swarm`.
     """
 
     space: SearchSpace
@@ -104,6 +104,7 @@ class NextRun:
     reached: Mapping[int, Collection[str]]
     with_known_findings: Collection[int] = field(default_factory=frozenset)
     avoided: Collection[str] = ()
+    avoided_in_openings: Collection[str] = ()
 
     def most_novel(self) -> Choice:
         """Sample several candidates, and return the one whose choices have been used least.
@@ -257,7 +258,7 @@ class NextRun:
             uses=self._uses,
             failed_checks=self.space.failed_checks,
             impossible=self.space.impossible,
-            avoided=self.avoided,
+            avoided={*self.avoided, *(self.avoided_in_openings if recipe.is_complete else ())},
         )
         if not all(map(swarm.can_inject, (*recipe.faults, *recipe.dense_faults))):
             raise UsageError("This cluster or machine lacks a fault that the situation needs.")

@@ -109,8 +109,8 @@ OPENINGS: Mapping[str, Recipe] = {
         is_complete=True,
     ),
     "failpoints": Recipe(
-        faults=("crash_at",), patterns=("alone",), settings={"hold": "1s-2s", "gap": "5s"},
-        preferred=_ONE_DOWN, is_complete=True,
+        faults=("crash_at",), patterns=("alone",), preferred=_ONE_DOWN, is_complete=True,
+        settings={"hold": "1s-2s", "gap": "5s", "max_at_once": 1},
     ),
     "requests": Recipe(
         faults=(*_KILL_OR_ISOLATE, "broker_stop"), patterns=(ON_REQUEST,), preferred=_ONE_DOWN,
