@@ -108,9 +108,15 @@ def test_the_deadline_leaves_time_to_verify_each_jobs_run(instant_time):
     begin_s = time.monotonic()
     budget = Budget(total_s=600, verifications_s=[90, 20, 30])
 
-    assert budget.deadline_s(jobs=1) - begin_s == pytest.approx(585)
-    assert budget.deadline_s(jobs=3) - begin_s == pytest.approx(525)
+    assert budget.deadline_s(jobs=1) - begin_s == pytest.approx(595)
+    assert budget.deadline_s(jobs=3) - begin_s == pytest.approx(555)
     assert Budget(total_s=None).deadline_s(jobs=1) == math.inf
+
+
+def test_a_slow_first_verification_does_not_cut_the_last_run_short(instant_time):
+    budget = Budget(total_s=600, verifications_s=[200])
+
+    assert budget.deadline_s(jobs=1) - time.monotonic() == pytest.approx(565)
 
 
 @pytest.mark.parametrize(("shortest_run_s", "fits"), [(math.inf, False), (100, True)])

@@ -11,6 +11,8 @@ from harness.run.step_limits import WIND_DOWN_S
 _GRACE_S = 15.0
 """A run's deadline may pass the budget by this much. Stopping it then takes at most 30 s more."""
 _FIRST_VERIFICATION_S = 40.0
+_COLD_FACTOR = 4
+"""The first verification starts Spark beside a run, and takes at least this many times as long."""
 _SHORTEST_DEADLINE_S = 90.0
 """Leaves the first run time for a cluster and one fault, however small the budget is."""
 _SHORTEST_FAULTS_S = 30.0
@@ -49,7 +51,11 @@ class Budget:
         """Return when a run must end, on the monotonic clock, so that `jobs` runs are verified."""
         if self.total_s is None:
             return math.inf
-        verification_s = median(self.verifications_s or [_FIRST_VERIFICATION_S])
+        # The last run is verified on an idle machine; see `time_needed_s`.
+        first_s = max(
+            [_FIRST_VERIFICATION_S, *(s / _COLD_FACTOR for s in self.verifications_s[:1])]
+        )
+        verification_s = min(self.verifications_s[1:], default=first_s)
         deadline_s = self._begin_s + self.total_s + _GRACE_S - jobs * verification_s
         return max(deadline_s, time.monotonic() + _SHORTEST_DEADLINE_S)
 
