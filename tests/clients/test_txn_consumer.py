@@ -128,3 +128,24 @@ def test_where_nobody_answers_it_goes_back_and_has_consumed_nothing(
     assert told(rows, "processed") == []
     assert told(rows, "offset-fetch") == []
     assert told(rows, "seek") == [(p, None) for p in range(PARTITIONS)]
+
+
+@pytest.mark.parametrize(("reported", "expected"), [(3, 3), (1, 2)])
+def test_after_an_abort_it_follows_the_coordinator_forwards_only(
+    kafka, consumer, recorder, tmp_path, reported, expected
+):
+    polls_all(consumer, recorder)
+    consumer._position = dict.fromkeys(range(PARTITIONS), 2)
+    consumer._has_sent_offsets = True
+    other = Consumer({"bootstrap.servers": kafka.bootstrap, "group.id": GROUP})
+    offsets = [TopicPartition(TOPIC, p, reported) for p in range(PARTITIONS)]
+    other.commit(offsets=offsets, asynchronous=False)
+    other.close()
+    recorder.end(OpType.FAIL, committing=False)
+
+    consumer.settle(OpType.FAIL, resolve=lambda: None, go_on=always)
+
+    rows = events(recorder, tmp_path)
+    assert told(rows, "processed") == []
+    assert told(rows, "seek") == [(p, expected) for p in range(PARTITIONS)]
+    assert len(told(rows, "offset-fetch")) == (PARTITIONS if reported == expected else 0)

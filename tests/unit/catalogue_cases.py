@@ -55,6 +55,8 @@ TRANSACTION_CASES = [
       {"held": (("EndTxn", 2, 5.5, 50),)}, {"held": (("EndTxn", 2, 79.8, 79.9),)},
       {"client": "java:4.3.1"}, {"anomaly": "lost-write(explained)"},
       {"client": "java:4.3.1", "kafka": "3.9.1", "upgrade": ("4.4.0", 10)}]),
+    ("KAFKA-17754", replace(G1A, anomaly="consume-skip(transactional)"),
+     [{"held": (("EndTxn", 3, 5.5, 79.7),)}, {"anomaly": "consume-skip(before-processing)"}]),
     ("KAFKA-17754", replace(G1A, anomaly="wrong-transaction-marker(every-replica)"),
      [{"held": (("EndTxn", 3, 5.5, 79.7),)}]),
     ("KAFKA-17754", replace(G1A, client="java:4.3.1", kafka="3.9.1", upgrade=("4.4.0", 72)),

@@ -56,6 +56,7 @@ CURRENT_DEFECTS = (
         signs={
             **transactions.broken_transaction(transactions.end_txn_was_late),
             "precommitted-read": transactions.end_txn_was_late,
+            "consume-skip(transactional)": transactions.late_end_txn_committed_offsets,
             **dict.fromkeys(("G1c", "G1c-realtime"), transactions.end_txn_was_late_in_cycle),
             "client-gave-up": transactions.end_txn_failed_after_late_one,
         },

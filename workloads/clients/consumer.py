@@ -133,9 +133,12 @@ class RecordingConsumer:
             offset = tp.offset if tp.offset >= 0 else None
             self._event("seek", tp.partition, offset=offset)
 
-    def committed(self, partitions: list[int], *, timeout_s: float) -> dict[int, int] | None:
+    def committed(
+        self, partitions: list[int], *, timeout_s: float, above: Mapping[int, int] | None = None
+    ) -> dict[int, int] | None:
         """Fetch and record the group's committed offsets by partition, omitting unset ones.
 
+        With `above`, only the offsets that exceed its own are recorded and returned.
         Returns None if any partition has an error, and raises KafkaException on a timeout.
         """
         requested_ns = time.monotonic_ns()
@@ -144,7 +147,9 @@ class RecordingConsumer:
         if any(tp.error is not None for tp in tps):
             return None
         offsets = {tp.partition: tp.offset for tp in tps if tp.offset >= 0}
-        for partition in partitions:
+        if above is not None:
+            offsets = {p: offset for p, offset in offsets.items() if offset > above[p]}
+        for partition in partitions if above is None else offsets:
             offset = offsets.get(partition)
             self._event("offset-fetch", partition, offset=offset, detail=str(requested_ns))
         return offsets

@@ -23,6 +23,7 @@ from verifiers.catalogue.evidence import (
 from verifiers.catalogue.history import (
     Transaction,
     numbered_transaction,
+    transaction_at,
     transaction_of,
 )
 from verifiers.catalogue.logs import logged, logged_about
@@ -82,6 +83,14 @@ def last_marker_was_skipped(evidence: RunEvidence, violation: ViolationExample) 
 
 def end_txn_was_late(evidence: RunEvidence, violation: ViolationExample) -> Event | None:
     txn = transaction_of(evidence, violation)
+    return None if txn is None else _late_end_txn(evidence, txn)
+
+
+def late_end_txn_committed_offsets(
+    evidence: RunEvidence, violation: ViolationExample
+) -> Event | None:
+    """The transaction that last polled this record was committed, although its client aborted."""
+    txn = transaction_at(evidence, violation.process, violation.time_ns)
     return None if txn is None else _late_end_txn(evidence, txn)
 
 
