@@ -147,6 +147,11 @@ STORIES = (
                    producer_id="7")],
     ),
     case(
+        "a record that was acknowledged without an offset has not moved", 2,
+        ops=[ok(*A0, None), ok(*B0, 1), final(Rec(*A0, 0), Rec(*B0, 1))],
+        disks=replicas([stored(0, A0), stored(1, B0)]),
+    ),
+    case(
         "a replica moves one record and changes the key of another", 3,
         ops=[ok(*A0, 0), ok(*B0, 2), final(Rec(*A0, 0), Rec(*B0, 2))],
         disks=replicas(

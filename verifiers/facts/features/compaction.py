@@ -174,14 +174,13 @@ def _wrong_records(stored: DataFrame, sends: DataFrame, partitions: DataFrame) -
         F.col("partition").alias("acked_partition"),
     )  # fmt: skip
     is_ok, is_failed, outcome = F.col("type") == "ok", F.col("type") == "fail", F.col("outcome")
+    # A retry that the leader recognises as a duplicate may be acknowledged without an offset.
+    has_other_offset = F.col("offset") != F.col("acked_offset")
     problem = (
         F.when(F.col("type").isNull(), "unsent")
         .when(_differ("stored_key", "key") | _differ("stored_tombstone", "tombstone"), "changed")
         .when(is_failed & outcome.isNull(), "failed")
-        .when(
-            is_ok & (_differ("offset", "acked_offset") | _differ("partition", "acked_partition")),
-            "moved",
-        )
+        .when(is_ok & (has_other_offset | _differ("partition", "acked_partition")), "moved")
     )
     is_doubtful = outcome != F.when(is_ok, "commit").when(is_failed, "abort").otherwise("open")
     suspects = (
