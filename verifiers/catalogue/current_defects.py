@@ -96,7 +96,7 @@ CURRENT_DEFECTS = (
         versions=Versions(since="0.11"),
         link=f"{LIBRDKAFKA}4953",
         advice="Idempotence holds only until the producer bumps its epoch, for any partition.",
-        signs={"duplicate": producers.bumped_after_rejection},
+        signs=producers.written_twice(producers.bumped_after_rejection),
     ),
     Defect(
         id="librdkafka-4953",
@@ -105,7 +105,7 @@ CURRENT_DEFECTS = (
         versions=Versions(since="0.11"),
         link=f"{LIBRDKAFKA}4953",
         advice="Set delivery.timeout.ms above the longest outage, or use transactions.",
-        signs={"duplicate": producers.bumped_after_timeout},
+        signs=producers.written_twice(producers.bumped_after_timeout),
     ),
     Defect(
         id="finding-10",

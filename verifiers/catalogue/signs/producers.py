@@ -3,10 +3,12 @@
 import re
 from bisect import bisect_right
 from collections.abc import Iterator
+from dataclasses import replace
 
 from harness.core.grouping import by_key
 from harness.journals.verdict import ViolationExample
 from verifiers.catalogue.batches import Batch, leader_log, written_ns
+from verifiers.catalogue.defect import Sign
 from verifiers.catalogue.evidence import (
     RESPONSE_NS,
     SECOND_NS,
@@ -178,6 +180,20 @@ def _copy_after_bump(evidence: RunEvidence, violation: ViolationExample) -> Batc
         begins = log.epoch_starts[last.producer_id, last.producer_epoch]
         is_bumped = last.producer_epoch > 0 and begins >= violation.offset
     return last if is_bumped else None
+
+
+def written_twice(sign: Sign) -> dict[str, Sign]:
+    """Return the signs of a duplicate, whose one copy looks moved on a compacted replica."""
+
+    def was_moved(evidence: RunEvidence, violation: ViolationExample) -> Event | None:
+        acked = number(violation, "acked_offset")
+        if acked is None or violation.offset is None:
+            return None
+        offset, last = sorted((violation.offset, acked))
+        detail = {**violation.detail, "last_offset": str(last)}
+        return sign(evidence, replace(violation, offset=offset, detail=detail))
+
+    return {"duplicate": sign, "altered-record(moved)": was_moved}
 
 
 def bumped_after_timeout(evidence: RunEvidence, violation: ViolationExample) -> Event | None:
