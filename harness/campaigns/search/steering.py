@@ -103,8 +103,8 @@ OPENINGS: Mapping[str, Recipe] = {
         workloads=("send_poll",), preferred=_TWO_DOWN, is_complete=True,
     ),
     "lagging followers": Recipe(
-        faults=(*_KILL, "broker_pause", "fetch_stall", "crash_at"),
-        patterns=("divided", "tripwire"), workloads=("send_poll",),
+        faults=(*_KILL, "broker_pause", "fetch_stall"), patterns=("returned", "divided"),
+        workloads=("send_poll",),
         settings={"replication_factor": 3}, preferred={**_TWO_DOWN, "record_size": 2000},
         is_complete=True,
     ),
