@@ -18,7 +18,7 @@ class Recipe:
         workloads: those that it applies to; empty for all.
         settings: by flag name. The user's flags take precedence.
         preferred: values for sampled settings. Unlike `settings`, the recipe also applies where
-            the user has set another value, or the cluster has no such setting.
+            the user has set another value, or the workload or cluster samples no such setting.
         is_complete: the swarm adds no slow faults and no patterns.
     """
 
@@ -77,7 +77,8 @@ _SPARE_BROKER = {"brokers": 4}
 _LAG = "replica.lag.time.max.ms"
 _BUSY = {
     "replication_factor": 3, "min_isr": 2, "topic_partitions": 6, "producers": 3, "rate": "300",
-    "linger_ms": 5.0, "quiet": None, "think_time": None,
+    "linger_ms": 5.0, "quiet": None, "think_time": None, "transaction_timeout": "10s",
+    "delivery_timeout": None,
     "offsets.topic.num.partitions": "1", "transaction.state.log.num.partitions": "1",
 }  # fmt: skip
 # In combined mode a fault on a broker also hits the quorum.
@@ -96,7 +97,8 @@ _UNCLEAN_ELECTIONS = Recipe(
 OPENINGS: Mapping[str, Recipe] = {
     "unclean elections": replace(_UNCLEAN_ELECTIONS, workloads=("send_poll",)),
     "failovers": Recipe(
-        faults=_KILL_OR_ISOLATE, patterns=("each_role",), preferred=_ONE_DOWN, is_complete=True
+        faults=_KILL_OR_ISOLATE, patterns=("each_role",), is_complete=True,
+        preferred={**_ONE_DOWN, "delivery_timeout": "3s"},
     ),
     "lost ISRs": Recipe(
         faults=("broker_pause", "power_loss"), patterns=("stale_replica", "last_in_sync"),
