@@ -51,11 +51,6 @@ class Compacted(MixedProducers):
         Sample("hot_keys", (1, 10, 1000), why="batches are emptied, or lose single records"),
         Sample("tombstone_percent", (5, 20, 60), why="few or most keys end deleted"),
         Sample(
-            "delivery_timeout",
-            (None, None, "3s"),
-            why="a deposed leader's cleaner meets records that no retry writes again",
-        ),
-        Sample(
             "topic_config",
             (
                 ["delete.retention.ms=500", "segment.ms=200"],

@@ -35,7 +35,6 @@ _NEEDS = {
     "writes": "writes",
     "transactions": "transactions",
     "offset_commits": "offset commits",
-    "compaction": "a compacted topic",
     "restart": "a log to recover",
 }
 LABELS: EvidenceLabels = {

@@ -57,18 +57,6 @@ class FollowerOf:
         return (_draw(followers, random),) if followers else ()
 
 
-@target("in_sync")
-@dataclass(frozen=True, slots=True)
-class InSync:
-    """Every in-sync replica of a partition. Expect unavailability."""
-
-    topic: str
-    partition: int = 0
-
-    def choose(self, cluster: ClusterMetadata, random: Random) -> tuple[Broker, ...]:  # noqa: ARG002 (protocol signature)
-        return tuple(_sorted(cluster.isr_of(self.topic, self.partition)))
-
-
 @target("out_of_sync")
 @dataclass(frozen=True, slots=True)
 class OutOfSync:

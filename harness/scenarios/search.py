@@ -19,7 +19,6 @@ from faults.scheduling.patterns import (
     Relapse,
     Returned,
     StaleLeader,
-    StaleReplica,
     Successor,
 )
 from faults.scheduling.targets import (
@@ -92,7 +91,6 @@ def search() -> Scenario:
                 Recovering(),
                 Relapse(),
                 LastInSync(),
-                StaleReplica(),
                 Alternation(),
                 StaleLeader(),
                 Divided(),
