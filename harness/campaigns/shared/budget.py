@@ -12,7 +12,7 @@ _GRACE_S = 15.0
 """A run's deadline may pass the budget by this much. Stopping it then takes at most 30 s more."""
 _FIRST_VERIFICATION_S = 40.0
 _COLD_FACTOR = 4
-"""The first verification starts Spark beside a run, and takes at least this many times as long."""
+"""The first verification starts Spark beside a run. Assume it takes this many times as long."""
 _SHORTEST_DEADLINE_S = 90.0
 """Leaves the first run time for a cluster and one fault, however small the budget is."""
 _SHORTEST_FAULTS_S = 30.0
@@ -51,11 +51,10 @@ class Budget:
         """Return when a run must end, on the monotonic clock, so that `jobs` runs are verified."""
         if self.total_s is None:
             return math.inf
-        # The last run is verified on an idle machine; see `time_needed_s`.
         first_s = max(
             [_FIRST_VERIFICATION_S, *(s / _COLD_FACTOR for s in self.verifications_s[:1])]
         )
-        verification_s = min(self.verifications_s[1:], default=first_s)
+        verification_s = _last_verification_s(self.verifications_s, default=first_s)
         deadline_s = self._begin_s + self.total_s + _GRACE_S - jobs * verification_s
         return max(deadline_s, time.monotonic() + _SHORTEST_DEADLINE_S)
 
@@ -65,9 +64,15 @@ def time_needed_s(
 ) -> float:
     """Estimate the time until one more run is verified, given `waiting` pending verifications.
 
-    Pending runs are verified during the new run, at the median speed. The new run is verified on an
-    idle machine, so at the best speed seen. The first verification is excluded from that, because
-    it starts Spark and can take ten times as long.
+    Pending runs are verified during the new run, at the median speed.
     """
     beside_s = waiting * median(verifications_s or [0.0])
-    return max(median(runs_s), beside_s) + min(verifications_s[1:], default=0.0)
+    return max(median(runs_s), beside_s) + _last_verification_s(verifications_s, default=0.0)
+
+
+def _last_verification_s(verifications_s: Sequence[float], *, default: float) -> float:
+    """Estimate the verification of the last run: the machine is idle, so take the best speed seen.
+
+    The first verification is excluded, because it starts Spark and can take ten times as long.
+    """
+    return min(verifications_s[1:], default=default)
