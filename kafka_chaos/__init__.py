@@ -89,6 +89,7 @@ if TYPE_CHECKING:
     from faults.scheduling.patterns import Blackout as Blackout
     from faults.scheduling.patterns import BriefLeader as BriefLeader
     from faults.scheduling.patterns import Divided as Divided
+    from faults.scheduling.patterns import EachRole as EachRole
     from faults.scheduling.patterns import LastInSync as LastInSync
     from faults.scheduling.patterns import Late as Late
     from faults.scheduling.patterns import OnRequest as OnRequest
@@ -96,6 +97,7 @@ if TYPE_CHECKING:
     from faults.scheduling.patterns import Relapse as Relapse
     from faults.scheduling.patterns import Returned as Returned
     from faults.scheduling.patterns import StaleLeader as StaleLeader
+    from faults.scheduling.patterns import StaleReplica as StaleReplica
     from faults.scheduling.patterns import Successor as Successor
     from faults.scheduling.patterns import Tripwire as Tripwire
     from faults.scheduling.racks import Rack as Rack
@@ -119,6 +121,7 @@ if TYPE_CHECKING:
     from faults.scheduling.targets import TheApp as TheApp
     from faults.scheduling.targets import TransactionCoordinatorOf as TransactionCoordinatorOf
     from faults.scheduling.targets import TwoFollowers as TwoFollowers
+    from faults.scheduling.targets import WholeIsr as WholeIsr
     from faults.support.checks import answers as answers
     from faults.support.checks import await_answers as await_answers
     from harness.campaigns.shared.single_run import RunResult as RunResult

@@ -35,6 +35,7 @@ _NEEDS = {
     "writes": "writes",
     "transactions": "transactions",
     "offset_commits": "offset commits",
+    "compaction": "a compacted topic",
     "restart": "a log to recover",
 }
 LABELS: EvidenceLabels = {

@@ -18,6 +18,7 @@ from harness.core.workload import Grouped, transactional_ids_of
 
 _ROLES: dict[type, tuple[Role, ...]] = {
     targets.LeaderOf: ("leader", "replica"),
+    targets.WholeIsr: ("leader", "replica"),
     targets.IsrButOneFollower: ("leader", "replica"),
     targets.FollowerOf: ("follower", "replica"),
     targets.OutOfSync: ("follower", "replica"),
@@ -32,6 +33,8 @@ _INTERVALS = {
     "metadata_committed": "metadata.max.idle.interval.ms",
 }
 """The seed skips a periodic point if the cluster changes its interval."""
+_WORKLOAD_TRIGGERS, _WORKLOAD_WEIGHT = ("transactions", "offset_commits", "compaction"), 3
+"""A point that only some workloads reach is this many times as likely as one that all reach."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -54,7 +57,8 @@ class Reach:
                 f"The target {brief(step.target)} may reach no failpoint of {brief(step.fault)} in "
                 "this scenario: name one with point=, or choose a leader or a follower."
             )
-        point = random.choice(candidates)
+        own = [point for point in candidates if point.reached_by in _WORKLOAD_TRIGGERS]
+        point = random.choice(candidates + own * (_WORKLOAD_WEIGHT - 1))
         return point, _one_of(by_role[point.role], step, random)
 
     def target_for(self, point: Failpoint, step: Step, random: Random) -> Target:
@@ -115,6 +119,8 @@ def _triggers_of(scenario: Scenario) -> frozenset[Trigger]:
     # A share group commits no offsets.
     if isinstance(workload, Grouped) and hasattr(workload, "commits"):
         triggers.add("offset_commits")
+    if any(topic.keys for topic in workload.topics(scenario.contract)):
+        triggers.add("compaction")
     return frozenset(triggers)
 
 

@@ -14,7 +14,9 @@ Role = Literal[
     "replica", "leader", "follower", "controller", "group_coordinator", "transaction_coordinator"
 ]
 """What a node must be to reach a point."""
-Trigger = Literal["time", "writes", "transactions", "offset_commits", "restart", "event"]
+Trigger = Literal[
+    "time", "writes", "transactions", "offset_commits", "compaction", "restart", "event"
+]
 """What makes a node reach a point. An "event", such as an election, needs another fault."""
 Place = tuple[str | int, ...]
 

@@ -25,6 +25,7 @@ from faults.scheduling.targets import (
     Receivers,
     TransactionCoordinatorOf,
     TwoFollowers,
+    WholeIsr,
 )
 from faults.support.request_selection import RequestFault
 from harness.core.event import Event
@@ -44,8 +45,36 @@ _ARM_S, _REJOIN_S = 1.0, 10.0
 """Time to arm a failpoint, and for a restarted follower to rejoin the ISR."""
 _REQUEST_S = 3.0
 """The hold of a fault that waits for one request. Without a hit, it is extended."""
+_RESTART_S = 5.0
+"""Time for a crashed broker to start again."""
 _LATE_S = 5.0
 """How long after a fault's hold to keep waiting for the event that it should cause."""
+
+
+@pattern("each_role")
+@dataclass(frozen=True, slots=True)
+class EachRole:
+    """Hit a leader, the controller and each coordinator in turn, until a successor is in use.
+
+    A crash is healed almost at once: the broker cannot register again before it has lost its roles.
+    """
+
+    def fits(self, fault: Fault, deck: Deck) -> bool:
+        return Successor().fits(fault, deck) and not fault_traits(fault).hits_code
+
+    def steps(self, fault: Fault, deck: Deck) -> tuple[Step, ...]:
+        is_crash = fault_traits(fault).ends_lead_by == "crash"
+        targets = [target for target in deck.targets if is_elected(target)]
+        steps: list[Step] = []
+        at_s = 0.0
+        while targets:
+            target = deck.one_of(f"target {len(steps)}", targets)
+            targets = [other for other in targets if type(other) is not type(target)]
+            replaced_s = round(deck.long_hold_s(f"hold {len(steps)}") + _WRITES_S, 1)
+            hold_s = _OVERLAP_S if is_crash else replaced_s
+            steps.append(Step(at_s=at_s, fault=fault, target=target, hold_s=hold_s))
+            at_s = round(at_s + hold_s + (_RESTART_S if is_crash else _OVERLAP_S), 1)
+        return tuple(steps)
 
 
 @pattern("successor")
@@ -58,7 +87,7 @@ class Successor:
 
     def steps(self, fault: Fault, deck: Deck) -> tuple[Step, ...]:
         target, election = deck.elected("target")
-        hold_s, other = _long_hold_s(deck, "hold"), deck.fault("next fault")
+        hold_s, other = deck.long_hold_s("hold"), deck.fault("next fault")
         return (
             Step(at_s=0, fault=fault, target=target, hold_s=hold_s),
             _following(election, other, target, deck, within_s=hold_s + _LATE_S),
@@ -78,7 +107,7 @@ class Returned:
         key = leader.topic, leader.partition
         recovery = deck.one_of("event", (IsrGrew(*key), *_recovery_events(fault)))
         return (
-            Step(at_s=0, fault=fault, target=FollowerOf(*key), hold_s=_long_hold_s(deck, "hold")),
+            Step(at_s=0, fault=fault, target=FollowerOf(*key), hold_s=deck.long_hold_s("hold")),
             _following(recovery, deck.fault("next fault"), leader, deck),
         )
 
@@ -117,7 +146,7 @@ class Relapse:
         leader = _partition(deck)
         key = leader.topic, leader.partition
         return (
-            Step(at_s=0, fault=fault, target=FollowerOf(*key), hold_s=_long_hold_s(deck, "hold")),
+            Step(at_s=0, fault=fault, target=FollowerOf(*key), hold_s=deck.long_hold_s("hold")),
             _following(Healed(), fault, OutOfSync(*key), deck),
         )
 
@@ -136,12 +165,35 @@ class LastInSync:
     def steps(self, fault: Fault, deck: Deck) -> tuple[Step, ...]:
         leader = _partition(deck)
         key = leader.topic, leader.partition
-        hold_s, destroying = 2 * _long_hold_s(deck, "hold"), deck.destroying("next fault")
+        hold_s, destroying = 2 * deck.long_hold_s("hold"), deck.destroying("next fault")
         shrank = IsrShrank(*key, replicas=1)
         return (
             Step(at_s=0, fault=fault, target=IsrDownTo(1, *key), hold_s=hold_s),
             _following(shrank, destroying, leader, deck, within_s=hold_s + _LATE_S),
         )
+
+
+@pattern("stale_replica")
+@dataclass(frozen=True, slots=True)
+class StaleReplica:
+    """Hit a follower until it has missed records, then the whole ISR just before it returns.
+
+    The only live replica then lacks acknowledged records, and may lead only by unclean election.
+    """
+
+    def fits(self, fault: Fault, deck: Deck) -> bool:
+        traits = fault_traits(fault)
+        # A partition cannot be confirmed as healed while the other replicas are down.
+        is_plain = not (traits.cuts_links or traits.destroys_data or traits.hits_code)
+        return is_plain and _has_partition(fault, deck)
+
+    def steps(self, fault: Fault, deck: Deck) -> tuple[Step, ...]:
+        leader = _partition(deck)
+        key = leader.topic, leader.partition
+        hold_s = round(deck.long_hold_s("hold") + _OVERLAP_S, 1)
+        first = Step(at_s=0, fault=fault, target=FollowerOf(*key), hold_s=hold_s)
+        second = _before_healing(first, WholeIsr(*key), hold_s=deck.long_hold_s("next hold"))
+        return first, replace(second, fault=deck.only(_can_overlap_partition).fault("next fault"))
 
 
 @pattern("alternation")
@@ -186,15 +238,15 @@ class StaleLeader:
         leader = _partition(deck)
         # An election shrinks the ISR at once; a leader that stays may wait for the lag limit.
         others = IsrButOneFollower(leader.topic, leader.partition)
-        alone_s = round(_long_hold_s(deck, "hold") + _WRITES_S, 1)
+        alone_s = round(deck.long_hold_s("hold") + _WRITES_S, 1)
         # The stale leader is elected, and then writes about as much as it has missed.
-        stale_s = round(_long_hold_s(deck, "next hold") + alone_s, 1)
+        stale_s = round(deck.long_hold_s("next hold") + alone_s, 1)
         first = Step(at_s=0, fault=fault, target=others, hold_s=alone_s)
         second = _before_healing(first, leader, hold_s=stale_s)
         return (
             first,
             second,
-            _before_healing(second, leader, hold_s=_long_hold_s(deck, "last hold")),
+            _before_healing(second, leader, hold_s=deck.long_hold_s("last hold")),
         )
 
 
@@ -243,8 +295,8 @@ class Divided:
             # If one broker leads every partition, the link is idle until the election.
             fault = replace(fault, quiet=True)
         leader = LeaderOf(pair.topic, pair.partition)
-        hold_s = _long_hold_s(deck, "first hold")
-        partition_s = _PARTITION_LEAD_S + hold_s + deck.hold_s_of("hold")
+        hold_s = deck.long_hold_s("first hold")
+        partition_s = round(_PARTITION_LEAD_S + hold_s + deck.hold_s_of("hold"), 1)
         election, other = leader.election(), deck.only(_can_overlap_partition).fault("last fault")
         last = _following(election, other, leader, deck, within_s=hold_s + _LATE_S)
         return (
@@ -255,7 +307,7 @@ class Divided:
                 target=leader,
                 hold_s=hold_s,
             ),
-            replace(last, at_s=_PARTITION_LEAD_S, hold_s=_long_hold_s(deck, "next hold")),
+            replace(last, at_s=_PARTITION_LEAD_S, hold_s=deck.long_hold_s("next hold")),
         )
 
 
@@ -323,7 +375,7 @@ class OnRequest:
                 at_s=0,
                 fault=deck.only(_can_follow_request).fault("next fault"),
                 target=LastHit(),
-                hold_s=_long_hold_s(deck, "next hold"),
+                hold_s=deck.long_hold_s("next hold"),
                 after=After(event=FaultHit(registered_name(fault)), delay_s=0.0),
             ),
         )
@@ -354,7 +406,7 @@ class Tripwire:
         follower = FollowerOf(leader.topic, leader.partition)
         is_leader = built_in_failpoint(self.point).role == "leader"
         armed, other = (leader, follower) if is_leader else (follower, leader)
-        hold_s = round(_long_hold_s(deck, "hold") + _WRITES_S, 1)
+        hold_s = round(deck.long_hold_s("hold") + _WRITES_S, 1)
         trigger = deck.only(_triggers).fault("next fault")
         return (
             Step(
@@ -433,8 +485,3 @@ def _has_partition(fault: Fault, deck: Deck) -> bool:
 def _partition(deck: Deck) -> LeaderOf:
     leaders = [target for target in deck.targets if isinstance(target, LeaderOf)]
     return deck.one_of("partition", leaders)
-
-
-def _long_hold_s(deck: Deck, draw: str) -> float:
-    """Return the longest of three sampled holds, so that the cluster is likely to notice."""
-    return max(deck.hold_s_of(f"{draw} {turn}") for turn in range(3))

@@ -57,6 +57,18 @@ class FollowerOf:
         return (_draw(followers, random),) if followers else ()
 
 
+@target("whole_isr")
+@dataclass(frozen=True, slots=True)
+class WholeIsr:
+    """Every in-sync replica of a partition. Expect unavailability."""
+
+    topic: str
+    partition: int = 0
+
+    def choose(self, cluster: ClusterMetadata, random: Random) -> tuple[Broker, ...]:  # noqa: ARG002 (protocol signature)
+        return tuple(_sorted(cluster.isr_of(self.topic, self.partition)))
+
+
 @target("out_of_sync")
 @dataclass(frozen=True, slots=True)
 class OutOfSync:

@@ -28,6 +28,7 @@ FAR_ENOUGH = _ABOVE[1]
 _FAR_ABOVE = (1.5, 2.5)
 _BANDS = (_ABOVE, _ABOVE, _ABOVE, (2.0, 2.5), (0.5, 0.9))
 """Ranges to sample a hold from, as multiples of a timeout: just above, far above and below."""
+_FAILOVER_SHARE = 0.85
 _LONGEST_DELAY_S = 2.0
 _ABRUPT = frozenset({"crash", "power loss"})
 _ABRUPT_WEIGHT = 3
@@ -45,6 +46,7 @@ class Deck:
         limits_s: the timeouts that holds are sampled around.
         waits_s: the clients' timeouts, including those too long for `limits_s`.
         hold_s: the minimum and maximum hold; overrides `limits_s`.
+        failover_s: the cluster's shortest timeout, if short holds are preferred.
     """
 
     stream: str
@@ -54,6 +56,7 @@ class Deck:
     waits_s: tuple[float, ...] = ()
     hold_s: tuple[float, float] | None = None
     unclean_election: bool = True
+    failover_s: float | None = None
 
     def fault(self, draw: str) -> Fault:
         """Return a fault, preferring those that take the roles from their victim."""
@@ -88,6 +91,17 @@ class Deck:
             return round(random.uniform(*self.hold_s), 1)
         low, high = random.choice(_BANDS)
         return round(random.choice(self.limits_s) * random.uniform(low, high), 1)
+
+    def long_hold_s(self, draw: str) -> float:
+        """Return a hold that the cluster is likely to notice.
+
+        It is the longest of three samples or, in most cases where short holds are preferred, just
+        long enough for a failover.
+        """
+        random = self._random(draw)
+        if self.hold_s is None and self.failover_s and random.random() < _FAILOVER_SHARE:
+            return round(self.failover_s * random.uniform(*_FAR_ABOVE), 1)
+        return max(self.hold_s_of(f"{draw} {turn}") for turn in range(3))
 
     def outlasting_s(self, draw: str) -> float:
         """Return a hold long enough for requests sent early in it to time out, if possible."""

@@ -66,7 +66,8 @@ class Mix:
             would excuse can fail. It comes first, in each five minutes. Operations continue. A run
             that is too short for both has a fault instead.
         prefers_short_holds: choose a timeout in inverse proportion to its length, so that each gets
-            the same share of the run, instead of the same number of holds.
+            the same share of the run, instead of the same number of holds. Most faults that have to
+            cause an election then last just long enough for it.
     """
 
     faults: tuple[Fault, ...]
@@ -247,6 +248,7 @@ class Mix:
             waits_s=clients,
             hold_s=self.hold_s or (None if usable_limits_s else _DEFAULT_HOLD_S),
             unclean_election=self.unclean_election,
+            failover_s=min(cluster, default=None) if self.prefers_short_holds else None,
         )
 
     @property

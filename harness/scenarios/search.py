@@ -19,6 +19,7 @@ from faults.scheduling.patterns import (
     Relapse,
     Returned,
     StaleLeader,
+    StaleReplica,
     Successor,
 )
 from faults.scheduling.targets import (
@@ -91,6 +92,7 @@ def search() -> Scenario:
                 Recovering(),
                 Relapse(),
                 LastInSync(),
+                StaleReplica(),
                 Alternation(),
                 StaleLeader(),
                 Divided(),

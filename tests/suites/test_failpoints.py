@@ -35,7 +35,7 @@ pytestmark = [pytest.mark.docker, pytest.mark.nightly]
 
 VERSIONS = ["0.10.2.2", "2.8.2", "3.9.1", "4.4.0"]
 TWO_LOG_DIRS = "2.8.2"
-TOPIC = "orders"
+TOPIC, COMPACTED = "orders", "table"
 TARGETS = {
     "replica": FollowerOf(TOPIC),
     "leader": LeaderOf(TOPIC),
@@ -69,6 +69,10 @@ def cluster(request, tmp_path_factory):
     )
     with launch(spec, folder=tmp_path_factory.mktemp("cluster")) as started:
         started.create_topic(TopicSpec(name=TOPIC, partitions=3, replication_factor=3))
+        compact = (("cleanup.policy", "compact"), ("min.cleanable.dirty.ratio", "0.01"))
+        started.create_topic(
+            TopicSpec(name=COMPACTED, partitions=3, replication_factor=3, config=compact)
+        )
         with load(started):
             yield started
 
@@ -82,6 +86,7 @@ def leader(cluster):
 def send(producer):
     for partition in range(3):
         producer.produce(TOPIC, b"x", partition=partition)
+        producer.produce(COMPACTED, b"x", key=b"key", partition=partition)
 
 
 def produce(config, stop):

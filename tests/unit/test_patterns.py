@@ -20,12 +20,14 @@ from faults.scheduling.patterns import (
     Blackout,
     BriefLeader,
     Divided,
+    EachRole,
     LastInSync,
     Late,
     Recovering,
     Relapse,
     Returned,
     StaleLeader,
+    StaleReplica,
     Successor,
 )
 from faults.scheduling.targets import (
@@ -42,6 +44,7 @@ from faults.scheduling.targets import (
     Receivers,
     TransactionCoordinatorOf,
     TwoFollowers,
+    WholeIsr,
 )
 from harness.configuration.overrides import Overrides, configure
 from harness.core.errors import UsageError
@@ -358,3 +361,33 @@ def test_a_stroke_behind_a_cut_takes_no_time_of_its_own(seed: int) -> None:
 
     # Seventeen seconds of a cut, and what is left of the last stroke.
     assert len(cuts) == 4
+
+
+@pytest.mark.parametrize("fault", [BrokerKill(), Partition()])
+def test_each_role_is_hit_once_and_alone_until_it_has_been_replaced(fault):
+    cards = replace(deck(), targets=(*TARGETS, CoordinatorOf("group")), failover_s=3.0)
+
+    steps = EachRole().steps(fault, cards)
+
+    roles = sorted(describe(step.target)["name"] for step in steps)
+    assert roles == ["controller", "coordinator_of", "leader_of"]
+    assert all(opens_pattern(replace(b, pattern="each_role"), a) for a, b in pairwise(steps))
+    assert {step.hold_s > 3 for step in steps} == {fault == Partition()}
+
+
+def test_the_stale_replica_returns_only_when_the_whole_isr_is_down():
+    follower, isr = StaleReplica().steps(BrokerPause(), deck())
+
+    assert (type(follower.target), type(isr.target)) == (FollowerOf, WholeIsr)
+    assert 3 < isr.at_s < follower.hold_s < isr.at_s + isr.hold_s
+    assert isr.fault == BrokerKill()
+
+
+def test_most_long_holds_just_cause_a_failover_where_short_holds_are_preferred():
+    decks = [replace(deck(str(n)), limits_s=(3.0, 15.0), failover_s=3.0) for n in range(100)]
+
+    holds_s = [each.long_hold_s("hold") for each in decks]
+
+    assert 75 < sum(4.5 <= hold_s <= 7.5 for hold_s in holds_s) < 100
+    assert max(holds_s) > 15
+    assert replace(decks[0], hold_s=(1.0, 1.0)).long_hold_s("hold") == 1

@@ -18,20 +18,20 @@ NAMES = """
     ClientSpec ClockJump Cluster ClusterBroken ClusterMetadata ClusterSpec CommitsRest CommitsResume
     Compacted ConfigChange ConnectionReset ConsumerGroup Contract Controller ControllerElected
     CoordinatorElected CoordinatorOf CorruptBatch CpuLimit CrashAt Deck DiskError DiskFull DiskSlow
-    DiskStall DiskWipe Disks Divided EnvironmentBroken Event Evidence EvidenceLabel Expectation
-    Fault FaultHit FaultTraits FetchStall FollowerOf GarbageCollections GcPause GroupRebalances
-    HealFailed Healed HistoryUnreadable Hit HostVanish IoErrorAt IsrButOneFollower IsrDownTo IsrGrew
-    IsrShrank KafkaChaosError Lab LastHit LastInSync LastRestarted Late Latency LeaderAndFollower
-    LeaderElected LeaderElection LeaderOf Link Links Majority Minority Mix NodeLayout Nodes
-    NotInjected OnRequest Operation OperationRun OutOfSync OwnCommand PacketLoss Partition Pattern
-    PauseAt PowerLoss PreconditionUnmet Processes Rack RandomBroker Read Reassign Receivers Recorder
-    Recovering Relapse Report RequestHold ResponseDelay ResponseDrop Retention Returned
-    RollingRestart RunResult Scenario Script SendPoll Sent Severity ShareCoordinatorElected
-    ShareCoordinatorOf ShareGroup StaleLeader Step Successor Target TargetTraits TheApp TopicSpec
-    TransactionCoordinatorElected TransactionCoordinatorOf TransactionPrepared Transactional
-    Tripwire TwoFollowers Upgrade UsageError Verdict Versions View WaitTimeout Workload answers
-    await_answers checker claim event fault hit_details launch offences pattern read_failpoints run
-    scenario target verify wait_until workload
+    DiskStall DiskWipe Disks Divided EachRole EnvironmentBroken Event Evidence EvidenceLabel
+    Expectation Fault FaultHit FaultTraits FetchStall FollowerOf GarbageCollections GcPause
+    GroupRebalances HealFailed Healed HistoryUnreadable Hit HostVanish IoErrorAt IsrButOneFollower
+    IsrDownTo IsrGrew IsrShrank KafkaChaosError Lab LastHit LastInSync LastRestarted Late Latency
+    LeaderAndFollower LeaderElected LeaderElection LeaderOf Link Links Majority Minority Mix
+    NodeLayout Nodes NotInjected OnRequest Operation OperationRun OutOfSync OwnCommand PacketLoss
+    Partition Pattern PauseAt PowerLoss PreconditionUnmet Processes Rack RandomBroker Read Reassign
+    Receivers Recorder Recovering Relapse Report RequestHold ResponseDelay ResponseDrop Retention
+    Returned RollingRestart RunResult Scenario Script SendPoll Sent Severity ShareCoordinatorElected
+    ShareCoordinatorOf ShareGroup StaleLeader StaleReplica Step Successor Target TargetTraits TheApp
+    TopicSpec TransactionCoordinatorElected TransactionCoordinatorOf TransactionPrepared
+    Transactional Tripwire TwoFollowers Upgrade UsageError Verdict Versions View WaitTimeout
+    WholeIsr Workload answers await_answers checker claim event fault hit_details launch offences
+    pattern read_failpoints run scenario target verify wait_until workload
 """
 HEAVY = "pyspark docker confluent_kafka pyarrow numpy typer rich jinja2 yaml"
 

@@ -76,20 +76,30 @@ def test_what_led_to_rare_situations_comes_more_often() -> None:
     _reach(rare, 20, lambda n: {"common", *({f"rare {n}"} if _deals(rare, n, "gc_pause") else ())})
     _reach(plain, 20, lambda _: {"common"})
 
-    with_it, without = (
-        sum(_deals(looked, n, "gc_pause") for n in range(8, 21)) for looked in (rare, plain)
+    rare_without, plain_without = (
+        sum(not _deals(looked, n, "gc_pause") for n in range(8, 21)) for looked in (rare, plain)
     )
-    assert with_it > 1.5 * without > 0
+    assert 2 * rare_without < plain_without < 13
 
 
 def test_a_plan_that_reached_something_new_comes_once_more_with_other_settings() -> None:
     looked = search()
 
+    _reach(looked, 10, lambda n: {"common", *({"new"} if n >= 7 else ())})
+
+    dealt = looked._chosen
+    assert [n for n in range(3, 11) if dealt[n].seed == dealt[n - 2].seed] == [9]
+    assert dealt[9].flags != dealt[7].flags
+
+
+def test_a_plan_with_unclean_election_is_not_repeated():
+    looked = search()
+
     _reach(looked, 9, lambda n: {"common", *({"new"} if n >= 6 else ())})
 
     dealt = looked._chosen
-    assert [n for n in range(3, 10) if dealt[n].seed == dealt[n - 2].seed] == [8]
-    assert dealt[8].flags != dealt[6].flags
+    assert [n for n in dealt if dealt[n].flags.get("unclean_election")] == [6]
+    assert dealt[8].seed != dealt[6].seed
 
 
 def test_a_search_that_goes_on_deals_what_it_dealt_before() -> None:

@@ -13,7 +13,7 @@ from harness.campaigns.search.app_swarm import APP_FAMILY
 from harness.campaigns.search.campaign import Search
 from harness.campaigns.search.run_choice import NextRun
 from harness.campaigns.search.sampled_settings import sample_flags
-from harness.campaigns.search.steering import CASCADES, FULL_SPEED, RECIPES
+from harness.campaigns.search.steering import FULL_SPEED, OPENINGS, RECIPES
 from harness.campaigns.search.swarm import DESTRUCTIVE, FAMILIES, ISOLATIONS
 from harness.campaigns.shared.accepted_findings import AcceptedFindings
 from harness.campaigns.shared.scenario_result import ScenarioResult
@@ -32,6 +32,7 @@ from verifiers.facts.situations.situation import SITUATIONS
 from verifiers.verdict.fingerprint import Fingerprint
 
 __all__ = ["any_version", "machine"]
+OPENING_RUNS = len(OPENINGS)
 
 
 def search(kafka="4.4.0", failed_checks=(), **flags):
@@ -44,8 +45,13 @@ def scenarios(campaign, count):
 
 
 @cache
+def first_cells():
+    return list(islice(search().cells(), OPENING_RUNS + 18))
+
+
 def default_cells():
-    return list(islice(search().cells(), 18))
+    """Return the runs that follow the openings."""
+    return first_cells()[OPENING_RUNS:]
 
 
 def names(faults):
@@ -74,9 +80,7 @@ def test_a_run_has_few_faults_and_one_in_three_destroys_data():
 
 
 def test_dense_faults_cover_every_pair_before_one_is_used_a_third_time():
-    uses = Counter(
-        f for cell in default_cells()[:6] for f in cell.run.scenario.schedule.dense_faults
-    )
+    uses = Counter(f for cell in first_cells()[:6] for f in cell.run.scenario.schedule.dense_faults)
     cell = next(cell for cell in default_cells() if cell.run.scenario.schedule.dense_faults)
     steps = plan(cell.run.scenario, cell.seed)
 
@@ -242,10 +246,19 @@ def test_the_fault_that_provoked_a_known_defect_is_not_used_again(builtin):
     assert any("request_hold(api=EndTxn)" in faults for faults in later) is not builtin
 
 
+@pytest.mark.parametrize("builtin", [True, False])
+def test_the_openings_do_not_provoke_a_known_defect(builtin):
+    campaign = replace(search(workload="transactional"), known=AcceptedFindings(builtin=builtin))
+
+    flags = str([cell.settings["flags"] for cell in islice(campaign.cells(), 3)])
+
+    assert ("request_hold(api=EndTxn)" in flags) is not builtin
+
+
 def test_no_family_is_starved_by_those_with_more_steps():
     plans = [
         names(step.fault for step in plan(c.run.scenario, c.seed))
-        for c in islice(search().cells(), 30)
+        for c in islice(search().cells(), OPENING_RUNS, OPENING_RUNS + 30)
     ]
 
     runs = [
@@ -269,37 +282,53 @@ def test_a_sampled_contract_tolerates_one_outage():
     }
 
 
-def cascades_of(cells):
-    by_patterns = {",".join(r.patterns): n for n, r in CASCADES.items() if not r.workloads}
+def openings_of(cells):
+    by_patterns = {",".join(recipe.patterns): name for name, recipe in OPENINGS.items()}
     return [by_patterns.get(cell.settings["flags"]["patterns"]) for cell in cells]
 
 
-def test_each_cascade_of_the_workload_gets_one_of_the_first_five_runs_to_itself():
-    cells = default_cells()[:5]
+def test_each_opening_gets_one_of_the_first_runs_to_itself():
+    cells = first_cells()[:OPENING_RUNS]
 
-    runs = {name: cell for name, cell in zip(cascades_of(cells), cells, strict=True) if name}
-
-    assert set(runs) == {n for n, recipe in CASCADES.items() if recipe.early_for == "send_poll"}
-    for name, cell in runs.items():
-        assert names(cell.run.scenario.schedule.faults) == set(CASCADES[name].faults)
+    assert openings_of(cells) == [*list(OPENINGS)[1:], "unclean elections"]
+    for name, cell in zip(openings_of(cells), cells, strict=True):
+        slow = [f for f in cell.run.scenario.schedule.faults if not fault_traits(f).hits_requests]
+        assert names(slow) <= set(OPENINGS[name].faults)
         patterns = {step.pattern for step in plan(cell.run.scenario, cell.seed) if not step.dense}
-        assert patterns == set(CASCADES[name].patterns)
+        assert patterns == set(OPENINGS[name].patterns)
 
 
-def test_a_cascade_keeps_the_users_settings_and_needs_no_kraft():
+@pytest.mark.parametrize("workload", ["transactional", "compacted", "share_group"])
+def test_every_workload_has_openings(workload):
+    cells = islice(search(workload=workload).cells(), 4)
+
+    assert openings_of(cells) == ["failovers", "failpoints", "requests", None]
+
+
+def test_an_opening_keeps_the_users_settings_and_needs_no_kraft():
     cells = list(islice(search("2.6.0", rate="50", unclean_election="off").cells(), 3))
 
-    assert set(filter(None, cascades_of(cells))) == {
-        "two-leader-changes-before-catch-up",
-        "last-isr-member-lost",
-    }
+    assert openings_of(cells) == ["failovers", "lost ISRs", "lagging followers"]
     assert {cell.run.scenario.workload.rate_per_s for cell in cells} == {50}
 
 
-def test_a_resumed_search_does_not_repeat_a_cascade():
-    campaign = replace(search(), stored={1: default_cells()[0].settings})
+def test_a_search_with_unclean_election_begins_with_it():
+    assert openings_of(islice(search(unclean_election="on").cells(), 1)) == ["unclean elections"]
 
-    assert cascades_of(islice(campaign.cells(), 3)) == cascades_of(default_cells()[:3])
+
+def test_a_resumed_search_does_not_repeat_an_opening():
+    campaign = replace(search(), stored={1: first_cells()[0].settings})
+
+    assert openings_of(islice(campaign.cells(), 3)) == openings_of(first_cells()[:3])
+
+
+def test_several_workloads_share_the_later_runs_between_openings_and_the_swarm():
+    campaign = replace(search(), workloads=("send_poll", "transactional"))
+
+    openings = openings_of(islice(campaign.cells(), 8))
+
+    assert openings[:2] == ["failovers"] * 2
+    assert 2 <= openings[2:].count(None) <= 4
 
 
 def has_unclean_election(scenarios):
@@ -307,7 +336,7 @@ def has_unclean_election(scenarios):
 
 
 def test_unclean_election_is_on_in_one_of_six_runs_unless_the_user_sets_it():
-    is_on = has_unclean_election(cell.run.scenario for cell in default_cells())
+    is_on = has_unclean_election(cell.run.scenario for cell in first_cells())
 
     assert {sum(is_on[first : first + 6]) for first in range(len(is_on) - 5)} == {1}
     assert all(has_unclean_election(scenarios(search(unclean_election="on"), 2)))
@@ -345,11 +374,11 @@ def test_some_runs_tie_an_outage_to_a_request():
     assert sum(tied) >= len(tied) / 6
 
 
-def test_an_early_run_cuts_off_the_active_controller_of_three():
+def test_the_first_run_cuts_off_the_active_controller_of_three():
     def is_wanted(cell):
         cluster, steps = cell.run.cluster, plan(cell.run.scenario, cell.seed)
         hits = {(describe(step.fault)["name"], describe(step.target)["name"]) for step in steps}
         quorum = voters(brokers=cluster.brokers, controllers=cluster.controllers)
         return len(quorum) == 3 and ("partition", "controller") in hits
 
-    assert any(map(is_wanted, default_cells()[:4]))
+    assert is_wanted(first_cells()[0])

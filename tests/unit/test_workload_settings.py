@@ -12,6 +12,7 @@ import workloads
 from harness.campaigns.search.sampled_settings import (
     BROKER_SAMPLES,
     CLUSTER_SAMPLES,
+    FETCH_BYTES,
     RUN_SAMPLES,
     pair_probabilities,
     run_samples,
@@ -154,6 +155,10 @@ def test_a_seed_keeps_sampling_the_same_settings(workload, digest):
     for kafka in ("0.10.2.2", "3.9.1", "4.3.1"):
         for n in range(30):
             flags = sample_flags(user_flags, f"7/{n}", clusters="7", cluster=n, kafka=kafka)
+            # The digests are older than this sample, which must not shift the others.
+            flags["broker_config"] = [
+                text for text in flags["broker_config"] if not text.startswith(FETCH_BYTES.name)
+            ]
             sampled.append((flags, pair_probabilities(flags, user_flags, kafka=kafka)))
 
     assert hashlib.sha256(json.dumps(sampled).encode()).hexdigest()[:16] == digest

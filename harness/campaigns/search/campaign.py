@@ -154,13 +154,13 @@ class Search:
                 for n, result in verified.items()
             },
             with_known_findings={n for n, result in verified.items() if self.known.covers(result)},
-            avoided=self._provoking(verified.values()),
+            avoided=self._provoking(name for each in verified.values() for name in each.defects),
+            avoided_in_openings=self._provoking(DEFECTS),
         ).most_novel()
 
-    def _provoking(self, results: Iterable[ScenarioResult]) -> set[str]:
-        """Return the faults that provoke the known defects that these runs matched."""
-        matched = {name for result in results for name in result.defects}
-        known = matched & DEFECTS.keys() if self.known.builtin else ()
+    def _provoking(self, defects: Iterable[str]) -> set[str]:
+        """Return the faults that provoke those of the defects that are accepted as known."""
+        known = DEFECTS.keys() & defects if self.known.builtin else ()
         return {fault for name in known for fault in DEFECTS[name].provoked_by}
 
 

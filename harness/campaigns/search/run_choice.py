@@ -12,7 +12,7 @@ from typing import Any
 from harness.campaigns.search.app_swarm import AppSwarm
 from harness.campaigns.search.sampled_settings import Flags, pair_probabilities, sample_flags
 from harness.campaigns.search.skipped_faults import fault_names
-from harness.campaigns.search.steering import APP, CASCADES, FULL_SPEED, RECIPES, Recipe
+from harness.campaigns.search.steering import APP, FULL_SPEED, OPENINGS, RECIPES, Recipe
 from harness.campaigns.search.swarm import ON_REQUEST, OUTAGES, Swarm
 from harness.campaigns.shared.campaign import RUNS_PER_CLUSTER
 from harness.campaigns.shared.rarity import rarity_weights
@@ -33,7 +33,8 @@ _FAULT_KEY, _PATTERN_KEY = "fault ", "pattern "
 _TURNS = 6
 _DESTRUCTIVE_TURNS, _STEERED_TURNS, _FULL_SPEED_TURN, _TURN_WITHOUT_DENSE = (0, 3), (0, 2, 4), 1, 3
 """Runs take six turns in rotation, so that even a short search has each kind of run."""
-_UNCLEAN, _UNCLEAN_TURN = "unclean_election", 2
+_UNCLEAN = "unclean_election"
+_OPENING_TRIGGERS = 4
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -67,12 +68,12 @@ class SearchSpace:
     def stored(self, settings: Mapping[str, Any]) -> Choice:
         """Return the choice that a stored run was made with, possibly by an earlier release."""
         flags, seed = settings["flags"], int(settings["seed"])
-        cascades = [
-            name
-            for name, recipe in CASCADES.items()
+        openings = [
+            _opening_key(name, flags)
+            for name, recipe in OPENINGS.items()
             if recipe.fits(flags) and flags.get("patterns") == ",".join(recipe.patterns)
         ]
-        kinds = frozenset([*self.kinds(flags, seed, self.flags), *cascades])
+        kinds = frozenset([*self.kinds(flags, seed, self.flags), *openings])
         return Choice(flags=flags, seed=seed, kinds=kinds)
 
     def kinds(self, flags: Flags, seed: int, fixed: Flags) -> dict[str, float]:
@@ -94,7 +95,7 @@ class NextRun:
         reached: by run, its situations. Runs whose verification may be pending are left out, so
             that the choice is deterministic.
         with_known_findings: those of the same runs that found only what is known.
-        avoided: see `Swarm`.
+        avoided, avoided_in_openings: see `Swarm`.
     """
 
     space: SearchSpace
@@ -103,6 +104,7 @@ class NextRun:
     reached: Mapping[int, Collection[str]]
     with_known_findings: Collection[int] = field(default_factory=frozenset)
     avoided: Collection[str] = ()
+    avoided_in_openings: Collection[str] = ()
 
     def most_novel(self) -> Choice:
         """Sample several candidates, and return the one whose choices have been used least.
@@ -124,8 +126,8 @@ class NextRun:
                     rarity.get(kind, 1.0) / (1 + self._uses[kind] / share)
                     for kind, share in kinds.items()
                 )
-                # A short plan can miss some of the swarm's faults, or of a cascade's patterns.
-                wanted = (_FAULT_KEY, _PATTERN_KEY + ("" if recipe.early_for else ON_REQUEST))
+                # A short plan can miss some of the swarm's faults, or of a recipe's patterns.
+                wanted = (_FAULT_KEY, _PATTERN_KEY + ("" if recipe.is_complete else ON_REQUEST))
                 planned = sum(kind.startswith(wanted) for kind in kinds)
                 score = (planned if self.space.swarms else 0, novelty)
                 if best is None or score > best_score:
@@ -151,8 +153,8 @@ class NextRun:
         space = self.space
         # With a common factor, the same workloads would always have it.
         period = next(n for n in count(_TURNS) if math.gcd(n, len(space.workloads) or 1) == 1)
-        turn = (space.seed + space.shard.index + self.number - 1) % period
-        return "on" if turn == _UNCLEAN_TURN else None
+        # It excuses most losses, so it comes last, after the openings.
+        return None if (space.shard.index - 1 + self.number) % period else "on"
 
     @cached_property
     def _uses(self) -> Counter[str]:
@@ -176,7 +178,9 @@ class NextRun:
         choice = self.chosen[number]
         # Its fault flags are copied, so they must not have a fault that cannot be injected.
         is_possible = fault_names(choice.flags).isdisjoint(self.space.impossible)
-        return choice if is_possible else None
+        # Its patterns may need unclean election, which only one run in six may have.
+        is_unclean = choice.flags.get(_UNCLEAN) != self._fixed.get(_UNCLEAN)
+        return choice if is_possible and not is_unclean else None
 
     @cached_property
     def _fixed(self) -> Flags:
@@ -189,11 +193,12 @@ class NextRun:
         return flags
 
     def _recipes(self) -> Iterator[tuple[str, Recipe]]:
-        """Yield the recipes to try in order, with the situation of each; last, an empty one."""
+        """Yield the recipes to try in order, with a key for each; last, an empty one."""
         if APP.fits(self._fixed):
             yield "", APP
             return
         if self.space.swarms and self._repeated is None:
+            yield from self._openings()
             if self._turn == _FULL_SPEED_TURN and FULL_SPEED.fits(self._fixed):
                 yield "", FULL_SPEED
             may_destroy = self._turn in _DESTRUCTIVE_TURNS
@@ -206,12 +211,21 @@ class NextRun:
                     yield aim, recipe
         yield "", Recipe()
 
+    def _openings(self) -> Iterator[tuple[str, Recipe]]:
+        """Yield the openings that the workload has not had, with the key of each."""
+        keys = {_opening_key(name, self._fixed): recipe for name, recipe in OPENINGS.items()}
+        has_begun = any(self._uses[key] for key in keys)
+        if self.space.workloads and has_begun and self._turn not in _STEERED_TURNS:
+            # The openings of all workloads together would fill most of an hour.
+            return
+        for key, recipe in keys.items():
+            has_turn = recipe.settings.get(_UNCLEAN) == self._unclean_election
+            is_allowed = has_turn or _UNCLEAN in self._fixed
+            if is_allowed and recipe.fits(self._fixed) and not self._uses[key]:
+                yield key, recipe
+
     def _aims(self) -> Iterator[str]:
         """Yield the situations to aim at, most urgent first."""
-        workload = self._fixed.get("workload") or "send_poll"
-        for name, recipe in CASCADES.items():
-            if recipe.early_for == workload and not self._uses[name]:
-                yield name
         if self._turn in _STEERED_TURNS:
             reached = {name for names in self.reached.values() for name in names}
             aims = [name for name in RECIPES if name not in reached]
@@ -246,18 +260,24 @@ class NextRun:
             uses=self._uses,
             failed_checks=self.space.failed_checks,
             impossible=self.space.impossible,
-            avoided=self.avoided,
+            avoided={*self.avoided, *(self.avoided_in_openings if recipe.is_complete else ())},
         )
         if not all(map(swarm.can_inject, (*recipe.faults, *recipe.dense_faults))):
             raise UsageError("This cluster or machine lacks a fault that the situation needs.")
         faults, patterns = list(recipe.faults), list(recipe.patterns)
-        if not recipe.early_for:
+        if ON_REQUEST in patterns:
+            faults += swarm.triggers(_OPENING_TRIGGERS)
+        if not recipe.is_complete:
             faults = swarm.faults(is_destructive=self._turn in _DESTRUCTIVE_TURNS, required=faults)
             patterns = swarm.patterns(faults, required=patterns)
         texts = {"faults": faults, "patterns": patterns}
         if self._turn != _TURN_WITHOUT_DENSE:
             texts["dense_faults"] = swarm.dense_faults(required=recipe.dense_faults)
         return {name: ",".join(each) for name, each in texts.items() if each}
+
+
+def _opening_key(name: str, flags: Flags) -> str:
+    return f"{name} with {flags.get('workload') or 'send_poll'}"
 
 
 def _dense_texts(flags: Flags) -> list[str]:

@@ -36,8 +36,15 @@ _SEGMENT_BYTES = Sample(
     why="small segments are truncated, rolled and recovered more often",
 )
 
+FETCH_BYTES = Sample(
+    "replica.fetch.max.bytes",
+    (*["1048576"] * 3, "4096"),
+    why="a follower catches up in one fetch, or in many",
+)
+
 BROKER_SAMPLES = (
     _SEGMENT_BYTES,
+    FETCH_BYTES,
     Sample(
         "replica.lag.time.max.ms",
         ("3000", "10000"),

@@ -1,11 +1,11 @@
-"""Recipes that make a rare situation likely, for a search that has not reached it."""
+"""Recipes for the first runs of a search, and for situations that it has not reached."""
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any
 
-from harness.campaigns.search.sampled_settings import Flags
-from harness.campaigns.search.swarm import DESTRUCTIVE
+from harness.campaigns.search.sampled_settings import FETCH_BYTES, Flags
+from harness.campaigns.search.swarm import DESTRUCTIVE, ON_REQUEST
 from harness.core.app import APP_WORKLOAD
 from harness.core.version import SMALLEST_SEGMENT
 
@@ -19,7 +19,7 @@ class Recipe:
         settings: by flag name. The user's flags take precedence.
         preferred: values for sampled settings. Unlike `settings`, the recipe also applies where
             the user has set another value, or the cluster has no such setting.
-        early_for: see `CASCADES`.
+        is_complete: the swarm adds no slow faults and no patterns.
     """
 
     faults: tuple[str, ...] = ()
@@ -28,7 +28,7 @@ class Recipe:
     settings: Mapping[str, Any] = field(default_factory=dict)
     preferred: Mapping[str, Any] = field(default_factory=dict)
     workloads: tuple[str, ...] = ()
-    early_for: str = ""
+    is_complete: bool = False
 
     @property
     def is_destructive(self) -> bool:
@@ -64,6 +64,7 @@ FULL_SPEED = Recipe(
         "duration": "30s",
         "broker_config": [f"log.segment.bytes={16 * SMALLEST_SEGMENT}"],
     },
+    preferred={FETCH_BYTES.name: FETCH_BYTES.values[0]},
 )
 """For bugs that need contention. The run is short, because every record has to be verified."""
 
@@ -74,56 +75,62 @@ _KILL = ("broker_kill",)
 _KILL_OR_ISOLATE = (*_KILL, "partition")
 _SPARE_BROKER = {"brokers": 4}
 _LAG = "replica.lag.time.max.ms"
-_BUSY_REPLICAS = {
-    "replication_factor": 3, "min_isr": 2, "unclean_election": None, "controllers": 1,
-    "topic_partitions": 6, "rate": "300", "quiet": None,
+_BUSY = {
+    "replication_factor": 3, "min_isr": 2, "topic_partitions": 6, "producers": 3, "rate": "300",
+    "linger_ms": 5.0, "quiet": None, "think_time": None, "transaction_timeout": "10s",
+    "offsets.topic.num.partitions": "1", "transaction.state.log.num.partitions": "1",
 }  # fmt: skip
+# In combined mode a fault on a broker also hits the quorum.
+_ONE_DOWN = {
+    **_BUSY, "controllers": 0, "offsets.load.buffer.size": "16384",
+    FETCH_BYTES.name: FETCH_BYTES.values[0],
+}  # fmt: skip
+# An isolated controller still elects leaders while most brokers are down.
+_TWO_DOWN = {**_BUSY, "controllers": 1, _LAG: "10000", FETCH_BYTES.name: FETCH_BYTES.values[-1]}
+_UNCLEAN_ELECTIONS = Recipe(
+    faults=(*_KILL, "broker_pause"), patterns=("stale_leader", "brief_leader"), is_complete=True,
+    settings={"unclean_election": "on", "min_isr": 1, "hold": "6s-9s"},
+    preferred={"replication_factor": 2, "controllers": 1, "topic_partitions": 6, "quiet": "3s"},
+)  # fmt: skip
 
-CASCADES: Mapping[str, Recipe] = {
-    "group-coordinator-lost": Recipe(
-        faults=_KILL_OR_ISOLATE, patterns=("successor",), workloads=("consumer_group",),
-        early_for="consumer_group",
-        settings={"targets": "coordinator_of,receivers"},
-        preferred={
-            "rate": "300", "offsets.topic.num.partitions": "1", "offsets.load.buffer.size": "16384",
-        },
+OPENINGS: Mapping[str, Recipe] = {
+    "unclean elections": replace(_UNCLEAN_ELECTIONS, workloads=("send_poll",)),
+    "failovers": Recipe(
+        faults=_KILL_OR_ISOLATE, patterns=("each_role",), preferred=_ONE_DOWN, is_complete=True
     ),
-    "transaction-coordinator-lost": Recipe(
-        faults=_KILL_OR_ISOLATE, patterns=("successor",), workloads=("transactional",),
-        early_for="transactional",
-        settings={"targets": "transaction_coordinator_of,receivers"},
-        preferred={"rate": "300", "transaction.state.log.num.partitions": "1"},
+    "lost ISRs": Recipe(
+        faults=("broker_pause", "power_loss"), patterns=("stale_replica", "last_in_sync"),
+        workloads=("send_poll",), preferred=_TWO_DOWN, is_complete=True,
     ),
-    "unclean-election": Recipe(
-        faults=(*_KILL, "broker_pause"), patterns=("stale_leader", "brief_leader"),
-        early_for="send_poll",
-        settings={"unclean_election": "on", "min_isr": 1, "hold": "6s-9s"},
-        preferred={"replication_factor": 2, "controllers": 1, "topic_partitions": 6, "quiet": "3s"},
+    "lagging followers": Recipe(
+        faults=(*_KILL, "broker_pause", "fetch_stall"), patterns=("returned", "divided"),
+        workloads=("send_poll",),
+        settings={"replication_factor": 3}, preferred={**_TWO_DOWN, "record_size": 2000},
+        is_complete=True,
     ),
-    "controller-lost": Recipe(
-        faults=_KILL_OR_ISOLATE, patterns=("successor",), early_for="send_poll",
-        # In combined mode the active controller of three also leads partitions.
-        settings={"metadata": "kraft", "controllers": 0, "targets": "controller,receivers"},
-        preferred=_BUSY_REPLICAS,
+    "failpoints": Recipe(
+        faults=("crash_at",), patterns=("alone",), preferred=_ONE_DOWN, is_complete=True,
+        settings={"hold": "1s-2s", "gap": "5s", "max_at_once": 1},
     ),
-    "two-leader-changes-before-catch-up": Recipe(
-        faults=(*_KILL, "broker_pause", "fetch_stall"), patterns=("divided",),
-        early_for="send_poll",
-        settings={"replication_factor": 3}, preferred={**_BUSY_REPLICAS, _LAG: "10000"},
-    ),
-    "last-isr-member-lost": Recipe(
-        faults=("broker_pause", "power_loss"), patterns=("last_in_sync",),
-        early_for="send_poll", preferred={**_BUSY_REPLICAS, _LAG: "3000"},
+    "requests": Recipe(
+        faults=(*_KILL_OR_ISOLATE, "broker_stop"), patterns=(ON_REQUEST,), preferred=_ONE_DOWN,
+        is_complete=True,
     ),
 }  # fmt: skip
-"""By situation, the failovers that need particular faults, patterns and settings at once.
+"""The first runs of each workload, in this order.
 
-A swarm rarely combines those. So a search of the workload `early_for` gives each an early run, in
-this order, and adds only dense faults to it.
+Each repeats one kind of failover under a steady load. A swarm would take an hour to try them all.
 """
 
 RECIPES: Mapping[str, Recipe] = {
-    **CASCADES,
+    "unclean-election": _UNCLEAN_ELECTIONS,
+    "two-leader-changes-before-catch-up": Recipe(
+        faults=(*_KILL, "broker_pause", "fetch_stall"), patterns=("divided",),
+        settings={"replication_factor": 3}, preferred=_TWO_DOWN,
+    ),
+    "last-isr-member-lost": Recipe(
+        faults=("broker_pause", "power_loss"), patterns=("last_in_sync",), preferred=_TWO_DOWN
+    ),
     "corrupt-log-recovered": Recipe(faults=("corrupt_batch",)),
     "deposed-leader-writes": Recipe(faults=("partition",), settings={"rate": "300"}),
     "emptied-replica-back-in-isr": Recipe(faults=("disk_wipe",)),

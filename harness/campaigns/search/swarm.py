@@ -113,11 +113,16 @@ class Swarm:
         if is_isolated and set(chosen).isdisjoint(ISOLATIONS):
             common += self._one_of(ISOLATIONS)
         if cycled((True, False, False), f"{self.stream}/trigger", self.index):
-            busy, own = busy_apis(self.scenario), workload_hooks(self.scenario.workload).search_apis
-            apis = [api for api in busy if api in own] or busy
-            texts = [f"{effect}(api={api})" for effect in _EFFECTS for api in apis]
-            common += self._one_of([text for text in texts if text not in self.avoided])
+            common += self.triggers(1)
         return common
+
+    def triggers(self, count: int) -> list[str]:
+        """Return request faults for `on_request`, on the workload's own APIs if it has any."""
+        busy, own = busy_apis(self.scenario), workload_hooks(self.scenario.workload).search_apis
+        apis = [api for api in busy if api in own] or busy
+        texts = [f"{effect}(api={api})" for effect in _EFFECTS for api in apis]
+        possible = self._possible(texts)
+        return self.random.sample(possible, min(count, len(possible)))
 
     def _one_of(self, texts: Sequence[str]) -> list[str]:
         """Return one of the faults, or none if none can be injected."""
@@ -140,8 +145,6 @@ class Swarm:
         subjects += ["listener=replication", "listener=controller"]
         texts = [f"{effect}({subject})" for effect in _EFFECTS for subject in subjects]
         texts += ["connection_reset", "connection_reset(listener=replication)"]
-        if transactional_ids_of(self.scenario.workload):
-            texts = [text for text in texts if text not in self.avoided]
         possible = self._possible(texts)
         self.random.shuffle(possible)
         possible.sort(key=lambda text: (self.uses.get(text, 0) + 0.5) / (1 + (text in own)))
@@ -179,7 +182,8 @@ class Swarm:
         return unmet_requirement(fault, cluster) is None and needs.isdisjoint(self.failed_checks)
 
     def _possible(self, texts: Sequence[str]) -> list[str]:
-        return [text for text in texts if self.can_inject(text)]
+        avoided = self.avoided if transactional_ids_of(self.scenario.workload) else ()
+        return [text for text in texts if text not in avoided and self.can_inject(text)]
 
 
 def checks_of_swarm(scenario: Scenario) -> set[str]:
