@@ -172,6 +172,30 @@ def test_a_dropped_response_follows_a_performed_request():
     run(test)
 
 
+@pytest.mark.parametrize("effect", ["hold", "drop", "delay"])
+@pytest.mark.parametrize("ending", ["close", "reset"])
+def test_a_request_whose_connection_ends_before_the_hit_does_not_use_the_limit(effect, ending):
+    async def test(bench):
+        rule = bench.arm(effect, api_key=PRODUCE, limit=1)
+        _, writer = await bench.connect(request(PRODUCE, 1, body=bytes(5000))[:-1])
+        await until(lambda: rule.matched)
+        if ending == "close":
+            writer.close()
+        else:
+            next(iter(bench.proxy.shared.connections)).reset()
+        await until(lambda: not bench.proxy.shared.connections)
+
+        await bench.connect(request(PRODUCE, 2))
+        await until(lambda: rule.hits)
+        await bench.connect(request(PRODUCE, 3))
+        await until(lambda: 3 in bench.seen)
+
+        assert [hit["correlation_id"] for hit in rule.hits] == [2]
+        bench.proxy.disarm("r")
+
+    run(test)
+
+
 def test_a_delayed_response_keeps_its_place():
     async def test(bench):
         rule = bench.arm("delay", api_key=END_TXN, ms=600_000)

@@ -200,7 +200,18 @@ class Connection:
         elif selecting is not None or self._shared.holding.get(request.client_id):
             self._awaited[request.correlation_id] = request, selecting
             if len(self._awaited) > _MAX_AWAITED:
-                del self._awaited[next(iter(self._awaited))]
+                self._stop_awaiting(next(iter(self._awaited)))
+
+    def _stop_awaiting(self, correlation_id: int) -> None:
+        _, rule = self._awaited.pop(correlation_id)
+        if rule is not None:
+            rule.miss()
+
+    def _cancel_hold(self) -> None:
+        """Forget a selected request that has not arrived completely."""
+        if self._held is not None and self._held.hit is None:
+            self._held.rule.miss()
+            self._held = None
 
     def _block(self, rule: Rule) -> None:
         """Discard this request and all later ones, and reset the connection when the rule stops."""
@@ -295,7 +306,10 @@ class Connection:
         # Before the response is forwarded, so that the late request precedes the sender's next.
         for connection in list(self._shared.holding.get(request.client_id, ())):
             connection.deliver_after(request)
-        if rule is None or not rule.is_active or self.sender.transport.is_closing():
+        if rule is None:
+            return
+        if not rule.is_active or self.sender.transport.is_closing():
+            rule.miss()
             return
         hit = rule.record(self.route, request.client_id, request)
         if rule.settings.effect == "drop":
@@ -342,13 +356,16 @@ class Connection:
             self._pass_eof(end)
         if self.sender.is_closed and self.broker.is_closed:
             self._end_delay()
+            self._cancel_hold()
+            for correlation_id in list(self._awaited):
+                self._stop_awaiting(correlation_id)
             self._shared.connections.discard(self)
             if self._timer is not None:
                 self._timer.cancel()
 
     def _pass_eof(self, end: End) -> None:
         if end is self.sender:
-            self._held = None
+            self._cancel_hold()
             self._send_request()
         else:
             self._send_response_start()

@@ -99,6 +99,12 @@ class Rule:
         self.selected += is_selected
         return is_selected
 
+    def miss(self) -> None:
+        """Select another request instead of one whose connection ended before it was hit."""
+        # A program stays cut off from its first selected request on.
+        if self.settings.effect != "cut_off":
+            self.selected -= 1
+
     def blocks(self, route: Route, request: Request) -> bool:
         """Return whether a request of the program must not reach the broker."""
         keys = _WRITE_KEYS if self.selected else self.settings.blocked_keys
