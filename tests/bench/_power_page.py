@@ -29,7 +29,8 @@ _SEEDED_METHOD = """\
 Each seeded bug is an [edit of a few lines](../tests/patches/README.md) that breaks a documented
 guarantee, and runs as a [patch](upgrades.md#patches). A seeded draw within each area split them
 into two sets before any search. The search may be improved with the `tuning` set. The `held-out`
-set estimates what it finds in new code, so each of those bugs gets one trial per store.
+set estimates what it finds in new code, so each of those bugs gets one trial per store. The
+[known weaknesses](#known-weaknesses) limit that estimate.
 
 A trial is `search --known builtin` with the bug's workload. `--stop-at` ends it at a new finding of
 one of the bug's anomalies, and turns off the repetitions of other findings. That run is then
@@ -62,7 +63,7 @@ that used the current flags. Use an empty store for a new series.
     kafka-chaos bench power --resume --page docs/power.md                 # measure; takes hours
     kafka-chaos bench power --goes 0 --store docs --page docs/power.md    # only regenerate the page
 
-## Results
+## Results on the known bugs
 
 A *false alarm* is a trial that reported the bug on the fixed version.
 
@@ -185,9 +186,10 @@ def _false_alarms(figures: Figures) -> str:
     runs = sum(trial.runs for trial in figures.fixed)
     unknown = runs - sum(trial.known for trial in figures.fixed)
     minutes = sum(trial.elapsed_s for trial in figures.fixed) / 60
+    plural = "" if runs == 1 else "s"
     return (
-        f"{len(figures.false_alarms)} of {len(figures.fixed)} ({minutes:.0f} min; {runs} runs, "
-        f"{unknown} UNKNOWN, {len(figures.others)} with other violations)"
+        f"{len(figures.false_alarms)} of {len(figures.fixed)} ({minutes:.0f} min; "
+        f"{runs} run{plural}, {unknown} UNKNOWN, {len(figures.others)} with other violations)"
     )
 
 

@@ -33,6 +33,7 @@ from tests.bench._power_figures import (
     read_trials,
 )
 from tests.bench._power_page import NOTES_BEGIN, NOTES_END, notes_of, page, write_page
+from tests.bench._seeded_bugs import SEEDED
 from tests.bench.power import Wanted, mix, read_document, trial_of
 from verifiers.checks.checker import CHECKERS
 from verifiers.oracle.table import rules_for
@@ -701,3 +702,11 @@ def test_the_published_trials_of_a_bug_are_one_series(bug):
 
     assert len({(trial.side, trial.seed) for trial in trials}) == len(trials)
     assert {trial.commit for trial in trials} <= {read_trials(DOCS / "power.jsonl")[0].commit}
+
+
+def test_each_held_out_bug_has_one_published_trial_of_the_same_commit():
+    held_out = sorted(bug.id for bug in SEEDED.values() if bug.bug_set == "held-out")
+    trials = [trial for trial in read_trials(DOCS / "power.jsonl") if trial.bug in held_out]
+
+    assert sorted(trial.bug for trial in trials if trial.side == "affected") == held_out
+    assert len({trial.commit for trial in trials}) == 1
