@@ -5,7 +5,6 @@ from pathlib import Path
 
 import pytest
 
-from harness.campaigns.search.sampled_settings import run_samples
 from harness.core.version import DEFAULT_KAFKA
 from tests.unit.campaign_commands import COMMANDS, identify, output_keys, run_until_interrupted
 from tests.unit.campaign_fixture import any_version, machine
@@ -15,8 +14,8 @@ __all__ = ["any_version", "machine"]
 pytestmark = pytest.mark.usefixtures("any_version")
 
 RELEASE = json.loads(Path(__file__).with_name("release_campaigns.json").read_text("utf-8"))
-# In every release, a run lists such a flag only if the search sampled a value for it.
-OPTIONAL_FLAGS = tuple(f".flags.{each.name}" for each in run_samples(None) if None in each.values)
+# A run lists a flag only if it has a value, and the first runs of a search leave --quiet unset.
+UNSET = {"search": {"runs.flags.quiet", "found.flags.quiet", "settings.flags.quiet"}}
 
 
 @pytest.mark.parametrize("name", COMMANDS)
@@ -26,7 +25,7 @@ def test_json_keys_and_junit_names_of_the_release_remain(invoke, machine, name):
     for output, keys in RELEASE[name]["keys"].items():
         version = "4.3.1" if name == "night-file" else DEFAULT_KAFKA
         missing = set(keys.replace("4.3.1", version).split("|")) - set(current[output])
-        assert {key for key in missing if not key.endswith(OPTIONAL_FLAGS)} == set(), output
+        assert missing - UNSET.get(name, set()) == set(), output
 
 
 def restore(name):
