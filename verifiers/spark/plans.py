@@ -46,7 +46,8 @@ def _computed(frame: DataFrame) -> DataFrame:
 
     A checkpoint also removes the lineage of the RDD, which every task would deserialise.
     """
-    rows = frame._jdf.coalesce(1).localCheckpoint(False)  # noqa: FBT003  (Java: not eager)
+    # If the count below computed the rows, its tasks would not get the session's SQL settings.
+    rows = frame._jdf.coalesce(1).localCheckpoint(True)  # noqa: FBT003  (Java: eager)
     stored = rows.logicalPlan().rdd()
     size = stored.count()
     if size == 0:
