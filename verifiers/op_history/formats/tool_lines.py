@@ -8,15 +8,19 @@ import hashlib
 import json
 import re
 import zlib
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
-from typing import IO, Any, Literal
+from itertools import pairwise
+from typing import Any, Literal
 
+import numpy as np
 import orjson
 
 from harness.core.input_limits import MAX_OP_LINE_BYTES
+from verifiers.facts.cycles.arrays import Longs, changes
 from verifiers.op_history.formats.json_stream import read_json
 from verifiers.op_history.formats.source import FormatError, Source
+from verifiers.op_history.formats.tool_blocks import plain_lines
 from verifiers.op_history.formats.tool_consumer import ConsumerLog
 from verifiers.op_history.formats.tool_records import (
     LINE_BITS,
@@ -30,6 +34,7 @@ from verifiers.op_history.formats.tool_records import (
 
 Role = Literal["produced", "consumed", "both"]
 
+_BLOCK_CHARS = 2 << 20
 _MAX_TOPIC_CHARS = 249
 _MAX_TEXT_CHARS = 80
 _MAX_MESSAGE_CHARS = 2000
@@ -90,14 +95,12 @@ class _LogReader:
 
     def read(self, source: Source) -> None:
         records = self._records
-        events = read_json(source.text) if source.syntax == "json" else self._events(source.text)
-        for self._line, event in events:
-            if type(event) is dict:
-                self._apply(event)
-            elif isinstance(event, re.Match):
-                self._reached_end(*event.groups())
-            elif event is _DAMAGED or event is _REBALANCED or event is _RESET:
-                self._interrupt(event)
+        if source.syntax == "json":
+            for self._line, event in read_json(source.text):
+                self._apply_any(event)
+        else:
+            while lines := source.text.readlines(_BLOCK_CHARS):
+                self._read_block(lines)
         for stream in self._streams.values():
             stream.verifiable.close()
             stream.kcat.close()
@@ -156,23 +159,75 @@ class _LogReader:
         if self._role == "consumed" and has_sends and not has_reads:
             raise FormatError(None, "is the output of a producer: pass it with --produced")
 
-    def _events(self, text: IO[str]) -> Iterator[tuple[int, object]]:
+    def _read_block(self, lines: Sequence[str]) -> None:
+        before, done = self._line, 0
+        if (plain := plain_lines(lines)) is not None:
+            self._has_text = True
+            numbers = [
+                (self._partition(event), self._content(event, event["value"])[0])
+                for event in plain.examples
+            ]
+            partition, label = np.array(numbers)[plain.example].T
+            where = self._where + 1 + plain.position
+            columns = Columns(partition, plain.offset, label, plain.sequence, where, label * 0)
+            rows = np.column_stack(columns)
+            # A run is a range of adjacent lines of one kind.
+            begins = np.flatnonzero(changes(plain.position - np.arange(len(rows)), plain.is_send))
+            for begin, end in pairwise([*begins.tolist(), len(rows)]):
+                first = int(plain.position[begin])
+                self._read_lines(lines[done:first], after=before + done)
+                if plain.is_send[begin]:
+                    self._add_sends(rows[begin:end], plain.timestamp[begin:end])
+                else:
+                    self._add_reads(rows[begin:end])
+                done = first + end - begin
+        self._read_lines(lines[done:], after=before + done)
+        self._line = before + len(lines)
+
+    def _add_sends(self, rows: Longs, timestamps: Longs) -> None:
+        """Apply acknowledgements: rows of `Columns` whose `client` is not yet set."""
+        sends = Columns(*rows.T)
+        labels, of_row = np.unique(sends.label, return_inverse=True)
+        producers = [self._producer(label, is_numbered=True) for label in labels.tolist()]
+        sends.client[:] = np.array(producers)[of_row]
+        self._sends.frombytes(rows.tobytes())
+        self._send_stamps.frombytes(timestamps.tobytes())
+        self._stream.session.unlogged_acks -= len(rows)
+
+    def _add_reads(self, rows: Longs) -> None:
+        """Apply reads of the verifiable consumer: rows of `Columns` whose `client` is not set."""
+        reads, consumer = Columns(*rows.T), self._stream.verifiable
+        reads.client[:] = consumer.number
+        self._reads.frombytes(rows.tobytes())
+        running = self._stream.session.running
+        places = (reads.partition.tolist(), reads.offset.tolist(), reads.where.tolist())
+        for partition, offset, where in zip(*places, strict=True):
+            consumer.read(partition, offset, where, running=running)
+
+    def _read_lines(self, lines: Sequence[str], *, after: int) -> None:
         unprefixed = self._stream
-        for number, line in enumerate(text, 1):
+        for self._line, line in enumerate(lines, after + 1):
             try:
                 event = orjson.loads(line)
             except orjson.JSONDecodeError:
-                self._line = number
                 prefix = _CONTAINER.match(line)
                 self._stream = self._stream_of(prefix[1] or prefix[2]) if prefix else unprefixed
                 for event in _embedded_events(line):
-                    yield number, event
+                    self._apply_any(event)
                 self._stream = unprefixed
                 # kcat's own messages start with a percent sign.
                 self._has_text |= not (line.isspace() or line.startswith(("%", "{")))
             else:
                 self._has_text = True
-                yield number, event
+                self._apply_any(event)
+
+    def _apply_any(self, event: object) -> None:
+        if type(event) is dict:
+            self._apply(event)
+        elif isinstance(event, re.Match):
+            self._reached_end(*event.groups())
+        elif event is _DAMAGED or event is _REBALANCED or event is _RESET:
+            self._interrupt(event)
 
     def _apply(self, event: dict[str, Any]) -> None:
         name = event.get("name")
@@ -241,17 +296,21 @@ class _LogReader:
         self._has_events = True
 
     def _send(self, event: dict[str, Any], partition: int, offset: int) -> None:
-        records, stream = self._records, self._stream
         label, sequence = self._content(event, event.get("value"))
+        producer = self._producer(label, is_numbered=sequence != NONE)
+        self._sends.extend((partition, offset, label, sequence, self._where, producer))
+        self._send_stamps.append(_stamp(event))
+
+    def _producer(self, label: int, *, is_numbered: bool) -> int:
+        records, stream = self._records, self._stream
         topic, _, prefix = records.labels.names[label]
         # Plain tuples are much faster to build, and equal the named ones.
-        name: Any = (stream.session_number, topic, prefix if sequence != NONE else "?")
+        name: Any = (stream.session_number, topic, prefix if is_numbered else "?")
         producer = records.producers.get(name)
         if producer is None:
             producer = records.producers[ProducerStream(*name)]
             stream.session.has_records = True
-        self._sends.extend((partition, offset, label, sequence, self._where, producer))
-        self._send_stamps.append(_stamp(event))
+        return producer
 
     def _read(self, event: dict[str, Any], value: object, consumer: ConsumerLog) -> None:
         where = self._where
