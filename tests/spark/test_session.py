@@ -11,6 +11,7 @@ import pytest
 from pyspark.sql import SparkSession
 
 from harness.core.errors import EnvironmentBroken
+from tests.bench._runs import run_child
 from verifiers.spark import session
 from verifiers.spark.arrow import frame_of
 from verifiers.spark.columns import INT, TEXT, struct
@@ -148,6 +149,29 @@ def test_only_the_plans_of_a_tiny_history_are_interpreted(spark: SparkSession) -
     finally:
         for key, known in before.items():
             spark.conf.set(key, str(known))
+
+
+@pytest.mark.nightly
+def test_a_second_verification_compiles_no_class_again(tmp_path: Path) -> None:
+    # The cache of classes is created once, so this needs a new JVM.
+    program = """
+import json, sys
+from pathlib import Path
+from pyspark import SparkContext
+from verifiers.spark.session import TINY_ROWS
+from verifiers.verdict.job import verify
+from verifiers.verdict.warm_up import write_run
+compiled = []
+for name in ("first", "second"):
+    verify(write_run(Path(sys.argv[1], name), sent=TINY_ROWS))
+    metrics = getattr(SparkContext._jvm, "org.apache.spark.metrics.source.CodegenMetrics")
+    compiled.append(metrics.METRIC_COMPILATION_TIME().getCount())
+print(json.dumps({"first": compiled[0], "second": compiled[1] - compiled[0]}))
+"""
+    compiled = run_child(program, str(tmp_path))
+
+    # A few classes contain the ids of a plan's lambda variables.
+    assert compiled["second"] < compiled["first"] / 5
 
 
 def settings(spark: SparkSession) -> tuple[str | None, str | None]:

@@ -39,8 +39,6 @@ HEAP_MIB = 2048
 """Heap of the local JVM, which is both driver and executor."""
 TINY_ROWS = 10_000
 """Below this, generating code for a plan takes longer than interpreting it."""
-SMALL_ROWS = 250_000
-"""Below this, it pays to generate code for expressions, but not for whole stages."""
 FEW_ROWS = 1_000_000
 """Below this, a history is processed in one partition."""
 OPTIMISED_ROWS = 5_000_000
@@ -259,12 +257,13 @@ def tuned(session: SparkSession, *, rows: int) -> Iterator[None]:
         wanted = {
             "spark.sql.adaptive.enabled": "false",
             "spark.sql.shuffle.partitions": str(parts),
+            # Choosing the encodings takes longer than computing a cached frame.
+            "spark.sql.inMemoryColumnarStorage.compressed": "false",
         }
         if rows < FEW_ROWS:
             wanted |= dict.fromkeys(_OFF_IF_SHORT, "false") | {_SHORT: "true"}
-        if rows < SMALL_ROWS:
-            wanted["spark.sql.codegen.wholeStage"] = "false"
         if rows < TINY_ROWS:
+            wanted["spark.sql.codegen.wholeStage"] = "false"
             wanted["spark.sql.codegen.factoryMode"] = "NO_CODEGEN"
     before = {key: session.conf.get(key, None) for key in wanted}
     try:
