@@ -4,6 +4,7 @@ from collections.abc import Sequence
 
 from harness.cli.console import say
 from tests.bench._power_figures import Contribution, Figures, Trial
+from verifiers.report.units import counted
 
 
 def describe_trial(trial: Trial) -> str:
@@ -15,7 +16,7 @@ def describe_trial(trial: Trial) -> str:
         if trial.seconds is not None
         else f"not found in {trial.elapsed_s / 60:.1f} minutes"
     )
-    return f"{found}; {trial.runs} runs, {trial.runs - trial.known} of them UNKNOWN"
+    return f"{found}; {counted(trial.runs, 'run')}, {trial.runs - trial.known} UNKNOWN"
 
 
 def show_results(asked: Sequence[Figures], contributions: Sequence[Contribution]) -> None:

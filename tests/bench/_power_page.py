@@ -5,6 +5,7 @@ from pathlib import Path
 
 from harness.journals.run_dir import write_atomically
 from tests.bench._power_figures import GOAL_MIN, Contribution, Figures
+from verifiers.report.units import counted
 
 NOTES_BEGIN = "<!-- Notes begin: the command keeps the text between these two markers. -->"
 NOTES_END = "<!-- Notes end. -->"
@@ -186,10 +187,9 @@ def _false_alarms(figures: Figures) -> str:
     runs = sum(trial.runs for trial in figures.fixed)
     unknown = runs - sum(trial.known for trial in figures.fixed)
     minutes = sum(trial.elapsed_s for trial in figures.fixed) / 60
-    plural = "" if runs == 1 else "s"
     return (
         f"{len(figures.false_alarms)} of {len(figures.fixed)} ({minutes:.0f} min; "
-        f"{runs} run{plural}, {unknown} UNKNOWN, {len(figures.others)} with other violations)"
+        f"{counted(runs, 'run')}, {unknown} UNKNOWN, {len(figures.others)} with other violations)"
     )
 
 
