@@ -12,7 +12,7 @@ from tests.spark.ops import Op, Rec, end, fail, filler, final, info, ok, poll
 from verifiers.checks.shared_frames import build
 from verifiers.facts.history import records
 from verifiers.facts.history.recorded import History
-from verifiers.facts.scanning import digests, offsets
+from verifiers.facts.scanning import block_digests, digests, offsets
 
 LENGTH = 640
 """Ten blocks."""
@@ -34,7 +34,7 @@ def whole() -> list[dict[str, object]]:
 
 
 def in_doubt(history: History) -> int:
-    log = offsets.log(history, by_scan=True)
+    log = offsets.log(history, block_digests.blocks(history))
     return digests.count_suspects(log, digests.suspect_value_blocks(history)).records
 
 
@@ -108,7 +108,7 @@ def test_whatever_was_done_to_a_history_the_same_values_are_found(spark: SparkSe
     chance = random.Random(11)
     damaged = [op for damage in DAMAGES for op in damage(chance.randrange(LENGTH - 8))]
     history = to_history(spark, in_order() + damaged, ends=whole())
-    log = offsets.log(history, by_scan=True).persist()
+    log = offsets.log(history, block_digests.blocks(history)).persist()
     stretches = digests.suspect_value_blocks(history)
 
     chosen = records.values(digests.suspect_history(history, log, stretches)).collect()
@@ -127,7 +127,7 @@ def test_a_scan_tallies_what_spark_aggregates(spark: SparkSession) -> None:
     damaged = [op for damage in DAMAGES for op in damage(chance.randrange(LENGTH - 8))]
     history = to_history(spark, in_order() + damaged, ends=whole())
 
-    scanned = offsets.log(history, by_scan=True).collect()
+    scanned = offsets.log(history, block_digests.blocks(history)).collect()
 
     assert sorted(map(str, scanned)) == sorted(map(str, offsets.log(history).collect()))
     assert len(scanned) > 3 * LENGTH // 64
@@ -137,7 +137,7 @@ def test_an_excerpt_holds_all_places_that_may_have_two_values(spark: SparkSessio
     chance = random.Random(3)
     damaged = [op for damage in DAMAGES for op in damage(chance.randrange(LENGTH - 8))]
     history = to_history(spark, in_order() + damaged, ends=whole())
-    log = offsets.log(history, by_scan=True).persist()
+    log = offsets.log(history, block_digests.blocks(history)).persist()
 
     near = digests.suspect_history(history, log, digests.suspect_value_blocks(history))
     chosen = offsets.slots(near, records.values(near), log).collect()

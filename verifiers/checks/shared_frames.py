@@ -12,7 +12,7 @@ from verifiers.checks import polling
 from verifiers.facts.cycles.transactions import backward_edges, cycles
 from verifiers.facts.history import consumption, order, records, transactions
 from verifiers.facts.history.recorded import History
-from verifiers.facts.scanning import digests, offsets, presorted, removed_blocks
+from verifiers.facts.scanning import block_digests, digests, offsets, presorted, removed_blocks
 from verifiers.spark.arrow import frame_of, nothing_like
 from verifiers.spark.plans import keep, known_size, union
 
@@ -59,9 +59,13 @@ def build(
         return kept[-1]
 
     removals = history.removals
-    log = persist(offsets.log(history, by_scan=digest_first))
-    if digest_first and removals.topics:
-        log = persist(removed_blocks.with_partial_agreement(log, history))
+    scanned = block_digests.blocks(history) if digest_first else None
+    if scanned is not None and removals.topics:
+        scanned = persist(scanned)
+        whole = offsets.log(history, scanned)
+        log = persist(removed_blocks.with_partial_agreement(whole, scanned, history))
+    else:
+        log = persist(offsets.log(history, scanned))
     checked = (
         _narrow_by_digests(history, log, progress, persist)
         if digest_first

@@ -15,7 +15,7 @@ from verifiers.facts.causes.matching import MARKER_NS, written
     many="transactions never end on a replica",
 )
 def stuck_last_stable_offset(
-    replica_batches: DataFrame, sends: DataFrame, cause_windows: DataFrame
+    open_batches: DataFrame, sends: DataFrame, cause_windows: DataFrame
 ) -> DataFrame:
     """Find transactions without a marker in an in-sync replica, below the end of the final read.
 
@@ -24,13 +24,9 @@ def stuck_last_stable_offset(
 
     Source: KIP-98, last stable offset.
     """
-    open_transactions = (
-        replica_batches.where(F.col("outcome") == "open")
-        .groupBy("topic", "partition", "producer_id", "in_sync")
-        .agg(
-            F.min("base_offset").alias("offset"),
-            F.array_sort(F.collect_set("broker")).alias("brokers"),
-        )
+    open_transactions = open_batches.groupBy("topic", "partition", "producer_id", "in_sync").agg(
+        F.min("base_offset").alias("offset"),
+        F.array_sort(F.collect_set("broker")).alias("brokers"),
     )
     # Its own sends may have no offset, but those around it show when the batch was written.
     placed = sends.where(F.col("offset").isNotNull()).select(

@@ -38,7 +38,7 @@ _BATCH = [*_REPLICA, "segment", "position"]
 
 @feature(
     "compaction",
-    frames=("wrong_keys", "wrong_records", "replica_batches", "early_skips"),
+    frames=("wrong_keys", "wrong_records", "replica_batches", "open_batches", "early_skips"),
     applies=lambda run: bool(compacted_topics(run)),
     absent="no topic is compacted",
 )
@@ -89,6 +89,7 @@ def compaction(inputs: FeatureInputs) -> FeatureFrames:
             ),
             "wrong_records": persist(_wrong_records(stored, sends, partitions)),
             "replica_batches": batches,
+            "open_batches": persist(batches.where(F.col("outcome") == "open")),
             "early_skips": _early_skips(early, updates),
         },
         kept=tuple(kept),

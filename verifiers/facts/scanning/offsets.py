@@ -4,7 +4,6 @@ from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from verifiers.facts.history.recorded import History, is_from_this_run, readable
-from verifiers.facts.scanning import block_digests
 from verifiers.facts.scanning.block_digests import BLOCK_BITS, FINAL_READ, PRODUCERS
 from verifiers.spark.columns import INT, LONG, TEXT, struct
 
@@ -16,12 +15,12 @@ SLOTS_SCHEMA = struct(
 )  # fmt: skip
 
 
-def log(history: History, *, by_scan: bool = False) -> DataFrame:
+def log(history: History, scanned: DataFrame | None = None) -> DataFrame:
     """Return the offsets known to hold a record, and whether all sources agree on each block.
 
     The sources are all producer acknowledgements together, each consumer, and the final read.
-    `by_scan` aggregates with NumPy (block_digests.py) instead of Spark. The result is the same, and
-    it is faster from about a million records.
+    `scanned` is the history's `block_digests.blocks`; without it, Spark aggregates the records. The
+    result is the same, and the scan is faster from about a million records.
 
     Columns:
         topic, partition, block: the 64 offsets from `block << 6`.
@@ -32,7 +31,7 @@ def log(history: History, *, by_scan: bool = False) -> DataFrame:
             report the same offsets, once each, with the same values (digests.py).
         `witnessed`: total number of records over all sources.
     """
-    by_source = block_digests.blocks(history) if by_scan else _by_source(history)
+    by_source = _by_source(history) if scanned is None else scanned
     final = F.col("source") == FINAL_READ
     each_once = (F.col("records") == F.bit_count("bits")) & (F.col("legible") == F.col("records"))
     alike = (

@@ -84,14 +84,15 @@ def _bits_from(offset: str) -> Column:
     return F.expr(f"if({place} >= {_SIZE}, 0L, shiftleft(-1L, cast({place} as int)))")
 
 
-def with_partial_agreement(log: DataFrame, history: History) -> DataFrame:
+def with_partial_agreement(log: DataFrame, scanned: DataFrame, history: History) -> DataFrame:
     """Return `log` with `alike` also set for the blocks that only lack removable records.
 
     Digests cannot compare a source that has part of a block, so the hash of each of its reads is
     looked up among the acknowledgements. Most consumers have the whole block, and need no lookup.
+    `scanned` is the `block_digests.blocks` that `log` was made from.
     """
     removals = history.removals
-    by_source = block_digests.blocks(history).where(in_topics(removals.topics))
+    by_source = scanned.where(in_topics(removals.topics))
     content = F.struct("bits", "records", "legible", "digest")
     acked = by_source.where(F.col("source") == PRODUCERS).select(
         *BLOCK,
