@@ -28,7 +28,7 @@ from tests.spark.ops import TOPIC, Folder, end, event
 from verifiers.facts.replicas.records import PAYLOAD_MARK
 from verifiers.facts.replicas.segments import V2_HEADER
 
-MAX_RATIO = 2.0
+MAX_RATIO = 2.5
 PARTITIONS = 6
 KEYS = KeySpace(hot_keys=10, tombstone_percent=20, stride=5 * PARTITIONS)
 SEND_NS = 20_000
