@@ -19,7 +19,7 @@ RUN_ID = "00112233445566ff"
 TOPIC = "orders"
 PARTITIONS = 4
 """What librdkafka's mock cluster gives a topic that it makes when asked for it."""
-PRODUCE, END_TXN = 0, 26
+PRODUCE, OFFSET_FETCH, END_TXN = 0, 9, 26
 """API keys of the Kafka protocol."""
 
 

@@ -1,15 +1,16 @@
 from collections.abc import Iterator
 from dataclasses import replace
-from itertools import pairwise
+from itertools import groupby, pairwise
 from pathlib import Path
 from typing import Any
 
 import pytest
+from confluent_kafka import KafkaError
 
 from harness.core.contract import Contract
 from harness.history.recorder import Identity, RawRecorder
 from harness.history.seal import seal
-from tests.clients.mock_kafka import PARTITIONS, RUN_ID, TOPIC, Run, mock_run
+from tests.clients.mock_kafka import OFFSET_FETCH, PARTITIONS, RUN_ID, TOPIC, Run, mock_run
 from workloads.clients.consumer import RecordingConsumer
 from workloads.clients.record import decoder, encoder
 from workloads.send_poll import SendPoll
@@ -73,6 +74,18 @@ def test_a_subscriber_records_which_partitions_came_and_went_during_which_poll(r
     assert set(assigned) == set(range(PARTITIONS))
     assert all(row["op"] >= assigned[row["partition"]] for row in run.rows("poll"))
     assert {row["partition"] for row in moves if row["detail"] == "revoked"} == set(assigned)
+
+
+def test_a_subscriber_joins_again_if_it_cannot_fetch_the_committed_offsets(run: Run) -> None:
+    run.kafka.fail_next(OFFSET_FETCH, KafkaError.NOT_COORDINATOR)
+    consumer = run.start(SUBSCRIBED)
+    consumer.await_total("polled", 8)
+
+    assert consumer.stop() == 0
+
+    seal(run.folder)
+    steps = [row["f"] for row in run.rows("event") if row["f"] in ("subscribe", "error", "fatal")]
+    assert [step for step, _ in groupby(steps)] == ["subscribe", "error", "subscribe"]
 
 
 def test_a_consumer_whose_place_is_gone_seeks_and_says_so(run: Run) -> None:

@@ -235,4 +235,11 @@ CURRENT_DEFECTS = (
         title="aiokafka's idempotent producer never recovers from an expired batch",
         advice="Create a new producer after an OutOfOrderSequenceNumber error.",
     ),
+    Defect(
+        id="librdkafka-5586",
+        finding=29,
+        title="A consumer never starts after its offset fetch fails",
+        link=f"{LIBRDKAFKA}5586",
+        advice='Replace the consumer after the error "Failed to fetch committed offsets".',
+    ),
 )

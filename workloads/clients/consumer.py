@@ -39,6 +39,8 @@ _QUERY_S = 1.0
 _BETWEEN_PAUSES_S = 3.0
 _REREAD_GROWTH = 0.3
 """Rereads get rarer by this share of the elapsed time, or a long run would read quadratically."""
+_NO_POSITION = "Failed to fetch committed offset"
+"""After this error, librdkafka never fetches the assigned partitions (librdkafka issue 5586)."""
 _RESET_CODES = frozenset(
     {
         KafkaError._AUTO_OFFSET_RESET,
@@ -70,7 +72,10 @@ class ConsumerSettings(ClientSettings):
 
 
 class RecordingConsumer:
-    """A consumer that records its polls. `op` is the number of the current or next poll."""
+    """A consumer that records its polls. `op` is the number of the current or next poll.
+
+    `is_dead` is set when the client can no longer consume, and has to be replaced.
+    """
 
     def __init__(
         self,
@@ -198,6 +203,7 @@ class RecordingConsumer:
             self._on_error(underlying_error(self._consumer, error))
             return
         self._event("error", message.partition(), detail=error_text(error))
+        self.is_dead |= error.str().startswith(_NO_POSITION)
         partition = message.partition()
         if error.code() in _RESET_CODES and partition is not None and partition >= 0:
             self._lost.add(partition)
