@@ -12,6 +12,7 @@ from harness.core.workload import ClientSpec
 from harness.history.recorder import RawRecorder
 from harness.history.seal import seal
 from tests.clients.mock_kafka import (
+    OFFSET_FETCH,
     PARTITIONS,
     RUN_ID,
     TOPIC,
@@ -138,6 +139,22 @@ def test_before_it_subscribes_a_member_asks_where_its_group_is_and_an_auditor_on
     audited = [row for row in run.rows("event") if row["process"] == 350]
     assert {row["f"] for row in audited} == {"start", "audit", "offset-fetch", "close"}
     assert next(row["detail"] for row in audited if row["f"] == "audit") == "after-processing g one"
+
+
+def test_a_member_joins_again_if_its_client_cannot_fetch_the_committed_offsets(run: Run) -> None:
+    # Hold the member, so that the error hits the client's request and not the member's own.
+    client = run.start(member("after-processing", hold={"before": "subscribe", "count": 1}))
+    ask(client, "held")
+    run.kafka.fail_next(OFFSET_FETCH, KafkaError.NOT_COORDINATOR)
+
+    client.stdin.write(b'{"do": "go", "order": 2}\n')
+    client.stdin.flush()
+    client.await_total("processed", RECORDS)
+
+    assert client.stop() == 0
+    seal(run.folder)
+    assert len([row for row in run.rows("event") if row["f"] == "subscribe"]) == 2
+    assert offsets(run, "processed") == list(range(RECORDS))
 
 
 def test_a_member_killed_between_commit_and_processing_has_said_what_was_in_its_hand(
@@ -326,6 +343,21 @@ def test_who_commits_afterwards_has_processed_already_and_commits_again(
     assert told(tmp_path, recorder, "processed", "committed") == [
         *(("processed", offset) for offset in range(4)), ("committed", 4),
     ]  # fmt: skip
+
+
+def test_a_fatal_error_after_a_failed_offset_fetch_is_recorded_once(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    one, recorder = faked(tmp_path, "after-processing", FakeConsumer(refused=0), monkeypatch)
+    no_position = KafkaError(KafkaError.NOT_COORDINATOR, "Failed to fetch committed offsets")
+    fatal = KafkaError(KafkaError.UNKNOWN, "heartbeat", fatal=True)
+
+    one._failed(cast(Any, FakeRecord(0)), no_position)
+    assert one.is_dead
+    one._on_error(fatal)
+    one._on_error(fatal)
+
+    assert told(tmp_path, recorder, "fatal") == [("fatal", None)]
 
 
 def test_a_member_that_is_told_to_hurry_processes_without_taking_its_time(run: Run) -> None:

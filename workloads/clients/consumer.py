@@ -88,6 +88,7 @@ class RecordingConsumer:
         self._topic = topic
         self._lost: set[int] = set()
         self.is_dead = False
+        self._has_fatal_error = False
         self.op = 0
         self.resets_to_end = False
         if "client.rack" in config:
@@ -104,7 +105,7 @@ class RecordingConsumer:
         self.close()
         stop.wait(_REPLACE_S)
         self._consumer = Consumer(self._client_config)
-        self.is_dead = False
+        self.is_dead = self._has_fatal_error = False
 
     def assign(
         self,
@@ -240,9 +241,9 @@ class RecordingConsumer:
 
     def _on_error(self, error: KafkaError) -> None:
         self.recorder.event("error", op=self.op, detail=error_text(error))
-        if error.fatal() and not self.is_dead:
+        if error.fatal() and not self._has_fatal_error:
             # Every later poll repeats the error.
-            self.is_dead = True
+            self.is_dead = self._has_fatal_error = True
             self.recorder.event("fatal", op=self.op, detail=error_text(error))
 
 
@@ -259,7 +260,7 @@ def run(settings: ConsumerSettings, control: Control) -> None:
     new_partitions = NewPartitions(control, settings.topic)
     started = reread = time.monotonic()
     while not control.stop.is_set():
-        # Only the group protocol has errors that are fatal for a consumer.
+        # Only a member of a group has errors from which the client does not recover.
         if consumer.is_dead and settings.mode == "subscribe":
             consumer.replace_client(control.stop)
             consumer.subscribe()
