@@ -20,7 +20,7 @@ from harness.core.errors import EnvironmentBroken, HealFailed, HistoryUnreadable
 from harness.core.fault import describe, phrase
 from harness.core.schedule import Mix
 from harness.core.wait import wait_until
-from tests.bench import power
+from tests.bench import _power_trial, power
 from tests.bench._bugs import BUGS, Bug
 from tests.bench._goals import exit_code
 from tests.bench._power_figures import (
@@ -33,8 +33,8 @@ from tests.bench._power_figures import (
     read_trials,
 )
 from tests.bench._power_page import NOTES_BEGIN, NOTES_END, notes_of, page, write_page
+from tests.bench._power_trial import Wanted, mix, read_document, trial_of
 from tests.bench._seeded_bugs import SEEDED
-from tests.bench.power import Wanted, mix, read_document, trial_of
 from verifiers.checks.checker import CHECKERS
 from verifiers.oracle.table import rules_for
 
@@ -454,7 +454,7 @@ def test_an_interrupted_bench_keeps_what_it_has(
     def search(asked: Wanted, store: Path, stop: threading.Event) -> Trial:
         if asked.seed == 2:
             signal.raise_signal(signal.SIGINT)
-            raise power._Interrupted
+            raise _power_trial.Interrupted
         return whole(asked, store, stop)
 
     monkeypatch.setattr(power, "search", search)
@@ -498,11 +498,11 @@ def test_the_image_and_the_client_of_a_search_are_made_before_it(
     monkeypatch: pytest.MonkeyPatch, bug: str, needed: list[str]
 ) -> None:
     made: list[str] = []
-    monkeypatch.setattr(power, "ensure_agent_image", lambda say: None)
+    monkeypatch.setattr(_power_trial, "ensure_agent_image", lambda say: None)
     for maker in ("ensure_broker_image", "ensure_client"):
-        monkeypatch.setattr(power, maker, lambda what, say: made.append(str(what)))
+        monkeypatch.setattr(_power_trial, maker, lambda what, say: made.append(str(what)))
 
-    power.prepare(wanted(BUGS[bug], side="fixed"))
+    _power_trial.prepare(wanted(BUGS[bug], side="fixed"))
 
     assert made == needed
 
@@ -510,7 +510,7 @@ def test_the_image_and_the_client_of_a_search_are_made_before_it(
 @pytest.fixture
 def child(monkeypatch: pytest.MonkeyPatch) -> Callable[[str], None]:
     """Replace the program of a search by another."""
-    monkeypatch.setattr(power, "prepare", lambda wanted: None)
+    monkeypatch.setattr(_power_trial, "prepare", lambda wanted: None)
 
     def runs(program: str) -> None:
         monkeypatch.setattr(
@@ -543,7 +543,7 @@ def test_run_folders_with_a_finding_stay_and_of_the_others_the_verdicts(
     )  # fmt: skip
     child(SEARCHING % said)
 
-    made = power.search(wanted(side=side), tmp_path, threading.Event())
+    made = _power_trial.search(wanted(side=side), tmp_path, threading.Event())
 
     (folder,) = tmp_path.glob(f"*-kip101-loss-{side}-3")
     assert made.run == f"{folder.name}/b"
@@ -562,7 +562,7 @@ def test_a_search_that_fails_is_no_go(
     child(f"import sys; print('no engine', file=sys.stderr); sys.exit({code})")
 
     with pytest.raises(error, match="no engine"):
-        power.search(wanted(), tmp_path, threading.Event())
+        _power_trial.search(wanted(), tmp_path, threading.Event())
 
 
 def test_a_search_without_a_judged_run_says_nothing(
@@ -572,7 +572,7 @@ def test_a_search_without_a_judged_run_says_nothing(
     child(f"import json, sys; print(json.dumps({said!r})); sys.exit(3)")
 
     with pytest.raises(EnvironmentBroken, match="does not count"):
-        power.search(wanted(), tmp_path, threading.Event())
+        _power_trial.search(wanted(), tmp_path, threading.Event())
 
 
 def test_an_interrupt_ends_the_search_in_order(
@@ -596,8 +596,8 @@ sys.exit(130)
 
     thread = threading.Thread(target=interrupt)
     thread.start()
-    with pytest.raises(power._Interrupted):
-        power.search(wanted(), tmp_path, stop)
+    with pytest.raises(_power_trial.Interrupted):
+        _power_trial.search(wanted(), tmp_path, stop)
     thread.join()
 
     assert list(tmp_path.glob("*/healed"))

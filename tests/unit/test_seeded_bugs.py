@@ -19,10 +19,10 @@ from harness.core.verdict import Verdict
 from harness.core.workload import WORKLOADS
 from harness.journals.run_dir import RunDir
 from harness.run.scenario_run import settings_of
-from tests.bench import power
+from tests.bench import _power_trial, power
 from tests.bench._power_replay import new_anomalies
+from tests.bench._power_trial import Wanted, trial_of
 from tests.bench._seeded_bugs import SEEDED, SPLIT, draw_split
-from tests.bench.power import Wanted, trial_of
 from tests.patches import build
 from tests.patches.edits import read_edits
 from tests.unit.test_kafka_patch import write_jar
@@ -158,8 +158,8 @@ class Bench:
         self.is_new = True
         self.scenario = scenario_of({"kafka_patch": write_jar(store / "bug.jar")})
         monkeypatch.setattr(power, "search", self._search)
-        monkeypatch.setattr(power, "run_search", self._replay)
-        monkeypatch.setattr(power, "_new_folder", self._new_folder)
+        monkeypatch.setattr(_power_trial, "run_search", self._replay)
+        monkeypatch.setattr(_power_trial, "_new_folder", self._new_folder)
 
     def _new_folder(self, wanted, store):
         (folder := store / f"replay-{len(self.replayed)}").mkdir()
