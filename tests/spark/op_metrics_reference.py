@@ -40,7 +40,7 @@ def _ended(history: Sequence[dict[str, Any]]) -> Iterator[dict[str, Any]]:
     for event in history:
         if event["type"] == "invoke":
             open_[event["process"]] = event
-        else:
+        elif event["process"] != "nemesis":
             yield open_.pop(event["process"])
             yield event
 
@@ -72,7 +72,7 @@ class Measures:
         for event in events:
             if event["type"] == "invoke":
                 open_[event["process"]] = event
-            else:
+            elif event["process"] != "nemesis":
                 self.invoked[event["index"]] = open_.pop(event["process"]).get("time")
                 self.completed[event["index"]] = event.get("time")
         self.causes = self._causes(events, [e["f"] for e in open_.values()])
