@@ -67,7 +67,7 @@ def among_others(row: Row, number: int) -> Row:
 def write_together(runs: Sequence[Drawn], path: Path) -> Path:
     """Write histories into one run folder, each in a topic and with processes of its own."""
     path.mkdir(parents=True)
-    for dataset, declared in HISTORY_SCHEMAS.items():
+    for dataset in ("send", "txn", "poll", "final", "event"):
         rows = [
             among_others(row, number)
             for number, run in enumerate(runs)
@@ -75,7 +75,7 @@ def write_together(runs: Sequence[Drawn], path: Path) -> Path:
         ]
         folder = path / "history" / dataset
         folder.mkdir(parents=True)
-        schema = to_arrow_schema(declared)
+        schema = to_arrow_schema(HISTORY_SCHEMAS[dataset])
         if rows or dataset != "txn":
             pq.write_table(pa.Table.from_pylist(rows, schema=schema), folder / "0.parquet")
     ends = [{**end, "topic": f"topic-{n}"} for n, run in enumerate(runs) for end in run.ends]
