@@ -130,6 +130,19 @@ def test_what_is_no_run_folder_is_never_touched(tmp_path: Path) -> None:
     assert (store / "latest").is_symlink()
 
 
+@pytest.mark.parametrize("key", ["run_id", "state"])
+def test_a_folder_is_no_run_without_an_id_and_a_state(tmp_path: Path, key: str) -> None:
+    folder = stored(tmp_path, "foreign")
+    info = json.loads((folder / "run.json").read_text())
+    del info[key]
+    (folder / "run.json").write_text(json.dumps(info))
+
+    done = prune(tmp_path, older_s=0, max_bytes=0, now=NOW)
+
+    assert (done.runs, done.left) == ((), {})
+    assert (folder / "history").is_dir()
+
+
 def test_the_oldest_go_first_until_all_take_no_more_than_they_may(tmp_path: Path) -> None:
     for name, day in (("c", 9), ("a", 3), ("b", 6)):
         stored(tmp_path, name, day=day)
