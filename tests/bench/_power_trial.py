@@ -93,6 +93,20 @@ class Wanted:
             for trial in trials
         )
 
+    def trial(self, **result: Any) -> Trial:
+        """Return this trial with its result, the current commit and the time."""
+        return Trial(
+            bug=self.bug.id,
+            side=self.side,
+            seed=self.seed,
+            without=self.without,
+            settings=self.settings,
+            budget_s=self.budget_s,
+            commit=commit(),
+            at_utc=datetime.now(UTC).strftime("%Y-%m-%d %H:%M"),
+            **result,
+        )
+
     def __str__(self) -> str:
         version = self.bug.version(self.side)
         without = f" without {self.without}" if self.without else ""
@@ -164,13 +178,7 @@ def replay(wanted: Wanted, run: str, store: Path, stop: threading.Event) -> Tria
     elapsed_s = round(time.monotonic() - begin_s, 1)
     own, others = new_anomalies(verdict, wanted.bug)
     replayed = f"{folder.name}/{verdict['run']}"
-    return Trial(
-        bug=wanted.bug.id,
-        side=wanted.side,
-        seed=wanted.seed,
-        without=wanted.without,
-        settings=wanted.settings,
-        budget_s=wanted.budget_s,
+    return wanted.trial(
         found=bool(own),
         seconds=elapsed_s if own else None,
         anomalies=own,
@@ -179,8 +187,6 @@ def replay(wanted: Wanted, run: str, store: Path, stop: threading.Event) -> Tria
         verdicts={verdict["verdict"]: 1},
         situations=sum(bool(each["count"]) for each in verdict["situations"].values()),
         elapsed_s=elapsed_s,
-        commit=commit(),
-        at_utc=datetime.now(UTC).strftime("%Y-%m-%d %H:%M"),
         replayed=run,
     )
 
@@ -288,13 +294,7 @@ def trial_of(
     found = [entry for entry in document["found"] if of_bug(entry)]
     first = min(found, key=seconds, default=None)
     others = [entry for entry in document["found"] if not of_bug(entry)]
-    return Trial(
-        bug=wanted.bug.id,
-        side=wanted.side,
-        seed=wanted.seed,
-        without=wanted.without,
-        settings=wanted.settings,
-        budget_s=wanted.budget_s,
+    return wanted.trial(
         found=first is not None,
         seconds=round(seconds(first), 1) if first else None,
         anomalies=of_bug(first) if first else {},
@@ -305,8 +305,6 @@ def trial_of(
         verdicts=dict(Counter(run["verdict"] for run in document["runs"])),
         situations=sum(map(bool, document["situations"].values())),
         elapsed_s=document["elapsed_s"],
-        commit=commit(),
-        at_utc=datetime.now(UTC).strftime("%Y-%m-%d %H:%M"),
     )
 
 
