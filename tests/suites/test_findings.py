@@ -1,5 +1,6 @@
 """Reproducers of docs/findings.md that need exact steps."""
 
+import json
 import subprocess
 from contextlib import nullcontext
 from pathlib import Path
@@ -12,7 +13,7 @@ from harness.cluster.node_storage import VOLUME
 from harness.core.client_library import ClientLibrary
 from harness.core.wait import wait_until
 from harness.machine.client_packages import ensure_client
-from kafka_chaos import BrokerKill, LeaderOf, TopicSpec
+from kafka_chaos import BrokerKill, LeaderOf, ResponseDrop, TopicSpec
 
 pytestmark = [pytest.mark.docker, pytest.mark.nightly]
 
@@ -59,6 +60,56 @@ def test_a_broker_that_recovers_only_a_marker_rejects_the_next_batch(kafka_clust
 def log_start_checkpoint(cluster):
     pid = cluster.pid(cluster.brokers[0])
     return cluster.agent.read(pid, f"{VOLUME}/log-start-offset-checkpoint")
+
+
+@pytest.mark.chaos(brokers=1)
+@pytest.mark.parametrize(
+    ("is_purged", "records", "expected"),
+    [(True, 2, [0, 1]), (True, 1, "OUT_OF_ORDER_SEQUENCE_NUMBER"), (False, 1, [3])],
+    ids=["finding 10, lost", "finding 10, fatal", "control"],
+)
+def test_a_purged_retry_gives_its_sequence_numbers_to_the_next_transaction(
+    kafka_cluster, chaos, is_purged, records, expected
+):
+    kafka_cluster.admin.create_topic(TopicSpec(name="orders", partitions=1, replication_factor=1))
+    statistics, offsets = {}, []
+    # Only the control's retry is due before the abort.
+    backoff_ms = 30_000 if is_purged else 100
+
+    def retry_is_queued():
+        producer.poll(0)
+        queue = statistics.get("topics", {}).get("orders", {}).get("partitions", {}).get("0")
+        return queue and queue["txmsgs"] == 2 == queue["msgq_cnt"] + queue["xmit_msgq_cnt"]
+
+    def commit():
+        producer.begin_transaction()
+        for _ in range(records):
+            producer.produce("orders", b"new", on_delivery=lambda _, m: offsets.append(m.offset()))
+        producer.commit_transaction(120)
+
+    with chaos(ResponseDrop("Produce", limit=1), LeaderOf("orders", 0)):
+        producer = Producer({
+            "bootstrap.servers": kafka_cluster.bootstrap, "transactional.id": "writer",
+            "transaction.timeout.ms": 300_000, "linger.ms": 2000,
+            "retry.backoff.ms": backoff_ms, "retry.backoff.max.ms": backoff_ms,
+            "statistics.interval.ms": 100, "stats_cb": lambda s: statistics.update(json.loads(s)),
+        })  # fmt: skip
+        producer.init_transactions(120)
+        producer.begin_transaction()
+        for _ in range(2):
+            producer.produce("orders", b"aborted")
+        if is_purged:
+            wait_until(retry_is_queued, timeout_s=120, what="the queued retry")
+        else:
+            assert producer.flush(120) == 0
+        producer.abort_transaction(120)
+
+        if isinstance(expected, str):
+            with pytest.raises(KafkaException, match=expected):
+                commit()
+        else:
+            commit()
+            assert offsets == expected
 
 
 READ_COMMITTED_JS = """

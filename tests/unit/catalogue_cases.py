@@ -184,6 +184,18 @@ PRODUCER_CASES = [
              others={REUSED.anomaly: REUSED.violations}),
      [{"violations": one(12, after_offset=9, skipped=2)}, {"failed": ()},
       {"violations": one(12, after_offset=10, skipped=1)}]),
+    ("finding-10",
+     replace(REUSED, anomaly=FATAL.anomaly, violations=one(at_s=82, words=WORDS),
+             batches=(batch(8), batch(9, producer=6, at_s=5), batch(10, at_s=81.6, is_control=True),
+                      batch(11, epoch=1, at_s=83)),
+             logged=rejection(BEHIND, at_s=81.9)),
+     [*({"logged": rejection(BEHIND, at_s=81.9, **change)}
+        for change in ({"producer": 6}, {"log": "orders-0"}, {"sequence": 8}, {"offset": 8})),
+      {"logged": rejection(AHEAD, at_s=81.9)}, {"failed": ()}, {"batches": ()},
+      # The producer's last batch is from the failing transaction, or from an acknowledged send.
+      {"batches": (batch(8), batch(10, at_s=81.6))}, {"batches": (batch(8, at_s=5),)},
+      {"failed": ((3, 1, 79.5, 80, "_PURGE_QUEUE"),)},
+      {"failed": ((2, 0, 79.5, 80, "_PURGE_QUEUE"),)}]),
     ("finding-11", Case("client-gave-up(sequence)", NOT_REBUILT, failed=EXPIRED),
      [{"violations": one(words="Broker: Invalid message")}, {"failed": ()},
       {"failed": ((3, 0, 60, 79.8, "_MSG_TIMED_OUT"),)}]),

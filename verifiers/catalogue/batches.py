@@ -40,6 +40,15 @@ class ReplicaLog:
             return None
         return Batch(*[column[row] for column in self.columns])
 
+    def last_data_batch(self, producer_id: int, *, before: int) -> Batch | None:
+        """Return a producer's last batch of records that begins below an offset."""
+        offsets, _, producer_ids, _, _ = self.columns
+        markers = set(self.controls.get(producer_id, []))
+        for row in reversed(range(bisect_left(offsets, before))):
+            if producer_ids[row] == producer_id and offsets[row] not in markers:
+                return self.batch_at(offsets[row])
+        return None
+
     def markers_around(self, batch: Batch) -> tuple[Batch | None, Batch | None]:
         """Return the producer's control batches before and after a batch, even emptied ones."""
         offsets = self.controls.get(batch.producer_id, [])

@@ -116,6 +116,7 @@ CURRENT_DEFECTS = (
         signs={
             **dict.fromkeys(("lost-write", "torn-transaction"), producers.sequence_was_reused),
             **dict.fromkeys(("poll-skip", "int-poll-skip"), producers.skipped_reused_offsets),
+            "client-gave-up": producers.reused_sequence_was_rejected,
         },
     ),
     Defect(

@@ -34,6 +34,7 @@ _FATAL_BATCH = re.compile(
 )
 """How librdkafka describes the batch that caused a fatal error."""
 _PRODUCER = re.compile(r"producer(?:Id)?[ =](\d+)")
+_LOG_END = re.compile(r"at offset (\d+) in")
 _END_SEQUENCE = re.compile(
     r"(\d+) \(incoming seq\. number\), (-?\d+) \(current end sequence number\)"
 )
@@ -223,24 +224,44 @@ def _rejected_between_copies(evidence: RunEvidence, violation: ViolationExample)
     return first(
         line
         for line in between(lines, *_in_flight(evidence, violation))
-        for end in re.findall(r"at offset (\d+) in", line.text)
+        for end in _LOG_END.findall(line.text)
         if violation.offset < int(end) <= last
     )
 
 
 def sequence_was_reused(evidence: RunEvidence, violation: ViolationExample) -> Event | None:
     """The acknowledged offset holds a batch of an earlier transaction, whose send was purged."""
-    txn, log = transaction_of(evidence, violation), leader_log(evidence, place_of(violation))
-    if txn is None or log is None:
-        return None
-    created_ns = written_ns(evidence, log.batch_at(violation.offset))
-    if created_ns is None or created_ns >= txn.from_ns:
+    place = place_of(violation)
+    log = leader_log(evidence, place)
+    return _purge_of(evidence, violation, place, log.batch_at(violation.offset)) if log else None
+
+
+def reused_sequence_was_rejected(
+    evidence: RunEvidence, violation: ViolationExample
+) -> Event | None:
+    """The leader already had the rejected sequence number, from a send that was purged."""
+    for place, line in _fatal_rejections(evidence, violation):
+        log = leader_log(evidence, place)
+        producer, end = _PRODUCER.search(line.text), _LOG_END.search(line.text)
+        if log and producer and end and _is_retry(line):
+            batch = log.last_data_batch(int(producer[1]), before=int(end[1]))
+            if _purge_of(evidence, violation, place, batch):
+                return line
+    return None
+
+
+def _purge_of(
+    evidence: RunEvidence, violation: ViolationExample, place: Place, batch: Batch | None
+) -> Event | None:
+    """Return the send of a batch, if it was purged before the violation's transaction began."""
+    txn, created_ns = transaction_of(evidence, violation), written_ns(evidence, batch)
+    if txn is None or created_ns is None or created_ns >= txn.from_ns:
         return None
     purged = failed_sends(evidence, txn.process, "_PURGE_QUEUE")
     return first(
         send
         for send in between(purged, created_ns - _CLOCK_MARGIN_NS, txn.from_ns)
-        if send.text in ("", f"{violation.topic}-{violation.partition}")
+        if send.text in ("", f"{place[0]}-{place[1]}")
         and send.at_ns - send.margin_ns <= created_ns + _CLOCK_MARGIN_NS
     )
 
