@@ -1,6 +1,7 @@
 """The fault agent's failpoint commands and leases, with files in place of a JVM."""
 
 import shutil
+import socket
 
 import pytest
 
@@ -133,3 +134,17 @@ def test_only_the_failpoint_s_own_thread_counts_as_stalled():
         "kafka.cluster.Partition.makeLeader(Partition.scala:7)"
     ]
     assert failpoints.stalled_frames(DUMP, "two") == []
+
+
+def test_a_jvm_that_is_silent_is_not_said_to_have_closed_the_connection(
+    tmp_path, done, monkeypatch
+):
+    monkeypatch.chdir(tmp_path)  # the path of a Unix socket must be short
+    monkeypatch.setattr(attach, "_listening_socket", lambda _: "jvm")
+    monkeypatch.setattr(attach, "COMMAND_S", 0.05)
+
+    with socket.socket(socket.AF_UNIX) as jvm:
+        jvm.bind("jvm")
+        jvm.listen()
+        with pytest.raises(AgentError, match=r"The JVM 11 did not respond within 0\.05 s"):
+            attach.command(processes.require_jvm(10), "threaddump")

@@ -122,6 +122,11 @@ def command(target: Process, *arguments: str) -> str:
             response = b""
             while part := connection.recv(65536):
                 response += part
+        except TimeoutError as error:
+            raise AgentError(
+                f"The JVM {target.pid} did not respond within {COMMAND_S:g} s. "
+                "It is paused, or the machine is overloaded."
+            ) from error
         except OSError as error:
             raise AgentError(
                 f"The JVM {target.pid} closed the attach connection: {error}."
