@@ -37,6 +37,7 @@ import inspect
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, field
 from enum import IntEnum
+from functools import cached_property
 
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
@@ -123,6 +124,11 @@ class Checker:
         """Let `inspect` show the function's parameters, docstring and module."""
         return self.find
 
+    @cached_property
+    def frames(self) -> tuple[str, ...]:
+        """The names of the requested frames. They are needed several times for each run."""
+        return frames_wanted(self.find)
+
     def __call__(self, **frames: DataFrame) -> DataFrame:
         return self.find(**frames)
 
@@ -184,6 +190,8 @@ def checker(
 
 
 def frames_wanted(check: Find) -> tuple[str, ...]:
+    if isinstance(check, Checker):
+        return check.frames
     return tuple(inspect.signature(check).parameters)
 
 
