@@ -10,9 +10,11 @@ from dataclasses import dataclass, replace
 from typing import ClassVar, Literal
 
 from harness.core.cluster import Broker, Nodes
+from harness.core.command_secrets import hide_passwords, with_passwords
 from harness.core.errors import ClusterBroken, UsageError, WaitTimeout
 from harness.core.evidence import EvidenceLabel, EvidenceLabels
 from harness.core.fault import FAULTS, Evidence, FaultTraits, fault, fault_traits
+from harness.core.masking import MASKS
 from harness.core.wait import wait_until
 from harness.operations.heal_guard import HealGuard
 
@@ -62,9 +64,11 @@ class OwnCommand:
     )
 
     def __post_init__(self) -> None:
-        for command in (self.breaks, self.heals, self.sees):
+        for name in ("breaks", "heals", "sees"):
+            command = hide_passwords(getattr(self, name))
+            object.__setattr__(self, name, command)
             try:
-                argv = shlex.split(command)
+                argv = shlex.split(with_passwords(command))
             except ValueError as error:
                 raise UsageError(f"{command!r} is not a valid command ({error}).") from error
             if not argv:
@@ -130,7 +134,8 @@ class _Call:
     victims: Sequence[Broker]
 
     def argv(self, command: str) -> list[str]:
-        return [*shlex.split(command), *(str(broker.node_id) for broker in self.victims)]
+        words = shlex.split(with_passwords(command))
+        return [*words, *(str(broker.node_id) for broker in self.victims)]
 
     def variables(self) -> dict[str, str]:
         lease = self.cluster.lease
@@ -169,4 +174,4 @@ class _Call:
                 raise ClusterBroken(
                     f"{command!r} did not return within {_COMMAND_S:g} s."
                 ) from error
-        return child.returncode, out.strip()[-_MAX_OUTPUT_CHARS:]
+        return child.returncode, MASKS.apply(out).strip()[-_MAX_OUTPUT_CHARS:]

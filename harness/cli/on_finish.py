@@ -9,6 +9,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from harness.core.errors import UsageError
+from harness.core.passwords import without_passwords
 from harness.core.progress import Say
 from harness.journals.run_dir import canonical_json
 
@@ -20,13 +21,14 @@ def parse_command(text: str | None) -> list[str] | None:
     """Split a command line; raise UsageError if it is malformed or its program is missing."""
     if text is None:
         return None
+    shown = without_passwords(text)
     try:
         arguments = shlex.split(text)
     except ValueError as error:
-        raise UsageError(f"--on-finish {text!r} is not a valid command line: {error}.") from error
+        raise UsageError(f"--on-finish {shown!r} is not a valid command line: {error}.") from error
     if not arguments or shutil.which(arguments[0]) is None:
         raise UsageError(
-            f"--on-finish {text!r} names no program that can be run: give the path of one, or the "
+            f"--on-finish {shown!r} names no program that can be run: give the path of one, or the "
             "name of one that is on PATH."
         )
     return arguments
@@ -39,7 +41,7 @@ def run_hook(
 
     A failure or timeout is only printed: the campaign's result does not depend on the hook.
     """
-    command_line = shlex.join(command)
+    command_line = without_passwords(shlex.join(command))
     try:
         # Its output goes to stderr, because stdout is reserved for the JSON document.
         process = subprocess.Popen(  # noqa: S603  # the user's own command line, no shell

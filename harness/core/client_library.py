@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Literal, get_args
 
 from harness.core.client_adapters import ADAPTERS, IDEMPOTENT, UNLIMITED_IN_FLIGHT, Adapter
+from harness.core.command_secrets import hide_passwords, with_passwords
 from harness.core.errors import UsageError
 from harness.core.producer_settings import ProducerGuarantees
 from harness.core.version import FIRST_RENEWED_EPOCHS, numbers
@@ -41,6 +42,7 @@ class ClientLibrary:
 
     def __post_init__(self) -> None:
         if self.kind == "command":
+            object.__setattr__(self, "command", hide_passwords(self.command))
             self._reject_command()
             return
         if self.checkout and self.adapter:
@@ -90,7 +92,7 @@ class ClientLibrary:
     @property
     def words(self) -> list[str]:
         """The command, split as a shell would."""
-        return shlex.split(self.command)
+        return shlex.split(with_passwords(self.command))
 
     @property
     def renews_epochs(self) -> bool:

@@ -8,6 +8,7 @@ from collections.abc import Mapping
 from contextlib import suppress
 from typing import IO
 
+from harness.core.command_secrets import with_passwords
 from harness.processes import supervisor
 
 Stream = int | IO[bytes] | None
@@ -32,6 +33,7 @@ class ShellCommand:
         stdout: Stream = None,
         stderr: Stream = None,
     ) -> None:
+        command = with_passwords(command)
         watched, held = os.pipe()
         self._held = os.fdopen(held, "wb")
         try:

@@ -14,12 +14,15 @@ from pathlib import Path
 from typing import IO, Any
 
 from harness.core.client_library import CLIENT_COMMAND, ClientLibrary, ClientRuntime
+from harness.core.command_secrets import password_variables
 from harness.core.errors import ClusterBroken, EnvironmentBroken, WaitTimeout
+from harness.core.masking import MASKS
 from harness.core.wait import wait_until
 from harness.core.workload import ClientSpec
 from harness.deprecated.moved_modules import MOVED_MODULES
 from harness.journals.clients import ClientExit
 from harness.journals.run_dir import RunDir, write_atomically
+from harness.processes.masked_log import MaskedLog
 
 log = logging.getLogger(__name__)
 
@@ -61,7 +64,9 @@ class ClientProcess:
         self._runtime = runtime or ClientRuntime()
         module = MOVED_MODULES.get(spec.module, spec.module)
         adapter = ["workloads.clients.foreign_client"] if self._runtime.command else []
-        with self.log_file.open("wb") as errors:
+        self.log_file.unlink(missing_ok=True)
+        self._log = MaskedLog(self.log_file)
+        with self._log.stream as errors:
             self._process = subprocess.Popen(  # noqa: S603 (our own interpreter and module)
                 [sys.executable, "-m", *adapter, module, str(settings_file)],
                 cwd=_ROOT,
@@ -88,6 +93,8 @@ class ClientProcess:
             except json.JSONDecodeError:
                 log.warning("%s printed an unexpected line: %r", self.log_file.stem, line)
                 continue
+            if isinstance(counts.get("problem"), str):
+                counts["problem"] = MASKS.apply(counts["problem"])
             if "library" in counts:
                 self.library = counts["library"]
             elif "reply" in counts:
@@ -231,6 +238,7 @@ class ClientProcess:
     def _release(self) -> None:
         """Read the remaining output and close the pipes."""
         self._listener.join(timeout=5)
+        self._log.drain()
         for pipe in (self._process.stdin, self._process.stdout):
             if pipe is not None:
                 with contextlib.suppress(BrokenPipeError):
@@ -238,7 +246,7 @@ class ClientProcess:
 
 
 def _environment(runtime: ClientRuntime) -> dict[str, str]:
-    variables = dict(os.environ)
+    variables = {**os.environ, **password_variables()}
     if runtime.packages is not None:
         others = [variables["PYTHONPATH"]] if variables.get("PYTHONPATH") else []
         variables["PYTHONPATH"] = os.pathsep.join([str(runtime.packages), *others])

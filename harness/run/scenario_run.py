@@ -14,6 +14,7 @@ from typing import Any
 from harness.core.client_library import ClientLibrary, known_defaults
 from harness.core.cluster import ClusterSpec, TopicSpec
 from harness.core.cluster_needs import cluster_to_start, doctor_checks
+from harness.core.command_secrets import require_passwords
 from harness.core.contract import Contract
 from harness.core.errors import ClusterBroken, WaitTimeout
 from harness.core.fault import describe
@@ -46,6 +47,7 @@ from harness.run.operation_hosting import host_operations
 from harness.run.preparation import prepare_faults
 from harness.run.share_progress import ShareProgress, configure_share_group
 from harness.run.step_limits import WIND_DOWN_S, StepLimits
+from harness.run.user_commands import commands_of
 
 _STEADY_S = 180.0
 """Timeout for clients to start. Six Java clients can need 62 s on two busy cores."""
@@ -123,6 +125,7 @@ class ScenarioRun:
     scenario: Scenario
 
     def __post_init__(self) -> None:
+        require_passwords(commands_of(self.scenario))
         # A scenario built in Python has not passed through `configure`.
         self.contract.check_producer()
         if isinstance(self.scenario.workload, Demanding):

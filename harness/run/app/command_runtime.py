@@ -8,6 +8,7 @@ from pathlib import Path
 
 from harness.core.app import Signal
 from harness.processes.command import ShellCommand
+from harness.processes.masked_log import MaskedLog
 
 
 def log_file(folder: Path, number: int) -> Path:
@@ -21,6 +22,7 @@ class CommandRuntime:
     def __init__(self, command: str, variables: Mapping[str, str], folder: Path) -> None:
         self._command, self._variables, self._folder = command, variables, folder
         self._running: dict[int, ShellCommand] = {}
+        self._logs: dict[int, MaskedLog] = {}
 
     def start(self, number: int) -> None:
         if earlier := self._running.get(number):
@@ -28,7 +30,8 @@ class CommandRuntime:
         state = self._state_folder(number)
         state.mkdir(parents=True, exist_ok=True)
         own = {"APP_INSTANCE": str(number), "APP_STATE_DIR": str(state)}
-        with log_file(self._folder, number).open("ab") as log:
+        self._logs[number] = MaskedLog(log_file(self._folder, number))
+        with self._logs[number].stream as log:
             self._running[number] = ShellCommand(
                 self._command, {**self._variables, **own}, stdout=log, stderr=subprocess.STDOUT
             )
@@ -56,6 +59,8 @@ class CommandRuntime:
     def close(self) -> None:
         for command in self._running.values():
             command.close()
+        for log in self._logs.values():
+            log.drain()
 
     def _state_folder(self, number: int) -> Path:
         return Path(self._variables["APP_STATE_ROOT"], str(number))

@@ -17,6 +17,7 @@ from harness.cluster.containers import PROJECT_LABEL, ComposeProject
 from harness.core.app import Signal
 from harness.core.errors import ClusterBroken
 from harness.core.input_limits import MAX_RUN_S
+from harness.core.masking import MASKS
 from harness.machine.engine import ENGINE_ERRORS
 from harness.operations.heal_guard import HealGuard
 from harness.run.app.command_runtime import log_file
@@ -78,7 +79,7 @@ class ServiceRuntime:
         for number in self._started:
             self.signal(number, "SIGKILL")
             with self._container(number, "read the log of") as container:
-                log_file(self._folder, number).write_bytes(container.logs())
+                log_file(self._folder, number).write_bytes(MASKS.apply_to_bytes(container.logs()))
         self._guard.dismiss()
 
     @contextmanager

@@ -1,0 +1,77 @@
+"""Remove known secrets from what a user's programs print."""
+
+import json
+import re
+import shlex
+from collections.abc import Mapping
+from contextlib import suppress
+from urllib.parse import quote, unquote
+
+from harness.core.passwords import is_secret_name, password_spans
+
+_COMMONPLACE = re.compile(r"(?is).{0,3}|\d{1,5}|true|false")
+"""Any log has such values, whatever the environment is."""
+DISTINCT_CHARS = 8
+"""A shorter value is replaced only where it is a whole word."""
+
+
+class Masks:
+    """Replaces values by `{hidden:NAME}`.
+
+    Use it only for free text. A password may equal a topic's name, so it would corrupt evidence.
+    """
+
+    def __init__(self) -> None:
+        self._names: dict[str, str] = {}
+        self._compiled: tuple[int, re.Pattern[str]] | None = None
+
+    def __bool__(self) -> bool:
+        return bool(self._names)
+
+    def add(self, name: str, value: str) -> None:
+        """Mask each line of a value, also as JSON and URLs spell it."""
+        lines = [line.strip() for line in value.splitlines()]
+        for line in lines:
+            if line and (len(lines) == 1 or not _COMMONPLACE.fullmatch(line)):
+                encoded = quote(line, safe="", errors="replace")
+                for spelling in (line, json.dumps(line)[1:-1], encoded, unquote(line)):
+                    self._names.setdefault(spelling, name)
+
+    def add_password(self, written: str) -> None:
+        """Mask a password that may have a shell's quotes."""
+        self.add("password", written.strip("\\\"'"))
+        with suppress(ValueError):
+            self.add("password", " ".join(shlex.split(written)))
+
+    def add_passwords_in(self, text: str) -> None:
+        for start, end in password_spans(text):
+            self.add_password(text[start:end])
+
+    def add_environment(self, environment: Mapping[str, str]) -> None:
+        """Mask the values of variables, and the passwords inside them."""
+        for name, value in environment.items():
+            if is_secret_name(name) or not _COMMONPLACE.fullmatch(value):
+                self.add(name, value)
+            self.add_passwords_in(value)
+
+    def apply(self, text: str) -> str:
+        if not self._names:
+            return text
+        if self._compiled is None or self._compiled[0] != len(self._names):
+            values = sorted(self._names, key=len, reverse=True)
+            self._compiled = len(values), re.compile("|".join(map(_pattern, values)))
+        return self._compiled[1].sub(lambda match: f"{{hidden:{self._names[match[0]]}}}", text)
+
+    def apply_to_bytes(self, content: bytes) -> bytes:
+        return self.apply(content.decode(errors="surrogateescape")).encode(errors="surrogateescape")
+
+
+def _pattern(value: str) -> str:
+    if len(value) >= DISTINCT_CHARS:
+        return re.escape(value)
+    # MySQL's clients take the password directly after -p.
+    return rf"(?:(?<![^\W_])|(?<=-p)){re.escape(value)}(?![^\W_])"
+
+
+MASKS = Masks()
+"""The secrets of all commands and services that this process has been given."""
