@@ -14,7 +14,7 @@ from faults.support.app_instances import (
     await_takeover,
     has_state,
 )
-from harness.core.app import INSTANCES
+from harness.core.app import INSTANCES, Application
 from harness.core.cluster import Broker, Nodes
 from harness.core.errors import UsageError
 from harness.core.fault import Evidence, FaultTraits, fault
@@ -64,11 +64,6 @@ class AppPause(AppFault):
             details={INSTANCES: [number], "state": states, "taken_over": is_taken_over},
         )
 
-    def heal(self, cluster: Nodes, victims: Sequence[Broker]) -> Evidence:
-        del victims
-        app, numbers = application_of(cluster), cluster.fault_state.get(INSTANCES, ())
-        for number in numbers:
-            app.instances.signal(number, "SIGCONT")
+    def resume(self, app: Application, number: int) -> None:
         # A zombie may exit at once, and is then restarted.
-        states = await_state(app, numbers, "running")
-        return Evidence("heal", observed=has_state(states, "running"), details={"state": states})
+        app.instances.signal(number, "SIGCONT")

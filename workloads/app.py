@@ -6,13 +6,16 @@ from dataclasses import dataclass, replace
 from typing import Any, ClassVar, get_args
 
 from harness.core.app import APP_WORKLOAD, DUMP, FEED, KEYS, AppSpec, Guarantee
+from harness.core.app_outputs import parse_rule
 from harness.core.client_library import ClientLibrary
 from harness.core.cluster import ClusterSpec, TopicSpec
 from harness.core.cluster_needs import with_broker_defaults
+from harness.core.command_secrets import hide_passwords
 from harness.core.contract import Contract
 from harness.core.errors import UsageError
 from harness.core.workload import ClientSpec, workload
 from harness.core.workload_settings import Flag, Sample
+from harness.processes.launchers import launcher_in
 from workloads.clients.app_records import DEFAULT_RECORD, stored_record
 from workloads.clients.client_config import consumer_config
 from workloads.send_poll import FIRST_PRODUCER, SendPoll
@@ -64,6 +67,12 @@ class App(Load):
             "A command that prints what the program has stored, one record per line.",
             metavar="COMMAND",
         ),
+        Flag(
+            "app_require",
+            "The outputs that must each have every input: all, any, or a list such as "
+            "'dump,invoices|dead'. Default: those that got every input before the first fault.",
+            metavar="OUTPUT,…",
+        ),
         Flag("guarantee", "How often each input must reach the output. Default: at-least-once."),
         Flag("app_ordered", "Also require the order of the inputs of each key."),
         Flag(
@@ -101,12 +110,16 @@ class App(Load):
     app_record: str | Callable[[str, str], bytes] = DEFAULT_RECORD
     app_output: str | tuple[str, ...] | None = None
     app_dump: str | None = None
+    app_require: str | tuple[str, ...] | None = None
     guarantee: Guarantee = "at-least-once"
     app_ordered: bool = False
     app_ready_within_s: float = 90.0
     app_stuck_after_s: float = 90.0
 
     def __post_init__(self) -> None:
+        for name in ("app", "app_feed", "app_dump"):
+            if command := getattr(self, name):
+                object.__setattr__(self, name, hide_passwords(command))
         self.reject_beyond(app_instances=(1, _MAX_INSTANCES), partitions=(1, KEYS))
         self.reject_unlisted(guarantee=get_args(Guarantee))
         if self.rate_per_s <= 0:
@@ -121,6 +134,8 @@ class App(Load):
                 raise UsageError(f"{name!r} is not a name that a run can give to a topic.")
         # A stored run must be repeatable from plain values.
         object.__setattr__(self, "app_output", ",".join(topics) or None)
+        if not isinstance(self.app_require, str | None):
+            object.__setattr__(self, "app_require", ",".join(self.app_require))
         record = stored_record(self.app_record, is_line=bool(self.app_feed))
         object.__setattr__(self, "app_record", record)
         if self.app_input or self.app_feed:
@@ -140,6 +155,12 @@ class App(Load):
             raise UsageError(
                 "To test an application, give --app-output TOPIC or --app-dump COMMAND."
             )
+        if launcher := launcher_in(self.app or ""):
+            raise UsageError(
+                f"--app ends in `{launcher}`, so faults would hit only that launcher, and the "
+                "program would outlive the run. Start it directly or, for a container, use "
+                "--compose FILE --app-service NAME."
+            )
         if self.app_input in self._output_topics:
             raise UsageError(f"{self.app_input} cannot be both the input and an output.")
         if self.app_feed and (self.producers, self.consumers, self.subscribers) != (1, 0, 0):
@@ -155,12 +176,15 @@ class App(Load):
 
     @property
     def application(self) -> AppSpec:
+        outputs = (*self._output_topics, *([DUMP] if self.app_dump else []))
+        is_stated = outputs and self.app_require
         return AppSpec(
             command=self.app,
             service=self.app_service,
             instances=self.app_instances,
             input=self.app_input or FEED,
-            outputs=(*self._output_topics, *([DUMP] if self.app_dump else [])),
+            outputs=outputs,
+            required=parse_rule(str(self.app_require), outputs) if is_stated else None,
             partitions=self.partitions,
             guarantee=self.guarantee,
             ordered=self.app_ordered,

@@ -18,6 +18,8 @@ TAKEOVER_S = 50.0
 
 _RUNNING_S = 30.0
 _SIGNAL_S = 10.0
+_STOPPED_NS = 500_000_000
+"""All threads have stopped this long after a signal."""
 _SHUTDOWN_S = 30.0
 """As in Kubernetes, an instance is killed this long after SIGTERM."""
 
@@ -39,6 +41,9 @@ class AppFault:
         "delayed": EvidenceLabel("", "its Produce requests were delayed: {}"),
         "taken_over": EvidenceLabel("the program's output", "every partition was processed: {}"),
         "removed": EvidenceLabel("state directory", "{} files and directories were removed"),
+        "kept_working": EvidenceLabel(
+            "the program's output", "new inputs arrived while no instance ran: {}"
+        ),
         "starts": EvidenceLabel("", "starts: {}"),
     }
 
@@ -51,10 +56,23 @@ class AppFault:
     def heal(self, cluster: Nodes, victims: Sequence[Broker]) -> Evidence:
         del victims
         app, numbers = application_of(cluster), cluster.fault_state.get(INSTANCES, ())
+        down_ns = app.instances.down_since_ns()
+        kept_working = down_ns is not None and any(app.processed_since(down_ns + _STOPPED_NS))
         for number in numbers:
-            app.instances.start(number)
+            self.resume(app, number)
         states = await_state(app, numbers, "running")
+        if kept_working:
+            return Evidence(
+                "heal",
+                observed=False,
+                details={"state": states, "kept_working": True},
+                question="does the command only launch the program? For a container, use "
+                "--app-service.",
+            )
         return Evidence("heal", observed=has_state(states, "running"), details={"state": states})
+
+    def resume(self, app: Application, number: int) -> None:
+        app.instances.start(number)
 
     def choose(self, cluster: Nodes) -> int:
         """Return a running instance: the given one, or the one that has run the longest."""

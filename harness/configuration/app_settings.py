@@ -3,6 +3,7 @@
 from collections.abc import Mapping
 from dataclasses import replace
 
+from faults.app_scale import AppScale
 from harness.cluster.compose_files.read import read_compose_cluster
 from harness.core.cluster_needs import cluster_to_start
 from harness.core.errors import UsageError
@@ -24,12 +25,17 @@ def names_app(settings: Mapping[str, object]) -> bool:
 
 
 def with_app_faults(schedule: Schedule, workload: Workload) -> Schedule:
-    """Add the default faults on the program to a scenario's own mix, unless it has some."""
-    if not isinstance(schedule, Mix) or not workload_hooks(workload).application:
+    """Add the default faults on the program to a scenario's own mix, unless it has some.
+
+    A program that runs once may have a fixed port, so by default no second instance joins it.
+    """
+    if not isinstance(schedule, Mix) or not (app := workload_hooks(workload).application):
         return schedule
-    if any(fault_traits(fault).hits_app for fault in schedule.faults):
-        return schedule
-    return replace(schedule, faults=(*schedule.faults, *APP_FAULTS))
+    faults = schedule.faults
+    if not any(fault_traits(fault).hits_app for fault in faults):
+        faults = (*faults, *APP_FAULTS)
+    kept = tuple(fault for fault in faults if app.instances > 1 or fault != AppScale())
+    return replace(schedule, faults=kept or faults)
 
 
 def check_app(scenario: Scenario) -> None:

@@ -4,8 +4,10 @@ import re
 import threading
 from collections import Counter
 from dataclasses import dataclass
-from typing import Literal, Protocol
+from typing import Any, Literal, Protocol
 
+from harness.core import app_outputs
+from harness.core.app_outputs import OutputRule, output_text
 from harness.core.cluster import Broker
 from harness.core.op import producer_of, sequence_of, value_of
 
@@ -14,7 +16,7 @@ InstanceState = Literal["running", "paused", "exited"]
 Signal = Literal["SIGKILL", "SIGTERM", "SIGSTOP", "SIGCONT"]
 
 APP_WORKLOAD = "app"
-FEED, DUMP = "(feed)", "(dump)"
+FEED, DUMP = "(feed)", app_outputs.DUMP
 """The history has these in place of a topic. Kafka allows no parentheses in a topic's name."""
 
 KEYS = 120
@@ -29,7 +31,8 @@ APP = "app"
 INSTANCES = "instances"
 """The key of the instances that a fault has hit, in its evidence and in its `fault_state`."""
 
-_ID = re.compile(rb"kc([0-9a-f]{8})p(\d\d)n(\d{10})", re.IGNORECASE)
+ID_PATTERN = r"(?i)kc([0-9a-f]{8})p(\d\d)n(\d{10})"
+_ID = re.compile(ID_PATTERN.encode())
 
 
 def id_of(run_id: str, value: int) -> str:
@@ -47,6 +50,12 @@ def values_of_ids(content: bytes, run_id: str | None = None) -> list[int]:
     return list(dict.fromkeys(values))
 
 
+def values_of_record(message: Any, run_id: str) -> list[int]:  # noqa: ANN401 (the client's type)
+    """Return the values whose ids are in the key, value or headers of a consumed record."""
+    parts = (message.key(), message.value(), *(value for _, value in message.headers() or ()))
+    return values_of_ids(b"\0".join(filter(None, parts)), run_id)
+
+
 def key_of(value: int) -> int:
     """Return an input's key. Its partition is the key modulo the initial partition count."""
     return sequence_of(value) // KEY_BURST % KEYS
@@ -60,6 +69,7 @@ class AppSpec:
         command, service: a shell command, or a service of the user's Compose file.
         input: the topic that it reads, or FEED.
         outputs: the topics that it writes, and DUMP if it has a dump command.
+        required: the rule of `--app-require`.
         ordered: it must keep the order of the inputs of each key.
         stuck_after_s: it is stuck after this long without progress on a healthy cluster.
     """
@@ -74,6 +84,12 @@ class AppSpec:
     ordered: bool = False
     ready_within_s: float = 90.0
     stuck_after_s: float = 90.0
+    required: OutputRule | None = None
+
+    @property
+    def stated_rule(self) -> OutputRule | None:
+        """The rule for the outputs; None if it must be inferred from what the program does."""
+        return self.required or ((self.outputs,) if len(self.outputs) == 1 else None)
 
     @property
     def output_topics(self) -> tuple[str, ...]:
@@ -82,7 +98,7 @@ class AppSpec:
     @property
     def output_names(self) -> str:
         """The outputs for display: "invoices or the dump"."""
-        return " or ".join("the dump" if name == DUMP else name for name in self.outputs)
+        return output_text(self.outputs)
 
 
 class Instances(Protocol):
@@ -99,6 +115,9 @@ class Instances(Protocol):
 
     def since_start_s(self) -> float:
         """Return the time since any instance was last started."""
+
+    def down_since_ns(self) -> int | None:
+        """Return since when every instance has been down or frozen; None if one is running."""
 
     def hold_down(self, number: int) -> None:
         """Do not restart an instance until `start` is called."""
@@ -129,6 +148,9 @@ class Application(Protocol):
 
     @property
     def instances(self) -> Instances: ...
+
+    def processed_since(self, time_ns: int) -> list[bool]:
+        """Return for each partition whether an input that was sent after a time has arrived."""
 
     def has_processed_since(self, time_ns: int) -> bool:
         """Return whether every partition has an output for an input that was sent after a time."""

@@ -2,8 +2,9 @@
 
 from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import Literal
+from typing import Literal, get_args
 
+from harness.core.app_outputs import OutputRule
 from harness.journals.files import LinesFile
 from harness.journals.records import optional
 
@@ -11,7 +12,7 @@ Outcome = Literal["caught-up", "quiet", "stalled", "unfinished"]
 """How the wait for the program's last outputs ended.
 
 - caught-up: every due input had arrived, as far as the guarantee requires.
-- quiet: the program had worked past some inputs, and they did not arrive while it was idle.
+- quiet: the program had worked past some inputs, and they did not arrive within the time limit.
 - stalled: it did not reach some due inputs, and made no progress on a healthy cluster.
 - unfinished: it was still making progress, the cluster was unhealthy, or the run was stopped.
 """
@@ -34,6 +35,20 @@ class AppReady:
 
     event: Literal["ready"] = "ready"
     time_ns: int
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class AppBaseline:
+    """No fault disturbed the inputs that were sent between `ready` and `until_ns`.
+
+    The run waits for the outputs of the `rule`. Release 1.0.0 did not write this event. It waited
+    for any one output, and stopped the load before it waited for overtaken inputs.
+    """
+
+    event: Literal["baseline"] = "baseline"
+    time_ns: int
+    until_ns: int
+    rule: OutputRule
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -73,6 +88,16 @@ class AppAwaited:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class AppPending:
+    """The inputs that are in another topic, where no group has committed past them."""
+
+    event: Literal["pending"] = "pending"
+    time_ns: int
+    topic: str
+    values: tuple[int, ...]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class OutputsRead:
     """The final read of the outputs. `problems` is empty if each was read to its end."""
 
@@ -81,11 +106,20 @@ class OutputsRead:
     problems: tuple[str, ...]
 
 
-AppEvent = InstanceChange | AppReady | AppProgress | AppCommits | AppAwaited | OutputsRead
+AppEvent = (
+    InstanceChange
+    | AppReady
+    | AppBaseline
+    | AppProgress
+    | AppCommits
+    | AppAwaited
+    | AppPending
+    | OutputsRead
+)
 
 APP_EVENTS = LinesFile[AppEvent](
     "app.jsonl",
     "an event of the application",
-    (InstanceChange, AppReady, AppProgress, AppCommits, AppAwaited, OutputsRead),
+    get_args(AppEvent),
     tag="event",
 )

@@ -17,7 +17,7 @@ from harness.core.cluster_needs import cluster_to_start, doctor_checks
 from harness.core.command_secrets import require_passwords
 from harness.core.contract import Contract
 from harness.core.errors import ClusterBroken, WaitTimeout
-from harness.core.fault import describe
+from harness.core.fault import describe, fault_traits
 from harness.core.producer_settings import require_settings
 from harness.core.scenario import Scenario, Step
 from harness.core.schedule import Mix, Script, longest_outage_s
@@ -219,7 +219,10 @@ class ScenarioRun:
             app = AppSession(application, context)
             context.start_clock()
             with context.phase("steady"):
-                app.start(workload.clients(self.contract))
+                is_hit = any(
+                    fault_traits(step.fault).hits_app for step in plan(self.scenario, context.seed)
+                )
+                app.start(workload.clients(self.contract), is_hit=is_hit)
             self._inject_faults(context, app=app)
             return
         context.start_clock()

@@ -6,7 +6,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from harness.core.app import DUMP, FEED, id_of, values_of_ids
+from harness.core.app import DUMP, FEED, AppSpec, id_of, values_of_ids
 from harness.core.errors import UsageError
 from harness.core.op import OpType, value_of
 from harness.core.wait import wait_until
@@ -153,6 +153,33 @@ def test_the_final_dump_counts_only_if_its_command_succeeds(tmp_path, ending, pr
     assert found == [[], [value(1)], [value(1)]][:count]
 
 
+@pytest.mark.parametrize(
+    ("command", "problem"),
+    [
+        ("(echo refused >&2; exit 2) | cat", "Its command printed: warning refused"),
+        ("(exit 2) | cat", "The dump command exited with 2: warning"),
+        ("true", ""),
+    ],
+)
+def test_a_dump_that_lacks_earlier_ids_counts_only_if_nothing_failed(tmp_path, command, problem):
+    def dump_of(folder, text, **more):
+        folder.mkdir()
+        own = observer_settings(folder, command=f"echo warning >&2; {text}", **more)
+        return Dump(own, recorder := OutputRecorder(own)), recorder
+
+    live, recorder = dump_of(tmp_path / "live", f"echo {token(1)}")
+    live.record(Control())
+    recorder.close()
+    final, recorder = dump_of(
+        tmp_path / "final", command, is_final=True, usual_error_lines=live.usual_error_lines,
+        earlier_history=str(tmp_path / "live" / "observer"),
+    )  # fmt: skip
+
+    assert final.record(Control(), is_last_try=False)
+    assert final.record(Control()).partition("had before. ")[2] == problem
+    recorder.close()
+
+
 @pytest.fixture
 def run(tmp_path):
     """A ledger of eight acknowledged inputs with two keys, and a way to write outputs."""
@@ -162,7 +189,10 @@ def run(tmp_path):
         sends.completed(value(sequence), OpType.OK, partition=sequence // 4)
     sends.close(used=8)
     recorder = OutputRecorder(observer_settings(tmp_path))
-    ledger = Ledger([tmp_path / "feeder", tmp_path / "observer"], partitions=2)
+    ledger = Ledger(
+        [tmp_path / "feeder", tmp_path / "observer"],
+        AppSpec(input=FEED, outputs=("out",), partitions=2),
+    )
 
     def arrive(*sequences):
         recorder.output(("out", 0, 0), list(map(value, sequences)), None, None)
@@ -177,11 +207,11 @@ def test_the_run_waits_for_inputs_that_are_not_reached_and_knows_the_overtaken(r
     ledger, arrive = run
 
     arrive(0, 1)
-    assert (ledger.waiting, ledger.unreached(), ledger.has_overtaken()) == (6, 6, False)
+    assert (ledger.waiting, ledger.unreached(), len(ledger.overtaken())) == (6, 6, 0)
     assert ledger.active_since(0) == [True, False]
     arrive(3, 4)
-    assert (ledger.waiting, ledger.unreached(), ledger.has_overtaken()) == (4, 3, True)
-    assert ledger.has_processed_since(0)
+    assert (ledger.waiting, ledger.unreached(), len(ledger.overtaken())) == (4, 3, 1)
+    assert ledger.processed_since(0) == [True, True]
 
 
 def test_a_replay_is_progress_and_a_loop_is_not(run):

@@ -42,7 +42,7 @@ def start(tmp_path):
         app = SimpleNamespace(
             spec=AppSpec(input="in", outputs=("out",), partitions=1), instances=instances,
             startup_s=0.0, stop=threading.Event(), tally=Counter(),
-            has_processed_since=lambda _: True,
+            has_processed_since=lambda _: True, processed_since=lambda _: [False],
         )  # fmt: skip
         return SimpleNamespace(fault_state={APP: app}, app=app, runtime=runtime, events=events)
 
@@ -85,6 +85,20 @@ def test_a_fault_whose_signal_has_no_effect_is_not_confirmed(start, fault, monke
         patch.setattr(cluster.runtime, "signal", lambda *_: None)
         patch.setattr(app_instances, "wait_until", lambda condition, **_: condition())
         assert not fault.inject(cluster, ()).observed
+
+
+@pytest.mark.parametrize("fault", HITS)
+@pytest.mark.parametrize("has_survivor", [False, True])
+def test_a_fault_is_not_confirmed_if_the_work_continues_without_instances(
+    start, fault, has_survivor
+):
+    cluster = start()
+    cluster.app.processed_since = lambda _: [True]
+    app_instances.take_down(cluster, [] if has_survivor else [1])
+
+    fault.inject(cluster, ())
+
+    assert fault.heal(cluster, ()).observed == has_survivor
 
 
 def test_an_instance_joins_and_leaves_again(start):

@@ -4,6 +4,8 @@ During the run it records when each id arrives. Started with `is_final`, it read
 from its beginning. It reports `problem`, which is empty if the last read was complete.
 """
 
+import shlex
+import shutil
 import subprocess
 import time
 from collections.abc import Sequence
@@ -11,11 +13,13 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 from tempfile import TemporaryFile
-from typing import Any
+from typing import IO, Any
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaException, TopicPartition
 
-from harness.core.app import DUMP, values_of_ids
+from harness.core.app import DUMP, values_of_ids, values_of_record
+from harness.core.command_secrets import with_passwords
+from harness.history.format import read_frames
 from harness.history.recorder import Delivered, RawRecorder
 from harness.processes.command import ShellCommand
 from workloads.clients.client_config import Config
@@ -32,7 +36,7 @@ _DUMP_PAUSES = 3
 """A slow dump command is followed by a pause of this many times its duration."""
 _DUMP_S = 120.0
 _FINAL_DUMP_TRIES = 5
-_ERROR_BYTES = 300
+_ERROR_LINES = 3
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -42,6 +46,8 @@ class ObserverSettings(ClientSettings):
     Attributes:
         outputs: the topics, or only DUMP with a shell `command` and its environment `variables`.
         stall_s, log_ends: as for a reader; the latter is by topic.
+        earlier_history: for the final read, the history of the observer.
+        usual_error_lines: how many lines a successful dump writes to stderr.
     """
 
     outputs: list[str]
@@ -50,6 +56,8 @@ class ObserverSettings(ClientSettings):
     is_final: bool = False
     stall_s: float
     log_ends: dict[str, dict[str, int]] = field(default_factory=dict)
+    earlier_history: str | None = None
+    usual_error_lines: int = 0
 
 
 class OutputRecorder(RawRecorder):
@@ -64,11 +72,9 @@ class OutputRecorder(RawRecorder):
         del op
         for each in messages:
             message: Any = each
-            key, payload = message.key(), message.value()
-            parts = (key, payload, *(value for _, value in message.headers() or ()))
-            ids = values_of_ids(b"\0".join(filter(None, parts)), self.identity.run_id)
+            ids = values_of_record(message, self.identity.run_id)
             place = message.topic(), message.partition(), message.offset()
-            self.output(place, ids, key, payload)
+            self.output(place, ids, message.key(), message.value())
 
     def output(
         self, place: tuple[str, int, int], ids: list[int], key: bytes | None, payload: bytes | None
@@ -134,35 +140,75 @@ def _read_topic(
 
 
 class Dump:
-    """Runs the dump command. Each line of its output is one record."""
+    """Runs the dump command. Each line of its output is one record.
+
+    Attributes:
+        usual_error_lines: the fewest lines on stderr of any dump that had new ids.
+    """
 
     def __init__(self, settings: ObserverSettings, recorder: OutputRecorder) -> None:
         self._settings, self._recorder = settings, recorder
-        self._seen: set[int] = set()
+        self.usual_error_lines: int | None = None
+        earlier = read_frames(Path(settings.earlier_history)) if settings.earlier_history else ()
+        self._seen: set[int] = {
+            value
+            for _, batch in earlier
+            if batch.schema.metadata[b"table"] == b"output"
+            for value in batch["ids"].flatten().to_pylist()
+        }
 
-    def record(self, control: Control) -> str:
+    def record(self, control: Control, *, is_last_try: bool = True) -> str:
         """Record the lines, or before the final read the new ones; return the problem, if any."""
+        own, known = self._settings, len(self._seen)
+        with TemporaryFile() as lines:
+            problem, errors = self._execute(own.command or "", lines, control)
+            if own.is_final and not problem and (lacking := self._count_lacking(lines)):
+                reason = self._hidden_failure(errors, control) if is_last_try else "It is repeated."
+                problem = reason and f"The dump lacks {lacking:,} ids that it had before. {reason}"
+            lines.seek(0)
+            # An incomplete dump still shows what has arrived, but not what is missing.
+            for number, line in enumerate(() if problem and own.is_final else lines):
+                self._take(number, line.rstrip(b"\r\n"))
+        if len(self._seen) > known:
+            count, usual = len(errors.splitlines()), self.usual_error_lines
+            self.usual_error_lines = count if usual is None else min(count, usual)
+        return problem
+
+    def _execute(self, text: str, lines: IO[bytes], control: Control) -> tuple[str, bytes]:
+        """Run a command; return the problem, if any, and its stderr."""
         own = self._settings
-        with TemporaryFile() as lines, TemporaryFile() as errors:
-            command = ShellCommand(
-                own.command or "", own.variables, cwd=own.cwd, stdout=lines, stderr=errors
-            )
+        with TemporaryFile() as file:
+            command = ShellCommand(text, own.variables, cwd=own.cwd, stdout=lines, stderr=file)
             end_s = time.monotonic() + _DUMP_S
             while command.process.returncode is None and not control.stop.is_set():
                 if time.monotonic() > end_s:
                     command.close()
-                    return f"The dump command did not end within {_DUMP_S:g} s."
+                    return f"The dump command did not end within {_DUMP_S:g} s.", b""
                 with suppress(subprocess.TimeoutExpired):
                     command.process.wait(_POLL_S)
             command.close()
-            status = command.process.returncode
-            lines.seek(0)
-            # An incomplete dump still shows what has arrived, but not what is missing.
-            for number, line in enumerate(() if status and own.is_final else lines):
-                self._take(number, line.rstrip(b"\r\n"))
-            errors.seek(0)
-            error = " ".join(errors.read()[-_ERROR_BYTES:].decode(errors="replace").split())
-        return f"The dump command exited with {status}: {error or 'no message'}" if status else ""
+            file.seek(0)
+            status, errors = command.process.returncode, file.read()
+        return f"The dump command exited with {status}: {_end_of(errors)}" if status else "", errors
+
+    def _count_lacking(self, lines: IO[bytes]) -> int:
+        lines.seek(0)
+        printed = (value for line in lines for value in values_of_ids(line, self._settings.run_id))
+        return len(self._seen.difference(printed))
+
+    def _hidden_failure(self, errors: bytes, control: Control) -> str:
+        """Return any sign that a command failed, although the shell's status was 0."""
+        if len(errors.splitlines()) > self._settings.usual_error_lines:
+            return f"Its command printed: {_end_of(errors)}"
+        if not shutil.which("bash"):
+            return ""
+        # The status of a pipeline in sh is that of its last command.
+        strict = shlex.join(
+            ["bash", "-o", "pipefail", "-c", with_passwords(self._settings.command or "")]
+        )
+        with TemporaryFile() as lines:
+            problem, _ = self._execute(strict, lines, control)
+            return problem or ("" if self._count_lacking(lines) else "A later dump had them.")
 
     def _take(self, number: int, line: bytes) -> None:
         ids = values_of_ids(line, self._settings.run_id)
@@ -176,10 +222,17 @@ class Dump:
         self._recorder.flush_if_due()
 
 
+def _end_of(errors: bytes) -> str:
+    """Return the last lines. They stay whole, or the harness could not mask a password in them."""
+    lines = errors.decode(errors="replace").strip().splitlines()[-_ERROR_LINES:]
+    return " ".join(line.strip() for line in lines) or "no message"
+
+
 def _follow_dump(dump: Dump, recorder: OutputRecorder, control: Control) -> None:
     while not control.stop.is_set():
         begin_s = time.monotonic()
-        control.answer({"problem": dump.record(control)})
+        problem = dump.record(control)
+        control.answer({"problem": problem, "usual_error_lines": dump.usual_error_lines or 0})
         recorder.flush()
         control.report(recorder)
         control.stop.wait(max(_DUMP_EVERY_S, _DUMP_PAUSES * (time.monotonic() - begin_s)))
@@ -187,8 +240,9 @@ def _follow_dump(dump: Dump, recorder: OutputRecorder, control: Control) -> None
 
 def _read_dump(dump: Dump, control: Control) -> str:
     """A database may be locked for a moment, so a failed command is tried again."""
-    for _ in range(_FINAL_DUMP_TRIES):
-        if not (problem := dump.record(control)) or control.stop.wait(_DUMP_EVERY_S):
+    for left in reversed(range(_FINAL_DUMP_TRIES)):
+        problem = dump.record(control, is_last_try=not left)
+        if not problem or control.stop.wait(_DUMP_EVERY_S):
             break
     return problem
 

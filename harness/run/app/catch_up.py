@@ -2,7 +2,6 @@
 
 import math
 import time
-from collections.abc import Callable
 from contextlib import suppress
 
 from harness.core.app import AppSpec
@@ -10,57 +9,59 @@ from harness.core.errors import WaitTimeout
 from harness.core.wait import pause, wait_until
 from harness.journals.app import AppAwaited, Outcome
 from harness.run.app.ledger import Ledger
+from harness.run.app.throttle import Throttle
 from harness.run.context import RunContext
 
 _AFTER_HEAL_S = 3.0
 """Inputs are due until this long after the cluster has recovered, to show that the program has."""
 _LIMIT_S = 600.0
-"""How long each of the two waits lasts for a program that is slow."""
+"""How long a wait lasts for a program that is slow."""
 _TAIL_S = 8.0
 """How long to wait for the inputs that are not due."""
+_SILENCE_S = 5.0
+"""After this long without progress, the input is no longer throttled."""
 _FINAL_READ_S = 20.0
 _POLL_S = 0.25
 
 
 class CatchUp:
-    """The two waits at the end of a run.
+    """The wait at the end of a run.
 
-    The load continues during the first, because a program may write its output only when it has a
-    full batch. The inputs of that time are not due, so they need not arrive unless they are
-    overtaken.
+    The load continues until every due input has arrived or is overdue, because a program may write
+    its output only when it has a full batch. The inputs of that time are not due.
     """
 
-    def __init__(self, spec: AppSpec, ledger: Ledger, context: RunContext) -> None:
-        self._spec, self._ledger, self._context = spec, ledger, context
+    def __init__(
+        self, spec: AppSpec, ledger: Ledger, throttle: Throttle, context: RunContext
+    ) -> None:
+        self._spec, self._ledger, self._throttle, self._context = spec, ledger, throttle, context
         self._due_ns = 0
         self._outcome: Outcome = "unfinished"
         self._still_s = 0.0
 
     def await_due(self) -> None:
-        """With the load running, wait until the program has reached every due input."""
+        """With the load running, wait for every due input."""
         pause(_AFTER_HEAL_S, self._context.stop)
         self._due_ns = self._ledger.await_acknowledged()
-        self._outcome = self._wait(
-            lambda: not self._ledger.unreached(self._due_ns),
-            if_still="stalled",
-            what="the program to catch up with its input",
-        )
+        self._outcome = self._wait()
+        # A restarted instance may have joined during that wait, and its rebalance may lose inputs.
+        if self._outcome == "caught-up" and (overtaken_ns := self._overtaken(math.inf)):
+            self._ledger.await_acknowledged()
+            self._due_ns = max(overtaken_ns)
+            self._outcome = self._wait()
 
     def await_rest(self) -> AppAwaited:
-        """With the load stopped, wait for the remaining inputs, and return the result."""
-        ledger, begin_s = self._ledger, time.monotonic()
+        """With the load stopped, give the remaining inputs a moment, and return the result."""
 
         def is_done() -> bool:
-            if not ledger.waiting:
-                return True
-            is_suspect = self._spec.guarantee != "at-most-once" and ledger.has_overtaken()
-            return not is_suspect and time.monotonic() > begin_s + _TAIL_S
+            self._ledger.refresh()
+            return not self._ledger.unreached()
 
-        if self._outcome == "caught-up":
-            ledger.await_acknowledged()
-            self._outcome = self._wait(
-                is_done, if_still="quiet", what="inputs that have not reached the output"
-            )
+        if self._outcome in ("caught-up", "quiet"):
+            with suppress(WaitTimeout):
+                wait_until(
+                    is_done, timeout_s=_TAIL_S, stop=self._context.stop, what="the last outputs"
+                )
         return AppAwaited(
             time_ns=time.monotonic_ns(),
             due_ns=self._due_ns or time.monotonic_ns(),
@@ -68,26 +69,35 @@ class CatchUp:
             still_s=round(self._still_s, 1),
         )
 
-    def _wait(self, is_done: Callable[[], bool], *, if_still: Outcome, what: str) -> Outcome:
+    def _overtaken(self, due_ns: float) -> list[int]:
+        return [] if self._spec.guarantee == "at-most-once" else self._ledger.overtaken(due_ns)
+
+    def _check(self) -> Outcome | None:
+        context, ledger, now_ns = self._context, self._ledger, time.monotonic_ns()
+        context.report_counts()
+        ledger.refresh()
+        if now_ns - ledger.progress_ns > _SILENCE_S * 1e9:
+            self._throttle.lift()
+        # Time at the low rate does not count against the program.
+        since_ns = max(ledger.progress_ns, self._throttle.full_since_ns or now_ns)
+        self._still_s = max(0.0, (now_ns - since_ns) / 1e9)
+        unreached = ledger.unreached(self._due_ns)
+        if not unreached and not self._overtaken(self._due_ns):
+            return "caught-up"
+        if self._still_s < self._spec.stuck_after_s:
+            return None
+        if not context.cluster.has_full_isr(context.topics) or context.note_failures():
+            return "unfinished"
+        return "stalled" if unreached else "quiet"
+
+    def _wait(self) -> Outcome:
         context = self._context
-
-        def outcome() -> Outcome | None:
-            context.report_counts()
-            self._ledger.refresh()
-            self._still_s = (time.monotonic_ns() - self._ledger.progress_ns) / 1e9
-            if is_done():
-                return "caught-up"
-            if self._still_s < self._spec.stuck_after_s:
-                return None
-            is_healthy = context.cluster.has_full_isr(context.topics)
-            return if_still if is_healthy and not context.note_failures() else "unfinished"
-
         limit_s = _LIMIT_S + self._spec.stuck_after_s
         if context.deadline_s < math.inf:
             limit_s = min(limit_s, max(0.0, context.deadline_s - _FINAL_READ_S - time.monotonic()))
-        what += f", or {self._spec.stuck_after_s:g} s without progress"
+        what = f"the remaining outputs, or {self._spec.stuck_after_s:g} s without progress"
         with suppress(WaitTimeout):
             return wait_until(
-                outcome, timeout_s=limit_s, interval_s=_POLL_S, stop=context.stop, what=what
+                self._check, timeout_s=limit_s, interval_s=_POLL_S, stop=context.stop, what=what
             )
         return "unfinished"

@@ -39,6 +39,9 @@ class CommandRuntime:
     def exit_code(self, number: int) -> int | None:
         return self._running[number].process.poll()
 
+    def pids(self) -> list[int]:
+        return [pid for command in list(self._running.values()) for pid in command.states()]
+
     def is_paused(self, number: int) -> bool:
         return set(self._running[number].states().values()) == {"T"}
 

@@ -13,17 +13,19 @@ from harness.security.access import Access
 
 _REQUEST_S = 2.0
 _LIST_EVERY_S = 10.0
-_MAX_GROUPS = 20
+MAX_GROUPS = 20
 """Each group needs its own client. A program that takes a new group at every start has many."""
 
 
 class CommitWatch:
     """`groups` are the groups that have appeared since the watch was created, oldest first."""
 
-    def __init__(self, access: Access, spec: AppSpec, record: Callable[[AppEvent], None]) -> None:
+    def __init__(
+        self, access: Access, admin: Admin, spec: AppSpec, record: Callable[[AppEvent], None]
+    ) -> None:
         self.groups: list[str] = []
         self._access, self._spec, self._record = access, spec, record
-        self._admin = Admin(access)
+        self._admin = admin
         self._offsets: dict[str, dict[int, int]] = {}
         self._listed_s = 0.0
         self._others: set[str] = set()
@@ -36,7 +38,7 @@ class CommitWatch:
             self.list_groups()
         if self._spec.input == FEED:
             return
-        for group in self.groups[:_MAX_GROUPS]:
+        for group in self.groups[:MAX_GROUPS]:
             offsets = self._admin.group_offsets(
                 group, self._spec.input, range(self._spec.partitions), timeout_s=_REQUEST_S
             )
@@ -47,7 +49,8 @@ class CommitWatch:
     def list_groups(self) -> None:
         self._listed_s = time.monotonic()
         with suppress(KafkaChaosError):
-            self.groups += sorted(set(group_ids(self._access)) - self._others - set(self.groups))
+            listed = sorted(set(group_ids(self._access)) - self._others)
+            self.groups = list(dict.fromkeys([*self.groups, *listed]))
 
     @property
     def committing(self) -> list[str]:

@@ -83,6 +83,13 @@ class InstanceSet:
         with self._lock:
             return time.monotonic() - max(slot.started_s for slot in self._slots.values())
 
+    def down_since_ns(self) -> int | None:
+        with self._lock:
+            if self.running():
+                return None
+            exits_ns = (round((slot.exited_s or 0) * 1e9) for slot in self._slots.values())
+            return max(self.signalled_ns, *exits_ns)
+
     def hold_down(self, number: int) -> None:
         with self._lock:
             self._slots.setdefault(number, _Slot()).is_held = True

@@ -1,16 +1,19 @@
 """Explains why a program has produced no output for its first inputs."""
 
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 
 from harness.core.app import FEED, AppSpec
+from harness.core.masking import MASKS
 from harness.run.app.commits import CommitWatch
+from harness.run.app.connections import Address
 from harness.run.app.ledger import Ledger
 
 CANNOT_RUN = frozenset({126, 127})
 """The shell's exit statuses for a command that is not executable, and one that is not found."""
 
+_PEERS = 5
 _LOG_LINES = 15
 _TAIL_BYTES = 16_384
 _LINE_CHARS = 300
@@ -40,6 +43,17 @@ def observations(
         )
 
 
+def not_connected(others: Iterable[Address], waited_s: float) -> list[str]:
+    """Return the start of the message for a program that ignores the run's brokers."""
+    peers = ", ".join(f"{host}:{port}" for host, port in sorted(others)[:_PEERS])
+    return [
+        f"The program did not connect to the run's brokers within {waited_s:.0f} s, so it was "
+        "stopped. It must take their addresses from KAFKA_BOOTSTRAP_SERVERS or {bootstrap}. If it "
+        "only starts slowly, raise --app-ready-within.",
+        *([f"  It connected to {peers}."] if peers else []),
+    ]
+
+
 def _groups(spec: AppSpec, commits: CommitWatch) -> str:
     if commits.committing:
         return f"The group {', '.join(commits.committing)} has committed offsets of {spec.input}."
@@ -64,5 +78,5 @@ def log_tail(file: Path) -> list[str]:
 
 
 def _printable(content: bytes) -> str:
-    text = content.decode(errors="replace").expandtabs(4)[:_LINE_CHARS]
+    text = MASKS.apply(content.decode(errors="replace")).expandtabs(4)[:_LINE_CHARS]
     return "".join(each if each.isprintable() else repr(each)[1:-1] for each in text)

@@ -7,19 +7,26 @@ from collections import Counter
 from collections.abc import Sequence
 from contextlib import suppress
 
+from harness.cluster.admin import Admin
 from harness.cluster.docker_cluster import DockerCluster
-from harness.core.app import DUMP, FEED, AppSpec
-from harness.core.errors import ClusterBroken, UsageError, WaitTimeout
+from harness.core.app import FEED, AppSpec
+from harness.core.app_outputs import rule_text
+from harness.core.errors import KafkaChaosError, UsageError, WaitTimeout
 from harness.core.wait import wait_until
 from harness.core.workload import ClientSpec
 from harness.journals.app import APP_EVENTS, AppProgress, AppReady, OutputsRead
-from harness.run.app import readiness
+from harness.run.app import probes, readiness
+from harness.run.app.baseline import observe_baseline
 from harness.run.app.catch_up import CatchUp
 from harness.run.app.command_runtime import CommandRuntime, log_file
-from harness.run.app.commits import CommitWatch
+from harness.run.app.commits import MAX_GROUPS, CommitWatch
+from harness.run.app.connections import ConnectionWatch
+from harness.run.app.final_read import read_outputs
 from harness.run.app.instances import InstanceSet, Runtime
 from harness.run.app.ledger import Ledger
+from harness.run.app.other_topics import OtherTopics
 from harness.run.app.service_runtime import ServiceRuntime
+from harness.run.app.throttle import Throttle
 from harness.run.client_process import ClientProcess
 from harness.run.context import RunContext
 from harness.run.watcher import Watcher
@@ -32,10 +39,9 @@ _ALL_PARTITIONS_S = 30.0
 """After its first output, the program gets this long to start on the other partitions."""
 _IDLE_RETRY_S = 5.0
 """The wait before a fault, once the program has not resumed in time."""
-_BACKLOG_S = 5.0
-"""The program is far behind with more than this many seconds of input."""
-_READ_S = 600.0
-_FIRST_FINAL_READER = 410
+_EARLY_SHARE = 1 / 3
+"""After this share of --app-ready-within, an idle program must have connected, and a silent one
+gets its input at the full rate."""
 
 
 class AppSession:
@@ -50,22 +56,29 @@ class AppSession:
         (self._folder / "state").mkdir(parents=True)
         self._journal = APP_EVENTS.open(context.run_dir.path)
         self._variables = self._environment()
-        self._commits = CommitWatch(context.cluster.access, spec, self._journal.append)
-        self.instances = InstanceSet(self._runtime(), self._journal.append, context.progress.say)
-        self._ledger = Ledger((), spec.partitions)
+        admin, runtime = Admin(context.cluster.access), self._runtime()
+        self._commits = CommitWatch(context.cluster.access, admin, spec, self._journal.append)
+        self._other_topics = OtherTopics(spec, context, admin)
+        self.instances = InstanceSet(runtime, self._journal.append, context.progress.say)
+        self._connections = None
+        if isinstance(runtime, CommandRuntime) and (brokers := admin.addresses()):
+            self._connections = ConnectionWatch(runtime.pids, brokers.values())
+        self._ledger = Ledger((), spec)
+        self._throttle = Throttle(spec, self._ledger, ())
         self._watchers = [self.instances.watcher]
         self._observers: list[ClientProcess] = []
-        self._paced: list[ClientProcess] = []
         self._reported_s = 0.0
-        self._has_been_idle = self._lacks_partition = self._is_slow = False
+        self._has_been_idle = self._lacks_partition = False
         context.at_end.append(self._close)
         context.spoils_cluster = True
 
-    def start(self, clients: Sequence[ClientSpec]) -> None:
+    def start(self, clients: Sequence[ClientSpec], *, is_hit: bool = True) -> None:
         """Start the program and the clients, and wait for the first outputs.
 
+        `is_hit` means that the plan has faults on the program.
+
         Raises:
-            UsageError: none arrived in time. The message says what was seen.
+            UsageError: none arrived in time, or faults on the program would prove nothing.
         """
         context, spec = self._context, self.spec
         context.progress.say(f"Starting {spec.instances} × {spec.command or spec.service}")
@@ -77,9 +90,8 @@ class AppSession:
         )
         self._observers = [client for client in started if client.spec.role == "observer"]
         producers = [client for client in started if client.spec.role == "producer"]
-        self._ledger = Ledger(
-            [client.history for client in (*producers, *self._observers)], spec.partitions
-        )
+        self._ledger = Ledger([client.history for client in (*producers, *self._observers)], spec)
+        self._throttle = Throttle(spec, self._ledger, producers)
         self._watchers += [
             Watcher("watch of the program's output", self._follow, every_s=_POLL_S),
             Watcher("watch of the program's offsets", self._commits.sample, every_s=1.0),
@@ -96,11 +108,15 @@ class AppSession:
         ready = AppReady(time_ns=time.monotonic_ns())
         self._ledger.begin_at(ready.time_ns)
         self._journal.append(ready)
-        self._is_slow, self._paced = True, producers
+        self._throttle.follow_backlog()
+        self._examine(is_hit=is_hit)
         self._plan_end()
 
+    def processed_since(self, time_ns: int) -> list[bool]:
+        return self._ledger.processed_since(time_ns)
+
     def has_processed_since(self, time_ns: int) -> bool:
-        return self._ledger.has_processed_since(time_ns)
+        return all(self.processed_since(time_ns))
 
     def await_processing(self, limit_s: float) -> None:
         """Before a fault, wait until the program has recovered from the previous one.
@@ -156,32 +172,51 @@ class AppSession:
             self._journal.append(
                 AppProgress(time_ns=now_ns, arrived=ledger.arrived, waiting=ledger.waiting)
             )
-        self._pace()
+        self._throttle.adjust()
 
-    def _pace(self) -> None:
-        """Keep the input at its first, low rate while the program is far behind."""
-        most = _BACKLOG_S * sum(each.spec.settings["rate_per_s"] for each in self._paced)
-        is_slow = self._ledger.unreached() > (most / 2 if self._is_slow else most)
-        if self._paced and is_slow != self._is_slow:
-            self._is_slow = is_slow
-            for producer in self._paced:
-                # The run reports a client that has exited.
-                with suppress(ClusterBroken):
-                    producer.order({"do": "slow", "is_slow": is_slow})
+    def _examine(self, *, is_hit: bool) -> None:
+        """Learn the rule for the outputs, and check that faults can show a loss."""
+        context, ledger = self._context, self._ledger
+        baseline = observe_baseline(self.spec, ledger, context.stop)
+        self._journal.append(baseline)
+        is_repeated = probes.repeats_inputs(ledger)
+        ledger.require(baseline.rule)
+        if len(self.spec.outputs) > 1:
+            context.progress.say(f"Each input must reach {rule_text(baseline.rule)}")
+        if not is_hit or context.stop.is_set():
+            return
+        if self._connections:
+            self._connections.sample()
+            if not self._connections.has_connected:
+                probes.reject_launcher(self, ledger)
+        self._commits.list_groups()
+        probes.reject_redundant_instances(
+            self, ledger, self._commits.groups, is_repeated=is_repeated
+        )
 
     def _await_first_output(self, producers: Sequence[ClientProcess]) -> None:
         context, exits = self._context, self.instances.unexpected_exits
+        watch, early_s = self._connections, _EARLY_SHARE * self.spec.ready_within_s
+        begin_s = time.monotonic()
+
+        def ignores_brokers() -> bool:
+            is_seen = self._commits.groups or self._ledger.outputs or exits
+            return watch is not None and not is_seen and watch.ignores_brokers(early_s)
 
         def is_decided() -> bool:
             context.report_counts()
+            if watch:
+                watch.sample()
+            if time.monotonic() > begin_s + early_s:
+                self._throttle.lift()
             cannot_run = len(exits) > self.spec.instances and set(exits) <= readiness.CANNOT_RUN
-            return bool(self._ledger.arrived) or cannot_run or context.note_failures()
+            has_failed = cannot_run or ignores_brokers() or context.note_failures()
+            return bool(self._ledger.arrived) or has_failed
 
-        begin_s = time.monotonic()
         with suppress(WaitTimeout):
             wait_until(
                 is_decided, timeout_s=self.spec.ready_within_s, stop=context.stop,
-                what="the first input to reach the program's output",
+                interval_s=_POLL_S, what="the first input to reach the program's output",
             )  # fmt: skip
         if self._ledger.arrived or context.stop.is_set():
             return
@@ -194,7 +229,11 @@ class AppSession:
         logs += [each.log_file for each in producers if self.spec.input == FEED or each.failure()]
         lines = [
             f"No input reached {self.spec.output_names} within {waited_s:.0f} s "
-            "(--app-ready-within), so no fault was injected.",
+            "(--app-ready-within), so no fault was injected."
+        ]
+        if watch and ignores_brokers():
+            lines = readiness.not_connected(watch.others, waited_s)
+        lines += [
             *(f"  {line}" for line in (*seen, *context.reasons)),
             *(line for file in logs for line in readiness.log_tail(file)),
         ]
@@ -202,7 +241,8 @@ class AppSession:
 
     def _plan_end(self) -> None:
         context = self._context
-        catch_up, cluster_serves = CatchUp(self.spec, self._ledger, context), context.await_working
+        catch_up = CatchUp(self.spec, self._ledger, self._throttle, context)
+        cluster_serves = context.await_working
 
         def await_working() -> bool:
             serves = cluster_serves()
@@ -211,44 +251,26 @@ class AppSession:
             return serves
 
         def finish() -> None:
-            self._journal.append(catch_up.await_rest())
+            self._journal.append(awaited := catch_up.await_rest())
+            problems = self._find_pending() if awaited.outcome in ("quiet", "stalled") else []
             # The program still runs: a dump may query it, and it must end its transactions.
-            self._journal.append(self._read_outputs())
+            problems += read_outputs(self.spec, self._observers, context)
+            self._journal.append(OutputsRead(time_ns=time.monotonic_ns(), problems=tuple(problems)))
             context.stop_clients("observer", limit_s=30.0)
             self._close_program()
 
         context.await_working = await_working
         context.after_load.append(finish)
 
-    def _read_outputs(self) -> OutputsRead:
-        """Read every output again from its beginning, with new clients."""
-        context = self._context
-        ends = {topic: self._log_ends(topic) for topic in self.spec.output_topics}
-        readers = context.start_clients(
-            [
-                ClientSpec(
-                    process=_FIRST_FINAL_READER + number,
-                    role="reader",
-                    module=observer.spec.module,
-                    settings={**observer.spec.settings, "is_final": True, "log_ends": ends},
-                )
-                for number, observer in enumerate(self._observers)
-            ]
-        )
-        problems = []
-        for reader in readers:
-            if not reader.await_end(timeout_s=_READ_S):
-                reader.kill()
-            what = "dump" if DUMP in reader.spec.settings["outputs"] else "output topics"
-            unfinished = f"The final read of the {what} did not finish."
-            problems.append(reader.counts.get("problem", unfinished))
-        return OutputsRead(time_ns=time.monotonic_ns(), problems=tuple(filter(None, problems)))
-
-    def _log_ends(self, topic: str) -> dict[int, int]:
-        """Return the log end offset of every partition; -1 if its leader does not report it."""
-        cluster = self._context.cluster
-        count = max(self.spec.partitions, cluster.partition_count(topic))
-        return dict.fromkeys(range(count), -1) | cluster.log_ends(topic)
+    def _find_pending(self) -> list[str]:
+        """Journal the inputs that wait in other topics; return the problem if that fails."""
+        groups = self._commits.groups[:MAX_GROUPS]
+        try:
+            for pending in self._other_topics.pending(groups, self._ledger.arrived):
+                self._journal.append(pending)
+        except KafkaChaosError as error:
+            return [f"Its other topics could not be searched for the missing inputs: {error}"]
+        return []
 
     def _close_program(self) -> None:
         for watcher in self._watchers:

@@ -1,0 +1,87 @@
+"""The rule for which outputs of a user's program must have each input."""
+
+from collections.abc import Collection, Iterable, Iterator, Sequence
+
+from harness.core.errors import UsageError
+
+DUMP = "(dump)"
+"""The history has this in place of a topic. Kafka allows no parentheses in a topic's name."""
+
+OutputRule = tuple[tuple[str, ...], ...]
+"""Requirements that must all be met. An input meets one if any of its outputs has the input."""
+
+_LAST_BIT = 62
+"""Spark keeps a set of outputs in a signed long. Any further outputs share this bit."""
+
+
+def bits_of(names: Iterable[str], outputs: Sequence[str]) -> int:
+    """Return some of the outputs as a bit set."""
+    return sum({1 << min(outputs.index(name), _LAST_BIT) for name in names})
+
+
+def names_of(bits: int, outputs: Sequence[str]) -> tuple[str, ...]:
+    return tuple(name for name in outputs if bits & bits_of([name], outputs))
+
+
+def output_text(names: Iterable[str]) -> str:
+    """Return alternative outputs for display: "invoices or the dump"."""
+    return " or ".join("the dump" if name == DUMP else name for name in names)
+
+
+def rule_text(rule: Sequence[Sequence[str]]) -> str:
+    """Return a rule for display: "the dump and (invoices or dead)"."""
+    return " and ".join(
+        f"({output_text(names)})" if len(names) > 1 and len(rule) > 1 else output_text(names)
+        for names in rule
+    )
+
+
+def parse_rule(text: str, outputs: Sequence[str]) -> OutputRule:
+    """Parse `--app-require`, or raise UsageError. A topic's name takes priority over a keyword."""
+    keywords = {"all": tuple((name,) for name in outputs), "any": (tuple(outputs),)}
+    if text in keywords and text not in outputs:
+        return keywords[text]
+
+    def output(word: str) -> str:
+        name = DUMP if word == "dump" and word not in outputs else word
+        if name not in outputs:
+            known = ", ".join(each.strip("()") for each in outputs)
+            raise UsageError(
+                f"--app-require names {word!r}, which is not an output. Give all, any, or some of "
+                f"these: {known}."
+            )
+        return name
+
+    return tuple(
+        tuple(output(word.strip()) for word in entry.split("|")) for entry in text.split(",")
+    )
+
+
+def infer_rule(routes: Collection[int], outputs: Sequence[str]) -> OutputRule:
+    """Return the rule that a program followed before the first fault.
+
+    A route is the bit set of the outputs that one input reached. An output that got every input is
+    required, and so is one of several that divided all inputs between them. The others, such as a
+    dead-letter topic, are alternatives to those.
+    """
+    used = {frozenset(names_of(route, outputs)) for route in routes if route}
+    if not used:
+        return (tuple(outputs),)
+    complete = frozenset.intersection(*used)
+    others = frozenset(outputs) - complete
+    divisions = list(_divisions(used, others))
+    spare = others.difference(*divisions)
+    required = [*(others | {name} for name in complete), *(spare | each for each in divisions)]
+    rule = sorted(bits_of(names, outputs) for names in required)
+    return tuple(names_of(bits, outputs) for bits in rule) or (tuple(outputs),)
+
+
+def _divisions(routes: set[frozenset[str]], allowed: frozenset[str]) -> Iterator[frozenset[str]]:
+    """Yield the sets of allowed outputs of which every route has exactly one."""
+    if not routes:
+        yield frozenset()
+        return
+    for name in min((route & allowed for route in routes), key=len):
+        covered = {route for route in routes if name in route}
+        for rest in _divisions(routes - covered, allowed.difference(*covered)):
+            yield rest | {name}

@@ -1,0 +1,75 @@
+"""Watches where the processes of `--app` connect to while the program starts."""
+
+import socket
+import time
+from collections.abc import Callable, Iterable
+from contextlib import suppress
+from ipaddress import ip_address
+
+import psutil
+
+Address = tuple[str, int]
+
+_KAFKA_PORTS = frozenset({9092, 19092, 29092, 39092})
+_OTHER_CLUSTER_S = 3.0
+"""A program that copies between clusters gets this long to connect to the run's as well."""
+_BUSY_SHARE = 0.1
+"""A program that uses more of a core is taken to be still starting."""
+
+
+class ConnectionWatch:
+    """Samples the TCP connections of some processes.
+
+    Attributes:
+        has_connected: one of them has had a connection to one of the `brokers`.
+        others: the other addresses that they have connected to, with the time of the first sample.
+    """
+
+    def __init__(self, pids: Callable[[], Iterable[int]], brokers: Iterable[Address]) -> None:
+        self.has_connected = False
+        self.others: dict[Address, float] = {}
+        self._pids = pids
+        self._brokers = {address for broker in brokers for address in _resolved(*broker)}
+        self._cpu_s: dict[int, float] = {}
+        self._sampled_s, self._idle_s = time.monotonic(), 0.0
+        self._is_blind = False
+
+    def sample(self) -> None:
+        if self.has_connected:
+            return
+        now_s, before_s = time.monotonic(), sum(self._cpu_s.values())
+        for pid in self._pids():
+            try:
+                process = psutil.Process(pid)
+                self._cpu_s[pid] = sum(process.cpu_times()[:2])
+                peers = {_normal(*c.raddr) for c in process.net_connections("tcp") if c.raddr}
+            except psutil.Error as error:
+                # The sockets of another user's process cannot be listed.
+                self._is_blind |= isinstance(error, psutil.AccessDenied)
+                continue
+            self.has_connected |= bool(peers & self._brokers)
+            self.others = dict.fromkeys(peers - self._brokers, now_s) | self.others
+        elapsed_s, self._sampled_s = now_s - self._sampled_s, now_s
+        if sum(self._cpu_s.values()) - before_s < _BUSY_SHARE * elapsed_s:
+            self._idle_s += elapsed_s
+
+    def ignores_brokers(self, idle_limit_s: float) -> bool:
+        """Return whether they have not connected, and were idle for long or use another Kafka."""
+        uses_another = any(
+            port in _KAFKA_PORTS and self._sampled_s >= since_s + _OTHER_CLUSTER_S
+            for (_, port), since_s in self.others.items()
+        )
+        is_overdue = uses_another or self._idle_s >= idle_limit_s
+        return is_overdue and not (self.has_connected or self._is_blind)
+
+
+def _resolved(host: str, port: int) -> list[Address]:
+    with suppress(OSError):
+        return [_normal(str(entry[4][0]), port) for entry in socket.getaddrinfo(host, port)]
+    return []
+
+
+def _normal(host: str, port: int) -> Address:
+    """A JVM connects to an IPv4 address through an IPv6 socket."""
+    address = ip_address(host.removeprefix("::ffff:") if "." in host else host)
+    return "localhost" if address.is_loopback else str(address), port

@@ -1,0 +1,92 @@
+"""Looks for missing inputs in the program's other topics, such as a retry topic."""
+
+import time
+from collections.abc import Iterator, Sequence
+
+from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, TopicPartition
+
+from harness.cluster.admin import CLIENT_CONFIG, Admin
+from harness.core.app import AppSpec, values_of_record
+from harness.core.errors import ClusterBroken
+from harness.core.grouping import by_key
+from harness.core.wait import wait_until
+from harness.journals.app import AppPending
+from harness.run.context import RunContext
+
+_READ_S = 120.0
+_METADATA_S = 15.0
+_POLL_RECORDS, _POLL_S = 5_000, 0.1
+
+
+class OtherTopics:
+    """The topics besides the input and the outputs. Of a shared cluster, only the new ones."""
+
+    def __init__(self, spec: AppSpec, context: RunContext, admin: Admin) -> None:
+        self._context, self._admin = context, admin
+        self._excluded = {spec.input, *spec.outputs}
+        if context.cluster.spec.bootstrap is not None:
+            self._excluded |= {topic for topic, _ in self._partitions()}
+
+    def pending(self, groups: Sequence[str], arrived: int) -> Iterator[AppPending]:
+        """Yield the ids in each topic that none of the groups has committed past.
+
+        A compacted topic holds state. One that has most of the `arrived` inputs is a copy, or a
+        regular stage of the program. Neither explains why some inputs are late.
+
+        Raises:
+            KafkaChaosError: a topic could not be read.
+        """
+        places = [p for p in self._partitions() if p[0] not in self._excluded]
+        topics = {
+            topic: [number for _, number in own]
+            for topic, own in by_key(places, lambda place: place[0]).items()
+            if not topic.startswith("__")
+            and self._admin.topic_config(topic).get("cleanup.policy") != "compact"
+        }
+        # Offsets first: an id that moves on meanwhile is then found in at least one topic.
+        commits = {
+            topic: [self._admin.group_offsets(group, topic, numbers) for group in groups]
+            for topic, numbers in topics.items()
+        }
+        for topic, numbers in topics.items():
+            records = self._read(topic, numbers)
+            unconsumed = {
+                value
+                for partition, offset, value in records
+                if all(offsets.get(partition, 0) <= offset for offsets in commits[topic])
+            }
+            if unconsumed and len({value for _, _, value in records}) < arrived / 2:
+                yield AppPending(
+                    time_ns=time.monotonic_ns(), topic=topic, values=tuple(sorted(unconsumed))
+                )
+
+    def _partitions(self) -> list[tuple[str, int]]:
+        if not (partitions := self._admin.partitions(timeout_s=_METADATA_S)):
+            raise ClusterBroken("No broker listed the topics.")
+        return list(partitions)
+
+    def _read(self, topic: str, numbers: Sequence[int]) -> list[tuple[int, int, int]]:
+        """Return the partition, offset and value of each id in a topic."""
+        context, unread, records = self._context, set(numbers), list[tuple[int, int, int]]()
+        own = {"group.id": "kafka-chaos", "enable.auto.commit": False, "enable.partition.eof": True}
+        consumer = Consumer({**CLIENT_CONFIG, **context.cluster.access.config(), **own})
+
+        def is_read() -> bool:
+            for message in consumer.consume(_POLL_RECORDS, _POLL_S):
+                partition, offset = message.partition() or 0, message.offset() or 0
+                if (error := message.error()) is None:
+                    values = values_of_record(message, context.run_id)
+                    records.extend((partition, offset, value) for value in values)
+                elif error.code() == KafkaError._PARTITION_EOF:
+                    unread.discard(partition)
+            return not unread
+
+        try:
+            consumer.assign([TopicPartition(topic, n, OFFSET_BEGINNING) for n in numbers])
+            wait_until(
+                is_read, timeout_s=_READ_S, interval_s=0, stop=context.stop,
+                what=f"the end of the topic {topic}",
+            )  # fmt: skip
+        finally:
+            consumer.close()
+        return records

@@ -1,0 +1,66 @@
+"""Keeps the input of a slow program at a low rate, without starving one that batches by count."""
+
+import threading
+import time
+from collections import deque
+from collections.abc import Sequence
+from contextlib import suppress
+
+from harness.core.app import AppSpec
+from harness.core.errors import ClusterBroken
+from harness.run.app.ledger import Ledger
+from harness.run.client_process import ClientProcess
+
+_BACKLOG_S = 5.0
+"""The program is far behind with more than this many seconds of input."""
+_BURST_S = 2.0
+"""The inputs that arrive within this time count as one batch."""
+
+
+class Throttle:
+    """Switches the producers between their full rate and the low rate at which they start.
+
+    Attributes:
+        full_since_ns: since when they have sent at the full rate; None while they do not.
+    """
+
+    def __init__(self, spec: AppSpec, ledger: Ledger, producers: Sequence[ClientProcess]) -> None:
+        self._spec, self._ledger, self._producers = spec, ledger, producers
+        self.full_since_ns: int | None = None
+        self._limit = _BACKLOG_S * sum(each.spec.settings["rate_per_s"] for each in producers)
+        self._arrivals = deque[tuple[float, int]]()
+        self._follows_backlog = False
+        self._lock = threading.Lock()
+
+    def follow_backlog(self) -> None:
+        """From now on, send at the full rate unless the program is far behind."""
+        self._follows_backlog = True
+
+    def lift(self) -> None:
+        """From now on, send at the full rate: a silent program may be waiting for a full batch."""
+        with self._lock:
+            self._follows_backlog = False
+            self._order(is_slow=False)
+
+    def adjust(self) -> None:
+        """Call this after each refresh of the ledger."""
+        now_s, arrivals = time.monotonic(), self._arrivals
+        arrivals.append((now_s, self._ledger.arrived))
+        while len(arrivals) > 2 and arrivals[0][0] < now_s - _BURST_S:
+            arrivals.popleft()
+        # Every instance, and one that joins, may be filling a batch as large as the largest so far.
+        batch = arrivals[-1][1] - arrivals[0][1]
+        self._limit = max(self._limit, (self._spec.instances + 1) * batch)
+        with self._lock:
+            if self._follows_backlog:
+                limit = self._limit / 2 if self.full_since_ns is None else self._limit
+                self._order(is_slow=self._ledger.unreached() > limit)
+
+    def _order(self, *, is_slow: bool) -> None:
+        if is_slow == (self.full_since_ns is None):
+            return
+        self.full_since_ns = None if is_slow else time.monotonic_ns()
+        for producer in self._producers:
+            # The run reports a client that has exited.
+            with suppress(ClusterBroken):
+                producer.order({"do": "slow", "is_slow": is_slow})

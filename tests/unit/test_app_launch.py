@@ -1,0 +1,101 @@
+"""Commands that only launch a program, and programs that ignore the run's brokers."""
+
+import os
+import socket
+
+import pytest
+
+from harness.cli.settings import scenario_of
+from harness.core.fault import describe
+from harness.processes.launchers import launcher_in
+from harness.run.app import connections
+from harness.run.app.connections import ConnectionWatch
+
+TOPICS = ("--app-input", "orders", "--app-output", "invoices")
+
+
+@pytest.mark.parametrize(
+    ("command", "launcher"),
+    [
+        ("docker run --rm worker", "docker run"),
+        ("cd app && A=1 sudo -E /usr/bin/docker container run \\\n w 2>&1 | tee log", "docker run"),
+        ("make image\nexec docker compose -f a.yaml up worker\n", "docker compose up"),
+        ("timeout 10m docker-compose up;", "docker-compose up"),
+        ("bash -ec 'podman start -a worker'", "podman start"),
+        ("kubectl exec worker -- ./run", "kubectl exec"),
+        ("docker compose up -d db && python worker.py", None),
+        ("python worker.py --mode docker run", None),
+        ("./docker-entrypoint.sh run", None),
+        ("echo 'unclosed", None),
+    ],
+)
+def test_a_launcher_is_recognised_only_as_the_last_command(command, launcher):
+    assert launcher_in(command) == launcher
+
+
+@pytest.mark.parametrize(
+    ("words", "code", "message"),
+    [
+        (("--app", "docker run worker"), 2, "--app-service"),
+        (("--app", "./worker", "--app-dump", "docker exec db dump"), 0, ""),
+        (("--app", "./worker", "--app-require", "dump"), 2, "'dump', which is not an output"),
+    ],
+)
+def test_the_commands_and_the_required_outputs_are_validated(
+    invoke, no_engine, words, code, message
+):
+    result, _, error = invoke("plan", *words, *TOPICS)
+
+    assert result == code
+    assert message in error
+
+
+@pytest.mark.parametrize(
+    ("settings", "is_scaled"),
+    [
+        ({}, True),
+        ({"app_instances": 1}, False),
+        ({"app_instances": 1, "faults": "app_scale"}, True),
+    ],
+)
+def test_no_instance_joins_a_single_one_unless_requested(settings, is_scaled):
+    scenario = scenario_of({"app": "./web", "app_input": "a", "app_output": "b", **settings})
+
+    names = [describe(fault)["name"] for fault in scenario.schedule.faults]
+    assert ("app_scale" in names) == is_scaled
+
+
+@pytest.fixture
+def port():
+    """A loopback port to which this process has a connection."""
+    with (
+        socket.create_server(("127.0.0.1", 0)) as server,
+        socket.create_connection(server.getsockname()),
+    ):
+        yield server.getsockname()[1]
+
+
+def sampled(broker_port):
+    watch = ConnectionWatch(lambda: [os.getpid()], [("localhost", broker_port)])
+    watch.sample()
+    return watch
+
+
+def test_a_connection_to_a_broker_is_seen(port):
+    assert sampled(port).has_connected
+    assert not sampled(port).ignores_brokers(idle_limit_s=0)
+
+
+def test_a_program_with_other_connections_is_stopped_once_it_has_been_idle(port):
+    watch = sampled(1)
+
+    assert ("localhost", port) in watch.others
+    assert watch.ignores_brokers(idle_limit_s=0)
+    assert not watch.ignores_brokers(idle_limit_s=3600)
+
+
+def test_a_program_that_uses_another_kafka_is_stopped_without_that_wait(port, monkeypatch):
+    monkeypatch.setattr(connections, "_KAFKA_PORTS", {port})
+    monkeypatch.setattr(connections, "_OTHER_CLUSTER_S", 0)
+
+    assert sampled(1).ignores_brokers(idle_limit_s=3600)

@@ -1,0 +1,188 @@
+"""The throttle, the probes and the final wait, with models of programs on a simulated clock."""
+
+import math
+import time
+from collections import deque
+from random import Random
+from types import SimpleNamespace
+
+import pytest
+
+from harness.core.app import FEED, AppSpec, key_of
+from harness.core.errors import UsageError
+from harness.core.op import value_of
+from harness.run.app import probes
+from harness.run.app.baseline import observe_baseline
+from harness.run.app.catch_up import CatchUp
+from harness.run.app.ledger import Ledger
+from harness.run.app.throttle import Throttle
+
+STEP_S = 0.2
+FIRST, SECOND = 1, 2
+"""The two outputs as bit sets."""
+
+
+class Simulation:
+    """Stands in for the run's stop event, so that every wait advances the clock and the load.
+
+    A program takes the new values and the time, and yields values with the output that gets them.
+    """
+
+    def __init__(self, monkeypatch, program, **settings):
+        self.now_s, self.sent, self.rate, self.program = 1.0, 0, 25, program
+        monkeypatch.setattr(time, "monotonic", lambda: self.now_s)
+        monkeypatch.setattr(time, "monotonic_ns", lambda: round(self.now_s * 1e9))
+        self.spec = AppSpec(**{"input": "in", "outputs": ("a",), "partitions": 2, **settings})
+        self.ledger = Ledger((), self.spec)
+        producer = SimpleNamespace(
+            spec=SimpleNamespace(settings={"rate_per_s": 200}),
+            order=lambda order: setattr(self, "rate", 25 if order["is_slow"] else 200),
+        )
+        self.throttle = Throttle(self.spec, self.ledger, [producer])
+        self.throttle.follow_backlog()
+
+    def wait(self, seconds):
+        for _ in range(math.ceil(seconds / STEP_S)):
+            self.now_s += STEP_S
+            values = [value_of(1, self.sent + n) for n in range(round(self.rate * STEP_S))]
+            self.sent += len(values)
+            for value in values:
+                self.ledger._acknowledge(value, time.monotonic_ns(), time.monotonic_ns())
+            for value, output in self.program(values, self.now_s):
+                self.ledger._reach(value, output)
+            self.throttle.adjust()
+        return False
+
+    def finish(self):
+        context = SimpleNamespace(
+            stop=self, deadline_s=math.inf, topics=(), report_counts=lambda: None,
+            note_failures=lambda: False, cluster=SimpleNamespace(has_full_isr=lambda _: True),
+        )  # fmt: skip
+        catch_up = CatchUp(self.spec, self.ledger, self.throttle, context)
+        catch_up.await_due()
+        self.throttle.lift()
+        self.rate = 0
+        return catch_up.await_rest()
+
+
+def batching(size, workers=1):
+    batches, random = [[] for _ in range(workers)], Random(1)
+
+    def program(values, _):
+        for value in values:
+            (batch := random.choice(batches)).append(value)
+            if len(batch) == size:
+                yield from ((each, FIRST) for each in batch)
+                batch.clear()
+
+    return program
+
+
+def outbox(delay_s, loses_at_s=math.inf):
+    queue = deque()
+
+    def program(values, now_s):
+        yield from ((value, FIRST) for value in values)
+        queue.extend((now_s + delay_s, value) for value in values if int(now_s) != loses_at_s)
+        while queue and queue[0][0] <= now_s:
+            yield queue.popleft()[1], SECOND
+
+    return program
+
+
+@pytest.mark.parametrize(("size", "workers"), [(5000, 1), (100, 4)])
+def test_every_due_input_of_a_program_that_batches_by_count_arrives(monkeypatch, size, workers):
+    run = Simulation(monkeypatch, batching(size, workers))
+    run.wait(20)
+
+    awaited = run.finish()
+
+    assert awaited.outcome == "caught-up"
+    assert (run.ledger.unreached(awaited.due_ns), run.ledger.overtaken(awaited.due_ns)) == (0, [])
+    assert run.ledger.waiting > 0
+
+
+def test_a_backlog_of_one_batch_is_not_throttled_once_such_a_batch_was_seen(monkeypatch):
+    run = Simulation(monkeypatch, batching(2000))
+    run.wait(30)
+    assert run.rate == 25
+
+    run.wait(20)
+    before = run.sent
+    run.wait(30)
+
+    assert run.sent - before == 30 * 200
+
+
+def test_a_program_is_stalled_only_after_the_whole_limit_at_the_full_rate(monkeypatch):
+    run = Simulation(monkeypatch, lambda *_: (), stuck_after_s=20)
+    run.wait(10)
+    before = run.sent
+
+    assert run.finish().outcome == "stalled"
+    assert run.sent - before >= 20 * 200
+
+
+@pytest.mark.parametrize(("loses_at_s", "outcome"), [(math.inf, "caught-up"), (15, "quiet")])
+def test_the_run_waits_for_an_output_that_lags_behind_another(monkeypatch, loses_at_s, outcome):
+    run = Simulation(monkeypatch, outbox(5, loses_at_s), outputs=("a", "b"), stuck_after_s=20)
+    rule = observe_baseline(run.spec, run.ledger, run).rule
+    run.ledger.require(rule)
+    run.wait(10)
+
+    assert rule == (("a",), ("b",))
+    assert run.finish().outcome == outcome
+
+
+def probed(monkeypatch, writers, **settings):
+    """Return a program and its ledger. `writers` maps a partition to those who process it."""
+    frozen = set()
+
+    def program(values, _):
+        return [(v, FIRST) for v in values for n in writers(key_of(v) % 2) if n not in frozen]
+
+    run = Simulation(monkeypatch, program, **settings)
+    run.wait(2)
+    instances = SimpleNamespace(
+        running=lambda: [n for n in (0, 1) if n not in frozen],
+        signal=lambda n, signal: frozen.add(n) if signal == "SIGSTOP" else frozen.discard(n),
+        state=lambda n: "paused" if n in frozen else "running",
+    )
+    app = SimpleNamespace(
+        spec=run.spec, instances=instances, stop=run, processed_since=run.ledger.processed_since
+    )
+    return app, run.ledger
+
+
+@pytest.mark.parametrize(
+    ("groups", "is_repeated"), [([], True), (["a"], True), ([], False), (["a", "b"], False)]
+)
+def test_instances_that_each_process_everything_are_rejected(monkeypatch, groups, is_repeated):
+    app, ledger = probed(monkeypatch, lambda _: (0, 1))
+
+    with pytest.raises(UsageError, match="Use --app-instances 1"):
+        probes.reject_redundant_instances(app, ledger, groups, is_repeated=is_repeated)
+    assert probes.repeats_inputs(ledger)
+
+
+@pytest.mark.parametrize(
+    ("writers", "source"),
+    [
+        pytest.param(lambda partition: [partition] * 2, "in", id="each id is written twice"),
+        pytest.param(lambda _: [1], "in", id="one instance stands by"),
+        pytest.param(lambda _: ["whichever runs"], FEED, id="they compete for a feed"),
+    ],
+)
+def test_instances_that_divide_the_work_are_accepted(monkeypatch, writers, source):
+    app, ledger = probed(monkeypatch, writers, input=source)
+
+    probes.reject_redundant_instances(app, ledger, [], is_repeated=probes.repeats_inputs(ledger))
+
+    assert app.instances.running() == [0, 1]
+
+
+def test_a_command_is_a_launcher_only_if_the_work_continues_without_it(monkeypatch):
+    probes.reject_launcher(*probed(monkeypatch, lambda partition: [partition]))
+
+    with pytest.raises(UsageError, match="--app-service"):
+        probes.reject_launcher(*probed(monkeypatch, lambda _: ["a container"]))
