@@ -110,6 +110,7 @@ pages contracts: $(INSTALLED)
 	@$(BIN)/python -m harness.configuration.fault_reference docs/faults.md
 	@$(BIN)/python -m harness.configuration.fault_reference docs/failpoints.md
 	@$(BIN)/python -m verifiers.checks.contracts docs/contracts.md
+	@$(BIN)/python -m verifiers.checks.frame_reference docs/frames.md
 
 # The sample reports, each from a real run. Takes about six minutes; the screenshot needs Chromium.
 gallery: ready

@@ -14,7 +14,7 @@ Start a cluster and inject faults, or run and verify whole scenarios::
 
 The decorators `fault`, `target`, `workload`, `scenario`, `checker` and `claim` register custom
 extensions. Names are imported on first use, so a fault needs only the standard library while
-`checker` needs Spark.
+`checker` needs Spark. The packages `harness`, `faults`, `workloads` and `verifiers` are private.
 """
 
 import functools
@@ -178,6 +178,7 @@ if TYPE_CHECKING:
     from harness.core.workload import ClientSpec as ClientSpec
     from harness.core.workload import Workload as Workload
     from harness.core.workload import workload as workload
+    from harness.journals.verdict import AnomalyResult as AnomalyResult
     from harness.journals.verdict import Report as Report
     from harness.lab.claim import Claim as Claim
     from harness.lab.claim import Expectation as Expectation
@@ -195,6 +196,34 @@ if TYPE_CHECKING:
     from verifiers.checks.checker import Severity as Severity
     from verifiers.checks.checker import checker as checker
     from verifiers.checks.checker import offences as offences
+    from verifiers.checks.frame import shared_frame as shared_frame
+    from verifiers.facts.causes.matching import seen as seen
+    from verifiers.facts.causes.matching import written as written
+    from verifiers.op_history.verdict import HistoryVerdict as HistoryVerdict
+    from verifiers.oracle.causes import Cause as Cause
+    from verifiers.oracle.circumstances import ACKS_0 as ACKS_0
+    from verifiers.oracle.circumstances import ACKS_1 as ACKS_1
+    from verifiers.oracle.circumstances import ALWAYS as ALWAYS
+    from verifiers.oracle.circumstances import COPIES_DESTROYED as COPIES_DESTROYED
+    from verifiers.oracle.circumstances import LATE_PRODUCE as LATE_PRODUCE
+    from verifiers.oracle.circumstances import LATE_REQUEST as LATE_REQUEST
+    from verifiers.oracle.circumstances import MAY_LOSE as MAY_LOSE
+    from verifiers.oracle.circumstances import MAY_REORDER as MAY_REORDER
+    from verifiers.oracle.circumstances import MAY_REPEAT as MAY_REPEAT
+    from verifiers.oracle.circumstances import SERVES_BELOW_MIN_ISR as SERVES_BELOW_MIN_ISR
+    from verifiers.oracle.circumstances import SHARES_TXN_EPOCHS as SHARES_TXN_EPOCHS
+    from verifiers.oracle.circumstances import UNCLEAN as UNCLEAN
+    from verifiers.oracle.circumstances import UNCOUNTED_RETRY_REORDERS as UNCOUNTED_RETRY_REORDERS
+    from verifiers.oracle.circumstances import UNCOUNTED_RETRY_REPEATS as UNCOUNTED_RETRY_REPEATS
+    from verifiers.oracle.circumstances import Circumstances as Circumstances
+    from verifiers.oracle.circumstances import Condition as Condition
+    from verifiers.oracle.rules import ContractRule as ContractRule
+    from verifiers.oracle.rules import Reason as Reason
+    from verifiers.oracle.rules import RuleSet as RuleSet
+    from verifiers.oracle.rules import forbidden as forbidden
+    from verifiers.oracle.rules import permitted as permitted
+    from verifiers.oracle.rules import rule_set as rule_set
+    from verifiers.oracle.rules import undecided as undecided
     from workloads.app import App as App
     from workloads.compacted import Compacted as Compacted
     from workloads.consumer_group import ConsumerGroup as ConsumerGroup

@@ -114,10 +114,10 @@ def verify(  # noqa: PLR0913 (what may be verified, and how)
         consumed: with `produced`, output files of kafka-verifiable-consumer --verbose or kcat -J.
         contract: the guarantees for an op history or records; a run folder has its own. Anomalies
             that it permits leave the verdict VALID, and None permits none. A loss that it permits
-            under faults is permitted whether or not faults occurred. For a recorder's file, it is
+            gives UNKNOWN, because no recorded fault explains it. For a recorder's file, it is
             completed from, and checked against, the producers' settings.
         master: the Spark master; the default is local.
-        exact: check every record, however long the history is.
+        exact: check every record, however long the history is, and skip no checker.
         subscribe: for an op history or records, rebalances may have moved consumers.
         ww_deps: for an op history, each write depends on the previous one in the log.
         say: receives progress messages.

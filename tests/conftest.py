@@ -64,3 +64,14 @@ def instant_time(monkeypatch: pytest.MonkeyPatch) -> list[float]:
     monkeypatch.setattr(time, "monotonic", lambda: clock[0])
     monkeypatch.setattr(time, "monotonic_ns", lambda: int(clock[0] * 1e9))
     return clock
+
+
+@pytest.fixture
+def own_checkers(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Forget the checkers and frames that a test registers."""
+    from verifiers.checks.checker import CHECKERS
+    from verifiers.checks.frame import FRAMES
+
+    for registry in (CHECKERS, FRAMES):
+        registry.load()
+        monkeypatch.setattr(registry, "_entries", dict(registry._entries))

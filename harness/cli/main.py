@@ -214,6 +214,7 @@ Kind = Literal[
     "scenarios",
     "workloads",
     "checkers",
+    "frames",
     "targets",
     "events",
     "patterns",
@@ -255,6 +256,10 @@ def _meanings(kind: Kind) -> dict[str, str]:
         from verifiers.checks.contracts import one_line_summary, rule_sets
 
         return {chapter.anomaly: one_line_summary(chapter) for chapter in rule_sets()}
+    if kind == "frames":
+        from verifiers.checks.frame_reference import summaries
+
+        return summaries()
     if kind == "failpoints":
         from faults.failpoints.catalog import built_in_failpoints
 

@@ -130,7 +130,7 @@ Exact = Annotated[
     bool,
     option(
         "--exact",
-        help="Check every record, even where digests or a quick scan find no anomaly.",
+        help="Check every record and execute every checker, without shortcuts.",
     ),
 ]
 SelfTest = Annotated[

@@ -1,5 +1,6 @@
 """The result of a verification: the report of a run, and the file `verdict.json`."""
 
+from abc import ABC, abstractmethod
 from collections.abc import Mapping
 from dataclasses import asdict, dataclass, field, replace
 from operator import attrgetter
@@ -96,8 +97,8 @@ class FindingPart:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class AnomalyFinding:
-    """All violations of one anomaly.
+class AnomalyResult(ABC):
+    """All violations of one anomaly, in a run folder or an op history.
 
     Attributes:
         count: of all rulings; see `forbidden_count`.
@@ -107,27 +108,19 @@ class AnomalyFinding:
         severity: 1 is the worst.
         phrase: follows the count, as in "acknowledged records were lost".
         means: the definition of the anomaly; empty if its checker gives none.
-        permits: the setting that permits it, such as "acks=1"; empty if it is forbidden.
         undecided: neither permitted nor forbidden, which makes the verdict UNKNOWN.
-        examples: at most 32 of each kind and cause; the worst ruling first, then by position.
-        first_ns: the first violation, on the harness's monotonic clock; None if unknown.
-        parts: one for each ruling, the worst first; empty if all violations have the same ruling.
+        examples: the worst ruling first. Each has a `kind`, a `value` and a `detail`.
     """
 
     count: int
     permitted: bool = False
     why: str = ""
     kinds: Mapping[str, int] = field(default_factory=dict)
-    examples: tuple[ViolationExample, ...] = ()
     severity: int = 9
     phrase: str = ""
     means: str = ""
-    permits: str = ""
-    first_ns: int | None = None
-    last_ns: int | None = None
     undecided: bool = False
-    forbidden_kinds: tuple[str, ...] = ()
-    parts: tuple[FindingPart, ...] = ()
+    examples: tuple[Any, ...] = ()
 
     @property
     def ruling(self) -> str:
@@ -138,11 +131,6 @@ class AnomalyFinding:
     def forbidden(self) -> bool:
         """Whether the contract forbids at least one violation."""
         return self.ruling == "forbidden"
-
-    @property
-    def kinds_forbidden(self) -> tuple[str, ...]:
-        """The kinds that the contract forbids, also in old verdicts; "" means no kind."""
-        return (self.forbidden_kinds or tuple(self.kinds) or ("",)) if self.forbidden else ()
 
     @property
     def forbidden_count(self) -> int:
@@ -159,8 +147,39 @@ class AnomalyFinding:
         """The number of violations that the contract permits."""
         return self._count_of("permitted")
 
-    def examples_of(self, kind: str) -> list[ViolationExample]:
+    def examples_of(self, kind: str) -> list[Any]:
         return [example for example in self.examples if (example.kind or "") == kind]
+
+    @abstractmethod
+    def by_ruling(self) -> tuple["AnomalyResult", ...]:
+        """Split this into findings whose violations all have one ruling, the worst first."""
+
+    def _count_of(self, ruling: str) -> int:
+        return sum(part.count for part in self.by_ruling() if part.ruling == ruling)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class AnomalyFinding(AnomalyResult):
+    """All violations of one anomaly in a run folder.
+
+    Attributes:
+        permits: the setting that permits it, such as "acks=1"; empty if it is forbidden.
+        examples: at most 32 of each kind and cause; the worst ruling first, then by position.
+        first_ns: the first violation, on the harness's monotonic clock; None if unknown.
+        parts: one for each ruling, the worst first; empty if all violations have the same ruling.
+    """
+
+    examples: tuple[ViolationExample, ...] = ()
+    permits: str = ""
+    first_ns: int | None = None
+    last_ns: int | None = None
+    forbidden_kinds: tuple[str, ...] = ()
+    parts: tuple[FindingPart, ...] = ()
+
+    @property
+    def kinds_forbidden(self) -> tuple[str, ...]:
+        """The kinds that the contract forbids, also in old verdicts; "" means no kind."""
+        return (self.forbidden_kinds or tuple(self.kinds) or ("",)) if self.forbidden else ()
 
     def forbids(self, kind: str | None, cause_code: str | None) -> bool:
         """Return whether a violation of this finding is forbidden, given its kind and cause."""
@@ -171,9 +190,6 @@ class AnomalyFinding:
     def by_ruling(self) -> tuple["AnomalyFinding", ...]:
         """Split this into findings whose violations all have one ruling, the worst first."""
         return tuple(map(self._only, self.parts or self._parts_of_old_verdict())) or (self,)
-
-    def _count_of(self, ruling: str) -> int:
-        return sum(part.count for part in self.by_ruling() if part.ruling == ruling)
 
     def _only(self, part: FindingPart) -> "AnomalyFinding":
         kinds = part.kinds
@@ -329,6 +345,11 @@ class Report:
     skipped_steps: tuple[SkippedStep, ...] = ()
     checked_shares: Mapping[str, float] = field(default_factory=dict)
     app: AppSection = field(default_factory=AppSection)
+
+    @property
+    def ruled_out(self) -> tuple[str, ...]:
+        """The checkers that were skipped because the run's data has no suspect for them."""
+        return tuple(self.adequacy.get("checkers-ran", {}).get("figures", {}).get("ruled_out", ()))
 
     def loss_cause_of(self, example: ViolationExample) -> LossCause | None:
         """Return the cause that a lost record is attributed to, if any."""

@@ -86,7 +86,7 @@ old = old_op_checkers
 """
 
 pytestmark = [
-    pytest.mark.usefixtures("spark"),
+    pytest.mark.usefixtures("spark", "own_checkers"),
     pytest.mark.filterwarnings("ignore:verifiers.*deprecated:DeprecationWarning"),
 ]
 

@@ -158,7 +158,7 @@ def test_a_single_damage_is_enough_to_look(
 
     built = build(history, digest_first=True)
 
-    found = {row["value"] for row in built.by_name["values"].collect()}
+    found = {row["value"] for row in built.by_name["suspect_records"].collect()}
     for frame in built.kept:
         frame.unpersist()
     assert value_of(1 if damage is lost else 50, 77) in found

@@ -18,7 +18,7 @@ from verifiers.verdict.adequacy.rule import RuleResult, not_applicable, rule_res
 from verifiers.verdict.decision import evaluate_findings, reasons_not_valid, verdict_of
 
 GOOD = Folder([])
-CLEAN = CheckResults(counts={}, examples={}, checkers={"lost-write": "ran"})
+CLEAN = CheckResults(counts={}, examples={})
 UNWITNESSED = [
     fault(3, "decided", fault="partition", victims=[2], target="random"),
     fault(

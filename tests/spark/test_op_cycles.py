@@ -17,8 +17,8 @@ from verifiers.op_history.cycles import candidate_intervals, concurrent_runs, de
 from verifiers.op_history.edges import BLOCK_BITS, placed, read_edges
 from verifiers.op_history.frame_cache import FrameCache
 from verifiers.op_history.order_steps import suspicious_steps
-from verifiers.op_history.schema import MOPS_SCHEMA, OPS_SCHEMA
 from verifiers.op_history.version_order import versions_of
+from verifiers.run_folder.schema import MOPS_SCHEMA, OPS_SCHEMA
 
 DRAWN = 300
 OPS = StructType(OPS_SCHEMA.fields[:6])

@@ -13,7 +13,6 @@ from tests.spark.formats.cases import FILES, LOGS, write_inputs
 from tests.tool_logs import acked, failed, read, whole
 from verifiers.checks.checker import checkers_of_ops
 from verifiers.op_history import reading
-from verifiers.op_history.conversion import FRAMES
 from verifiers.op_history.formats import tool_job
 from verifiers.op_history.formats.origin import ToolLogs
 from verifiers.op_history.job import verify_histories
@@ -108,7 +107,7 @@ def test_every_checker_has_a_history_that_it_is_about() -> None:
     # What ok ops polled is the final read, so nothing that was read is missing there.
     planted = {name for path in HISTORIES for name in expected_of(path)["anomalies"]}
 
-    assert planted >= set(checkers_of_ops(FRAMES)) - {"dirty-read"}
+    assert planted >= set(checkers_of_ops()) - {"dirty-read"}
 
 
 # Without writes that depend on each other, the gate holds both against a reference.

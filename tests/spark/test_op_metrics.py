@@ -375,7 +375,7 @@ def test_a_checker_that_crashes_leaves_its_traceback_and_makes_the_verdict_unkno
 ) -> None:
     monkeypatch.setattr("tempfile.tempdir", str(tmp_path))
     CHECKERS.load()
-    broken = replace(CHECKERS["unseen"], find=check)
+    broken = replace(CHECKERS["unseen"], find=check, skip_if_empty=())
     monkeypatch.setattr(CHECKERS, "_entries", {**CHECKERS._entries, "unseen": broken})
 
     (verdict,) = verify_histories([CLEAN], master="local[2]")
@@ -398,7 +398,7 @@ def test_a_crash_is_told_where_its_traceback_cannot_be_written(
 ) -> None:
     nowhere = tmp_path / "gone"
     CHECKERS.load()
-    broken = replace(CHECKERS["unseen"], find=broken_plan)
+    broken = replace(CHECKERS["unseen"], find=broken_plan, skip_if_empty=())
     monkeypatch.setattr(CHECKERS, "_entries", {"unseen": broken})
     read = read_histories(spark, [CLEAN])
     monkeypatch.setattr("tempfile.tempdir", str(nowhere))

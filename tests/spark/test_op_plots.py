@@ -39,7 +39,7 @@ def gathered(
     """Return the series; with offences, an order is looked for wherever there could be one."""
     read = read_histories(spark, paths)
     claimed = HistoryResults(counts={"unseen": 1} if offences else {})
-    checked = BatchResults(by_run=dict.fromkeys(range(len(paths)), claimed), checkers={})
+    checked = BatchResults(by_run=dict.fromkeys(range(len(paths)), claimed), decisions={})
     try:
         return series_of(read, checked)
     finally:

@@ -10,7 +10,7 @@ from pyspark.sql import DataFrame, SparkSession
 
 from verifiers.op_history import splits
 from verifiers.op_history.reading import read_histories
-from verifiers.op_history.schema import MOPS_SCHEMA, OPS_SCHEMA
+from verifiers.run_folder.schema import MOPS_SCHEMA, OPS_SCHEMA
 
 
 def write(path: Path, events: list[dict[str, Any]]) -> Path:

@@ -17,7 +17,6 @@ from tests.spark.op_reference import (
 from verifiers.checks.checker import checkers_of_ops
 from verifiers.op_history import splits
 from verifiers.op_history.checking import HistoryResults, check_histories
-from verifiers.op_history.conversion import FRAMES
 from verifiers.op_history.reading import read_histories
 from verifiers.spark.session import tuned
 
@@ -39,7 +38,7 @@ def told(found: HistoryResults) -> dict[str, list[Offence]]:
     return {
         name: sorted(((one.key, one.value, one.op) for one in examples), key=str)
         for name, examples in found.examples.items()
-        if name in checkers_of_ops(FRAMES)
+        if name in checkers_of_ops()
     }
 
 
@@ -66,12 +65,12 @@ def test_spark_finds_what_a_reference_finds(spark: SparkSession, tmp_path: Path)
         found = checked.by_run.get(run, HistoryResults())
         story = f"seed {FIRST_SEED + run}\n" + "\n".join(map(json.dumps, events))
         assert told(found) == expected, story
-        assert {n: c for n, c in found.counts.items() if n in checkers_of_ops(FRAMES)} == {
+        assert {n: c for n, c in found.counts.items() if n in checkers_of_ops()} == {
             name: len(offences) for name, offences in expected.items()
         }, story
         seen |= set(expected)
     # The draw is worth something only if it comes across every anomaly, and across none.
-    assert seen == set(checkers_of_ops(FRAMES)) - {"dirty-read"}
+    assert seen == set(checkers_of_ops()) - {"dirty-read"}
     assert any(not Reference(events).found for events in histories)
 
 

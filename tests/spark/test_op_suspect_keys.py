@@ -10,8 +10,8 @@ from pyspark.sql import DataFrame, SparkSession
 from harness.core.verdict import Verdict
 from verifiers.op_history.file_summary import FileSummary
 from verifiers.op_history.job import verify_histories
-from verifiers.op_history.schema import MOPS_SCHEMA, OPS_SCHEMA
 from verifiers.op_history.suspect_keys import known_suspects, screen_keys, suspect_frame, suspects
+from verifiers.run_folder.schema import MOPS_SCHEMA, OPS_SCHEMA
 
 # What one process polls of three records, in two ops; the second goes back to the first record.
 SENT = [(0, 2, 0, "ok", "send", 0, 0, "send", "a", offset, offset, 1) for offset in (1, 2, 3)]

@@ -16,8 +16,7 @@ from pyspark.sql.pandas.types import to_arrow_schema
 from harness.core.op import SEQUENCE_BITS
 from tests.spark.drawn import PROCESSES, SPAN_NS, Drawn, Row, draw_run
 from tests.spark.reference import ANY, Offence, Reference
-from verifiers.checks.checker import CHECKERS, base_frames, checkers_of_runs
-from verifiers.facts.features.feature import feature_frames
+from verifiers.checks.checker import CHECKERS, checkers_of_runs
 from verifiers.run_folder.schema import HISTORY_SCHEMAS
 from verifiers.verdict import job, verification
 from verifiers.verdict.job import verify
@@ -175,6 +174,8 @@ def test_spark_finds_what_a_reference_finds(
     assert not wrong, "\n".join([f"{len(wrong)} of {len(runs)} histories differ", *told[:40]])
     # The draw is worth something only if it comes across every anomaly, and across none.
     seen = Counter(one.anomaly for reference in references for one in reference.found)
-    of_features = {name for name in CHECKERS if base_frames(CHECKERS[name]) & feature_frames()}
+    of_features = {
+        name for name in CHECKERS if any(each.feature for each in CHECKERS[name].base_frames)
+    }
     assert set(seen) == set(checkers_of_runs()) - NEEDS_BROKERS - NEEDS_ENDINGS - of_features
     assert any(not reference.found for reference in references)

@@ -1,7 +1,7 @@
 """Runs that are verified together come to the verdicts that each comes to alone."""
 
 from collections.abc import Mapping
-from dataclasses import asdict, replace
+from dataclasses import asdict
 from pathlib import Path
 from typing import Any
 
@@ -27,6 +27,7 @@ from tests.spark.ops import (
     ok,
     poll,
 )
+from tests.spark.skipping import comparable
 from tests.spark.stories.disks import OTHER, TEN
 from tests.spark.stories.groups import FIRST, SECOND, commits, fetches, given, joins, processes
 from tests.spark.stories.transactions import whole as transaction
@@ -106,7 +107,7 @@ def write(runs: Mapping[str, Folder], into: Path) -> dict[str, Path]:
 
 def document(report: object) -> dict[str, Any]:
     assert isinstance(report, Report), report
-    return asdict(replace(report, timing_s={}))
+    return asdict(comparable(report))
 
 
 def anomalies(path: Path) -> list[dict[str, Any]]:

@@ -64,7 +64,10 @@ def test_stored_runs_keep_their_verdicts_next_to_an_unreadable_one(tmp_path):
     }
     for verdict, result in zip(stored, results, strict=True):
         if verdict["verdict"] == "VALID":
-            assert _keys(verdict) <= _keys(json.loads(json.dumps(result.document)))
+            # Releases listed the group checkers as skipped, although transactions had a group.
+            wrong = ("skipped.consume-skip", "skipped.consume-repeat", "skipped.lost-commit")
+            kept = {key for key in _keys(verdict) if not key.endswith(wrong)}
+            assert kept <= _keys(json.loads(json.dumps(result.document)))
     skipped = results[0].document["adequacy"]["checkers-ran"]["figures"]["skipped"]
     assert skipped["broker-ended"].startswith("not checked")
     assert unreadable.document["verdict"] == "UNKNOWN"

@@ -2,18 +2,26 @@
 
 import json
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
 import pyarrow.parquet as pq
 import pytest
+from pyspark.sql import functions as F
 
+from harness.core.grouping import by_key
 from harness.journals.verdict import AnomalyFinding
+from tests.spark.skipping import column_types
 from tests.spark.stories import STORIES
 from tests.spark.story import Row, Story
-from verifiers.checks.checker import checkers_of_runs
-from verifiers.verdict import job
+from verifiers.checks.checker import CHECKERS, checkers_of_runs
+from verifiers.checks.execution import run_checkers
+from verifiers.checks.frame import Frame, Frames, Input
+from verifiers.checks.frame_reference import all_frames
+from verifiers.run_folder.shared_job import JobRun, number_by_process, number_column
+from verifiers.spark.plans import union
+from verifiers.verdict import job, verification
 from verifiers.verdict.job import Report, verify_all
 from verifiers.verdict.loaded_run import LoadedRun, load_run
 
@@ -26,17 +34,68 @@ class Judged:
     rows: Sequence[Row]
 
 
+@dataclass(kw_only=True)
+class SeenFrames:
+    """What the job's frames were.
+
+    Attributes:
+        columns: the types of each frame's columns.
+        with_rows: the run numbers and frames of checkers' conditions that have rows.
+    """
+
+    columns: dict[Frame, dict[str, str]] = field(default_factory=dict)
+    with_rows: set[tuple[int, str]] = field(default_factory=set)
+
+    def note(self, frames: Frames, members: Sequence[JobRun]) -> None:
+        for frame in all_frames():
+            if all(base.name in frames for base in frame.base_frames):
+                self.columns[frame] = column_types(frames.rows_of(frame).schema)
+        named = {
+            each for check in CHECKERS.values() for group in check.conditions for each in group
+        }
+        marks = []
+        for frame in named & self.columns.keys():
+            numbers = {
+                "topic": number_column("topic", members),
+                "process": number_by_process(members),
+            }
+            run = F.coalesce(*(numbers[name] for name in numbers if name in self.columns[frame]))
+            marks.append(
+                frames.rows_of(frame).select(run.alias("run"), F.lit(frame.name).alias("frame"))
+            )
+        self.with_rows = set(map(tuple, union(marks).distinct().collect()))
+
+
+@pytest.fixture(scope="module")
+def seen() -> SeenFrames:
+    return SeenFrames()
+
+
 @pytest.fixture(scope="module")
 def judged(
-    spark: object, tmp_path_factory: pytest.TempPathFactory, request: pytest.FixtureRequest
+    spark: object,
+    tmp_path_factory: pytest.TempPathFactory,
+    request: pytest.FixtureRequest,
+    seen: SeenFrames,
 ) -> Mapping[str, Judged]:
-    """The results of the selected stories by title, from one Spark job."""
+    """The results of the selected stories by title, from one Spark job that skips no checker."""
     folder = tmp_path_factory.mktemp("stories")
     selected = [
         item.callspec.params["story"]
         for item in request.session.items
         if item.path == request.path and hasattr(item, "callspec")
     ]
+
+    def noting(session: Any, frames: Frames, decisions: Any, *rest: Any) -> Any:
+        seen.note(frames, list(decisions))
+        return run_checkers(session, frames, decisions, *rest)
+
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(verification, "run_checkers", noting)
+        return verified(selected or STORIES, folder, exact=True)
+
+
+def verified(selected: Sequence[Story], folder: Path, *, exact: bool) -> dict[str, Judged]:
     paths = {folder / str(number): story for number, story in enumerate(selected)}
     for path, story in paths.items():
         story.write(path)
@@ -51,7 +110,7 @@ def judged(
 
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(job, "load_run", loaded)
-        reports = verify_all(list(paths), master="local[2]", say=lambda _: None)
+        reports = verify_all(list(paths), master="local[2]", say=lambda _: None, exact=exact)
     found = {}
     for report, (path, story) in zip(reports, paths.items(), strict=True):
         assert isinstance(report, Report), report
@@ -102,3 +161,39 @@ def test_a_story_is_judged_as_it_says(story: Story, judged: Mapping[str, Judged]
     for begin in story.reasons:
         told = outcome.report.reasons
         assert any(reason.startswith(begin) for reason in told), f"{begin}: {told}"
+
+
+def test_declared_columns_match_the_built_frames(
+    judged: Mapping[str, Judged], seen: SeenFrames
+) -> None:
+    assert set(seen.columns) == {each for each in all_frames() if each.exists_for(Input.RUN_FOLDER)}
+    for frame, built in seen.columns.items():
+        declared = column_types(frame.columns)
+        public = {name: built.get(name) for name in declared} if frame.feature else built
+        assert declared == public, frame.name
+
+
+def test_no_skip_condition_holds_in_a_case_with_a_violation(
+    judged: Mapping[str, Judged], seen: SeenFrames
+) -> None:
+    wrongly_skipped = [
+        (title, anomaly, [frame.name for frame in group])
+        for run, (title, outcome) in enumerate(judged.items())
+        for anomaly in outcome.report.anomalies
+        for group in CHECKERS[anomaly].conditions
+        if not any((run, frame.name) in seen.with_rows for frame in group)
+    ]
+
+    assert wrongly_skipped == []
+
+
+@pytest.mark.nightly
+def test_skipping_gives_the_same_violations(judged: Mapping[str, Judged], tmp_path: Path) -> None:
+    # A job skips a checker only if all its runs allow that, so cases are grouped by anomalies.
+    groups = by_key(STORIES, lambda story: frozenset(judged[story.title].report.anomalies))
+
+    for number, stories in enumerate(groups.values()):
+        for title, outcome in verified(stories, tmp_path / str(number), exact=False).items():
+            assert lines(outcome.rows) == lines(judged[title].rows), title
+            assert outcome.report.reasons == judged[title].report.reasons, title
+            assert outcome.report.checked_shares == judged[title].report.checked_shares, title

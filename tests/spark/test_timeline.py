@@ -13,20 +13,12 @@ from tests.spark.disks import alike, whole, write_disks
 from tests.spark.evidence import write_end_of_run
 from tests.spark.ops import STEP_NS, TOPIC, Folder, Rec, end, filler, final, ok, poll
 from tests.spark.stories.timeline import told
-from verifiers.checks.checker import CHECKERS, can_find
 from verifiers.oracle.circumstances import Circumstances
 from verifiers.oracle.table import rule
 from verifiers.verdict.job import Report, verify_all
 
 S = STEP_NS
 READS = [ok(1, 0, 0), poll(9, 0, Rec(1, 0, 0)), ok(1, 1, 1), poll(9, 1, Rec(1, 1, 1))]
-
-
-def test_what_nobody_sampled_bounds_nothing() -> None:
-    empty = {"watermarks", "ceilings", "shortages", "demands"}
-
-    names = ("hw-regression", "read-beyond-hw", "acked-below-min-isr", "unavailable")
-    assert not any(can_find(CHECKERS[name], empty) for name in names)
 
 
 ERA_MS = 1_700_000_000_000

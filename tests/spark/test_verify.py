@@ -3,7 +3,7 @@
 import json
 import shutil
 from collections.abc import Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
@@ -25,6 +25,7 @@ from tests.spark.ops import (
     ok,
     poll,
 )
+from tests.spark.skipping import comparable
 from verifiers.checks.checker import CHECKERS, checker, checkers_of_runs
 from verifiers.verdict import verification
 from verifiers.verdict.adequacy.rule import RULES
@@ -85,10 +86,6 @@ def judged(spark: SparkSession, tmp_path_factory: pytest.TempPathFactory) -> Map
         assert isinstance(report, Report), report
         found[name] = Judged(path=path, report=report)
     return found
-
-
-def untimed(report: Report) -> Report:
-    return replace(report, timing_s={})
 
 
 def test_a_run_in_order_with_a_proven_fault_is_valid(judged: Mapping[str, Judged]) -> None:
@@ -159,7 +156,7 @@ def test_verifying_again_gives_the_same_verdict(
 
     second = verify(again, master="local[2]")
 
-    assert untimed(first.report) == untimed(second)
+    assert comparable(first.report) == comparable(second)
     assert second.verdict is Verdict.INVALID
 
 
@@ -175,7 +172,7 @@ def test_a_long_history_is_judged_the_same_by_digests_and_exactly(
 
     # Beside the others there was no digest: a short history is looked at record by record.
     exactly = judged[name]
-    assert untimed(by_digest) == untimed(exactly.report)
+    assert comparable(by_digest) == comparable(exactly.report)
     assert (path / "lanes.json").read_text() == (exactly.path / "lanes.json").read_text()
     assert by_digest.verdict is (Verdict.VALID if name == "good" else Verdict.INVALID)
     assert ("All digests agree." in told) is (name == "good")
@@ -191,7 +188,7 @@ def test_a_long_history_can_be_looked_at_record_by_record(
     path = LOST.write(tmp_path / "lost")
     exactly = verify(path, master="local[2]", say=told.append, exact=True)
 
-    assert untimed(exactly) == untimed(judged["lost"].report)
+    assert comparable(exactly) == comparable(judged["lost"].report)
     assert not [sentence for sentence in told if "digest" in sentence]
 
 

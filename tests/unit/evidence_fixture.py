@@ -2,7 +2,7 @@
 
 import json
 from collections.abc import Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field, fields, replace
 from pathlib import Path
 from typing import Any
 
@@ -12,8 +12,10 @@ from harness.journals.timeline import PolledState
 from harness.journals.verdict import Counts
 from tests.parsed import info_of
 from tests.unit.event_story import END_S, Story
-from verifiers.checks.checker import CHECKERS
+from verifiers.checks.absences import RunFacts
 from verifiers.checks.execution import CheckResults
+from verifiers.checks.frame import Input
+from verifiers.checks.selection import select_checkers
 from verifiers.facts.replicas.comparison import ReplicaVerdict
 from verifiers.facts.timeline.builder import SCHEMAS, TimelineRows
 from verifiers.facts.timeline.partition_states import Timeline
@@ -136,7 +138,6 @@ class Given:
         }
     )
     watched: tuple[tuple[str, int], ...] = PARTITIONS
-    checkers: dict[str, str] = field(default_factory=lambda: dict.fromkeys(CHECKERS, "ran"))
     crashes: tuple[str, ...] = ()
     found: dict[tuple[str, str | None], int] = field(default_factory=dict)
     disks: dict[str, Any] = field(default_factory=dict)
@@ -199,7 +200,7 @@ class Given:
             ],
         )
         events.timeline = timeline
-        return RunEvidence(
+        evidence = RunEvidence(
             run=run,
             history=SealedHistory(
                 files={"txn": [str(self.path)] if self.transactional else []},
@@ -214,11 +215,16 @@ class Given:
             counts=self.counts,
             events=events,
             timeline=_rows(timeline, self.frames),
-            found=CheckResults(
-                counts=self.found, examples={}, checkers=self.checkers, crashes=self.crashes
-            ),
+            found=CheckResults(counts=self.found, examples={}, crashes=self.crashes),
             replicas=ReplicaVerdict(document={"brokers": self.disks}, reasons=()),
         )
+        decisions = select_checkers(Input.RUN_FOLDER, lambda _: False, facts_of(evidence))
+        evidence.found = replace(evidence.found, decisions=decisions)
+        return evidence
+
+
+def facts_of(evidence: RunEvidence) -> RunFacts:
+    return RunFacts(**{each.name: getattr(evidence, each.name) for each in fields(RunFacts)})
 
 
 def _rows(timeline: Timeline, frames: Mapping[str, list[Mapping[str, Any]]]) -> TimelineRows:

@@ -155,6 +155,10 @@ def test_the_checker_of_the_documents_applies_to_runs(monkeypatch: pytest.Monkey
     _load_example("@checker(", CHECKERS, monkeypatch)
 
     assert "slow-ack" in checkers_of_runs()
+    rules = CHECKERS["slow-ack"].chapter
+    at = kafka_chaos.Circumstances(contract=kafka_chaos.Contract(), kafka="", causes=frozenset())
+    assert not rules.rule(None, at).permitted
+    assert rules.needing_events(None, at)[0].after == (kafka_chaos.Cause.LEADER_FAULT,)
 
 
 def test_the_fault_of_the_documents_works_as_it_stands(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -10,7 +10,7 @@ from pyspark.sql.types import StructType
 from tests.spark.op_metrics_reference import Measures, joined, timed
 from tests.spark.op_reference import ops_of, random_history
 from verifiers.op_history.lags import Worst, worst_lags_of
-from verifiers.op_history.schema import MOPS_SCHEMA, OPS_SCHEMA
+from verifiers.run_folder.schema import MOPS_SCHEMA, OPS_SCHEMA
 
 
 def table(schema: StructType, rows: list[dict[str, Any]]) -> pa.Table:

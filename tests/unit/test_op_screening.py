@@ -11,8 +11,8 @@ from pyspark.sql.pandas.types import to_arrow_schema
 
 from verifiers.facts.cycles.row_groups import whole_groups
 from verifiers.op_history import screening
-from verifiers.op_history.schema import OPS_SCHEMA
 from verifiers.op_history.screening import FAIL, INFO, OK, POLL, SEND, screened, suspects_of
+from verifiers.run_folder.schema import OPS_SCHEMA
 
 
 @dataclass(frozen=True)

@@ -1,40 +1,10 @@
-"""The checker API: registration, the frames that a checker can request, and its result.
+"""The checker API: registration, and the rows that a checker returns.
 
-A checker requests frames by naming its parameters after them. Modules are in `verifiers/facts/`.
-
-- sends, txns, polls, final, events: the recorded history (docs/run-folder.md).
-- values: the facts about each suspect (topic, value) (history/records.py). One shuffle.
-- log: the offsets that are known to hold a record, 64 per row (scanning/offsets.py).
-- turns: where a consumer went backwards or skipped records without a seek or rebalance
-  (history/order.py, and polling.py in this package). One shuffle.
-- producing: consecutive sends of a producer that the log has in reverse order (history/order.py).
-  One shuffle.
-- slots: the offsets at which more than one value was observed (scanning/offsets.py).
-- aborted_reads: read_uncommitted reads of aborted transactions (history/transactions.py). `polls`
-  omits such a consumer's reads of transactions that did not commit.
-- transactors: the processes that ran transactions.
-- txn_reads: the transactional records that transactions read (history/transactions.py).
-- txn_cycles: cycles of transactions that read each other's records (cycles/transactions.py).
-- parts: the sends of transactions that the final read may contain only partly
-  (history/transactions.py).
-- answers: error responses that only certain faults explain (history/error_responses.py).
-- fatals: fatal client errors (history/fatal_errors.py).
-- processing: the records that group members processed (history/consumption.py).
-- cause_windows: the recorded events that can explain a violation (causes/matching.py).
-- app_inputs, app_outputs: those of a user's application (docs/applications.md).
-- ops, mops, interleaved: for op histories only. `verifiers/op_history/conversion.py` lists which of
-  the other frames those have.
-
-replicas/comparison.py and timeline/builder.py list further frames. `@shared_frame`
-(history/shared.py) declares a custom frame, which is built on demand. The modules in features/
-provide frames only for runs that use the feature, and their checkers are skipped in other runs.
-
-For a correct history, `values`, `turns`, `producing` and `slots` are almost empty. A checker's cost
-therefore grows with the number of suspect records, not with the size of the history.
+A checker requests frames by naming its parameters after them. docs/frames.md lists them.
 """
 
 import inspect
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import IntEnum
 from functools import cached_property
@@ -42,10 +12,10 @@ from functools import cached_property
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
+from harness.core.errors import UsageError
 from harness.core.registry import Registry
+from verifiers.checks.frame import Frame, Input, frame_named, requested_by
 from verifiers.facts.causes.matching import SPAN
-from verifiers.facts.features.feature import feature_frames
-from verifiers.facts.history.shared import made_of
 from verifiers.oracle.rules import RuleSet
 from verifiers.oracle.table import rules_for
 from verifiers.run_folder.schema import ANOMALY_SCHEMA
@@ -53,36 +23,6 @@ from verifiers.spark.columns import converted
 
 Find = Callable[..., DataFrame]
 """A pure function of shared frames, which it requests by parameter name."""
-
-SUSPECTS = frozenset(
-    {
-        "values", "turns", "slots", "differences", "disordered", "damaged", "disjoint",
-        "aborted_reads", "unmarked",
-    }
-)  # fmt: skip
-"""Frames of suspect rows only. A checker is skipped if all that it requests are empty."""
-
-NEEDED = frozenset(
-    {
-        "processing", "txns", "txn_reads", "txn_cycles", "parts", "watermarks", "shortages",
-        "ceilings", "demands", "recoveries", "processes", "refusals", "elections", "coordinators",
-        "group_ends", "explanations", "clients", "voter_logs", "producing",
-    }
-)  # fmt: skip
-"""A checker is skipped if it requests any of these frames and that frame is empty."""
-
-SCREENS = frozenset({"answers", "failed_clients", "fetches_behind", "groups_behind", "reprocessed"})
-"""Derived frames without whose rows a checker finds nothing.
-
-For a short history they are computed first, because that is cheaper than planning the checker.
-"""
-
-RECORDED = frozenset({"sends", "polls", "final"})
-"""Frames that can show violations without any suspect. Requesting one overrides SUSPECTS."""
-
-
-OF_OPS = frozenset({"ops", "mops", "interleaved"})
-"""Frames that only op histories have."""
 
 
 class Severity(IntEnum):
@@ -118,6 +58,8 @@ class Checker:
     many: str
     chapter: RuleSet
     kind_phrases: Mapping[str | None, tuple[str, str]] = field(default_factory=dict, hash=False)
+    skip_if_empty: tuple[str, ...] = ()
+    skip_if_all_empty: tuple[str, ...] = ()
 
     @property
     def __wrapped__(self) -> Find:
@@ -125,9 +67,30 @@ class Checker:
         return self.find
 
     @cached_property
-    def frames(self) -> tuple[str, ...]:
-        """The names of the requested frames. They are needed several times for each run."""
-        return frames_wanted(self.find)
+    def requested(self) -> Mapping[str, Frame]:
+        """Its frames by parameter name. Here and below, an unknown name raises UsageError."""
+        return requested_by(self.find)
+
+    @cached_property
+    def conditions(self) -> tuple[tuple[Frame, ...], ...]:
+        """Groups of frames. It finds nothing if all frames of any one group are empty."""
+        groups = (*((name,) for name in self.skip_if_empty), self.skip_if_all_empty)
+        return tuple(
+            tuple(frame_named(name, self.find) for name in group) for group in groups if group
+        )
+
+    @cached_property
+    def base_frames(self) -> tuple[Frame, ...]:
+        """The frames that its parameters and conditions depend on, without derived ones."""
+        named = (*self.requested.values(), *(each for group in self.conditions for each in group))
+        return tuple(dict.fromkeys(base for frame in named for base in frame.base_frames))
+
+    def applies_to(self, kind: Input) -> bool:
+        try:
+            return all(frame.exists_for(kind) for frame in self.base_frames)
+        except UsageError:
+            # A checker with an unknown frame must crash, not be left out.
+            return True
 
     def __call__(self, **frames: DataFrame) -> DataFrame:
         return self.find(**frames)
@@ -145,7 +108,7 @@ CHECKERS: Registry[Checker] = Registry(
 )
 
 
-def checker(
+def checker(  # noqa: PLR0913 (optional keywords of a public decorator)
     anomaly: str,
     *,
     severity: Severity = Severity.UNRATED,
@@ -153,6 +116,8 @@ def checker(
     many: str = "",
     chapter: RuleSet | None = None,
     kind_phrases: Mapping[str | None, tuple[str, str]] | None = None,
+    skip_if_empty: str | Sequence[str] = (),
+    skip_if_all_empty: str | Sequence[str] = (),
 ) -> Callable[[Find], Find]:
     """Return a decorator that registers a checker under the name of the anomaly that it finds.
 
@@ -166,6 +131,10 @@ def checker(
             built-in rule set of that name. If there is none, the anomaly is always forbidden.
         kind_phrases: by kind, a more exact `one` and `many`. They are used if they fit all the
             violations that are counted.
+        skip_if_empty: frames, requested or not. The checker finds nothing if any one of them has no
+            rows, and may then be skipped. Without a condition, it is executed whenever its frames
+            exist.
+        skip_if_all_empty: the same, if none of these frames has rows.
 
     Raises:
         ValueError: the rule set belongs to another anomaly.
@@ -182,6 +151,8 @@ def checker(
                 many=many,
                 chapter=chapter or rules_for(anomaly),
                 kind_phrases=kind_phrases or {},
+                skip_if_empty=_names(skip_if_empty),
+                skip_if_all_empty=_names(skip_if_all_empty),
             )
         )
         return find
@@ -189,40 +160,22 @@ def checker(
     return register
 
 
+def _names(given: str | Sequence[str]) -> tuple[str, ...]:
+    return (given,) if isinstance(given, str) else tuple(given)
+
+
 def frames_wanted(check: Find) -> tuple[str, ...]:
-    if isinstance(check, Checker):
-        return check.frames
     return tuple(inspect.signature(check).parameters)
 
 
 def checkers_of_runs() -> list[str]:
     """Return the names of the checkers that apply to run folders."""
-    return [name for name in CHECKERS if OF_OPS.isdisjoint(base_frames(CHECKERS[name]))]
+    return [name for name, check in CHECKERS.items() if check.applies_to(Input.RUN_FOLDER)]
 
 
-def checkers_of_ops(frames: Collection[str]) -> list[str]:
-    """Return the names of the checkers that need only these frames."""
-    return [name for name in CHECKERS if base_frames(CHECKERS[name], frames) <= set(frames)]
-
-
-def base_frames(check: Find, available: Collection[str] = ()) -> frozenset[str]:
-    """Return the base frames that a checker depends on, resolving derived frames."""
-    wanted = frames_wanted(check)
-    made = (made_of(name) if name not in available else {name} for name in wanted)
-    return frozenset().union(*made)
-
-
-def can_find(check: Find, empty: Collection[str]) -> bool:
-    """Return whether a checker can find anything, given the names of the empty frames."""
-    # A derived frame can have rows even if one of its inputs is empty.
-    requested = set(frames_wanted(check))
-    if NEEDED.intersection(requested, empty) or (requested and requested <= set(empty)):
-        return False
-    wanted = base_frames(check)
-    if feature_frames().intersection(wanted, empty):
-        return False
-    suspects = SUSPECTS.intersection(wanted)
-    return not suspects or not suspects <= set(empty) or not RECORDED.isdisjoint(wanted)
+def checkers_of_ops() -> list[str]:
+    """Return the names of the checkers that apply to op histories."""
+    return [name for name, check in CHECKERS.items() if check.applies_to(Input.OP_HISTORY)]
 
 
 def offences(

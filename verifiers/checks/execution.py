@@ -2,9 +2,9 @@
 
 from collections import Counter
 from collections.abc import Callable, Collection, Mapping, Sequence
-from contextlib import suppress
 from dataclasses import dataclass, field, replace
-from functools import cache
+from functools import cache, reduce
+from operator import or_
 
 from pyspark.sql import Column, DataFrame, Row, SparkSession, Window
 from pyspark.sql import functions as F
@@ -12,11 +12,11 @@ from pyspark.sql.types import IntegerType, StringType, StructField, StructType
 
 from harness.journals.verdict import CAUSE_CODE, ViolationExample
 from verifiers.checks.attribution import attributed
-from verifiers.checks.checker import CHECKERS, SCREENS, can_find, checkers_of_runs, frames_wanted
+from verifiers.checks.checker import CHECKERS
 from verifiers.checks.crashes import Crashes
-from verifiers.checks.shared_frames import SharedFrames
+from verifiers.checks.frame import Frames
+from verifiers.checks.selection import Decision, with_crashes
 from verifiers.facts.causes.matching import SPAN, seen
-from verifiers.facts.history.shared import Frames
 from verifiers.oracle.circumstances import Circumstances
 from verifiers.run_folder.schema import ANOMALY_SCHEMA
 from verifiers.run_folder.shared_job import MEMBER, JobRun, assigned_to_members
@@ -59,17 +59,22 @@ class CheckResults:
     Attributes:
         counts: the number of violations, by anomaly and kind.
         examples: by anomaly, at most MAX_EXAMPLES per group, ordered by position.
-        checkers: "ran" or "crashed", by name.
+        decisions: by checker.
         times: the times of the first and last violation in ns, by anomaly, where known.
         groups: by anomaly. Violations that are only in `counts` have no cause and no time.
     """
 
     counts: Mapping[tuple[str, str | None], int]
     examples: Mapping[str, tuple[ViolationExample, ...]]
-    checkers: Mapping[str, str] = field(default_factory=dict)
+    decisions: Mapping[str, Decision] = field(default_factory=dict)
     crashes: tuple[str, ...] = ()
     times: Mapping[str, tuple[int, int]] = field(default_factory=dict)
     groups: Mapping[str, Mapping[Group, GroupCount]] = field(default_factory=dict)
+
+    @property
+    def checkers(self) -> dict[str, str]:
+        """The state of each checker."""
+        return {name: decision.state for name, decision in self.decisions.items()}
 
     def groups_of(self, anomaly: str) -> Mapping[Group, GroupCount]:
         """Return an anomaly's groups, sorted."""
@@ -83,26 +88,24 @@ class CheckResults:
 
 def run_checkers(
     spark: SparkSession,
-    built: SharedFrames,
+    frames: Frames,
+    decisions: Mapping[JobRun, Mapping[str, Decision]],
     circumstances: Mapping[JobRun, Circumstances],
     scratch: str,
 ) -> dict[int, CheckResults]:
-    """Run every registered checker on the runs in `circumstances`; return results by run number.
+    """Execute the checkers that `select_checkers` chose for each run; return results by run number.
 
     `scratch` is an empty folder. A checker that crashes leaves `crash-<name>.txt` in the run
     folders and does not stop the others. A Spark error is raised only if the history is unreadable.
     """
     members = list(circumstances)
     crashes = Crashes([member.run.path for member in members])
-    checks = checkers_of_runs()
-    possible = [name for name in checks if can_find(CHECKERS[name], built.empty)]
-    frames, kept = built.by_name, list[DataFrame]()
-    if is_short(spark):
-        screens = _screens(possible, frames)
-        frames, kept = {**frames, **screens}, [*screens.values()]
-        empty = {name for name, frame in screens.items() if known_size(frame) == 0}
-        possible = [name for name in possible if empty.isdisjoint(frames_wanted(CHECKERS[name]))]
-    plans = plans_of(possible, frames, crashes, _named)
+    runs_by_checker: dict[str, list[int]] = {}
+    for member, own in decisions.items():
+        for name in (name for name, decision in own.items() if decision.is_executed):
+            runs_by_checker.setdefault(name, []).append(member.number)
+    kept = list[DataFrame]()
+    plans = plans_of(sorted(runs_by_checker), frames, crashes, _named)
     target = storage.join(scratch, FOUND)
 
     def begin() -> None:
@@ -117,9 +120,8 @@ def run_checkers(
             # Most runs have no violation, and then nothing has to be attributed or written.
             kept.append(found := keep(found))
         if known_size(found) != 0:
-            _write(
-                attributed(found, possible, frames["cause_windows"], circumstances), members, target
-            )
+            found = attributed(found, runs_by_checker, frames["cause_windows"], circumstances)
+            _write(_of_selected_runs(found, members, runs_by_checker), target)
 
     begin()
     try:
@@ -129,31 +131,32 @@ def run_checkers(
             frame.unpersist()
     # No file is written if there are no violations.
     summaries = _summarise(read_violations(spark, scratch)) if storage.files_below(target) else {}
-    checkers = {name: "crashed" if name in crashes.sentences else "ran" for name in checks}
     return {
         member.number: replace(
             summaries.get(member.number, CheckResults(counts={}, examples={})),
-            checkers=checkers,
+            decisions=with_crashes(decisions[member], crashes.sentences),
             crashes=tuple(crashes.sentences.values()),
         )
         for member in members
     }
 
 
-def _screens(checks: Collection[str], by_name: Mapping[str, DataFrame]) -> dict[str, DataFrame]:
-    """Compute the SCREENS that these checkers request. The caller must unpersist them."""
-    frames, screens = Frames(by_name), {}
-    wanted = {name for check in checks for name in frames_wanted(CHECKERS[check])}
-    for name in sorted(SCREENS & wanted):
-        # A frame that fails here fails again in its checkers, which are recorded as crashed.
-        with suppress(*SPARK_ERRORS):
-            screens[name] = keep(frames[name])
-    return screens
+def _of_selected_runs(
+    violations: DataFrame, members: Sequence[JobRun], runs_by_checker: Mapping[str, Sequence[int]]
+) -> DataFrame:
+    """Assign violations to runs. Drop those in a run that lacks one of the checker's frames."""
+    found = assigned_to_members(violations, members)
+    is_foreign = [
+        (F.col("anomaly") == name) & F.expr(f"{MEMBER} not in ({','.join(map(str, runs))})")
+        for name, runs in runs_by_checker.items()
+        if len(runs) < len(members)
+    ]
+    return found.where(~reduce(or_, is_foreign).eqNullSafe(F.lit(True))) if is_foreign else found
 
 
 def plans_of(
     checks: Collection[str],
-    by_name: Mapping[str, DataFrame],
+    frames: Frames,
     crashes: Crashes,
     named: Callable[[str, DataFrame], DataFrame],
 ) -> dict[str, DataFrame]:
@@ -162,11 +165,11 @@ def plans_of(
     `named` converts a checker's result to the common schema, given the name of its anomaly.
     """
     plans: dict[str, DataFrame] = {}
-    frames = Frames(by_name)
     for name in checks:
         check = CHECKERS[name]
         try:
-            found = check(**{wanted: frames[wanted] for wanted in frames_wanted(check)})
+            _ = check.base_frames  # Raises if a condition names an unknown frame.
+            found = check(**{key: frames.rows_of(each) for key, each in check.requested.items()})
             plans[name] = named(name, found)
         except Exception as error:  # noqa: BLE001  (a checker may raise anything; it is recorded)
             crashes.note(name, error)
@@ -216,8 +219,7 @@ def _columns(*, has_span: bool) -> tuple[Column, ...]:
     return *(converted(field.name, field) for field in ANOMALY_SCHEMA.fields), span.alias(SPAN)
 
 
-def _write(violations: DataFrame, members: Sequence[JobRun], target: str) -> None:
-    found = assigned_to_members(violations, members)
+def _write(found: DataFrame, target: str) -> None:
     # A short run gets one file. For a long run, no single task has to write every violation.
     parts = found.repartition(MEMBER, "anomaly", "topic", "partition")
     writer = parts.sortWithinPartitions(MEMBER, "anomaly", *_SORT_COLUMNS).write

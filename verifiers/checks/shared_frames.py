@@ -1,4 +1,4 @@
-"""Builds the frames that all checkers share, and finds out which of them are empty."""
+"""Builds the frames of a history, and finds out which of them are empty."""
 
 import logging
 from collections.abc import Callable, Mapping
@@ -21,21 +21,15 @@ _LOG = logging.getLogger(__name__)
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SharedFrames:
-    """The shared frames of one run.
+    """The frames of a history, as `frames/history.py` declares them.
 
     Attributes:
+        by_name: without the frames that are known to have no rows.
         kept: the persisted frames, which the caller must unpersist.
-        empty: the names of frames that are known to have no rows.
     """
 
     by_name: Mapping[str, DataFrame]
     kept: tuple[DataFrame, ...]
-    empty: frozenset[str] = frozenset()
-
-    def with_more(self, frames: Mapping[str, DataFrame], empty: frozenset[str]) -> "SharedFrames":
-        return SharedFrames(
-            by_name={**self.by_name, **frames}, kept=self.kept, empty=self.empty | empty
-        )
 
 
 def build(
@@ -75,34 +69,38 @@ def build(
     turns = persist(
         removed_blocks.without_compacted_gaps(order.turns(history, checked.polls), removals)
     )
-    processing = consumption.processing(history.events)
+    by_name = {
+        **history.recorded(),
+        "known_offsets": log,
+        "group_members": consumption.members(history.events),
+        "processed_records": consumption.processing(history.events),
+    }
     txn_frames: dict[str, DataFrame] = {}
     if history.transactional:
         txn_reads = persist(transactions.txn_reads(history))
+        txn_sends = persist(transactions.parts(history, values))
         txn_frames = {
-            "parts": persist(transactions.parts(history, values)),
+            "missing_txn_sends": txn_sends.where(transactions.is_missing_part()),
             "txn_reads": txn_reads,
             "txn_cycles": backward_edges(txn_reads, history),
         }
+        by_name["suspect_txn_sends"] = txn_sends
     # If no other value is suspect, most checkers need not even be planned.
     odd_values = records.without_unplaced(values)
     counted = {
         "any_values": values,
-        "values": odd_values,
-        "losses": records.lost(values),
+        "suspect_records": odd_values,
+        "missing_records": records.lost(values),
         "unverified": records.unverified(values),
-        "turns": turns,
-        "slots": offsets.suspects(odd_values, log),
-        "processing": processing,
-        "txns": history.txns,
-        "aborted_reads": history.aborted_reads,
+        "poll_jumps": turns,
+        "conflicting_offsets": offsets.suspects(odd_values, log),
+        **{
+            name: by_name[name]
+            for name in ("group_members", "processed_records", "txns", "aborted_reads")
+        },
         **txn_frames,
     }
-    if history.transactional:
-        counted["parts"] = counted["parts"].where(transactions.is_missing_part())
-    empty = _without_rows(counted) | ({"parts", "txn_reads", "txn_cycles"} - counted.keys())
-
-    values, slots, empty = _with_slots(checked, log, empty, persist)
+    values, slots, empty = _with_slots(checked, log, _without_rows(counted), persist)
 
     def known(name: str, frame: DataFrame) -> DataFrame:
         # Spark optimises away a frame that is literally empty.
@@ -111,33 +109,27 @@ def build(
     suspects = {name: frame for name, frame in txn_frames.items() if name not in empty}
     if "txn_cycles" in suspects:
         suspects["txn_cycles"] = cycles(suspects["txn_reads"], history)
-    all_values, values = known("any_values", values), known("values", values)
+    all_values, values = known("any_values", values), known("suspect_records", values)
     if removals.topics:
-        suspects |= _jumps_with_removals(history, known("turns", turns), values, log, persist)
-    elif "turns" not in empty:
+        suspects |= _jumps_with_removals(history, known("poll_jumps", turns), values, log, persist)
+    elif "poll_jumps" not in empty:
         jumps = polling.jumps(turns, values, history.events)
-        suspects["turns"] = persist(polling.unexplained_jumps(jumps, log))
+        suspects["poll_jumps"] = persist(polling.unexplained_jumps(jumps, log))
     # Markers, seeks and removed records explain nearly all jumps.
-    if "turns" in suspects:
-        empty |= _without_rows({"turns": suspects["turns"]})
-    session = history.polls.sparkSession
+    if "poll_jumps" in suspects:
+        empty |= _without_rows({"poll_jumps": suspects["poll_jumps"]})
     producing = persist(
         removals.with_hidden_losses(order.producing(history, all_values, checked.sends))
     )
-    empty |= {"producing"} if known_size(producing) == 0 else set()
-    by_name = {
-        **history.recorded(),
-        "txns": known("txns", history.txns),
-        "aborted_reads": known("aborted_reads", history.aborted_reads),
-        "values": values,
-        "log": log,
-        "turns": frame_of(session, [], polling.TURNS_SCHEMA),
-        "producing": producing,
-        "slots": slots,
-        "processing": known("processing", processing),
+    by_name |= {
+        "suspect_records": values,
+        "missing_records": records.lost(values),
+        "reordered_sends": producing,
+        "conflicting_offsets": slots,
         **suspects,
     }
-    return SharedFrames(by_name=by_name, kept=tuple(kept), empty=empty)
+    with_rows = {name: frame for name, frame in by_name.items() if name not in empty}
+    return SharedFrames(by_name=with_rows, kept=tuple(kept))
 
 
 def _with_slots(
@@ -148,16 +140,20 @@ def _with_slots(
 ) -> tuple[DataFrame, DataFrame, frozenset[str]]:
     """Return `values` with the losses that reused offsets prove, `slots`, and the empty frames."""
     values = checked.values
-    if "slots" in empty:
+    if "conflicting_offsets" in empty:
         return values, frame_of(values.sparkSession, [], offsets.SLOTS_SCHEMA), empty
     slots = offsets.slots(checked.history, values, log)
     if "unverified" in empty:
         return values, slots, empty
     slots = persist(slots)
-    if no_slots := _without_rows({"slots": slots}):
+    if no_slots := _without_rows({"conflicting_offsets": slots}):
         return values, slots, empty | no_slots
     values = persist(records.with_replaced(values, slots))
-    return values, slots, empty - {"losses"} | _without_rows({"losses": records.lost(values)})
+    return (
+        values,
+        slots,
+        empty - {"missing_records"} | _without_rows({"missing_records": records.lost(values)}),
+    )
 
 
 def _without_rows(frames: Mapping[str, DataFrame]) -> frozenset[str]:
@@ -187,7 +183,7 @@ def _jumps_with_removals(
     jumps = persist(polling.may_be_reset(polling.jumps(turns, values, history.events), history))
     others = jumps.where(~F.col("may_be_reset")).drop("may_be_reset")
     skips = polling.unexplained_jumps(others, removed_blocks.required_log(log, history.removals))
-    return {"jumps": jumps, "turns": persist(history.removals.with_hidden_losses(skips))}
+    return {"jumps": jumps, "poll_jumps": persist(history.removals.with_hidden_losses(skips))}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -4,6 +4,7 @@ from verifiers.op_history.checking import BatchResults, HistoryResults
 from verifiers.op_history.cycles import EMPTY
 from verifiers.op_history.file_summary import FileSummary
 from verifiers.verdict.adequacy.rule import RULES, RuleResult, not_applicable, rule_result
+from verifiers.verdict.adequacy.rules.checkers_ran import result_of
 
 MIN_POLLED = 2
 """A single polled value cannot reveal reordering, a skip or a duplicate.
@@ -35,9 +36,7 @@ def answers(
     evaluated = {
         "load-met-damage": _enough_sent(described, found),
         "readers-read": _enough_polled(described),
-        "checkers-ran": rule_result(
-            checked.crashes, ran=len(checked.checkers) - len(checked.crashes)
-        ),
+        "checkers-ran": result_of(checked.decisions, checked.crashes),
         "one-value-one-fate": _values_unique(found),
     }
     skipped = {name: not_applicable(why) for name, why in _NOT_APPLICABLE.items()}

@@ -7,18 +7,21 @@ import re
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
-from operator import itemgetter
+from operator import attrgetter, itemgetter
 from typing import Any
 
 from pyspark.sql import DataFrame, Window
 from pyspark.sql import functions as F
 
+from harness.core.errors import UsageError
 from harness.core.grouping import by_key
-from verifiers.checks.checker import CHECKERS, base_frames, checkers_of_ops
+from verifiers.checks.checker import CHECKERS, Checker
 from verifiers.checks.crashes import Crashes
 from verifiers.checks.details import columns
 from verifiers.checks.execution import MAX_EXAMPLES, in_one_job, plans_of
-from verifiers.op_history.conversion import FRAMES, as_op_anomalies, frames_of
+from verifiers.checks.frame import Frames, Input
+from verifiers.checks.selection import EXECUTE, SKIPPED, Decision, select_checkers, with_crashes
+from verifiers.op_history.conversion import as_op_anomalies, frames_of
 from verifiers.op_history.cycles import candidate_intervals, concurrent_runs, dependency_anomalies
 from verifiers.op_history.frame_cache import FrameCache
 from verifiers.op_history.metrics import MEASURES, Record, marked, measure_of
@@ -69,14 +72,19 @@ class HistoryResults:
 class BatchResults:
     """Results for all histories, keyed by position. Histories without results are omitted.
 
-    `checkers` maps each name to "ran" or "crashed". `crashes` has a message per crashed checker,
-    and `unmeasured` one per crashed metric.
+    `decisions` are by checker. `crashes` has a message per crashed checker, and `unmeasured` one
+    per crashed metric.
     """
 
     by_run: Mapping[int, HistoryResults]
-    checkers: Mapping[str, str]
+    decisions: Mapping[str, Decision]
     crashes: tuple[str, ...] = ()
     unmeasured: Mapping[str, str] = field(default_factory=dict)
+
+    @property
+    def checkers(self) -> dict[str, str]:
+        """The state of each checker."""
+        return {name: decision.state for name, decision in self.decisions.items()}
 
     def found_in(self, run: int) -> HistoryResults:
         return self.by_run.get(run, HistoryResults())
@@ -89,8 +97,7 @@ _REPEATED, _MAY_HAVE_CYCLE, _ALL_CONCURRENT = "\0repeated", "\0tangled", "\0lone
 _CYCLES = "cycles"
 _DISPLAY_NAMES = {_REPEATED: "repeated-values", _MAY_HAVE_CYCLE: _CYCLES, _ALL_CONCURRENT: _CYCLES}
 _NUMBER_OR_LIST = re.compile(r"-?\d+|\[.*\]")
-_OF_ALL_KEYS = frozenset({"ops", "mops"})
-"""The DataFrames that cover all keys, not only the suspect ones."""
+_NO_CYCLES = Decision(state=SKIPPED, why="ruled out: screening cleared every key", is_checked=True)
 
 
 def check_histories(
@@ -106,29 +113,37 @@ def check_histories(
     others. The crash message names the file with the traceback. A crashed metric does not affect
     the verdict.
     """
-    # Screening only rules out the anomalies of the built-in checkers.
-    can_skip_checkers = all(
-        _OF_ALL_KEYS.isdisjoint(base_frames(check)) for check in CHECKERS.values()
-    )
+    if_clear = select_checkers(Input.OP_HISTORY, attrgetter("is_screened"), may_skip=not exact)
+    remaining = [CHECKERS[name] for name, each in if_clear.items() if each.is_executed]
+    # Screening only rules out what a checker's condition says.
+    checks_all_keys = exact or any(map(_needs_all_keys, remaining))
     history = {"ops": histories.ops, "mops": histories.mops, "lags": histories.lags}
     known = known_suspects(histories.described, ww_deps=ww_deps)
     # With `ww_deps`, fully concurrent histories are suspect too, and finding them needs Spark.
     has_absent = any(described.absent for described in histories.described)
     is_clear = not (known or histories.divided or has_absent or ww_deps)
-    if can_skip_checkers and is_clear and not exact:
-        return _run(history, {}, ww_deps=ww_deps)
+    if is_clear and not remaining and not exact:
+        return _run(history, None, if_clear, ww_deps=ww_deps)
     with FrameCache() as kept:
-        keys = None if exact else _suspects(histories, known, kept, ww_deps=ww_deps)
-        if can_skip_checkers and keys is not None and keys.isEmpty():
-            return _run(history, {}, ww_deps=ww_deps)
+        keys = None if checks_all_keys else _suspects(histories, known, kept, ww_deps=ww_deps)
+        if not remaining and keys is not None and keys.isEmpty():
+            return _run(history, None, if_clear, ww_deps=ww_deps)
         indeterminate = sum(described.indeterminate for described in histories.described)
         shared = versions_of(histories.mops, kept, indeterminate=indeterminate, keys=keys)
         suspicious = kept.keep(suspicious_steps(shared.mops, shared.values))
-        frames = frames_of(histories, shared, suspicious, kept)
+        frames = Frames(histories.ops.sparkSession, frames_of(histories, shared, suspicious, kept))
         history |= {"log": shared.log, "values": shared.values}
         history["backward"] = suspicious.where("backward")
         history["places"] = kept.keep(candidate_intervals(history, ww_deps=ww_deps))
-        return _run(history, frames, ww_deps=ww_deps)
+        decisions = select_checkers(Input.OP_HISTORY, lambda _: False)
+        return _run(history, frames, decisions, ww_deps=ww_deps)
+
+
+def _needs_all_keys(check: Checker) -> bool:
+    try:
+        return any(frame.is_screened for frame in check.base_frames)
+    except UsageError:
+        return False  # It names an unknown frame, and will crash.
 
 
 def _suspects(
@@ -160,15 +175,19 @@ def _suspects(
 
 
 def _run(
-    history: Mapping[str, DataFrame], frames: Mapping[str, DataFrame], *, ww_deps: bool
+    history: Mapping[str, DataFrame],
+    frames: Frames | None,
+    decisions: Mapping[str, Decision],
+    *,
+    ww_deps: bool,
 ) -> BatchResults:
-    """Run the metrics and checkers. `frames` is empty if no checker needs to run."""
+    """Run the metrics and checkers. `frames` is None if no checker is executed."""
     crashes = Crashes()
     on_crash = partial(_record_crash, crashes)
     rows: list[Any] = []
-    checks = checkers_of_ops(FRAMES)
+    checks = [name for name, decision in decisions.items() if decision.is_executed]
     plans = _measures(history, on_crash)
-    if frames:
+    if frames is not None:
         plans |= plans_of(checks, frames, crashes, as_op_anomalies)
         plans[_REPEATED] = _as_anomaly(history["values"].where(F.col("sends") > 1), _REPEATED)
         plans[_MAY_HAVE_CYCLE] = _as_anomaly(
@@ -194,12 +213,14 @@ def _run(
         for name, message in crashes.sentences.items()
         if measure_of(name) is None
     }
+    is_searched = frames is not None or all_concurrent or _CYCLES in crashed
+    decisions = {**decisions, _CYCLES: EXECUTE if is_searched else _NO_CYCLES}
     ordered = sorted(rows, key=lambda row: (row["anomaly"], row["rank"], row["kind"] or ""))
     return BatchResults(
         by_run={
             run: _results_of(of_run) for run, of_run in by_key(ordered, itemgetter("run")).items()
         },
-        checkers={name: "crashed" if name in crashed else "ran" for name in (*checks, _CYCLES)},
+        decisions=with_crashes(decisions, crashed),
         crashes=tuple(crashed.values()),
         unmeasured=unmeasured,
     )

@@ -24,7 +24,8 @@ from pyspark.sql import functions as F
 from pyspark.sql.types import MapType, StructType
 
 from verifiers.checks.details import columns
-from verifiers.checks.polling import TURNS_SCHEMA
+from verifiers.checks.frames.op_histories import STEPS_SCHEMA
+from verifiers.facts.history.records import lost
 from verifiers.facts.replicas.locations import LOCATION_SCHEMA
 from verifiers.facts.scanning.offsets import SLOTS_SCHEMA
 from verifiers.facts.timeline.builder import SCHEMAS as TIMELINE_SCHEMAS
@@ -34,24 +35,12 @@ from verifiers.op_history.reading import OpHistories
 from verifiers.op_history.schema import NAMED_ANOMALY_SCHEMA
 from verifiers.op_history.vanished import absent_ranges, vanished
 from verifiers.op_history.version_order import VersionFrames
-from verifiers.run_folder.schema import ABORTED_READS_SCHEMA
+from verifiers.run_folder.schema import ABORTED_READS_SCHEMA, HISTORY_SCHEMAS
 from verifiers.spark.arrow import frame_of
 from verifiers.spark.columns import BOOL, INT, LONG, TEXT, in_columns, struct
 
 MAX_SKIPPED = 8
 """Maximum number of skipped values listed in an example."""
-
-FRAMES = frozenset(
-    {
-        "ops", "mops", "values", "slots", "txns", "txn_reads", "turns", "producing", "interleaved",
-        "transactors", "aborted_reads", "located", "loss_causes", "late_requests",
-    }
-)  # fmt: skip
-"""The DataFrames available for op histories.
-
-`interleaved` holds consecutive sends of one op that have another op's values between them. All but
-`ops`, `mops` and `interleaved` also exist for run folders.
-"""
 
 _SEPARATOR = "/"
 _FACTS = MapType(TEXT, TEXT)
@@ -78,17 +67,12 @@ _READS = struct(
     process=INT, txn=LONG, sent_by=INT, sent_in=LONG, topic=TEXT, partition=INT, offset=LONG,
     value=LONG, time_ns=LONG,
 )  # fmt: skip
-_OF_STEPS = struct(
-    position=LONG, prev_position=LONG, complete_ns=LONG, facts=_FACTS, step=TEXT,
-    type=TEXT, delta=LONG, prev_unsettled_ns=LONG,
-)  # fmt: skip
-_STEPS = StructType([*TURNS_SCHEMA.fields, *_OF_STEPS.fields])
 
 
 def frames_of(
     histories: OpHistories, shared: VersionFrames, suspicious: DataFrame, kept: FrameCache
 ) -> Mapping[str, DataFrame]:
-    """Return the FRAMES by name; transactors, aborted_reads and those of `no_brokers` are empty.
+    """Return the frames that are declared for op histories, by name.
 
     `shared` covers the keys being checked, and `suspicious` is the result of `suspicious_steps`.
     """
@@ -100,17 +84,19 @@ def frames_of(
     checker_steps = kept.keep(_as_checker_steps(_without_rebalanced(steps, ops), shared.log))
     is_back, is_send = F.col("delta") < 1, F.col("step") == "send"
     in_effect = F.col("internal") | F.col("type").isin("ok", "info")
+    of_txns = columns("type", "invoke_ns", "complete_ns", "error", process="run", txn="op")
     return {
         "ops": ops,
         "mops": histories.mops,
-        "values": values,
-        "slots": _slots(shared.log, shared.values),
-        "txns": ops.select(F.col("run").alias("process"), F.col("op").alias("txn"), "type"),
+        "suspect_records": values,
+        "missing_records": lost(values),
+        "conflicting_offsets": _slots(shared.log, shared.values),
+        "txns": in_columns(ops, HISTORY_SCHEMAS["txn"], of_txns),
         "txn_reads": _own_reads(suspicious),
-        "turns": checker_steps.where(~is_send),
-        "producing": checker_steps.where(is_send & is_back & in_effect),
-        "interleaved": checker_steps.where(is_send & F.col("internal") & ~is_back),
-        "transactors": frame_of(spark, [], struct(process=INT)),
+        "poll_jumps": checker_steps.where(~is_send),
+        "reordered_sends": checker_steps.where(is_send & is_back & in_effect),
+        "interleaved_sends": checker_steps.where(is_send & F.col("internal") & ~is_back),
+        "txn_processes": frame_of(spark, [], struct(process=INT)),
         "aborted_reads": frame_of(spark, [], ABORTED_READS_SCHEMA),
         **no_brokers(spark),
     }
@@ -119,7 +105,7 @@ def frames_of(
 def no_brokers(spark: SparkSession) -> Mapping[str, DataFrame]:
     """Return empty DataFrames for the evidence from brokers and faults, which op histories lack."""
     return {
-        "located": frame_of(spark, [], LOCATION_SCHEMA),
+        "loss_locations": frame_of(spark, [], LOCATION_SCHEMA),
         "loss_causes": frame_of(spark, [], TIMELINE_SCHEMAS["loss_causes"]),
         "late_requests": frame_of(spark, [], TIMELINE_SCHEMAS["late_requests"]),
     }
@@ -259,7 +245,7 @@ def _without_rebalanced(steps: DataFrame, ops: DataFrame) -> DataFrame:
 
 
 def _as_checker_steps(steps: DataFrame, log: DataFrame) -> DataFrame:
-    """Return steps with the columns of both `turns` (polls) and `producing` (sends)."""
+    """Return steps with the columns of both `poll_jumps` and `reordered_sends`."""
     before = F.col("place") - F.col("delta")
     is_skip = F.col("delta") > 1
     facts = _facts(
@@ -286,7 +272,7 @@ def _as_checker_steps(steps: DataFrame, log: DataFrame) -> DataFrame:
     rows = _with_skipped(steps.where(is_skip), log).unionByName(
         steps.where(~is_skip), allowMissingColumns=True
     )
-    return in_columns(rows, _STEPS, given)
+    return in_columns(rows, STEPS_SCHEMA, given)
 
 
 def _with_skipped(rows: DataFrame, log: DataFrame) -> DataFrame:

@@ -7,6 +7,7 @@ from pyspark.sql.types import StructType
 from verifiers.checks.details import columns
 from verifiers.op_history import schema
 from verifiers.op_history.parser import IN_FLIGHT, MISMATCHED_F, NOT_INVOKED
+from verifiers.run_folder.schema import MOPS_SCHEMA, OPS_SCHEMA
 from verifiers.spark.columns import in_columns
 
 SUMMARY_COLUMNS = ("row", "run", "split", "line", "type", "error", "kind", "value")
@@ -60,10 +61,10 @@ def counts(parsed: DataFrame, paired: DataFrame) -> DataFrame:
 
 def other_ops(paired: DataFrame) -> DataFrame:
     """Return the ops that span splits (OPS_SCHEMA): at most one per process and split."""
-    incomplete = _never_completed(paired).select(*schema.OPS_SCHEMA.names)
+    incomplete = _never_completed(paired).select(*OPS_SCHEMA.names)
     repaired = {"invoked": F.col("prev_op"), "invoke_ns": F.col("prev_invoke_ns")}
     orphans = paired.where(F.col("row") == schema.ORPHAN).withColumns(repaired)
-    return incomplete.unionByName(orphans.select(*schema.OPS_SCHEMA.names))
+    return incomplete.unionByName(orphans.select(*OPS_SCHEMA.names))
 
 
 def other_mops(mops: DataFrame, parsed: DataFrame, paired: DataFrame) -> DataFrame:
@@ -71,7 +72,7 @@ def other_mops(mops: DataFrame, parsed: DataFrame, paired: DataFrame) -> DataFra
 
     In `mops`, `invoked` is null for a completion whose invocation is in another split.
     """
-    incomplete = _pending(parsed, paired).select(*schema.MOPS_SCHEMA.names)
+    incomplete = _pending(parsed, paired).select(*MOPS_SCHEMA.names)
     before = paired.where(F.col("row") == schema.ORPHAN).select(
         "run", "op", F.col("prev_op").alias("invoked")
     )

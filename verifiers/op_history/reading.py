@@ -23,6 +23,7 @@ from verifiers.op_history.formats.tool_job import in_driver
 from verifiers.op_history.frame_cache import FrameCache
 from verifiers.op_history.lags import precomputed_lags, realtime_lags
 from verifiers.op_history.splits import SPLITS_SCHEMA, balanced, parse, splits_of
+from verifiers.run_folder.schema import MOPS_SCHEMA, OPS_SCHEMA
 from verifiers.spark import storage
 from verifiers.spark.arrow import frame_of, map_in_arrow
 from verifiers.spark.hadoop import reject_unknown
@@ -102,8 +103,8 @@ def read_histories(spark: SparkSession, paths: Sequence[HistoryInput]) -> OpHist
             return frame.where(~F.col("run").isin(invalid)) if invalid else frame
 
         written = by_run.get(_TASK_ROWS, [])
-        ops = of_valid_files(_written(spark, written, "ops", schema.OPS_SCHEMA))
-        mops = of_valid_files(_written(spark, written, "mops", schema.MOPS_SCHEMA))
+        ops = of_valid_files(_written(spark, written, "ops", OPS_SCHEMA))
+        mops = of_valid_files(_written(spark, written, "mops", MOPS_SCHEMA))
         if paired is not None:
             events = of_valid_files(paired)
             # These few rows have a long plan, which would become part of every checker's plan.

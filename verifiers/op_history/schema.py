@@ -1,35 +1,9 @@
 """Spark schemas of parsed op histories and of their anomalies."""
 
-from pyspark.sql.types import ArrayType, StringType, StructField, StructType
+from pyspark.sql.types import StructField, StructType
 
+from verifiers.run_folder.schema import MOPS_SCHEMA, OPS_SCHEMA
 from verifiers.spark.columns import BYTE, INT, LONG, TEXT, declared
-
-_KEYS = ArrayType(StringType(), containsNull=False)
-
-OPS_SCHEMA = declared(
-    "invoke_ns", "complete_ns", "keys", "rebalanced", "error",
-    run=INT, op=LONG, invoked=LONG, process=LONG, type=TEXT, f=TEXT, invoke_ns=LONG,
-    complete_ns=LONG, keys=_KEYS, rebalanced=_KEYS, error=TEXT,
-)  # fmt: skip
-"""One row per op.
-
-`run` is the position of the history file among those verified together. `op` is the index of the
-completion and `invoked` the index of the invocation. An op that never completed has type info, `op`
-equal to `invoked` and a null `complete_ns`. `keys` is set for assign and subscribe; `rebalanced`
-holds the keys in the op's rebalance-log.
-"""
-
-MOPS_SCHEMA = declared(
-    "offset",
-    run=INT, op=LONG, process=LONG, type=TEXT, f=TEXT, mop=INT, position=INT, kind=TEXT, key=TEXT,
-    offset=LONG, value=LONG, invoked=LONG,
-)  # fmt: skip
-"""One row per value that an op sent or polled ("mop" is short for micro-op).
-
-`mop` is the index of the micro-op, `position` orders the values across the whole op, and `kind` is
-send or poll. Values come from the completion. An op that never completed contributes the sends of
-its invocation, without offsets.
-"""
 
 PARSED_SCHEMA = StructType(
     [

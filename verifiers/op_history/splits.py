@@ -21,17 +21,9 @@ from harness.core.grouping import by_key
 from harness.core.input_limits import MAX_OP_LINE_BYTES
 from verifiers.op_history.lags import worst_lags_of
 from verifiers.op_history.parser import OP_COLUMNS, VALUE_GROUP_COLUMNS, Parser, Row
-from verifiers.op_history.schema import (
-    FILE,
-    LAG,
-    MOP,
-    MOPS_SCHEMA,
-    OP,
-    OPS_SCHEMA,
-    PARSED_SCHEMA,
-    SPLIT,
-)
+from verifiers.op_history.schema import FILE, LAG, MOP, OP, PARSED_SCHEMA, SPLIT
 from verifiers.op_history.screening import suspects_of
+from verifiers.run_folder.schema import MOPS_SCHEMA, OPS_SCHEMA
 from verifiers.spark import storage
 from verifiers.spark.columns import BOOL, INT, LONG, TEXT, declared
 

@@ -165,4 +165,5 @@ def rule_set(
     kinds: tuple[str, ...] = (),
     blind_after: tuple[Cause, ...] = (),
 ) -> RuleSet:
+    """Return the rules for a checker's `chapter`. `RuleSet` describes the arguments."""
     return RuleSet(anomaly=anomaly, means=means, kinds=kinds, rows=rules, blind_after=blind_after)

@@ -36,7 +36,10 @@ def write_junit(record: RunRecord, path: Path) -> None:
     suite.add_testcase(_verdict_case(record))
     checkers, anomalies = record.report.checkers, record.report.anomalies
     for name in dict.fromkeys([*checkers, *anomalies]):
-        state = units.visible(checkers.get(name, "ran"))
+        # An anomaly that was ruled out is a passed test.
+        state = (
+            "ran" if name in record.report.ruled_out else units.visible(checkers.get(name, "ran"))
+        )
         suite.add_testcase(_checker_case(units.visible(name), state, anomalies.get(name)))
     for fault in record.faults:
         suite.add_testcase(_fault_case(fault))

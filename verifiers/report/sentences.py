@@ -335,7 +335,11 @@ def unchecked(record: RunRecord) -> tuple[str, ...]:
         for name, state in states.items()
         if state not in ("ran", "skipped")
     ]
-    skipped = [name for name, state in states.items() if state == "skipped"]
+    skipped = [
+        name
+        for name, state in states.items()
+        if state == "skipped" and name not in record.report.ruled_out
+    ]
     if skipped:
         lines.append(f"Skipped because the run has no data for them: {', '.join(skipped)}.")
     if not states:

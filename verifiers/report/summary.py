@@ -178,9 +178,10 @@ def _first_hit(record: RunRecord, anomaly: AnomalyFinding) -> str:
 
 def _nothing_found(record: RunRecord) -> str:
     ran = sum(state == "ran" for state in record.report.checkers.values())
-    if not ran:
+    checked = ran + len(record.report.ruled_out)
+    if not checked:
         return "  no checker has run"
-    return f"  no anomaly found by {units.counted(ran, 'checker')}"
+    return f"  no anomaly found by {units.counted(checked, 'checker')}"
 
 
 def _unavailable(record: RunRecord) -> str:

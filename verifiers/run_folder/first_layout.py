@@ -5,9 +5,6 @@ from typing import Any
 
 from harness.journals.run_info import RunInfo
 
-NEVER_RECORDED = frozenset({"clients", "coordinators", "processes", "recoveries"})
-"""The frames whose input this layout did not have. Checkers that need one are not run."""
-
 NOT_CHECKED = "not checked, because the format of this run folder does not record its input"
 
 

@@ -15,7 +15,7 @@ from pyspark.sql.pandas.types import to_arrow_schema
 from pyspark.sql.types import StructType
 
 from harness.core.errors import HistoryUnreadable
-from verifiers.facts.history.consumption import GROUP_EVENTS
+from verifiers.facts.history.event_details import GROUP_EVENTS
 from verifiers.run_folder.large_files import LargeFiles
 from verifiers.run_folder.schema import HISTORY_SCHEMAS
 from verifiers.run_folder.sealed import Files, unreadable_named

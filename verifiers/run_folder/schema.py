@@ -1,7 +1,7 @@
-"""The columns of a run's history and of the anomalies that checkers report."""
+"""The columns of histories, and of the anomalies that checkers report."""
 
 from pyspark.sql.pandas.types import from_arrow_schema
-from pyspark.sql.types import MapType, StructType
+from pyspark.sql.types import ArrayType, MapType, StructType
 
 from harness.history.seal import SCHEMAS
 from verifiers.spark.columns import BOOL, INT, LONG, TEXT, declared, struct
@@ -43,3 +43,18 @@ ANOMALY_SCHEMA = struct(
 `partition` may be null, `process` is the client, and `time_ns` is on the monotonic clock. `kind`
 refines the anomaly for the oracle. `detail` holds further facts for the reader.
 """
+
+_KEYS = ArrayType(TEXT, containsNull=False)
+
+OPS_SCHEMA = declared(
+    "invoke_ns", "complete_ns", "keys", "rebalanced", "error",
+    run=INT, op=LONG, invoked=LONG, process=LONG, type=TEXT, f=TEXT, invoke_ns=LONG,
+    complete_ns=LONG, keys=_KEYS, rebalanced=_KEYS, error=TEXT,
+)  # fmt: skip
+
+MOPS_SCHEMA = declared(
+    "offset",
+    run=INT, op=LONG, process=LONG, type=TEXT, f=TEXT, mop=INT, position=INT, kind=TEXT, key=TEXT,
+    offset=LONG, value=LONG, invoked=LONG,
+)  # fmt: skip
+"""The frames `ops` and `mops` of op histories."""

@@ -21,9 +21,10 @@ BOOL, BYTE, INT, LONG = BooleanType(), ByteType(), IntegerType(), LongType()
 DOUBLE, TEXT = DoubleType(), StringType()
 
 
-def struct(**columns: DataType) -> StructType:
-    """Return a schema in which every column is nullable."""
-    return StructType([StructField(name, kind) for name, kind in columns.items()])
+def struct(*bases: StructType, **columns: DataType) -> StructType:
+    """Return a schema with the columns of `bases` and then `columns`, all nullable."""
+    types = {field.name: field.dataType for base in bases for field in base} | columns
+    return StructType([StructField(name, kind) for name, kind in types.items()])
 
 
 def declared(*nullable: str, **columns: DataType) -> StructType:

@@ -47,7 +47,8 @@ def verify(
 
     The raw history is sealed first if necessary. `master` is a Spark master (None uses all local
     cores), and `say` receives progress messages. `exact` compares every record even where the
-    digests of a long history agree; the verdict is the same.
+    digests of a long history agree, and skips no checker whose frames exist; the verdict is the
+    same.
 
     Raises UsageError if the path is not a run folder, HistoryUnreadable (naming the file) if the
     evidence is damaged, and EnvironmentBroken if Java is missing or Spark does not start.

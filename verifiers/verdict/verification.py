@@ -5,6 +5,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import Executor, Future, ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, replace
+from functools import cache
 
 from pyspark.sql import DataFrame, SparkSession
 
@@ -13,6 +14,7 @@ from harness.core.errors import HistoryUnreadable
 from harness.journals.parsing import as_unreadable
 from harness.journals.verdict import Report
 from verifiers.catalogue.matching import match_defects
+from verifiers.checks.absences import RunFacts
 from verifiers.checks.execution import (
     FOUND,
     FOUND_SCHEMA,
@@ -20,16 +22,17 @@ from verifiers.checks.execution import (
     read_violations,
     run_checkers,
 )
+from verifiers.checks.frame import Frames, FrameSources, Input
+from verifiers.checks.selection import select_checkers
 from verifiers.checks.shared_frames import SharedFrames, build
 from verifiers.facts.causes.effects import Latency, effects
 from verifiers.facts.causes.loss_causes import counted_causes
-from verifiers.facts.causes.matching import RunWindows, windows_frame
+from verifiers.facts.causes.matching import RunWindows
 from verifiers.facts.features.app import APPLICATION
 from verifiers.facts.features.feature import (
     FeatureFrames,
     FeatureInputs,
     build_features,
-    feature_frames,
 )
 from verifiers.facts.features.topic_limits import removals_of
 from verifiers.facts.history.recorded import ANY_PARTITION, History
@@ -40,7 +43,7 @@ from verifiers.facts.scanning.causes import METRIC, Unknown, causes, unknown_txn
 from verifiers.facts.scanning.sends import Sends
 from verifiers.facts.scanning.throughput import Throughput, throughputs
 from verifiers.facts.situations.situation import reached
-from verifiers.facts.timeline.builder import SCHEMAS, frames_of, merged_rows
+from verifiers.facts.timeline.builder import merged_rows
 from verifiers.run_folder.folder import RunInput
 from verifiers.run_folder.large_files import LargeFiles
 from verifiers.run_folder.merged_histories import distribute
@@ -55,7 +58,6 @@ from verifiers.spark.session import FEW_ROWS, in_service, is_short, tuned
 from verifiers.verdict.adequacy.counts import Counted, count
 from verifiers.verdict.adequacy.evidence import RunEvidence
 from verifiers.verdict.adequacy.rule import apply_rules
-from verifiers.verdict.adequacy.rules.checkers_ran import checker_states
 from verifiers.verdict.checked_shares import checked_shares
 from verifiers.verdict.decision import (
     evaluate_findings,
@@ -84,7 +86,8 @@ class JobContext:
     """What a job needs besides its runs.
 
     `scratch` is an empty folder that all workers can access, and `progress` receives messages.
-    `exact` compares every record, however long the history is.
+    `exact` compares every record, however long the history is, and ignores the conditions under
+    which checkers may be skipped.
     """
 
     spark: SparkSession
@@ -241,24 +244,15 @@ class Verification:
         try:
             compared = comparison_future.result()
             kept += compared.kept
-            values = built.by_name["values"]
-            counts_future = background.submit(
-                self._count, history, values, built.by_name["log"], comparison_future
-            )
-            suspects = None if "losses" in built.empty else values
-            built = built.with_more(compared.frames(self.context.spark, suspects), compared.empty)
-            rows = merged_rows((member, loaded.timeline) for member, loaded in self.members.items())
-            empty = frozenset(name for name in SCHEMAS if not rows[name])
-            built = built.with_more(
-                frames_of(self.context.spark, rows) | {"cause_windows": self._windows()}, empty
-            )
-            features = self._features(history, built, compared, digest_first=digest_first)
+            frames = Frames.of_runs(self._sources(built, compared))
+            values, log = frames["suspect_records"], frames["known_offsets"]
+            counts_future = background.submit(self._count, history, values, log, comparison_future)
+            features = self._features(history, frames, compared, digest_first=digest_first)
             kept += tuple(frame for each in features.values() for frame in each.kept)
-            more = {name: f for each in features.values() for name, f in each.by_name.items()}
-            built = built.with_more(more, feature_frames().difference(more))
-            circumstances = {member: each.circumstances for member, each in self.members.items()}
+            for each in features.values():
+                frames.add(each.by_name)
             with self.context.stopwatch("verify: run checkers"):
-                found = run_checkers(self.context.spark, built, circumstances, self.context.scratch)
+                found = self._check(frames, compared)
             anomalies = {anomaly for run in found.values() for anomaly, _ in run.counts}
             located: Mapping[int, Losses] = (
                 located_in(read_violations(self.context.spark, self.context.scratch))
@@ -277,17 +271,43 @@ class Verification:
             found=found, counted=counted, compared=compared, located=located, features=features
         )
 
-    def _windows(self) -> DataFrame:
-        runs = (
-            RunWindows(member=member, events=loaded.events, windows=loaded.windows)
-            for member, loaded in self.members.items()
+    def _sources(self, built: SharedFrames, compared: ReplicaComparison) -> FrameSources:
+        runs = self.members.items()
+        return FrameSources(
+            spark=self.context.spark,
+            history=built.by_name,
+            replicas=compared,
+            timeline=merged_rows((member, loaded.timeline) for member, loaded in runs),
+            windows=[
+                RunWindows(member=member, events=loaded.events, windows=loaded.windows)
+                for member, loaded in runs
+            ],
         )
-        return windows_frame(self.context.spark, runs)
+
+    def _check(self, frames: Frames, compared: ReplicaComparison) -> dict[int, CheckResults]:
+        context, is_empty, decisions = self.context, cache(frames.is_empty), {}
+        try:
+            for member, loaded in self.members.items():
+                facts = RunFacts(
+                    run=member.run,
+                    history=loaded.history,
+                    timeline=loaded.timeline,
+                    events=loaded.events,
+                    windows=loaded.windows,
+                    replicas=compared.verdict_on(member),
+                )
+                decisions[member] = select_checkers(
+                    Input.RUN_FOLDER, is_empty, facts, may_skip=not context.exact
+                )
+            circumstances = {member: each.circumstances for member, each in self.members.items()}
+            return run_checkers(context.spark, frames, decisions, circumstances, context.scratch)
+        finally:
+            frames.unpersist()
 
     def _features(
         self,
         history: History,
-        built: SharedFrames,
+        frames: Frames,
         compared: ReplicaComparison,
         *,
         digest_first: bool,
@@ -296,7 +316,7 @@ class Verification:
             spark=self.context.spark,
             members=list(self.members),
             history=history,
-            frames=built.by_name,
+            frames=frames,
             replicas=compared,
             events={member.number: loaded.events for member, loaded in self.members.items()},
             windows={member.number: loaded.windows for member, loaded in self.members.items()},
@@ -350,9 +370,10 @@ class Verification:
                 if member.number in each.figures
             },
         )
-        states = checker_states(evidence)[0]
-        ran = [name for name, state in states.items() if state == "ran"]
-        evidence.checked_shares = checked_shares(ran, events, loaded.windows, loaded.circumstances)
+        checked = [name for name, each in found.decisions.items() if each.is_checked]
+        evidence.checked_shares = checked_shares(
+            checked, events, loaded.windows, loaded.circumstances
+        )
         rule_results = apply_rules(evidence)
         reasons = reasons_not_valid(run, findings, known, rule_results, replicas.reasons)
         report = Report(
@@ -373,7 +394,7 @@ class Verification:
             skipped_steps=run.info.skipped_steps,
             situations=reached(events),
             adequacy={name: result.to_json() for name, result in rule_results.items()},
-            checkers=states,
+            checkers=found.checkers,
             checked_shares=evidence.checked_shares,
             timing_s=_phases(run),
             replicas={**replicas.document, "located": located},

@@ -25,9 +25,13 @@ _TRANSACTIONAL_KINDS = ("read_committed", "destroyed", "partly-destroyed", "read
     one="record of a failed send or an aborted transaction was read",
     many="records of failed sends or aborted transactions were read",
     kind_phrases={None: _FAILED, **dict.fromkeys(_TRANSACTIONAL_KINDS, _ABORTED)},
+    skip_if_all_empty=("suspect_records", "aborted_reads"),
 )
 def aborted_read(
-    values: DataFrame, transactors: DataFrame, aborted_reads: DataFrame, loss_causes: DataFrame
+    suspect_records: DataFrame,
+    txn_processes: DataFrame,
+    aborted_reads: DataFrame,
+    loss_causes: DataFrame,
 ) -> DataFrame:
     """Find records that were read although their send definitely failed.
 
@@ -41,8 +45,10 @@ def aborted_read(
     Source: G1a of Adya's isolation levels, as jepsen.tests.kafka applies it.
     """
     read = (F.col("polls") > 0) | (F.col("finals") > 0)
-    transactional = F.broadcast(transactors.withColumn("transactional", F.lit(True)))
-    failed = values.where((F.col("type") == "fail") & read).join(transactional, "process", "left")
+    transactional = F.broadcast(txn_processes.withColumn("transactional", F.lit(True)))
+    failed = suspect_records.where((F.col("type") == "fail") & read).join(
+        transactional, "process", "left"
+    )
     partition = F.coalesce("final_partition", "poll_partition")
     offset = F.coalesce("final_first", "poll_first")
     seen = failed.select(

@@ -12,8 +12,9 @@ from verifiers.checks.details import columns
     severity=Severity.TOO_EARLY,
     one="send was acknowledged with too few replicas in sync",
     many="sends were acknowledged with too few replicas in sync",
+    skip_if_empty=("small_isr_windows",),
 )
-def acked_below_min_isr(sends: DataFrame, shortages: DataFrame) -> DataFrame:
+def acked_below_min_isr(sends: DataFrame, small_isr_windows: DataFrame) -> DataFrame:
     """Find sends that were acknowledged while the ISR was smaller than min.insync.replicas.
 
     A send only counts if it started after the leader itself reported the small ISR, and was
@@ -23,7 +24,7 @@ def acked_below_min_isr(sends: DataFrame, shortages: DataFrame) -> DataFrame:
     Source: Kafka documentation, min.insync.replicas; KIP-966.
     """
     acked = sends.where((F.col("type") == "ok") & F.col("invoke_ns").isNotNull())
-    within = acked.join(F.broadcast(shortages), ["topic", "partition"]).where(
+    within = acked.join(F.broadcast(small_isr_windows), ["topic", "partition"]).where(
         (F.col("invoke_ns") >= F.col("from_ns"))
         & (F.col("complete_ns") <= F.col("to_ns"))
         & F.array_contains("producers", F.col("process"))

@@ -12,8 +12,9 @@ from verifiers.checks.details import columns
     severity=Severity.DELAYED,
     one="node process exited unexpectedly",
     many="node processes exited unexpectedly",
+    skip_if_empty=("node_exits",),
 )
-def broker_ended(processes: DataFrame) -> DataFrame:
+def broker_ended(node_exits: DataFrame) -> DataFrame:
     """Find node processes that exited although no injected fault stopped them.
 
     A fault that stops processes explains one exit per target, from its decision until it is healed.
@@ -29,7 +30,7 @@ def broker_ended(processes: DataFrame) -> DataFrame:
     Source: the supervisor's record of exit statuses; KIP-112.
     """
     return offences(
-        processes.where(F.col("kind").isNotNull()),
+        node_exits.where(F.col("kind").isNotNull()),
         time_ns="to_ns",
         detail=columns("node", "service", "status", "said"),
     )

@@ -12,6 +12,7 @@ from verifiers.checks.details import columns
     severity=Severity.TOO_EARLY,
     one="cycle of transactions read each other's records",
     many="cycles of transactions read each other's records",
+    skip_if_empty=("txn_cycles",),
 )
 def circular_read(txn_cycles: DataFrame) -> DataFrame:
     """Find cycles in which each transaction read a record of the previous one.

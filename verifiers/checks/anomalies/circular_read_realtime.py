@@ -12,6 +12,7 @@ from verifiers.checks.details import columns
     severity=Severity.TOO_EARLY,
     one="cycle of transactions read records that had not been sent yet",
     many="cycles of transactions read records that had not been sent yet",
+    skip_if_empty=("txn_cycles",),
 )
 def circular_read_realtime(txn_cycles: DataFrame) -> DataFrame:
     """Find transaction cycles formed by reads and real-time order.

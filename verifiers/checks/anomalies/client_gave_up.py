@@ -6,9 +6,10 @@ from pyspark.sql import functions as F
 from harness.journals.verdict import CAUSE
 from verifiers.checks.checker import Severity, checker, offences
 from verifiers.checks.details import columns
+from verifiers.checks.frame import shared_frame
 from verifiers.facts.causes.matching import seen
-from verifiers.facts.history.shared import shared_frame
 from verifiers.oracle.reasons import CLIENT_S
+from verifiers.spark.columns import INT, struct
 
 FENCED = ("_FENCED", "PRODUCER_FENCED", "INVALID_PRODUCER_EPOCH")
 SEQUENCE = (
@@ -28,9 +29,9 @@ _CRASHES = (-4, -6, -7, -8, -11)
 """SIGILL, SIGABRT, SIGBUS, SIGFPE and SIGSEGV: signals that the process itself causes."""
 
 
-@shared_frame("failed_clients")
+@shared_frame("failed_clients", columns=struct(process=INT))
 def failed_clients(events: DataFrame, clients: DataFrame) -> DataFrame:
-    """Return the `process` of each fatal error and each unexpected exit."""
+    """The `process` of each fatal error and each unexpected exit."""
     return (
         events.where(F.col("f") == "fatal")
         .select("process")
@@ -49,9 +50,10 @@ def _died(clients: DataFrame) -> DataFrame:
     severity=Severity.DELAYED,
     one="client failed with a fatal error",
     many="clients failed with a fatal error",
+    skip_if_empty=("failed_clients",),
 )
 def client_gave_up(
-    failed_clients: DataFrame, fatals: DataFrame, clients: DataFrame, late_requests: DataFrame
+    fatal_errors: DataFrame, clients: DataFrame, late_requests: DataFrame
 ) -> DataFrame:
     """Find fatal client errors, and clients that exited unexpectedly.
 
@@ -76,11 +78,10 @@ def client_gave_up(
 
     Source: librdkafka, INTRODUCTION.md, fatal errors; KIP-98.
     """
-    del failed_clients  # Requested only so that runs without any skip this checker.
     client_facts = clients.select(
         "process", "txn_timeout_s", "copy_taken_ns", "all_taken_ns", *_SHIFTS, *_STALLS
     )
-    failures = fatals.join(F.broadcast(client_facts), "process", "left")
+    failures = fatal_errors.join(F.broadcast(client_facts), "process", "left")
     held = late_requests.groupBy("process").agg(
         F.collect_list(F.struct("api", "held_ns", "delivered_ns", "answered_ns", "cause")).alias(
             "held"

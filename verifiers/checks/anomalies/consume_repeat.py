@@ -6,6 +6,7 @@ from pyspark.sql import functions as F
 from harness.journals.verdict import CAUSE
 from verifiers.checks.checker import Severity, checker, offences
 from verifiers.checks.details import columns
+from verifiers.checks.frame import shared_frame
 from verifiers.facts.causes.matching import seen
 from verifiers.facts.history.consumption import (
     AT_MOST_ONCE,
@@ -14,16 +15,16 @@ from verifiers.facts.history.consumption import (
     with_copy_destroyed,
 )
 from verifiers.facts.history.late_commits import with_late_commit
-from verifiers.facts.history.shared import shared_frame
 from verifiers.facts.history.unanswered_commits import with_unanswered_commit
+from verifiers.spark.columns import INT, LONG, TEXT, struct
 
 _KEY = ("group", "topic", "partition", "offset")
 
 
-@shared_frame("reprocessed")
-def reprocessed(processing: DataFrame) -> DataFrame:
-    """Return the group, topic, partition and offset of what was processed more than once."""
-    return processing.groupBy(*_KEY).count().where("count > 1").select(*_KEY)
+@shared_frame("reprocessed", columns=struct(group=TEXT, topic=TEXT, partition=INT, offset=LONG))
+def reprocessed(processed_records: DataFrame) -> DataFrame:
+    """The offsets that a group processed more than once."""
+    return processed_records.groupBy(*_KEY).count().where("count > 1").select(*_KEY)
 
 
 @checker(
@@ -31,13 +32,14 @@ def reprocessed(processing: DataFrame) -> DataFrame:
     severity=Severity.DELAYED,
     one="record was processed again by a group",
     many="records were processed again by a group",
+    skip_if_empty=("processed_records", "reprocessed"),
 )
 def consume_repeat(
-    processing: DataFrame,
+    processed_records: DataFrame,
     reprocessed: DataFrame,
     events: DataFrame,
     polls: DataFrame,
-    taken_commits: DataFrame,
+    commit_truncations: DataFrame,
     late_requests: DataFrame,
 ) -> DataFrame:
     """Find records that a consumer group processed more than once.
@@ -68,7 +70,7 @@ def consume_repeat(
         .agg(F.min("value").alias("value"), F.min("time_ns").alias("given_ns"))
     )
     dated = (
-        processing.join(reprocessed, key, "left_semi")
+        processed_records.join(reprocessed, key, "left_semi")
         .join(deliveries, delivery, "left")
         .withColumn("given_ns", F.coalesce("given_ns", "time_ns"))
         # If a client does not record values, assume the value that other clients read there.
@@ -111,7 +113,9 @@ def consume_repeat(
     with_commit = with_unanswered_commit(
         with_commit.withColumn("start", F.min("offset").over(rewind)), events, back_to="start"
     )
-    with_destruction = with_copy_destroyed(with_commit.drop("value"), taken_commits, "given_ns")
+    with_destruction = with_copy_destroyed(
+        with_commit.drop("value"), commit_truncations, "given_ns"
+    )
     kind = (
         F.when(F.col("late").isNotNull(), "late")
         .when(F.col("destroyed"), "partly-destroyed")

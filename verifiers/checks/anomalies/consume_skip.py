@@ -20,13 +20,14 @@ _HELD_NS = 60 * 10**9
     severity=Severity.PASSED_OVER,
     one="record was skipped by a group",
     many="records were skipped by a group",
+    skip_if_empty=("group_members",),
 )
 def consume_skip(
-    processing: DataFrame,
+    processed_records: DataFrame,
     events: DataFrame,
     polls: DataFrame,
     final: DataFrame,
-    values: DataFrame,
+    suspect_records: DataFrame,
     sends: DataFrame,
 ) -> DataFrame:
     """Find records below a group's committed offset that no member processed.
@@ -48,7 +49,7 @@ def consume_skip(
     )
     group_members = members(events)
     deliveries = polls.join(F.broadcast(group_members.select("process", "group")), "process")
-    processed = _with_survival(processing, deliveries, values)
+    processed = _with_survival(processed_records, deliveries, suspect_records)
     truncations = _truncations(processed, commits)
     known = (
         commits.groupBy(*_GROUP_PARTITION)

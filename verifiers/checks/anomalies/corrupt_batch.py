@@ -12,8 +12,9 @@ from verifiers.checks.details import columns
     severity=Severity.DIFFERENT,
     one="broker rejected batches with invalid checksums",
     many="brokers rejected batches with invalid checksums",
+    skip_if_empty=("rejected_batches",),
 )
-def corrupt_batch(refusals: DataFrame) -> DataFrame:
+def corrupt_batch(rejected_batches: DataFrame) -> DataFrame:
     """Find brokers that received batches with invalid checksums.
 
     The producer may never see the error, because it ignores responses for batches that it has
@@ -23,5 +24,7 @@ def corrupt_batch(refusals: DataFrame) -> DataFrame:
     Source: KAFKA-8729, InvalidMessageCrcRecordsPerSec; KAFKA-19012.
     """
     return offences(
-        refusals.where(F.col("batches") > 0), time_ns="at_ns", detail=columns("node", "batches")
+        rejected_batches.where(F.col("batches") > 0),
+        time_ns="at_ns",
+        detail=columns("node", "batches"),
     )

@@ -13,7 +13,7 @@ from verifiers.checks.details import columns
     one="record was corrupt when read or on disk",
     many="records were corrupt when read or on disk",
 )
-def corrupt_record(polls: DataFrame, final: DataFrame, damaged: DataFrame) -> DataFrame:
+def corrupt_record(polls: DataFrame, final: DataFrame, corrupt_batches: DataFrame) -> DataFrame:
     """Find records that differ from what their producer sent, as read or on disk.
 
     One row per corrupt read, with kind checksum, run, topic or format, and a null value if it
@@ -27,7 +27,7 @@ def corrupt_record(polls: DataFrame, final: DataFrame, damaged: DataFrame) -> Da
     rows = rows.unionByName(final.where(broken).withColumn("read_by", F.lit("final read")))
     reads = offences(rows, kind="problem", detail=columns("read_by", "position", poll="op"))
     batches = offences(
-        damaged,
+        corrupt_batches,
         kind=F.when(F.col("in_sync"), "disk").otherwise("disk-out-of-sync"),
         detail=columns("broker", "problem", "segment", "position", "size", "last_offset"),
     )

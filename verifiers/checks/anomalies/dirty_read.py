@@ -13,8 +13,9 @@ from verifiers.facts.causes.matching import written
     severity=Severity.FALSE,
     one="record was read and then vanished",
     many="records were read and then vanished",
+    skip_if_empty=("suspect_records",),
 )
-def dirty_read(values: DataFrame) -> DataFrame:
+def dirty_read(suspect_records: DataFrame) -> DataFrame:
     """Find records that a consumer read during the run and that the final read lacks.
 
     Only offsets that the final read definitely covered count. One row per value, at the highest
@@ -22,7 +23,7 @@ def dirty_read(values: DataFrame) -> DataFrame:
     """
     gone = (F.col("polls") > 0) & (F.col("finals") == 0) & F.col("searched")
     return offences(
-        values.where(gone),
+        suspect_records.where(gone),
         partition="poll_partition",
         offset="poll_last",
         process="reader",

@@ -25,7 +25,7 @@ from verifiers.oracle.ownership import DELAYS
     many="partitions were assigned while other members owned them",
 )
 def double_owner(
-    tenures: DataFrame, owner_groups: DataFrame, cause_windows: DataFrame
+    ownerships: DataFrame, owner_groups: DataFrame, cause_windows: DataFrame
 ) -> DataFrame:
     """Find partitions that were assigned to a member before their owner had released them.
 
@@ -44,7 +44,9 @@ def double_owner(
     tenure = F.struct("process", "from_ns", "to_ns", "ended_by")
     now_ns = F.col("from_ns")
     overlaps = (
-        tenures.join(tenures.select(*GROUP_PARTITION, tenure.alias("before")), GROUP_PARTITION)
+        ownerships.join(
+            ownerships.select(*GROUP_PARTITION, tenure.alias("before")), GROUP_PARTITION
+        )
         .where(F.col("process") != F.col("before.process"))
         .where((F.col("before.from_ns") < now_ns) & (now_ns < F.col("before.to_ns")))
         .join(F.broadcast(owner_groups), ["group", "topic"])

@@ -13,8 +13,9 @@ from verifiers.facts.causes.matching import written
     severity=Severity.DIFFERENT,
     one="record is in the log more than once",
     many="records are in the log more than once",
+    skip_if_empty=("suspect_records",),
 )
-def duplicate(values: DataFrame) -> DataFrame:
+def duplicate(suspect_records: DataFrame) -> DataFrame:
     """Find records that are stored at more than one offset, or in more than one partition.
 
     Reading one offset twice is not a duplicate. One row per value, at its lowest offset. The kind
@@ -29,7 +30,7 @@ def duplicate(values: DataFrame) -> DataFrame:
     )
     last_ns = F.greatest("complete_ns", "polled_ns")
     return offences(
-        values.where(several),
+        suspect_records.where(several),
         partition=F.coalesce("partition", "final_partition", "poll_partition"),
         offset="first",
         time_ns="complete_ns",

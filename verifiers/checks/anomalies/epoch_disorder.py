@@ -12,8 +12,11 @@ from verifiers.checks.details import columns, difference_details
     severity=Severity.DIFFERENT,
     one="batch has an inconsistent leader epoch",
     many="batches have an inconsistent leader epoch",
+    skip_if_all_empty=("epoch_suspects", "replica_differences"),
 )
-def epoch_disorder(disordered: DataFrame, epochs: DataFrame, differences: DataFrame) -> DataFrame:
+def epoch_disorder(
+    epoch_suspects: DataFrame, epochs: DataFrame, replica_differences: DataFrame
+) -> DataFrame:
     """Find batches with an inconsistent leader epoch. Formats before v2 have no epoch.
 
     - decreases: the epoch is lower than that of the previous batch in the log.
@@ -23,7 +26,7 @@ def epoch_disorder(disordered: DataFrame, epochs: DataFrame, differences: DataFr
 
     Source: KIP-101 (each epoch has one leader, and followers replicate its log).
     """
-    known = disordered.where(F.col("problem").isNull() & (F.col("leader_epoch") >= 0))
+    known = epoch_suspects.where(F.col("problem").isNull() & (F.col("leader_epoch") >= 0))
     log = Window.partitionBy("broker", "topic", "partition").orderBy("base_offset")
     before = F.lag("leader_epoch").over(log)
     falling = _of_batch(
@@ -50,7 +53,7 @@ def epoch_disorder(disordered: DataFrame, epochs: DataFrame, differences: DataFr
     )
     same_epoch = F.col("epoch") == F.col("other_epoch")
     across_replicas = offences(
-        differences.where(F.col("same_records") != same_epoch),
+        replica_differences.where(F.col("same_records") != same_epoch),
         offset="first",
         kind=F.when(F.col("same_records"), "renamed").otherwise("ambiguous"),
         detail=difference_details(),

@@ -7,6 +7,7 @@ from verifiers.checks.checker import Severity, checker, offences
 from verifiers.checks.details import columns
 from verifiers.facts.causes.matching import seen
 from verifiers.facts.features.ownership import GROUP_PARTITION
+from verifiers.facts.history.event_details import decoded
 
 
 @checker(
@@ -15,7 +16,7 @@ from verifiers.facts.features.ownership import GROUP_PARTITION
     one="offset commit was accepted from a member that had been replaced",
     many="offset commits were accepted from members that had been replaced",
 )
-def fenced_commit(tenures: DataFrame, events: DataFrame) -> DataFrame:
+def fenced_commit(ownerships: DataFrame, events: DataFrame) -> DataFrame:
     """Find accepted commits that enclose another member's, within one assignment.
 
     A member was assigned a partition. Another member then requested a commit as its owner, and got
@@ -26,15 +27,15 @@ def fenced_commit(tenures: DataFrame, events: DataFrame) -> DataFrame:
     Source: KIP-1251 (motivation) for both protocols: the generation or member epoch of a commit
     fences members whose partitions were reassigned.
     """
-    acknowledged = events.where(F.col("f") == "committed").select(
+    acknowledged = decoded(events.where(F.col("f") == "committed"), "requested_ns").select(
         *("process", "topic", "partition", "offset", "time_ns"),
-        F.col("detail").try_cast("long").alias("asked_ns"),
+        F.col("requested_ns").alias("asked_ns"),
     )
-    commits = acknowledged.join(F.broadcast(tenures), ["process", "topic", "partition"]).where(
+    commits = acknowledged.join(F.broadcast(ownerships), ["process", "topic", "partition"]).where(
         (F.col("from_ns") < F.col("asked_ns")) & (F.col("time_ns") <= F.col("to_ns"))
     )
     # Comparing with the tenures that overlap, which are rare, avoids pairing all commits.
-    others = tenures.select(
+    others = ownerships.select(
         *GROUP_PARTITION, F.struct("process", "from_ns", "to_ns").alias("tenure")
     )
     intruding = (

@@ -6,15 +6,17 @@ from pyspark.sql import functions as F
 from harness.journals.verdict import CAUSE
 from verifiers.checks.checker import Severity, checker, offences
 from verifiers.checks.details import columns
+from verifiers.checks.frame import shared_frame
 from verifiers.facts.history.consumption import acknowledged
 from verifiers.facts.history.late_commits import with_late_commit
-from verifiers.facts.history.shared import shared_frame
 from verifiers.facts.history.unanswered_commits import with_unanswered_commit
+from verifiers.facts.timeline.builder import SCHEMAS
 from verifiers.run_folder.group import STALLED
 
 
-@shared_frame("groups_behind")
+@shared_frame("groups_behind", columns=SCHEMAS["group_ends"])
 def groups_behind(group_ends: DataFrame) -> DataFrame:
+    """The rows of `group_ends` in which the group did not reach the end."""
     return group_ends.where(F.col("why").isNotNull())
 
 
@@ -23,10 +25,9 @@ def groups_behind(group_ends: DataFrame) -> DataFrame:
     severity=Severity.PASSED_OVER,
     one="partition was not committed to its end by its consumer group",
     many="partitions were not committed to their ends by their consumer group",
+    skip_if_empty=("group_ends", "groups_behind"),
 )
-def group_stuck(
-    group_ends: DataFrame, groups_behind: DataFrame, events: DataFrame, late_requests: DataFrame
-) -> DataFrame:
+def group_stuck(groups_behind: DataFrame, events: DataFrame, late_requests: DataFrame) -> DataFrame:
     """Find partitions that a consumer group never committed up to the end.
 
     The wait starts once all faults are healed and the producers have stopped. It ends when the
@@ -40,7 +41,6 @@ def group_stuck(
 
     Source: KIP-62 and KIP-848, which bound how long a rebalance waits for a member.
     """
-    del group_ends  # Requested only so that runs without a consumer group skip this checker.
     place = ["group", "topic", "partition"]
     last_commits = (
         acknowledged(events)

@@ -14,9 +14,10 @@ _ENDED = ("Empty", "CompleteCommit", "CompleteAbort", "Dead")
     severity=Severity.DELAYED,
     one="transaction is hanging in a partition",
     many="transactions are hanging in partitions",
+    skip_if_empty=("unmarked_txns", "coordinators"),
 )
 def hanging_transaction(
-    unmarked: DataFrame, coordinators: DataFrame, transactional_ids: DataFrame
+    unmarked_txns: DataFrame, coordinators: DataFrame, transactional_ids: DataFrame
 ) -> DataFrame:
     """Find transactions without a marker that their coordinator does not consider open.
 
@@ -33,7 +34,7 @@ def hanging_transaction(
     Source: KIP-664, hanging transactions; KIP-98.
     """
     known = transactional_ids.withColumnRenamed("producer_epoch", "coordinator_epoch")
-    joined = unmarked.join(F.broadcast(coordinators), "topic").join(
+    joined = unmarked_txns.join(F.broadcast(coordinators), "topic").join(
         F.broadcast(known), ["topic", "producer_id"], "left"
     )
     state, is_late = F.col("state"), F.col("asked_ns") > F.col("due_ns")

@@ -13,6 +13,7 @@ from verifiers.facts.causes.matching import seen
     severity=Severity.TOO_EARLY,
     one="high watermark went down",
     many="high watermarks went down",
+    skip_if_empty=("watermarks",),
 )
 def hw_regression(watermarks: DataFrame) -> DataFrame:
     """Find samples in which a leader reported a lower high watermark than before.

@@ -13,8 +13,9 @@ from verifiers.facts.history.recorded import producer_of, sequence_of
     severity=Severity.DIFFERENT,
     one="offset was seen with different records",
     many="offsets were seen with different records",
+    skip_if_empty=("conflicting_offsets",),
 )
-def inconsistent_offsets(slots: DataFrame) -> DataFrame:
+def inconsistent_offsets(conflicting_offsets: DataFrame) -> DataFrame:
     """Find offsets at which more than one value was observed.
 
     One row per offset, with the highest value; `other_value` is the lowest. The kind is "reads" if
@@ -25,7 +26,7 @@ def inconsistent_offsets(slots: DataFrame) -> DataFrame:
     """
     reads = F.coalesce(F.col("read_low") < F.col("read_high"), F.lit(False))
     return offences(
-        slots,
+        conflicting_offsets,
         value="high",
         process=producer_of(F.col("high")),
         kind=F.when(reads, "reads").otherwise("acks"),

@@ -12,8 +12,9 @@ from verifiers.checks.polling import jump_span, poll_details
     severity=Severity.DISORDERED,
     one="step inside a poll went back in the log",
     many="steps inside polls went back in the log",
+    skip_if_empty=("poll_jumps",),
 )
-def int_nonmonotonic_poll(turns: DataFrame) -> DataFrame:
+def int_nonmonotonic_poll(poll_jumps: DataFrame) -> DataFrame:
     """Find consecutive records of one poll whose offsets do not increase.
 
     Polls during a rebalance are ignored. The kind is "lost" if the final read lacks either record
@@ -21,5 +22,5 @@ def int_nonmonotonic_poll(turns: DataFrame) -> DataFrame:
 
     Source: the int-nonmonotonic-poll analysis of jepsen.tests.kafka.
     """
-    rows = turns.where(F.col("internal") & (F.col("offset") < F.col("due")))
+    rows = poll_jumps.where(F.col("internal") & (F.col("offset") < F.col("due")))
     return offences(rows, span=jump_span(), detail=poll_details())

@@ -12,8 +12,9 @@ from verifiers.checks.polling import jump_span, poll_details
     severity=Severity.DISORDERED,
     one="step inside a poll skipped records",
     many="steps inside polls skipped records",
+    skip_if_empty=("poll_jumps",),
 )
-def int_poll_skip(turns: DataFrame) -> DataFrame:
+def int_poll_skip(poll_jumps: DataFrame) -> DataFrame:
     """Find consecutive records of one poll that have a known record between them.
 
     Polls during a rebalance are ignored. The kind is "lost" if the final read lacks either record
@@ -21,5 +22,5 @@ def int_poll_skip(turns: DataFrame) -> DataFrame:
 
     Source: the int-poll-skip analysis of jepsen.tests.kafka.
     """
-    rows = turns.where(F.col("internal") & (F.col("skipped") > 0))
+    rows = poll_jumps.where(F.col("internal") & (F.col("skipped") > 0))
     return offences(rows, span=jump_span(), detail=poll_details())

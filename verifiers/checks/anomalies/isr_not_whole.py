@@ -12,6 +12,7 @@ from verifiers.checks.details import columns
     severity=Severity.DELAYED,
     one="replica or broker did not recover after the last fault",
     many="replicas or brokers did not recover after the last fault",
+    skip_if_empty=("recoveries",),
 )
 def isr_not_whole(recoveries: DataFrame) -> DataFrame:
     """Find replicas, partitions and brokers that had not recovered when the wait timed out.

@@ -6,16 +6,22 @@ from pyspark.sql import functions as F
 from harness.journals.verdict import CAUSE
 from verifiers.checks.checker import Severity, checker, offences
 from verifiers.checks.details import columns
+from verifiers.checks.frame import shared_frame
 from verifiers.facts.causes.matching import seen
 from verifiers.facts.history.consumption import acknowledged, fetched, with_copy_destroyed
 from verifiers.facts.history.late_commits import with_late_commit
-from verifiers.facts.history.shared import shared_frame
 from verifiers.facts.history.unanswered_commits import with_unanswered_commit
+from verifiers.spark.columns import INT, LONG, TEXT, struct
+
+_BEHIND_SCHEMA = struct(
+    process=INT, topic=TEXT, partition=INT, time_ns=LONG, fetched=LONG, asked_ns=LONG, group=TEXT,
+    offset=LONG, committed_by=INT, committed_ns=LONG,
+)  # fmt: skip
 
 
-@shared_frame("fetches_behind")
+@shared_frame("fetches_behind", columns=_BEHIND_SCHEMA)
 def fetches_behind(events: DataFrame) -> DataFrame:
-    """Return the offset fetches that are behind the last commit before them, which is `offset`."""
+    """The offset fetches that are behind the last commit before them, which is `offset`."""
     fetches = fetched(events)
     earlier = (
         fetches.join(acknowledged(events), ["group", "topic", "partition"])
@@ -36,12 +42,12 @@ def fetches_behind(events: DataFrame) -> DataFrame:
     severity=Severity.PASSED_OVER,
     one="acknowledged offset commit was lost",
     many="acknowledged offset commits were lost",
+    skip_if_empty=("group_members", "fetches_behind"),
 )
 def lost_commit(
-    processing: DataFrame,
     fetches_behind: DataFrame,
     events: DataFrame,
-    taken_commits: DataFrame,
+    commit_truncations: DataFrame,
     late_requests: DataFrame,
 ) -> DataFrame:
     """Find offset fetches that returned an earlier offset than the group had committed.
@@ -54,13 +60,12 @@ def lost_commit(
 
     Source: KAFKA-5600 and KAFKA-20634, in which a new coordinator returned older commits.
     """
-    del processing  # Requested only so that runs without a consumer group skip this checker.
     gone = with_late_commit(
         fetches_behind, events, late_requests, back_to="fetched", seen_ns="time_ns"
     )
     gone = with_unanswered_commit(gone, events, back_to="fetched")
     return offences(
-        with_copy_destroyed(gone, taken_commits, "time_ns"),
+        with_copy_destroyed(gone, commit_truncations, "time_ns"),
         kind=F.when(F.col("late").isNotNull(), "late")
         .when(F.col("destroyed"), "partly-destroyed")
         .when(F.col("is_unanswered"), "unanswered")

@@ -13,6 +13,7 @@ from verifiers.facts.causes.matching import MARKER_NS, written
     severity=Severity.LOST,
     one="acknowledged record was lost",
     many="acknowledged records were lost",
+    skip_if_empty=("missing_records",),
 )
 def lost_write(losses: DataFrame) -> DataFrame:
     """Find acknowledged records that the final read lacks, including at the end of the log.

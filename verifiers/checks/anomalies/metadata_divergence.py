@@ -12,6 +12,7 @@ from verifiers.checks.details import columns
     severity=Severity.DIFFERENT,
     one="comparison of the voters' metadata logs did not show agreement",
     many="comparisons of the voters' metadata logs did not show agreement",
+    skip_if_empty=("voter_logs",),
 )
 def metadata_divergence(voter_logs: DataFrame) -> DataFrame:
     """Find voters whose metadata logs differ below their high watermarks.

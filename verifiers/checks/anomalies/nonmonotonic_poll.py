@@ -12,8 +12,9 @@ from verifiers.checks.polling import jump_span, poll_details
     severity=Severity.DISORDERED,
     one="poll went back in the log",
     many="polls went back in the log",
+    skip_if_empty=("poll_jumps",),
 )
-def nonmonotonic_poll(turns: DataFrame) -> DataFrame:
+def nonmonotonic_poll(poll_jumps: DataFrame) -> DataFrame:
     """Find polls that started at or before the last offset that the consumer had read.
 
     The kind is the consumer's mode, "subscribe" or "assign". A new assignment or a crash between
@@ -21,5 +22,5 @@ def nonmonotonic_poll(turns: DataFrame) -> DataFrame:
 
     Source: the nonmonotonic-poll analysis of jepsen.tests.kafka.
     """
-    rows = turns.where(~F.col("internal") & (F.col("offset") < F.col("due")))
+    rows = poll_jumps.where(~F.col("internal") & (F.col("offset") < F.col("due")))
     return offences(rows, kind="mode", span=jump_span(), detail=poll_details())

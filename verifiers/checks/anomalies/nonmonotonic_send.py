@@ -13,8 +13,9 @@ from verifiers.checks.details import pair_details, pair_span
     severity=Severity.DISORDERED,
     one="send was logged before an earlier one",
     many="sends were logged before earlier ones",
+    skip_if_empty=("reordered_sends",),
 )
-def nonmonotonic_send(producing: DataFrame, late_requests: DataFrame) -> DataFrame:
+def nonmonotonic_send(reordered_sends: DataFrame, late_requests: DataFrame) -> DataFrame:
     """Find consecutive sends, not in one transaction, that the log has in reverse order.
 
     Sends without a known offset are ignored. One row per pair, for the later send. The kind is
@@ -40,7 +41,7 @@ def nonmonotonic_send(producing: DataFrame, late_requests: DataFrame) -> DataFra
         0,
     )
     return offences(
-        producing.where(~F.col("internal")).join(F.broadcast(held), "process", "left"),
+        reordered_sends.where(~F.col("internal")).join(F.broadcast(held), "process", "left"),
         kind=F.when(late.isNotNull(), "late").otherwise(F.col("kind")),
         offset="position",
         time_ns="complete_ns",

@@ -12,8 +12,9 @@ from verifiers.checks.details import read_details
     severity=Severity.FALSE,
     one="record was read that no producer sent",
     many="records were read that no producer sent",
+    skip_if_empty=("suspect_records",),
 )
-def phantom(values: DataFrame) -> DataFrame:
+def phantom(suspect_records: DataFrame) -> DataFrame:
     """Find records that were read but that no recorded send wrote to that partition.
 
     Sends with any outcome count, as do sequence numbers that a killed producer had only reserved.
@@ -25,7 +26,7 @@ def phantom(values: DataFrame) -> DataFrame:
         F.lit(False),
     )
     return offences(
-        values.where(F.col("type").isNull() | misplaced),
+        suspect_records.where(F.col("type").isNull() | misplaced),
         partition=F.coalesce("final_partition", "poll_partition"),
         offset=F.coalesce("final_first", "poll_first"),
         process=F.coalesce("reader", "process"),

@@ -12,8 +12,9 @@ from verifiers.checks.polling import jump_span, poll_details
     severity=Severity.DISORDERED,
     one="poll skipped records",
     many="polls skipped records",
+    skip_if_empty=("poll_jumps",),
 )
-def poll_skip(turns: DataFrame) -> DataFrame:
+def poll_skip(poll_jumps: DataFrame) -> DataFrame:
     """Find polls that started beyond a known record that the consumer never received.
 
     The kind is the consumer's mode, "subscribe" or "assign". A new assignment or a crash between
@@ -21,5 +22,5 @@ def poll_skip(turns: DataFrame) -> DataFrame:
 
     Source: the poll-skip analysis of jepsen.tests.kafka.
     """
-    rows = turns.where(~F.col("internal") & (F.col("skipped") > 0))
+    rows = poll_jumps.where(~F.col("internal") & (F.col("skipped") > 0))
     return offences(rows, kind="mode", span=jump_span(), detail=poll_details())

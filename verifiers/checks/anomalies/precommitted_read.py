@@ -12,6 +12,7 @@ from verifiers.checks.details import columns
     severity=Severity.TOO_EARLY,
     one="transaction read its own uncommitted record",
     many="transactions read their own uncommitted records",
+    skip_if_empty=("txns", "txn_reads"),
 )
 def precommitted_read(txns: DataFrame, txn_reads: DataFrame) -> DataFrame:
     """Find transactions that read a record that they had sent themselves.

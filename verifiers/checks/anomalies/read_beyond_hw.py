@@ -15,8 +15,9 @@ _SECOND_NS = 1_000_000_000
     severity=Severity.TOO_EARLY,
     one="record was read before it was committed",
     many="records were read before they were committed",
+    skip_if_empty=("read_limits",),
 )
-def read_beyond_hw(polls: DataFrame, ceilings: DataFrame) -> DataFrame:
+def read_beyond_hw(polls: DataFrame, read_limits: DataFrame) -> DataFrame:
     """Find records that a consumer read at or above the high watermark.
 
     The high watermark never decreases within a leader epoch. A record of that epoch was therefore
@@ -26,7 +27,7 @@ def read_beyond_hw(polls: DataFrame, ceilings: DataFrame) -> DataFrame:
     Source: Kafka documentation, replication design; KAFKA-9835.
     """
     second = F.floor(F.col("time_ns") / _SECOND_NS)
-    ceilings_by_second = ceilings.select(
+    ceilings_by_second = read_limits.select(
         "*",
         F.explode(
             F.sequence(F.floor(F.col("from_ns") / _SECOND_NS), F.floor(F.col("to_ns") / _SECOND_NS))

@@ -13,8 +13,9 @@ from verifiers.facts.history.recorded import producer_of
     severity=Severity.DIFFERENT,
     one="offset range differs between replicas",
     many="offset ranges differ between replicas",
+    skip_if_empty=("replica_differences",),
 )
-def replica_divergence(differences: DataFrame, loss_causes: DataFrame) -> DataFrame:
+def replica_divergence(replica_differences: DataFrame, loss_causes: DataFrame) -> DataFrame:
     """Find offsets below the high watermark at which two replicas have different batches.
 
     One row per pair of batches, from the first differing offset to `last_offset`. The value and
@@ -30,7 +31,7 @@ def replica_divergence(differences: DataFrame, loss_causes: DataFrame) -> DataFr
 
     Source: KIP-101, scenario 2; KIP-279; KIP-320.
     """
-    differing = differences.where(~F.col("same_records")).join(
+    differing = replica_differences.where(~F.col("same_records")).join(
         F.broadcast(_destroyed_ranges(loss_causes)), ["topic", "partition"], "left"
     )
     epochs_cannot_repair = ~F.coalesce(_epochs_differ() & _compared_epochs(), F.lit(False))

@@ -14,8 +14,9 @@ _PARTITION = ("topic", "partition")
     severity=Severity.DIFFERENT,
     one="gap or overlap was found in a replica's log",
     many="gaps or overlaps were found in replica logs",
+    skip_if_empty=("gap_suspects",),
 )
-def replica_gap(disjoint: DataFrame) -> DataFrame:
+def replica_gap(gap_suspects: DataFrame) -> DataFrame:
     """Find consecutive batches in a replica's log whose offsets are not contiguous.
 
     The offset is the base offset of the second batch. Kinds:
@@ -31,7 +32,7 @@ def replica_gap(disjoint: DataFrame) -> DataFrame:
     followers replicate its batches unchanged).
     """
     order = Window.partitionBy("broker", *_PARTITION).orderBy("segment", "position")
-    steps = disjoint.select(
+    steps = gap_suspects.select(
         "broker",
         *_PARTITION,
         "segment",
@@ -48,7 +49,7 @@ def replica_gap(disjoint: DataFrame) -> DataFrame:
         kind=F.when(F.col("base_offset") <= F.col("before"), "backwards").otherwise("overlap"),
         detail=detail,
     )
-    gaps = _held_elsewhere(steps.where(F.col("base_offset") > F.col("expected")), disjoint)
+    gaps = _held_elsewhere(steps.where(F.col("base_offset") > F.col("expected")), gap_suspects)
     missing = offences(
         gaps,
         offset="base_offset",

@@ -6,6 +6,7 @@ from pyspark.sql import functions as F
 from verifiers.checks.checker import Severity, checker, offences
 from verifiers.checks.details import columns
 from verifiers.facts.features.ownership import group_members
+from verifiers.facts.history.event_details import decoded
 
 
 @checker(
@@ -23,8 +24,8 @@ def revoked_delivery(polls: DataFrame, events: DataFrame, owner_groups: DataFram
     Source: ConsumerRebalanceListener's Javadoc; confluent-kafka-python issue 1013.
     """
     place = ["process", "topic", "partition"]
-    callback = F.struct(F.col("detail").alias("change"), F.col("time_ns").alias("after_ns"))
-    callbacks = events.where(F.col("f") == "rebalance").select(
+    callback = F.struct("change", F.col("time_ns").alias("after_ns"))
+    callbacks = decoded(events.where(F.col("f") == "rebalance"), "change").select(
         *place, "time_ns", callback.alias("callback")
     )
     order = Window.partitionBy(*place).orderBy("time_ns", F.col("callback").isNull())

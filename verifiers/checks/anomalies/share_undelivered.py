@@ -26,7 +26,7 @@ def share_undelivered(
     share_partitions: DataFrame,
     sends: DataFrame,
     final: DataFrame,
-    values: DataFrame,
+    suspect_records: DataFrame,
     cause_windows: DataFrame,
 ) -> DataFrame:
     """Find records of the final read that no member tried to accept or reject.
@@ -44,7 +44,7 @@ def share_undelivered(
 
     Source: KIP-932: delivery is at least once, up to the delivery count limit.
     """
-    deliveries = _with_survival(share_deliveries, values)
+    deliveries = _with_survival(share_deliveries, suspect_records)
     by_offset = (
         deliveries.where(~F.col("gone"))
         .groupBy(*_PLACE)

@@ -7,6 +7,7 @@ from verifiers.checks.checker import Severity, checker, offences
 from verifiers.checks.details import columns
 from verifiers.facts.causes.matching import cause_details, explaining, reported, seen, with_windows
 from verifiers.facts.features.ownership import GROUP_PARTITION, group_members
+from verifiers.facts.history.event_details import decoded
 from verifiers.oracle.causes import Cause
 from verifiers.oracle.ownership import DELAYS
 
@@ -19,7 +20,7 @@ from verifiers.oracle.ownership import DELAYS
 )
 def static_reassignment(
     static_restarts: DataFrame,
-    tenures: DataFrame,
+    ownerships: DataFrame,
     events: DataFrame,
     owner_groups: DataFrame,
     cause_windows: DataFrame,
@@ -38,7 +39,7 @@ def static_reassignment(
     Source: KIP-345; KIP-848, static membership.
     """
     restart = F.struct("after_process", "process", "from_ns", "to_ns").alias("restart")
-    during = tenures.join(
+    during = ownerships.join(
         F.broadcast(static_restarts.select("group", "topic", restart)), ["group", "topic"]
     ).withColumn("after_process", F.col("restart.after_process"))
     began_ns, settled_ns = F.col("restart.from_ns"), F.col("restart.to_ns")
@@ -56,7 +57,7 @@ def static_reassignment(
         ~is_old & (F.col("ended_by") != "exit") & F.col("to_ns").between(began_ns, settled_ns)
     )
     refusals = (
-        events.where(F.col("f") == "instance-fenced")
+        decoded(events.where(F.col("f") == "instance-fenced"), "error")
         .join(F.broadcast(group_members(events, owner_groups)), "process")
         .join(F.broadcast(owner_groups.withColumnRenamed("topic", "group_topic")), "group")
     )
@@ -65,7 +66,7 @@ def static_reassignment(
     delay = explaining(DELAYS, span, is_settling=True)
     # Under KIP-848, the leave request that frees the id is also lost if its coordinator moves.
     outage = explaining([Cause.GROUP_OUTAGE], span)
-    is_unreleased = (F.col("detail") == "UNRELEASED_INSTANCE_ID") & outage.isNotNull()
+    is_unreleased = (F.col("error") == "UNRELEASED_INSTANCE_ID") & outage.isNotNull()
     text = F.concat(F.lit("the instance id was not released after "), outage["text"])
     refusals = with_windows(refusals, cause_windows, "group_topic").withColumn(
         "event", F.coalesce(delay, F.when(is_unreleased, reported(text)))

@@ -18,9 +18,10 @@ _KINDS = ("decided", "divergent", "explained", "last-known", "partly-destroyed",
     severity=Severity.FALSE,
     one="transaction is only partly in the log",
     many="transactions are only partly in the log",
+    skip_if_empty=("txns", "missing_txn_sends"),
 )
 def torn_transaction(
-    txns: DataFrame, parts: DataFrame, losses: DataFrame, loss_causes: DataFrame
+    txns: DataFrame, suspect_txn_sends: DataFrame, losses: DataFrame, loss_causes: DataFrame
 ) -> DataFrame:
     """Find transactions of which the final read has some records and lacks others.
 
@@ -35,10 +36,10 @@ def torn_transaction(
     """
     outcomes = txns.select("process", "txn", F.col("type").alias("outcome"))
     lacking = is_missing_part()
-    loss_ranks = _loss_ranks(parts.where(lacking), losses, loss_causes)
+    loss_ranks = _loss_ranks(suspect_txn_sends.where(lacking), losses, loss_causes)
     first = F.struct("topic", "partition", "offset", "value")
     torn = (
-        parts.join(loss_ranks, ["topic", "value"], "left")
+        suspect_txn_sends.join(loss_ranks, ["topic", "value"], "left")
         .groupBy("process", "txn")
         .agg(
             F.count_if("found").alias("present"),

@@ -11,6 +11,7 @@ from verifiers.checks.checker import Severity, checker, offences
     severity=Severity.DIFFERENT,
     one="controller epoch belonged to two nodes",
     many="controller epochs belonged to two nodes",
+    skip_if_empty=("elections",),
 )
 def two_controllers(elections: DataFrame) -> DataFrame:
     """Find epochs in which more than one node was the active controller.

@@ -11,8 +11,9 @@ from verifiers.checks.checker import Severity, checker, offences
     severity=Severity.DELAYED,
     one="gap without an acknowledgement was longer than the scenario allows",
     many="gaps without an acknowledgement were longer than the scenario allows",
+    skip_if_empty=("availability_windows",),
 )
-def unavailable(sends: DataFrame, demands: DataFrame) -> DataFrame:
+def unavailable(sends: DataFrame, availability_windows: DataFrame) -> DataFrame:
     """Find gaps between acknowledgements that are longer than the scenario allows.
 
     The limit (`bound_s`) restarts when a fault is healed. time_ns is the start of the gap.
@@ -23,7 +24,7 @@ def unavailable(sends: DataFrame, demands: DataFrame) -> DataFrame:
     acked = sends.where((F.col("type") == "ok") & F.col("complete_ns").isNotNull()).select(
         "topic", "partition", F.col("complete_ns").alias("at_ns")
     )
-    windows = F.broadcast(demands)
+    windows = F.broadcast(availability_windows)
     is_demanded = F.col("at_ns").between(F.col("from_ns"), F.col("to_ns"))
     within = acked.join(windows, "topic").where(is_demanded)
     tried = sends.where(F.col("partition").isNotNull())

@@ -13,8 +13,9 @@ from verifiers.facts.history.error_responses import SERVER, SERVER_AT_REST, TIME
     severity=Severity.DELAYED,
     one="error response is not explained by any fault",
     many="error responses are not explained by any fault",
+    skip_if_empty=("error_responses",),
 )
-def unexplained_answer(answers: DataFrame, explanations: DataFrame) -> DataFrame:
+def unexplained_answer(error_responses: DataFrame, error_windows: DataFrame) -> DataFrame:
     """Find errors that clients received and that no fault of the run explains.
 
     Only errors in `error_responses.FAMILIES` count. Others, such as timeouts and missing leaders,
@@ -26,7 +27,7 @@ def unexplained_answer(answers: DataFrame, explanations: DataFrame) -> DataFrame
 
     Source: the error codes of the Kafka protocol.
     """
-    errors = answers.join(F.broadcast(explanations), ["process", "family"])
+    errors = error_responses.join(F.broadcast(error_windows), ["process", "family"])
     explained = is_within(F.col("time_ns"), F.col("begins_ns"), F.col("ends_ns"))
     classified = errors.withColumn("explained", explained).withColumn(
         "kind",

@@ -11,12 +11,13 @@ from verifiers.checks.details import send_details
     severity=Severity.UNKNOWN,
     one="acknowledged record was never read",
     many="acknowledged records were never read",
+    skip_if_empty=("suspect_records",),
 )
-def unseen(values: DataFrame) -> DataFrame:
+def unseen(suspect_records: DataFrame) -> DataFrame:
     """Find acknowledged records that were never read and that the final read did not reach.
 
     They may or may not be in the log, so the verdict is UNKNOWN. The offset is null with acks=0.
 
     Source: the unseen analysis of jepsen.tests.kafka.
     """
-    return offences(values.where("unsought"), time_ns="complete_ns", detail=send_details())
+    return offences(suspect_records.where("unsought"), time_ns="complete_ns", detail=send_details())

@@ -13,6 +13,7 @@ from verifiers.facts.causes.matching import seen
     severity=Severity.FALSE,
     one="transaction was committed by a client that had been fenced",
     many="transactions were committed by clients that had been fenced",
+    skip_if_empty=("txns",),
 )
 def zombie_commit(txns: DataFrame, events: DataFrame) -> DataFrame:
     """Find transactions whose commit was acknowledged after another client had taken over.

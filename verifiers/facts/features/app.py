@@ -16,12 +16,9 @@ _OUTPUT_COLUMNS = ("topic", "partition", "offset", "key", "payload", "ids", "inp
 
 @feature(
     APPLICATION,
-    frames=(
-        "app_inputs", "app_outputs", "app_absent", "app_repeats", "app_disorder", "app_phantoms",
-    ),
     applies=lambda run: run.app is not None,
     absent="the run has no application",
-)  # fmt: skip
+)
 def application(inputs: FeatureInputs) -> FeatureFrames:
     """The inputs and outputs of a user's program."""
     spark, members = inputs.spark, inputs.members

@@ -38,7 +38,6 @@ _BATCH = [*_REPLICA, "segment", "position"]
 
 @feature(
     "compaction",
-    frames=("wrong_keys", "wrong_records", "replica_batches", "open_batches", "early_skips"),
     applies=lambda run: bool(compacted_topics(run)),
     absent="no topic is compacted",
 )
@@ -234,7 +233,7 @@ def _figures(inputs: FeatureInputs, blocks: DataFrame, partitions: DataFrame) ->
     removed = F.expr("bit_count(acked_bits & ~required_bits & ~coalesce(final_bits, 0L))")
     rows = (
         blocks.join(partitions, _PARTITION)
-        .join(inputs.frames["log"], BLOCK, "left")
+        .join(inputs.frames["known_offsets"], BLOCK, "left")
         .groupBy("topic")
         .agg(F.sum(removed))
         .collect()

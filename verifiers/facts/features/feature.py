@@ -1,6 +1,6 @@
 """The registry of features: groups of frames that are built only for the runs that need them."""
 
-from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from pyspark.sql import DataFrame, SparkSession
@@ -78,9 +78,13 @@ FEATURES: Registry[Feature] = Registry("feature", "verifiers.facts.features")
 
 
 def feature(
-    name: str, *, frames: Iterable[str], applies: Callable[[RunInput], bool], absent: str
+    name: str, *, applies: Callable[[RunInput], bool], absent: str, frames: Iterable[str] = ()
 ) -> Callable[[Build], Build]:
-    """Return a decorator that registers the function that builds `frames`."""
+    """Return a decorator that registers the function that builds a feature's frames.
+
+    `verifiers/checks/frames/features.py` declares the built-in ones. A feature of another package
+    names its own in `frames`.
+    """
 
     def register(build: Build) -> Build:
         FEATURES.register(name)(
@@ -95,17 +99,6 @@ def reads_followers(inputs: FeatureInputs) -> bool:
     """Return whether a consumer of any run fetched from a replica that it chose by rack."""
     runs = (inputs.events[member.number] for member in inputs.members)
     return any(event["f"] == "fetch-source" for run in runs for event in run.client_events)
-
-
-def feature_frames() -> frozenset[str]:
-    """Return the names of the frames of all features."""
-    return frozenset().union(*(each.frames for each in FEATURES.values()))
-
-
-def why_absent(frames: Collection[str], run: RunInput) -> str | None:
-    """Return why a run lacks a feature that provides one of the frames; None if it lacks none."""
-    needed = (each for each in FEATURES.values() if not each.frames.isdisjoint(frames))
-    return next((each.absent for each in needed if not each.applies(run)), None)
 
 
 def build_features(inputs: FeatureInputs) -> dict[str, FeatureFrames]:

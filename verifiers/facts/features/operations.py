@@ -12,7 +12,7 @@ from verifiers.spark.columns import DOUBLE, INT, LONG, TEXT, struct
 
 OPERATIONS = "operations"
 
-_SCHEMA = struct(
+CHANGES_SCHEMA = struct(
     topic=TEXT, partition=INT, fault=TEXT, what=TEXT, requested=TEXT, stuck=TEXT, lost=TEXT,
     time_ns=LONG, seen=TEXT, healthy_s=DOUBLE,
 )  # fmt: skip
@@ -35,7 +35,6 @@ class Outcome:
 
 @feature(
     OPERATIONS,
-    frames=("operation_changes",),
     applies=lambda run: any(each.is_acknowledged for each in run.changes),
     absent="no operation changed the cluster",
 )
@@ -53,8 +52,10 @@ def operations(inputs: FeatureInputs) -> FeatureFrames:
                 "requested": format_value(change.value),
                 **asdict(outcome_of(requested, member.run)),
             }
-            rows.append(tuple(row[name] for name in _SCHEMA.names))
-    return FeatureFrames(by_name={"operation_changes": frame_of(inputs.spark, rows, _SCHEMA)})
+            rows.append(tuple(row[name] for name in CHANGES_SCHEMA.names))
+    return FeatureFrames(
+        by_name={"operation_changes": frame_of(inputs.spark, rows, CHANGES_SCHEMA)}
+    )
 
 
 def outcome_of(requested: RequestedChange, run: RunInput) -> Outcome:

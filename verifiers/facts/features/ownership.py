@@ -15,6 +15,7 @@ from verifiers.facts.causes.groups import membership_of
 from verifiers.facts.causes.window import CauseWindow, later
 from verifiers.facts.features.feature import FeatureFrames, FeatureInputs, Figures, feature
 from verifiers.facts.history.consumption import members
+from verifiers.facts.history.event_details import decoded
 from verifiers.oracle.causes import Cause
 from verifiers.oracle.ownership import DELAYS
 from verifiers.run_folder.folder import RunInput
@@ -30,10 +31,10 @@ GROUP_PARTITION = ["group", "topic", "partition"]
 _EXITS = ("leave", "close", "crash", "instance-fenced")
 """Events after which a member no longer claims any partition."""
 
-_GROUPS_SCHEMA = struct(group=TEXT, topic=TEXT, session_ns=LONG, reports_losses=BOOL)
+GROUPS_SCHEMA = struct(group=TEXT, topic=TEXT, session_ns=LONG, reports_losses=BOOL)
 """`owner_groups`. A custom client may not report losses: it may call a lost partition revoked."""
 
-_RESTARTS_SCHEMA = struct(
+RESTARTS_SCHEMA = struct(
     group=TEXT, topic=TEXT, after_process=INT, process=INT, from_ns=LONG, to_ns=LONG
 )
 """`static_restarts`: the undisturbed ones, from the old process's stop until the group settled."""
@@ -49,7 +50,6 @@ def _records_ownership(run: RunInput) -> bool:
 
 @feature(
     OWNERSHIP,
-    frames=("tenures", "owner_groups", "static_restarts"),
     applies=_records_ownership,
     absent="the run has no consumer group that records its partitions",
 )
@@ -65,16 +65,16 @@ def ownership(inputs: FeatureInputs) -> FeatureFrames:
         rows = [(*names, *row) for row in undisturbed]
         restarts += rows
         figures[member.number] = {"assignments": 0, "restarts": len(rows)}
-    owner_groups = frame_of(inputs.spark, groups, _GROUPS_SCHEMA)
+    owner_groups = frame_of(inputs.spark, groups, GROUPS_SCHEMA)
     tenures = keep(_tenures(inputs.history.events, owner_groups))
     for row in tenures.groupBy("topic").count().collect():
         figures[number_of(row["topic"])]["assignments"] = row["count"]
     counted: dict[int, Figures] = {**figures}
     return FeatureFrames(
         by_name={
-            "tenures": tenures,
+            "ownerships": tenures,
             "owner_groups": owner_groups,
-            "static_restarts": frame_of(inputs.spark, restarts, _RESTARTS_SCHEMA),
+            "static_restarts": frame_of(inputs.spark, restarts, RESTARTS_SCHEMA),
         },
         kept=(tenures,),
         figures=counted,
@@ -145,11 +145,11 @@ def _tenures(events: DataFrame, owner_groups: DataFrame) -> DataFrame:
     own = events.join(F.broadcast(group_members(events, owner_groups)), "process")
     place = ["group", "process", "topic", "partition"]
     order = Window.partitionBy(*place).orderBy("time_ns")
-    is_assigned = F.col("detail") == "assigned"
+    is_assigned = F.col("change") == "assigned"
     later = order.rowsBetween(1, Window.unboundedFollowing)
-    end = F.when(~is_assigned, F.struct(F.col("time_ns").alias("ns"), F.col("detail").alias("by")))
+    end = F.when(~is_assigned, F.struct(F.col("time_ns").alias("ns"), F.col("change").alias("by")))
     assignments = (
-        own.where(F.col("f") == "rebalance")
+        decoded(own.where(F.col("f") == "rebalance"), "change")
         .withColumn("end", F.first(end, ignorenulls=True).over(later))
         .where(is_assigned)
     )

@@ -44,7 +44,6 @@ _LAST_NS = 1 << 62
 
 @feature(
     "retention",
-    frames=("deletions", "resets", "undeleted", "not_uploaded"),
     applies=lambda run: bool(expiring_topics(run)),
     absent="no topic deletes records",
 )

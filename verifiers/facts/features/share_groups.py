@@ -8,7 +8,7 @@ from pyspark.sql import functions as F
 from harness.core import share
 from verifiers.facts.causes.matching import affects, explaining, reported, written
 from verifiers.facts.features.feature import FeatureFrames, FeatureInputs, Figures, feature
-from verifiers.facts.history.shared import shared_frame
+from verifiers.facts.history.event_details import decoded
 from verifiers.oracle.causes import Cause
 from verifiers.oracle.share_groups import LOST_SESSIONS
 from verifiers.run_folder.folder import RunInput
@@ -20,7 +20,7 @@ from verifiers.spark.plans import keep
 SHARE_GROUPS = "share-groups"
 RECORD = ["topic", "partition", "offset", "value"]
 
-_PARTITIONS_SCHEMA = struct(
+PARTITIONS_SCHEMA = struct(
     topic=TEXT, partition=INT, group=TEXT, lock_ns=LONG, delivery_limit=INT, end=LONG, why=TEXT,
     session_ns=LONG,
 )  # fmt: skip
@@ -33,7 +33,6 @@ def _has_share_group(run: RunInput) -> bool:
 
 @feature(
     SHARE_GROUPS,
-    frames=("share_deliveries", "share_partitions"),
     applies=_has_share_group,
     absent="the run has no share group",
 )
@@ -56,7 +55,7 @@ def share_groups(inputs: FeatureInputs) -> FeatureFrames:
     return FeatureFrames(
         by_name={
             "share_deliveries": deliveries,
-            "share_partitions": frame_of(inputs.spark, rows, _PARTITIONS_SCHEMA),
+            "share_partitions": frame_of(inputs.spark, rows, PARTITIONS_SCHEMA),
         },
         kept=(deliveries,),
         figures=figures,
@@ -88,19 +87,19 @@ def _deliveries(events: DataFrame, polls: DataFrame) -> DataFrame:
         ack, ack_ns: accept, release or reject, and a time before it was sent; null if it never was.
         result, result_ns: share.CONFIRMED or an error, and when it arrived; null if none did.
     """
+    typed = decoded(events, "requested_ns", "ack", "ack_result", "delivery_count")
 
-    def recorded(f: str, key: list[str], **columns: Column) -> DataFrame:
-        named = (column.alias(name) for name, column in columns.items())
-        return events.where(F.col("f") == f).select(*key, *named)
+    def recorded(f: str, key: list[str], **columns: str) -> DataFrame:
+        named = (F.col(column).alias(name) for name, column in columns.items())
+        return typed.where(F.col("f") == f).select(*key, *named)
 
     poll = ["process", "op"]
     place = [*poll, "topic", "partition", "offset"]
-    detail, time_ns = F.col("detail"), F.col("time_ns")
-    fetches = recorded(share.FETCHED, poll, since_ns=detail.try_cast("long"))
-    acks = recorded(share.ACKNOWLEDGE, place, ack=detail, ack_ns=time_ns)
-    results = recorded(share.ACKNOWLEDGED, place[:-1], result=detail, result_ns=time_ns)
+    fetches = recorded(share.FETCHED, poll, since_ns="requested_ns")
+    acks = recorded(share.ACKNOWLEDGE, place, ack="ack", ack_ns="time_ns")
+    results = recorded(share.ACKNOWLEDGED, place[:-1], result="ack_result", result_ns="time_ns")
     return (
-        recorded(share.ACQUIRED, place, count=detail.try_cast("int"), time_ns=time_ns)
+        recorded(share.ACQUIRED, place, count="delivery_count", time_ns="time_ns")
         .join(polls.select(*place, "value"), place, "left")
         .join(fetches, poll, "left")
         .join(acks, place, "left")
@@ -108,7 +107,6 @@ def _deliveries(events: DataFrame, polls: DataFrame) -> DataFrame:
     )
 
 
-@shared_frame("share_pairs")
 def share_pairs(share_deliveries: DataFrame, share_partitions: DataFrame) -> DataFrame:
     """Return each delivery once for every earlier delivery of its record, with `share_partitions`.
 

@@ -8,11 +8,10 @@ mode when it subscribes.
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
+from verifiers.facts.history.event_details import decoded
+
 EXACTLY_ONCE = "transactional"
 """The commit mode of a group that commits offsets inside its transactions."""
-
-GROUP_EVENTS = ("subscribe", "assign", "audit")
-"""The events in which a client names its group. An audit only fetches committed offsets."""
 
 AT_MOST_ONCE = "before-processing"
 """The commit mode of a group that processes records only after their commit is acknowledged."""
@@ -25,13 +24,8 @@ def members(events: DataFrame) -> DataFrame:
     """Return each group member: process, group, and `commits`, its commit mode."""
     # A subscriber that does not process records names no group, and is left out. A client that uses
     # assign may still belong to a group.
-    joins = F.col("f").isin(*GROUP_EVENTS)
-    joined = events.where(joins & F.col("detail").contains(" "))
-    return joined.select(
-        "process",
-        F.substring_index("detail", " ", 1).alias("commits"),
-        F.expr("substr(detail, instr(detail, ' ') + 1)").alias("group"),
-    ).distinct()
+    joined = decoded(events, "commit_mode", "group").where(F.col("group").isNotNull())
+    return joined.select("process", F.col("commit_mode").alias("commits"), "group").distinct()
 
 
 def processing(events: DataFrame) -> DataFrame:
@@ -66,10 +60,10 @@ def fetched(events: DataFrame) -> DataFrame:
     Columns: group, process, topic, partition, fetched (null if the coordinator had no offset),
     asked_ns (request time) and time_ns (response time).
     """
-    responses = events.where(F.col("f") == "offset-fetch").select(
+    responses = decoded(events.where(F.col("f") == "offset-fetch"), "requested_ns").select(
         *("process", "topic", "partition", "time_ns"),
         F.col("offset").alias("fetched"),
-        F.col("detail").cast("long").alias("asked_ns"),
+        F.col("requested_ns").alias("asked_ns"),
     )
     return _with_group(responses, events)
 

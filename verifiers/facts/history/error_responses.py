@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
-from verifiers.facts.history.shared import shared_frame
+from verifiers.facts.history.event_details import decoded
 
 ANY_FAULT = "any fault"
 """A pseudo-trait that matches every fault but an operation, while active and shortly after."""
@@ -95,12 +95,7 @@ FAMILIES: tuple[ErrorFamily, ...] = (
     ),
 )  # fmt: skip
 
-_NAME = r"(?:^|: |code=)(_?[A-Z][A-Z0-9_]+)[:,]"
-# librdkafka reports a disconnect during login as _AUTHENTICATION, although no broker responded.
-_INTERRUPTED_LOGIN = r"_AUTHENTICATION: .* failed: Local: (?:Broker transport failure|Timed out)"
 
-
-@shared_frame("answers")
 def answers(sends: DataFrame, txns: DataFrame, events: DataFrame) -> DataFrame:
     """Return one row for each recorded error that belongs to one of FAMILIES.
 
@@ -114,20 +109,15 @@ def answers(sends: DataFrame, txns: DataFrame, events: DataFrame) -> DataFrame:
     of_txns = txns.where(F.col("error").isNotNull()).select(
         "process", "error", F.lit("txn").alias("to"), ended
     )
-    is_response = (F.col("f") == "error") & ~F.col("detail").rlike(_INTERRUPTED_LOGIN)
-    of_events = events.where(is_response).select(
-        "process", error_in(F.col("detail")).alias("error"), F.lit("event").alias("to"),
+    is_response = (F.col("f") == "error") & ~F.col("is_interrupted_login")
+    of_events = decoded(events, "error", "is_interrupted_login").where(is_response).select(
+        "process", "error", F.lit("event").alias("to"),
         "topic", "partition", "time_ns", F.col("detail").alias("words"),
     )  # fmt: skip
     errors = of_sends.unionByName(of_txns, allowMissingColumns=True)
     errors = errors.unionByName(of_events, allowMissingColumns=True)
     families = [F.when(F.col("error").isin(*each.errors), each.name) for each in FAMILIES]
     return errors.withColumn("family", F.coalesce(*families)).where(F.col("family").isNotNull())
-
-
-def error_in(message: Column) -> Column:
-    """Return the error name in an event's message; empty if it has none."""
-    return F.regexp_extract(message, _NAME, 1)
 
 
 def is_within(moment: Column, begins: Column, ends: Column) -> Column:

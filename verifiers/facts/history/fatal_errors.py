@@ -8,17 +8,14 @@ fact that it timed out. It also records the request that an abandoned instance m
 from pyspark.sql import DataFrame, Window
 from pyspark.sql import functions as F
 
-from verifiers.facts.history.error_responses import error_in
-from verifiers.facts.history.shared import shared_frame
+from verifiers.facts.history.event_details import decoded
 
 REPEATED_AFTER_S = 10.0
 """librdkafka retries after `socket.timeout.ms`, so a slower request may have run twice."""
 _FAILOVER_S = 2.0
 """It also retries if the coordinator moves, which takes at least this long for a silent broker."""
-_CAUSE_OR_REPLACEMENT = r"^(?:[A-Z][A-Z_]+|_GAPLESS_GUARANTEE|_INCONSISTENT): |^new producer after"
 
 
-@shared_frame("fatals")
 def fatals(events: DataFrame, txns: DataFrame) -> DataFrame:
     """Return one row for each recorded fatal error.
 
@@ -35,15 +32,17 @@ def fatals(events: DataFrame, txns: DataFrame) -> DataFrame:
         init_begun_ns: when its last successful InitProducerId request began, or null.
         previous_ns: when the transaction before the current one began, or null.
     """
-    relevant = _with_causes(events).where(F.col("f").isin("fatal", "init"))
-    unsure = F.coalesce(F.col("detail").try_cast("double") > REPEATED_AFTER_S, F.lit(True))
+    relevant = decoded(
+        _with_causes(events).where(F.col("f").isin("fatal", "init")), "init_s", "error"
+    )
+    init_s = F.col("init_s")
+    unsure = F.coalesce(init_s > REPEATED_AFTER_S, F.lit(True))
     before = (
         Window.partitionBy("process")
         .orderBy("time_ns")
         .rowsBetween(Window.unboundedPreceding, Window.currentRow)
     )
     known = relevant.withColumn("is_doubtful", F.max((F.col("f") == "init") & unsure).over(before))
-    init_s = F.when(F.col("f") == "init", F.col("detail").try_cast("double"))
     known = known.withColumn("longest_init_s", F.max(init_s).over(before))
     init_begun_ns = F.col("time_ns") - (init_s * 1e9).cast("long")
     known = known.withColumn("init_begun_ns", F.max(init_begun_ns).over(before))
@@ -60,8 +59,7 @@ def fatals(events: DataFrame, txns: DataFrame) -> DataFrame:
         .join(begun, ["process", "op"], "left")
         .select(
             *("process", "time_ns", "committing", "is_doubtful", "longest_init_s"),
-            *("slow_inits", "init_begun_ns", "previous_ns"),
-            error_in(F.col("detail")).alias("error"),
+            *("slow_inits", "init_begun_ns", "previous_ns", "error"),
             F.col("detail").alias("words"),
             (F.col("time_ns") - F.col("begun_ns")).alias("open_ns"),
         )
@@ -73,12 +71,14 @@ def _with_causes(events: DataFrame) -> DataFrame:
 
     They recorded the cause as an `error` event, between this one and the producer's replacement.
     """
-    detail = F.col("detail")
-    is_candidate = (F.col("f") == "error") & detail.rlike(_CAUSE_OR_REPLACEMENT)
+    is_candidate = F.col("may_be_fatal") | F.col("is_replacement")
     latest_first = Window.partitionBy("process").orderBy(F.col("time_ns").desc())
     later = latest_first.rowsBetween(Window.unboundedPreceding, Window.currentRow)
-    following = F.last(F.when(is_candidate, detail), ignorenulls=True).over(later)
-    lacks_cause = (F.col("f") == "fatal") & detail.startswith("_FATAL: Unable to produce")
-    has_cause = lacks_cause & ~following.startswith("new producer after")
-    relevant = events.where(is_candidate | F.col("f").isin("fatal", "init"))
-    return relevant.withColumn("detail", F.when(has_cause, following).otherwise(detail))
+    candidate = F.when(is_candidate, F.struct("may_be_fatal", "detail"))
+    has_cause = F.col("lacks_cause") & F.col("following.may_be_fatal")
+    return (
+        decoded(events, "may_be_fatal", "is_replacement", "lacks_cause")
+        .where(is_candidate | F.col("f").isin("fatal", "init"))
+        .withColumn("following", F.last(candidate, ignorenulls=True).over(later))
+        .withColumn("detail", F.coalesce(F.when(has_cause, F.col("following.detail")), "detail"))
+    )

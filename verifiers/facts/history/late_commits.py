@@ -10,6 +10,7 @@ from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
 from verifiers.facts.history.consumption import acknowledged, members
+from verifiers.facts.history.event_details import decoded
 
 _PLACE = ("group", "topic", "partition")
 _COMMIT = (*_PLACE, "committed_by", "committed_ns")
@@ -77,13 +78,13 @@ def with_late_commit(
 
 
 def _rebalances(events: DataFrame) -> DataFrame:
-    """Return the `callbacks` of each group and partition: process, time_ns and detail."""
+    """Return the `callbacks` of each group and partition: process, time_ns and change."""
     in_group = F.broadcast(members(events).select("process", "group"))
     return (
-        events.where(F.col("f") == "rebalance")
+        decoded(events.where(F.col("f") == "rebalance"), "change")
         .join(in_group, "process")
         .groupBy(*_PLACE)
-        .agg(F.collect_list(F.struct("process", "time_ns", "detail")).alias("callbacks"))
+        .agg(F.collect_list(F.struct("process", "time_ns", "change")).alias("callbacks"))
     )
 
 
@@ -95,10 +96,10 @@ def _is_fenced() -> Column:
 
     released_ns = first_ns(
         lambda callback: (
-            (callback["detail"] != "assigned")
+            (callback["change"] != "assigned")
             & (callback["process"] == F.col("committed_by"))
             & (callback["time_ns"] > F.col("held_ns"))
         )
     )
-    assigned_ns = first_ns(lambda c: (c["detail"] == "assigned") & (c["time_ns"] > released_ns))
+    assigned_ns = first_ns(lambda c: (c["change"] == "assigned") & (c["time_ns"] > released_ns))
     return assigned_ns < F.col("delivered_ns")

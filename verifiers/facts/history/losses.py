@@ -5,12 +5,10 @@ from pyspark.sql import functions as F
 
 from verifiers.facts.history.recorded import ANY_PARTITION
 from verifiers.facts.history.records import lost, on_every_replica
-from verifiers.facts.history.shared import shared_frame
 
 _RECORD = ["topic", "value"]
 
 
-@shared_frame("losses")
 def losses(values: DataFrame, located: DataFrame, loss_causes: DataFrame) -> DataFrame:
     """Return the acknowledged records that the final read lacks.
 

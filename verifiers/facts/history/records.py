@@ -1,4 +1,4 @@
-"""The frame `values`: the facts about each suspect record."""
+"""The frame `suspect_records`: the facts about each suspect record."""
 
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
@@ -38,7 +38,7 @@ def values(history: History) -> DataFrame:
             of the log's head), or the cleaner may have removed the record. In an expiring topic,
             an unknown offset counts as the lowest.
         unsought: it was acknowledged and never read, and the final read did not reach its offset.
-        reused_ns: null, until `with_replaced` sets it.
+        reused_ns: if only a reused offset proves its loss, when the first record there was sent.
     """
     ok = F.col("type") == "ok"
     written = history.sends.select(

@@ -12,7 +12,6 @@ from verifiers.facts.history.recorded import (
     was_searched,
     with_ends,
 )
-from verifiers.facts.history.shared import shared_frame
 
 _VALUE = ["topic", "value"]
 
@@ -60,7 +59,6 @@ def aborted_reads(polls: DataFrame, sends: DataFrame, uncommitted: AbstractSet[i
     )  # fmt: skip
 
 
-@shared_frame("transactors")
 def transactors(txns: DataFrame) -> DataFrame:
     """Return the processes that ran transactions, in the column `process`."""
     return txns.select("process").distinct()

@@ -9,6 +9,7 @@ from pyspark.sql import DataFrame, Window
 from pyspark.sql import functions as F
 
 from verifiers.facts.history.consumption import EXACTLY_ONCE, members
+from verifiers.facts.history.event_details import decoded
 
 _MEMBER = ("group", "topic", "partition", "committed_by")
 _RETRIED_NS = 10**9
@@ -45,12 +46,12 @@ def _attempts(events: DataFrame) -> DataFrame:
     and at most its next one, which was acknowledged at `ended_ns`.
     """
     is_commit = (F.col("f") == "committed") & F.col("offset").isNotNull()
-    # The names of a client's own errors, such as _TIMED_OUT, begin with an underscore.
-    is_failure = (F.col("f") == "error") & F.col("detail").startswith("commit: _")
+    is_failure = F.col("is_unanswered_commit")
     of_member = Window.partitionBy("process").orderBy("time_ns")
     of_partition = Window.partitionBy("process", "topic", "partition").orderBy("time_ns")
     commits = (
-        events.where(is_commit | is_failure)
+        decoded(events, "is_unanswered_commit", "requested_ns")
+        .where(is_commit | is_failure)
         .withColumn("failures", F.count(F.when(is_failure, 1)).over(of_member))
         .where(is_commit)
         .select(
@@ -59,7 +60,7 @@ def _attempts(events: DataFrame) -> DataFrame:
             (F.col("failures") > F.lag("failures", default=0).over(of_partition)).alias("failed"),
         )
     )
-    is_slow = F.col("time_ns") - F.col("detail").try_cast("long") >= _RETRIED_NS
+    is_slow = F.col("time_ns") - F.col("requested_ns") >= _RETRIED_NS
     attempt = F.struct(
         F.when(F.col("failed"), F.col("previous")).otherwise(F.col("offset") - 1).alias("above"),
         F.col("offset").alias("up_to"),

@@ -15,9 +15,7 @@ from harness.journals.verdict_sections import (
     ReplicaEntry,
     ReplicasSection,
 )
-from verifiers.facts.history.records import lost
 from verifiers.facts.replicas.batches import (
-    BATCH_SCHEMA,
     ReplicaSummary,
     batches_of,
     known_bounds,
@@ -25,13 +23,12 @@ from verifiers.facts.replicas.batches import (
 )
 from verifiers.facts.replicas.copied import CopiedReplicas
 from verifiers.facts.replicas.differences import (
-    DIFFERENCE_SCHEMA,
     are_identical,
     by_partition,
     differences,
 )
-from verifiers.facts.replicas.locations import LOCATION_SCHEMA, locate
-from verifiers.facts.replicas.log_defects import CORRUPTION_SCHEMA, damaged, of_keys
+from verifiers.facts.replicas.locations import locate
+from verifiers.facts.replicas.log_defects import damaged, of_keys
 from verifiers.run_folder.retention import compacted_topics
 from verifiers.run_folder.shared_job import MEMBER, JobRun, homes_of, number_of
 from verifiers.spark.arrow import frame_of
@@ -49,22 +46,6 @@ UNMARKED_SCHEMA = struct(
 )  # fmt: skip
 """One row per producer and partition whose leader has transactional batches without a marker."""
 
-SUSPECTS = {
-    "differences": DIFFERENCE_SCHEMA,
-    "disordered": BATCH_SCHEMA,
-    "damaged": CORRUPTION_SCHEMA,
-    "disjoint": BATCH_SCHEMA,
-    "unmarked": UNMARKED_SCHEMA,
-}
-"""Frames that are empty for healthy replicas.
-
-- differences: the batches that differ between replicas.
-- disordered: all batches of the replicas whose epochs need checking.
-- damaged: the corrupt batches.
-- disjoint: all batches of the partitions in which a replica has a gap or an overlap.
-- unmarked: the transactions without a marker.
-"""
-
 _REPLICA = ("broker", "topic", "partition")
 _MAX_RANGES = 32
 _MAX_EPOCHS = 100
@@ -79,7 +60,7 @@ class ReplicaComparison:
         copied: each member's replicas, under its own topic names.
         replicas: all members' replicas, under the shared job's topic names.
         batches: the batches of all replicas (BATCH_SCHEMA).
-        suspects: those SUSPECTS frames that may have rows.
+        suspects: the frames that are empty for healthy replicas, if they may have rows.
         kept: the persisted frames, which the caller must unpersist.
     """
 
@@ -91,25 +72,19 @@ class ReplicaComparison:
     suspects: Mapping[str, DataFrame]
     kept: tuple[DataFrame, ...] = ()
 
-    @property
-    def empty(self) -> frozenset[str]:
-        return frozenset(SUSPECTS) - set(self.suspects)
+    def locations(self, spark: SparkSession, lost: DataFrame | None) -> DataFrame | None:
+        """Return where the lost records are (LOCATION_SCHEMA); None without any, or replicas."""
+        if lost is None or not self.replicas.replicas:
+            return None
+        return locate(spark, lost, self.batches, self.replicas, self.homes)
 
-    def frames(self, spark: SparkSession, values: DataFrame | None) -> Mapping[str, DataFrame]:
-        """Return the frames for checkers. `located` is empty if `values` is None."""
-        located = (
-            locate(spark, lost(values), self.batches, self.replicas, self.homes)
-            if self.replicas.replicas and values is not None
-            else frame_of(spark, [], LOCATION_SCHEMA)
-        )
+    def epochs(self, spark: SparkSession) -> DataFrame:
         entries = [
             (*summary.replica.key, epoch, since, until, summary.start)
             for summary in self.summaries
             for epoch, since, until in summary.replica.epoch_offsets
         ]
-        epochs = frame_of(spark, entries, EPOCH_SCHEMA)
-        none = {name: frame_of(spark, [], SUSPECTS[name]) for name in self.empty}
-        return {**none, **self.suspects, "epochs": epochs, "located": located}
+        return frame_of(spark, entries, EPOCH_SCHEMA)
 
     def verdict_on(self, member: JobRun) -> "ReplicaVerdict":
         """Return the replicas' part of a member's verdict, without the located records."""
@@ -177,18 +152,18 @@ def compare(
         differing = keep(differences(spark, batches, mismatched, homes))
         kept = (differing,)
         if differing.limit(1).collect():
-            suspects["differences"] = differing
+            suspects["replica_differences"] = differing
     if disordered := [each.replica.key for each in summaries if each.disordered]:
-        suspects["disordered"] = of_keys(batches, _REPLICA, disordered)
+        suspects["epoch_suspects"] = of_keys(batches, _REPLICA, disordered)
     if broken := {each.replica.topic_partition for each in complete if each.broken}:
         valid = batches.where(F.col("problem").isNull())
-        suspects["disjoint"] = of_keys(valid, _REPLICA[1:], broken)
+        suspects["gap_suspects"] = of_keys(valid, _REPLICA[1:], broken)
     changed = damaged(spark, batches, summaries)
     if changed is not None:
-        suspects["damaged"] = changed
+        suspects["corrupt_batches"] = changed
     leaders = [s.replica.key for s in summaries if s.replica.leads and s.transactional]
     if leaders:
-        suspects["unmarked"] = _without_marker(of_keys(batches, _REPLICA, leaders))
+        suspects["unmarked_txns"] = _without_marker(of_keys(batches, _REPLICA, leaders))
     return ReplicaComparison(
         homes=homes,
         copied={member.number: replicas_of_run for member, replicas_of_run in copied.items()},

@@ -1,4 +1,4 @@
-"""The timeline frames that checkers can request by name.
+"""The rows of the timeline frames, which `verifiers/checks/frames/timeline.py` describes.
 
 All are small: at most one row per second and partition. Rows about the whole cluster have an empty
 topic (see `verifiers.run_folder.shared_job`).
@@ -8,7 +8,6 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass
 from typing import Any
 
-from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql.types import ArrayType
 
 from harness.core.version import numbers
@@ -40,106 +39,57 @@ from verifiers.run_folder.broker_logs import broker_logs
 from verifiers.run_folder.folder import RunInput
 from verifiers.run_folder.group import GroupRecord
 from verifiers.run_folder.shared_job import JobRun
-from verifiers.spark.arrow import frame_of
 from verifiers.spark.columns import BOOL, DOUBLE, INT, LONG, TEXT, struct
 
 SCHEMAS = {
-    # One row per sample: the high watermark at some time between the request and the response.
     "watermarks": struct(
         topic=TEXT, partition=INT, leader_epoch=INT, asked_ns=LONG, answered_ns=LONG, offset=LONG
     ),
-    # One row per interval in which no consumer may receive a record of that leader epoch (which
-    # starts at offset `epoch_start`) at or above `high_watermark`.
     "ceilings": struct(
         topic=TEXT, partition=INT, leader_epoch=INT, epoch_start=LONG, from_ns=LONG, to_ns=LONG,
         high_watermark=LONG, asked_ns=LONG,
     ),
-    # One row per interval in which the leader knew that its ISR was too small. `producers` are the
-    # processes known to use acks=all; claims may use other settings than the run's contract.
     "shortages": struct(
         topic=TEXT, partition=INT, from_ns=LONG, to_ns=LONG, leader=INT, isr=TEXT,
         producers=ArrayType(INT),
     ),
-    # One row per topic and interval in which its partitions must accept writes within the bound.
     "demands": struct(topic=TEXT, from_ns=LONG, to_ns=LONG, bound_ns=LONG),
-    # The wait for recovery after the last heal: one row with a null `kind` for the wait itself, and
-    # one per problem at its end. `missing` is the broker that was unregistered or not in the ISR,
-    # and `caught_up_ns` how long its replica had been caught up (null if it was not).
     "recoveries": struct(
         topic=TEXT, partition=INT, kind=TEXT, missing=INT, leader=INT, isr=TEXT, caught_up_ns=LONG,
         from_ns=LONG, to_ns=LONG, bound_ns=LONG,
     ),
-    # One row per node with a null `kind`, and one per exit under load that no fault explains.
-    # `status` is the exit status (128 + the signal number); `said` is the last error in its log.
     "processes": struct(
         topic=TEXT, node=INT, service=TEXT, kind=TEXT, status=INT, from_ns=LONG, to_ns=LONG,
         said=TEXT,
     ),
-    # One row per broker whose count of batches rejected for a bad checksum is known at the start
-    # and later (cluster/refusals.jsonl): the increase, and when the last one was reported. `kind`
-    # is `damaged` if a fault may have corrupted bytes.
     "refusals": struct(topic=TEXT, node=INT, kind=TEXT, at_ns=LONG, batches=LONG),
-    # One row per claim of a node to be the active controller in an epoch. `told_by` is the source,
-    # a server log or a copy of the metadata log, whose clock `at_utc` uses.
     "elections": struct(topic=TEXT, epoch=INT, node=INT, told_by=TEXT, at_utc=TEXT),
-    # One row with a null `kind` per batch of each KRaft voter's metadata log, with that voter's
-    # high watermark. One row of the kind `truncation` per logged refusal to truncate to `offset`,
-    # and one of the kind `unread` per running voter that cannot be compared, which says `why`.
     "voter_logs": struct(
         topic=TEXT, node=INT, kind=TEXT, offset=LONG, epoch=INT, crc=LONG, high_watermark=LONG,
         time_ns=LONG, why=TEXT,
     ),
-    # One row per topic, if all transaction coordinators' logs were copied. They were copied after
-    # `asked_ns` and before the replicas.
     "coordinators": struct(topic=TEXT, asked_ns=LONG),
-    # The coordinators' final state, one row per transactional id and topic: the partitions in its
-    # transaction, and the deadline for that to end (null if there is none or it is unknown).
     "transactional_ids": struct(
         topic=TEXT, producer_id=LONG, producer_epoch=INT, transactional_id=TEXT, state=TEXT,
         partitions=ArrayType(INT), due_ns=LONG,
     ),
-    # One row per event that can lose acknowledged records (causes/loss_causes.py). It applies
-    # to records acknowledged from `since_ns`, invoked by `until_ns`, and at or above `cut_to` if
-    # that is known. Partition -1 means the whole topic.
-    #   cut_end: the log end offset before a fault truncated the log.
-    #   words, cause_id: the text and id of its `LossCause`; null if the leaders are unknown.
-    #   takes_a_copy: a fault destroyed data of one replica.
-    #   leads_no_more: that replica certainly never led again, so no follower truncated to match it.
-    #   destroys: faults had destroyed every copy that acks=all guarantees.
-    #   is_reset: a follower truncated to its leader's log end without an epoch lookup.
-    #   is_last_known: the leader was neither in the ISR nor eligible (KIP-966).
-    #   is_lead: another broker became the leader, and its log continues at `cut_to`.
-    #   is_cut_later: it may have continued above that, because a fault truncated it afterwards.
-    #   is_of_coordinator: it can lose the outcomes of transactions rather than records.
     "loss_causes": struct(
         topic=TEXT, partition=INT, at_ns=LONG, since_ns=LONG, until_ns=LONG, cut_to=LONG,
         cut_end=LONG, words=TEXT, takes_a_copy=BOOL, leads_no_more=BOOL, destroys=BOOL,
         is_reset=BOOL, is_last_known=BOOL, is_lead=BOOL, is_cut_later=BOOL, is_of_coordinator=BOOL,
         cause_id=INT,
     ),
-    # One row per topic under test: when faults truncated any replica of the offsets topic.
     "taken_commits": struct(topic=TEXT, taken_ns=ArrayType(LONG)),
-    # The consumer group's position after the last heal, one row per partition, as in `GroupEnd`.
-    # `partition` is null if the offsets were not fetched. `members` and `strangers` are separated
-    # by spaces, and null if there are none.
     "group_ends": struct(
         topic=TEXT, partition=INT, group=TEXT, committed=LONG, end=LONG, time_ns=LONG,
         still_s=DOUBLE, bound_s=DOUBLE, why=TEXT, members=TEXT, strangers=TEXT, state=TEXT,
     ),
-    # One row per client and family of unexpected errors: the intervals in which faults explain it.
     "explanations": struct(
         process=INT, family=TEXT, begins_ns=ArrayType(LONG), ends_ns=ArrayType(LONG)
     ),
-    # One row per request of a client that a fault held and then delivered. The broker handled it
-    # between `delivered_ns` and `answered_ns`, which is FOR_EVER_NS if there was no response.
-    # `cause` names it, for display.
     "late_requests": struct(
         process=INT, api=TEXT, held_ns=LONG, delivered_ns=LONG, answered_ns=LONG, cause=TEXT
     ),
-    # One row per client, as in `ClientRecord`. `copy_taken_ns` and `all_taken_ns` are when faults
-    # first truncated one replica, and all replicas, of the transaction log. The arrays are the
-    # intervals in which a node's clock was shifted, and by how much either way; then those in which
-    # a broker was silent.
     "clients": struct(
         process=INT, role=TEXT, txn_timeout_s=DOUBLE, exit_code=INT, asked_to_stop=BOOL,
         killed=BOOL, ended_ns=LONG, copy_taken_ns=LONG, all_taken_ns=LONG,
@@ -197,16 +147,6 @@ def _in_shared_job(row: Mapping[str, Any], member: JobRun) -> dict[str, Any]:
     if "producers" in row:
         renamed["producers"] = [member.numbered(process) for process in row["producers"]]
     return renamed
-
-
-def frames_of(
-    spark: SparkSession, rows: Mapping[str, Sequence[Mapping[str, Any]]]
-) -> dict[str, DataFrame]:
-    """Return the timeline frames. A column that a row lacks is null."""
-    return {
-        name: frame_of(spark, [tuple(map(row.get, schema.names)) for row in rows[name]], schema)
-        for name, schema in SCHEMAS.items()
-    }
 
 
 def _rows(

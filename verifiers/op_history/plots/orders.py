@@ -9,7 +9,7 @@ from pyspark.sql import functions as F
 
 from harness.core.grouping import by_key
 from verifiers.checks.checker import CHECKERS
-from verifiers.facts.history.shared import Frames
+from verifiers.checks.frame import Frames
 from verifiers.op_history.conversion import as_op_anomalies, no_brokers, values_of_topics
 from verifiers.op_history.frame_cache import FrameCache
 from verifiers.op_history.screening import KEY_SCHEMA
@@ -121,11 +121,11 @@ def _anomalous_values(mops: DataFrame, shared: VersionFrames, gone: DataFrame) -
     """Return the distinct anomalous values: run, key, value, priority (index in ANOMALIES)."""
     values, log = shared.values, shared.log
     known = values_of_topics(values, shared.committed, gone)
-    frames = Frames({"values": known, **no_brokers(mops.sparkSession)})
+    frames = Frames(mops.sparkSession, {"suspect_records": known, **no_brokers(mops.sparkSession)})
     about_values = {
-        "duplicate": CHECKERS["duplicate"](values=known),
+        "duplicate": CHECKERS["duplicate"](suspect_records=known),
         "lost-write": CHECKERS["lost-write"](losses=frames["losses"]),
-        "unseen": CHECKERS["unseen"](values=known),
+        "unseen": CHECKERS["unseen"](suspect_records=known),
     }
     written = values.where(F.col("writer_type") == "fail").select(*_VALUE)
     read = mops.where((F.col("type") == "ok") & (F.col("kind") == "poll"))

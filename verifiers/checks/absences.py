@@ -1,0 +1,136 @@
+"""Explains why a run has no data for a frame: nothing to check, or missing evidence."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from harness.core.version import numbers
+from harness.journals.clients import acks_all_processes
+from harness.journals.samples import IsrCountSample
+from verifiers.facts.causes.run_events import RunEvents
+from verifiers.facts.causes.window import CauseWindow
+from verifiers.facts.replicas.comparison import ReplicaVerdict
+from verifiers.facts.timeline.builder import MONOTONE_SINCE, TimelineRows
+from verifiers.oracle.causes import Cause
+from verifiers.run_folder.first_layout import NOT_CHECKED, is_first_layout
+from verifiers.run_folder.folder import RunInput
+from verifiers.run_folder.sealed import SealedHistory
+
+_SAMPLED_WITHIN_NS = 10_000_000_000
+"""If a healthy leader's ISR is too small for this long, the monitor (twice a second) sees it and
+the sampler (once a second) queries the leader, even on a busy machine."""
+
+
+@dataclass(frozen=True, slots=True)
+class Absence:
+    """Why a run has no data for a frame.
+
+    Attributes:
+        is_missing: it should have, so its checkers could not run, and the run is not VALID.
+        exists: False if the frame says nothing about the run, so that no checker may use it.
+    """
+
+    why: str
+    is_missing: bool = False
+    exists: bool = True
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RunFacts:
+    """What is known about a run before its checkers are executed."""
+
+    run: RunInput
+    history: SealedHistory
+    timeline: TimelineRows
+    events: RunEvents
+    windows: Sequence[CauseWindow]
+    replicas: ReplicaVerdict
+
+
+def missing(why: str) -> Absence:
+    return Absence(why, is_missing=True, exists=False)
+
+
+def unless_first_layout(facts: RunFacts, absence: Absence) -> Absence:
+    """Excuse missing evidence that the first layout of run folders never had."""
+    return Absence(NOT_CHECKED, exists=False) if is_first_layout(facts.run.info) else absence
+
+
+def of_processed_records(facts: RunFacts) -> Absence | None:
+    if facts.run.group is not None and facts.run.group.share is None:
+        if facts.run.group.processed:
+            return None
+        return Absence("the group processed nothing", is_missing=True)
+    # A claim's script may run its own groups, and transactions may commit a group's offsets.
+    if facts.run.info.claim is not None or facts.history.files["txn"]:
+        return None
+    return Absence("the run has no group that processes records")
+
+
+def of_txns(facts: RunFacts) -> Absence | None:
+    return None if facts.history.files["txn"] else Absence("there were no transactions")
+
+
+def _before_kip_207(facts: RunFacts) -> Absence | None:
+    known = numbers(facts.run.kafka)
+    if known and known < MONOTONE_SINCE:
+        return Absence("brokers before 2.2 may lower the high watermark (KIP-207)")
+    return None
+
+
+def of_watermarks(facts: RunFacts) -> Absence:
+    return _before_kip_207(facts) or missing("no high watermark was sampled")
+
+
+def of_read_limits(facts: RunFacts) -> Absence:
+    if any(cut.cause for _, cut in facts.events.cuts):
+        return Absence("a leader whose data was destroyed may restart with a lower high watermark")
+    if any(window.cause is Cause.UNCLEAN_ELECTION for window in facts.windows):
+        return Absence("a leader deposed by an unclean election may serve what its successor lacks")
+    if facts.replicas.reasons:
+        # Those reasons already make the run UNKNOWN.
+        return Absence("leader epoch offsets are unknown, because not all replicas were compared")
+    return _before_kip_207(facts) or missing(
+        "no high watermark sample could be matched to a leader epoch"
+    )
+
+
+def of_small_isr_windows(facts: RunFacts) -> Absence:
+    if not acks_all_processes(facts.run.path):
+        return Absence("no producer used acks=all")
+    timeline = facts.timeline.timeline
+    counted = any(isinstance(sample, IsrCountSample) for sample in timeline.samples)
+    if not timeline.states:
+        return missing("the committed ISRs are not known")
+    if not counted and _isr_was_small(facts.events):
+        return missing("no leader's ISR size was sampled")
+    return Absence("no leader reported an ISR below min.insync.replicas")
+
+
+def _isr_was_small(events: RunEvents) -> bool:
+    """Return whether a healthy leader's ISR was too small for long enough to be sampled."""
+    return any(
+        len(state.isr) < events.run.contract.min_isr
+        and state.leader is not None
+        and state.to_ns - state.from_ns > _SAMPLED_WITHIN_NS
+        and events.fault_on(state.leader, state.from_ns) is None
+        for _, states in events.states()
+        for state in states
+    )
+
+
+def of_availability_windows(facts: RunFacts) -> Absence:
+    if facts.run.info.available_within_s is None:
+        return Absence("the scenario sets no bound (available_within_s)")
+    return Absence("the faults never left enough brokers available during the load")
+
+
+def of_coordinators(facts: RunFacts) -> Absence:
+    why = "the logs of the transaction coordinators were not copied"
+    return of_txns(facts) or unless_first_layout(facts, missing(why))
+
+
+def of_clients(facts: RunFacts) -> Absence | None:
+    if any(client["exit_code"] is not None for client in facts.timeline.rows["clients"]):
+        return None
+    why = "the clients' exit codes were not recorded"
+    return unless_first_layout(facts, Absence(why, is_missing=True))

@@ -1,0 +1,180 @@
+"""The timeline of the cluster and its faults."""
+
+from collections.abc import Callable
+
+from pyspark.sql import DataFrame
+
+from verifiers.checks import absences
+from verifiers.checks.absences import Absence, RunFacts, missing, unless_first_layout
+from verifiers.checks.frame import FrameSources, Input, declare
+from verifiers.facts.causes.matching import WINDOWS_SCHEMA, windows_frame
+from verifiers.facts.timeline.builder import SCHEMAS
+from verifiers.spark.arrow import frame_of
+
+
+def _declare(
+    name: str,
+    meaning: str,
+    *,
+    old_name: str = "",
+    inputs: Input = Input.RUN_FOLDER,
+    without_rows: Callable[[RunFacts], Absence] | Absence | None = None,
+    why_empty: Callable[[RunFacts], Absence | None] | None = None,
+) -> None:
+    """Declare a frame of `TimelineRows`, whose keys are the old names."""
+    key = old_name or name
+    schema = SCHEMAS[key]
+
+    def build(sources: FrameSources) -> DataFrame | None:
+        rows = [tuple(map(row.get, schema.names)) for row in sources.timeline[key]]
+        return frame_of(sources.spark, rows, schema) if rows else None
+
+    def why_no_rows(facts: RunFacts) -> Absence | None:
+        if facts.timeline.rows[key]:
+            return None
+        return without_rows(facts) if callable(without_rows) else without_rows
+
+    declare(
+        name,
+        meaning,
+        schema,
+        old_name=old_name,
+        inputs=inputs,
+        build=build,
+        why_empty=why_empty or why_no_rows,
+    )
+
+
+def _unrecorded(what: str) -> Callable[[RunFacts], Absence]:
+    return lambda facts: unless_first_layout(facts, missing(f"{what} was not recorded"))
+
+
+declare(
+    "cause_windows",
+    "The recorded events that can explain a violation, one row per partition. Partition -1 has "
+    "those of a whole topic, and the empty topic those of the run.",
+    WINDOWS_SCHEMA,
+    build=lambda sources: windows_frame(sources.spark, sources.windows),
+)
+_declare(
+    "watermarks",
+    "One row per sample: the high watermark at some time between the request and the response.",
+    without_rows=absences.of_watermarks,
+)
+_declare(
+    "read_limits",
+    "One row per interval in which no consumer may receive a record of that leader epoch (which "
+    "starts at offset `epoch_start`) at or above `high_watermark`.",
+    old_name="ceilings",
+    without_rows=absences.of_read_limits,
+)
+_declare(
+    "small_isr_windows",
+    "One row per interval in which the leader knew that its ISR was too small. `producers` are "
+    "the processes known to use acks=all; claims may use other settings than the run's contract.",
+    old_name="shortages",
+    without_rows=absences.of_small_isr_windows,
+)
+_declare(
+    "availability_windows",
+    "One row per topic and interval in which its partitions must accept writes within the bound.",
+    old_name="demands",
+    without_rows=absences.of_availability_windows,
+)
+_declare(
+    "recoveries",
+    "The wait for recovery after the last heal: one row with a null `kind` for the wait itself, "
+    "and one per problem at its end. `missing` is the broker that was unregistered or not in the "
+    "ISR, and `caught_up_ns` how long its replica had been caught up (null if it was not).",
+    without_rows=_unrecorded("the cluster's final recovery"),
+)
+_declare(
+    "node_exits",
+    "One row per node with a null `kind`, and one per exit under load that no fault explains. "
+    "`status` is the exit status (128 + the signal number); `said` is the last error in its log.",
+    old_name="processes",
+    without_rows=_unrecorded("the state of the broker processes"),
+)
+_declare(
+    "rejected_batches",
+    "One row per broker whose count of batches rejected for a bad checksum is known at the start "
+    "and later (cluster/refusals.jsonl): the increase, and when the last one was reported. `kind` "
+    "is `damaged` if a fault may have corrupted bytes.",
+    old_name="refusals",
+    without_rows=Absence("no broker reported its count of rejected batches"),
+)
+_declare(
+    "elections",
+    "One row per claim of a node to be the active controller in an epoch. `told_by` is the "
+    "source, a server log or a copy of the metadata log, whose clock `at_utc` uses.",
+    without_rows=Absence("no broker log shows a controller election"),
+)
+_declare(
+    "voter_logs",
+    "One row with a null `kind` per batch of each KRaft voter's metadata log, with that voter's "
+    "high watermark. One row of the kind `truncation` per logged refusal to truncate to `offset`, "
+    "and one of the kind `unread` per running voter that cannot be compared, which says `why`.",
+    without_rows=Absence("the run did not record the high watermarks of several KRaft voters"),
+)
+_declare(
+    "coordinators",
+    "One row per topic, if all transaction coordinators' logs were copied. They were copied after "
+    "`asked_ns` and before the replicas.",
+    without_rows=absences.of_coordinators,
+)
+_declare(
+    "transactional_ids",
+    "The coordinators' final state, one row per transactional id and topic: the partitions in its "
+    "transaction, and the deadline for that to end (null if there is none or it is unknown).",
+)
+_declare(
+    "loss_causes",
+    "One row per event that can lose acknowledged records. It applies to records acknowledged "
+    "from `since_ns`, invoked by `until_ns`, and at or above `cut_to` if that is known. Partition "
+    "-1 means the whole topic.\n"
+    "\n- cut_end: the log end offset before a fault truncated the log."
+    "\n- words, cause_id: the text and id of its `LossCause`; null if the leaders are unknown."
+    "\n- takes_a_copy: a fault destroyed data of one replica."
+    "\n- leads_no_more: that replica certainly never led again, so no follower truncated to match "
+    "it."
+    "\n- destroys: faults had destroyed every copy that acks=all guarantees."
+    "\n- is_reset: a follower truncated to its leader's log end without an epoch lookup."
+    "\n- is_last_known: the leader was neither in the ISR nor eligible (KIP-966)."
+    "\n- is_lead: another broker became the leader, and its log continues at `cut_to`."
+    "\n- is_cut_later: it may have continued above that, because a fault truncated it afterwards."
+    "\n- is_of_coordinator: it can lose the outcomes of transactions rather than records.",
+    inputs=Input.ANY,
+)
+_declare(
+    "commit_truncations",
+    "One row per topic under test: when faults truncated any replica of the offsets topic.",
+    old_name="taken_commits",
+)
+_declare(
+    "group_ends",
+    "The consumer group's position after the last heal, one row per partition. `partition` is "
+    "null if the offsets were not fetched. `members` and `strangers` are separated by spaces, and "
+    "null if there are none.",
+    without_rows=Absence("the run has no consumer group with changing membership"),
+)
+_declare(
+    "error_windows",
+    "One row per client and family of unexpected errors: the intervals in which faults explain it.",
+    old_name="explanations",
+    without_rows=missing("no client has a history"),
+)
+_declare(
+    "late_requests",
+    "One row per request of a client that a fault held and then delivered. The broker handled it "
+    "between `delivered_ns` and `answered_ns`, which is far in the future if there was no "
+    "response. `cause` names it, for display.",
+    inputs=Input.ANY,
+)
+_declare(
+    "clients",
+    "One row per client, with its exit. `copy_taken_ns` and `all_taken_ns` are when faults first "
+    "truncated one replica, and all replicas, of the transaction log. The arrays are the "
+    "intervals in which a node's clock was shifted, and by how much either way; then those in "
+    "which a broker was silent.",
+    why_empty=absences.of_clients,
+)
