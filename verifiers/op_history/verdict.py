@@ -7,6 +7,8 @@ from typing import Any
 from harness.core.contract import Contract
 from harness.core.verdict import Verdict
 from harness.journals.run_dir import SCHEMA
+from harness.journals.verdict import AnomalyResult
+from verifiers.checks.checker import CHECKERS
 from verifiers.checks.execution import MAX_EXAMPLES
 from verifiers.op_history.adequacy import LOSSES, answers
 from verifiers.op_history.checking import BatchResults, HistoryResults, OpExample
@@ -62,23 +64,37 @@ class OpOptions:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class OpFinding:
+class OpFinding(AnomalyResult):
     """The violations of one anomaly in a history, with at most 32 examples.
 
     If the contract forbids only some kinds, `permitted_kinds` counts the others, and their examples
-    come last.
+    come last. `why_permitted` is their reason.
     """
 
-    count: int
-    permitted: bool
-    why: str
-    examples: tuple[OpExample, ...]
+    examples: tuple[OpExample, ...] = ()
     permitted_kinds: Mapping[str | None, int] = field(default_factory=dict)
+    why_permitted: str = ""
 
-    @property
-    def forbidden_count(self) -> int:
-        """The number of violations that are not permitted."""
-        return 0 if self.permitted else self.count - sum(self.permitted_kinds.values())
+    def by_ruling(self) -> tuple["OpFinding", ...]:
+        if not self.permitted_kinds:
+            return (self,)
+        return self._only(permitted=False), self._only(permitted=True)
+
+    def _only(self, *, permitted: bool) -> "OpFinding":
+        kinds = {
+            kind: count
+            for kind, count in self.kinds.items()
+            if ((kind or None) in self.permitted_kinds) == permitted
+        }
+        return replace(
+            self,
+            count=sum(kinds.values()),
+            kinds=kinds,
+            permitted=permitted,
+            why=self.why_permitted if permitted else self.why,
+            examples=tuple(each for each in self.examples if (each.kind or "") in kinds),
+            permitted_kinds={},
+        )
 
     @property
     def not_counted(self) -> str:
@@ -116,7 +132,7 @@ class HistoryVerdict:
         reasons: why the verdict is not VALID, starting with one for each name in `forbidden`.
         described: the file's counts and format errors.
         timing_s: seconds per phase, for the whole batch of histories.
-        checkers: "ran" or "crashed", by name.
+        checkers: "ran", "skipped" or "crashed", by name.
         measured: metrics, which do not affect the verdict.
         adequacy: the result of each adequacy rule.
     """
@@ -214,9 +230,7 @@ def evaluate_history(
     anomalies = {
         name: _finding(name, found, permits[name], options, origin) for name in found.counts
     }
-    forbidden = [
-        name for name in sorted(anomalies) if not anomalies[name].permitted and name != EMPTY
-    ]
+    forbidden = [name for name in sorted(anomalies) if anomalies[name].forbidden]
     reasons = tuple(
         f"{name}: {anomalies[name].forbidden_count:,} found{anomalies[name].not_counted}."
         for name in forbidden
@@ -248,12 +262,25 @@ def _finding(
         if why_permitted is None and options.permits(name, (kind,))
     }
     examples = sorted(found.examples.get(name, ()), key=lambda each: each.kind in permitted_kinds)
-    return OpFinding(
+    kinds = found.kinds.get(name, {None: found.counts[name]})
+    finding = OpFinding(
+        kinds={kind or "": count for kind, count in kinds.items()},
+        undecided=name == EMPTY and why_permitted is None,
         count=found.counts[name],
         permitted=why_permitted is not None,
         why=why_permitted or _why_not_permitted(name, options),
         examples=tuple(_explained(example, origin) for example in examples[:MAX_EXAMPLES]),
         permitted_kinds=permitted_kinds,
+        why_permitted=(options.permits(name, permitted_kinds) or "") if permitted_kinds else "",
+    )
+    if name not in CHECKERS:
+        return finding
+    check = CHECKERS[name]
+    return replace(
+        finding,
+        severity=check.severity.value,
+        phrase=check.phrase(finding.count, kinds),
+        means=check.chapter.means,
     )
 
 
