@@ -1,5 +1,7 @@
 """Names that earlier releases offered, as aliases that issue a DeprecationWarning.
 
+Aliases have no end date: one that was released stays.
+
 Nothing here imports the rest of the project until an alias is used, so every layer may import it.
 """
 

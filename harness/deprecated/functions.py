@@ -1,7 +1,7 @@
 """Removed functions that have no successor with the same parameters."""
 
 import importlib
-from collections.abc import Callable
+from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
 DataFrame = Any
@@ -31,3 +31,23 @@ def unexcused(turns: DataFrame, events: DataFrame) -> DataFrame:  # noqa: ARG001
 def passed_over(turns: DataFrame, log: DataFrame) -> DataFrame:  # noqa: ARG001 (the released signature)
     """Return the turns that skipped known records; `turns` now has the column `skipped`."""
     return turns.where("skipped > 0")
+
+
+def fatal_cause(error: object) -> object:
+    return importlib.import_module("workloads.clients.errors").underlying_error(None, error)
+
+
+def parse_faults(
+    lines: Iterable[Mapping[str, Any]], *, source: str = "faults.jsonl", skip_invalid: bool = False
+) -> tuple[object, ...]:
+    faults = importlib.import_module("harness.journals.faults")
+    parsing = importlib.import_module("harness.journals.parsing")
+    events = []
+    for number, line in enumerate(lines, start=1):
+        try:
+            with parsing.as_unreadable(f"{source}, line {number} is not a fault event"):
+                events.append(parsing.parse(faults.FaultEvent, line))
+        except importlib.import_module("harness.core.errors").HistoryUnreadable:
+            if not skip_invalid:
+                raise
+    return tuple(faults.combined(events))

@@ -77,6 +77,12 @@ REMOVED_NAMES: Mapping[str, Mapping[str, str]] = {
         search_stretches="search_intervals",
     ),
     "verifiers.ops.frames": _moved("verifiers.op_history.conversion", MOST_SKIPPED="MAX_SKIPPED"),
+    "verifiers.oracle.circumstances": _moved(
+        "harness.deprecated.conditions",
+        "LAST_REPLICA_DESTROYED LAST_KNOWN_DESTROYED EARLY_IDEMPOTENCE "
+        "TRUNCATES_TO_HIGH_WATERMARK EXITS_WHEN_AHEAD_OF_LEADER NO_OFFSET_FOR_UNKNOWN_EPOCH "
+        "READS_RACE_APPENDS FORGETS_PRODUCERS ACCEPTS_LATE_TXN_WRITES",
+    ),
     "verifiers.planting.plant": _moved(
         "verifiers.self_test.injection",
         PLANTS="INJECTIONS", Plant="Injection", Planted="InjectedChange", offence_at="violation_at",
@@ -95,7 +101,9 @@ REMOVED_NAMES: Mapping[str, Mapping[str, str]] = {
         NothingToPlant="NotInjectable", OFFENCE_COLUMNS="VIOLATION_COLUMNS", Offence="AnomalyRow",
         read_found="read_violations",
     ),
+    "verifiers.run_folder.journal": _moved("harness.deprecated.functions", "parse_faults"),
     "verifiers.timeline.clock": _moved("verifiers.facts.timeline.clock", Clock="BrokerClock"),
+    "workloads.errors": _moved("harness.deprecated.functions", "fatal_cause"),
 }  # fmt: skip
 """Renamed names. A module that kept its path sets `__getattr__` to `aliases(__name__)`."""
 

@@ -7,6 +7,7 @@ from dataclasses import replace
 from types import SimpleNamespace
 
 import pytest
+from confluent_kafka import KafkaError
 
 from harness.cluster.kafka_cluster import KafkaCluster
 from harness.core.cluster import Lease
@@ -14,7 +15,16 @@ from harness.core.errors import PreconditionUnmet, WaitTimeout
 from harness.core.scenario import SCENARIOS
 from harness.deprecated.modules import REMOVED_MODULES, REMOVED_NAMES
 from harness.lab.claim import find_claim
-from kafka_chaos import BrokerKill, Contract, GcPause, Lab, Mix, RandomBroker
+from kafka_chaos import (
+    BrokerKill,
+    Circumstances,
+    Contract,
+    GcPause,
+    HistoryUnreadable,
+    Lab,
+    Mix,
+    RandomBroker,
+)
 from tests.unit.fake_cluster import FakeCluster
 
 ALIASES = [
@@ -172,3 +182,29 @@ def test_a_star_import_of_a_moved_module_gets_its_names():
         exec("from faults.targets import *", names)  # noqa: S102 (not allowed in a function)
 
     assert names["BrokerOfId"].__module__ == "faults.scheduling.targets"
+
+
+@pytest.mark.filterwarnings("ignore::DeprecationWarning")
+def test_a_removed_condition_keeps_its_meaning():
+    from verifiers.oracle.circumstances import LAST_KNOWN_DESTROYED, LAST_REPLICA_DESTROYED
+
+    at = Circumstances(contract=Contract(), kafka="4.0.0", destroyed=True)
+
+    assert LAST_REPLICA_DESTROYED.holds(at)
+    assert not LAST_REPLICA_DESTROYED.holds(replace(at, kafka="4.1.0"))
+    assert not LAST_KNOWN_DESTROYED.holds(at)
+    assert LAST_KNOWN_DESTROYED.holds(replace(at, last_known_led=True))
+
+
+@pytest.mark.filterwarnings("ignore::DeprecationWarning")
+def test_removed_functions_of_moved_modules_work():
+    from verifiers.run_folder.journal import parse_faults
+    from workloads.errors import fatal_cause
+
+    lines = [{"id": "1", "event": "decided", "time_ns": 5, "fault": "broker_kill"}, {}]
+    fatal = KafkaError(KafkaError._FATAL, KafkaError(KafkaError.FENCED_INSTANCE_ID).str())
+
+    assert fatal_cause(fatal).name() == "FENCED_INSTANCE_ID"
+    assert [each.name for each in parse_faults(lines, skip_invalid=True)] == ["broker_kill"]
+    with pytest.raises(HistoryUnreadable, match="line 2"):
+        parse_faults(lines)

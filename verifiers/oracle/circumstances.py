@@ -2,13 +2,18 @@
 
 from collections.abc import Callable
 from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING
 
 from harness.core.app import Guarantee
 from harness.core.contract import Contract
 from harness.core.coordinators import OFFSETS_TOPIC, SHARE_TOPIC, TRANSACTIONS_TOPIC
 from harness.core.version import FIRST_RENEWED_EPOCHS, numbers
+from harness.deprecated.modules import aliases
 from harness.journals.internal_topics import ReplicationSettings, settings_at_creation
 from verifiers.oracle.causes import Cause
+
+if not TYPE_CHECKING:
+    __getattr__ = aliases(__name__)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -49,6 +54,7 @@ class Circumstances:
         destroyed: a fault destroyed data on a broker's disk.
         copies_destroyed: faults destroyed data on every replica in the ISR of a partition under
             test, and on at least min.insync.replicas of them.
+        last_known_led: a partition with an empty ISR elected its last known leader (KIP-966).
         clients_renew_epochs: the clients use a new producer epoch for each transaction if the
             brokers support that, as they do since 4.0 (KIP-890, part 2).
         clients_obey_retries: `retries=0` stops every retry, as in the Java client. librdkafka does
@@ -65,6 +71,7 @@ class Circumstances:
     protocol: str = ""
     destroyed: bool = False
     copies_destroyed: bool = False
+    last_known_led: bool = False
     clients_renew_epochs: bool = False
     clients_obey_retries: bool = False
     late_requests: bool = False

@@ -58,6 +58,9 @@ def load_run(run_dir: Path) -> LoadedRun:
         "taken_commits": taken_commits(events),
         "clients": [{**row, **notes} for row in timeline.rows["clients"]],
     }
+    circumstances = circumstances_of(
+        run, copies_destroyed=copies_destroyed(events), internal_topics=internal_topics(events)
+    )
     return LoadedRun(
         run=run,
         history=read_sealed(run.path),
@@ -65,9 +68,7 @@ def load_run(run_dir: Path) -> LoadedRun:
         timeline=replace(timeline, rows={**timeline.rows, **rows}),
         events=events,
         windows=windows,
-        circumstances=circumstances_of(
-            run, copies_destroyed=copies_destroyed(events), internal_topics=internal_topics(events)
-        ),
+        circumstances=replace(circumstances, last_known_led=bool(events.last_known_leaders)),
     )
 
 
