@@ -16,6 +16,7 @@ from harness.cluster.compose_files.nodes import ServiceNode
 from harness.cluster.compose_files.read import ComposeFile, read_compose_cluster
 from harness.configuration.stated_contract import source_lines
 from harness.configuration.versions import reject_misspelt_versions
+from harness.core.cluster_needs import cluster_to_start
 from harness.core.errors import UsageError
 from harness.core.scenario import Scenario
 from harness.journals.run_dir import canonical_json
@@ -86,7 +87,7 @@ def validate(scenario: Scenario, seed: int, as_json: Json = False) -> None:
         },
     }  # fmt: skip
     if spec.compose:
-        file = read_compose_cluster(spec)
+        file = read_compose_cluster(cluster_to_start(scenario))
         changes = planned_changes(file)
         document["compose"] = _compose_json(file, changes)
         _print_compose(file, changes)

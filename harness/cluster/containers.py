@@ -14,13 +14,15 @@ from testcontainers.compose import DockerCompose
 
 from harness.cluster.compose_files.adapt import explain_collision
 from harness.cluster.compose_files.app_service import PROFILE
+from harness.cluster.compose_files.egress import filter_script
 from harness.cluster.compose_files.mount_copies import MountCopies
 from harness.cluster.loop_disks import release_disks
 from harness.cluster.mount_check import RunStorage
 from harness.cluster.topology import Topology
 from harness.core.errors import ClusterBroken, EnvironmentBroken
+from harness.core.masking import MASKS
 from harness.machine.engine import ENGINE_ERRORS, connect
-from harness.machine.programs import run
+from harness.machine.programs import last_error_line, run
 
 PROJECT_LABEL = "com.docker.compose.project"
 
@@ -78,7 +80,7 @@ class Compose(DockerCompose):
         if result.returncode != 0:
             raise ClusterBroken(
                 explain_collision(result.stderr)
-                or f"`{' '.join(command)}` failed: {result.stderr.strip()[-800:]}"
+                or f"`{' '.join(command)}` failed: {MASKS.apply(result.stderr).strip()[-800:]}"
             )
         return CompletedProcess(command, 0, result.stdout.encode(), result.stderr.encode())
 
@@ -118,8 +120,25 @@ class ComposeProject:
 
     def start(self) -> None:
         """Start the containers and check their mounts. Does not wait for Kafka."""
-        self._compose.start()
+        if gates := self._topology.gates:
+            self._compose.execute("up", "--detach", *gates)
+            for name in gates.values():
+                self._close_gate(self.find(name))
+            # A gate that was created again would have no filters.
+            self._compose.execute("up", "--detach", "--no-recreate")
+        else:
+            self._compose.start()
         self.storage().check_mounts()
+
+    def _close_gate(self, gate: Container) -> None:
+        script = filter_script(gate.attrs["NetworkSettings"]["Networks"])
+        result = run(
+            ["docker", "exec", str(gate.id), "sh", "-c", script], timeout_s=self._compose.limit_s
+        )
+        if result.returncode != 0:
+            raise ClusterBroken(
+                f"Cannot block outside connections in {gate.name}: {last_error_line(result)}"
+            )
 
     @property
     def name(self) -> str:

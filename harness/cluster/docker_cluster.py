@@ -13,6 +13,7 @@ from typing import Any
 from harness.cluster.agent import Agent
 from harness.cluster.broker_socket import Address
 from harness.cluster.compose_files.properties import data_folders
+from harness.cluster.compose_files.redaction import without_variables
 from harness.cluster.containers import ComposeProject, NodeContainer
 from harness.cluster.disks import BrokerDisk, copy_metadata, copy_replicas, copy_transactions
 from harness.cluster.kafka_cluster import KafkaCluster
@@ -160,7 +161,9 @@ class DockerCluster(KafkaCluster):
         return self._containers[node.node_id].pid
 
     def container_log(self, node: Broker | Node, *, lines: int) -> bytes:
-        return self._containers[node.node_id].container.logs(tail=lines)
+        content = self._containers[node.node_id].container.logs(tail=lines)
+        private = {pair for each in self.topology.nodes for pair in each.private_variables}
+        return without_variables(content, private)
 
     # -- metadata ----------------------------------------------------------------------------------
 

@@ -17,6 +17,7 @@ from harness.cluster.compose_files.adapt import (
 )
 from harness.cluster.compose_files.mount_copies import MountCopies
 from harness.cluster.compose_files.read import read_compose_cluster
+from harness.cluster.compose_files.redaction import add_secrets
 from harness.cluster.containers import ComposeProject
 from harness.cluster.docker_cluster import PROBE_TOPIC, DockerCluster
 from harness.cluster.effective_config import reject_ignored_config
@@ -35,6 +36,7 @@ from harness.cluster.zookeeper import ZooKeeper
 from harness.core.cluster import Broker, ClusterSpec, TopicSpec
 from harness.core.coordinators import OFFSETS_TOPIC, TRANSACTIONS_TOPIC
 from harness.core.errors import ClusterBroken, EnvironmentBroken, UsageError
+from harness.core.masking import MASKS
 from harness.core.progress import Say
 from harness.core.version import FIRST_IDEMPOTENCE, numbers
 from harness.core.wait import wait_until
@@ -69,6 +71,7 @@ def launch(spec: ClusterSpec, *, run: str, folder: Path, say: Say) -> DockerClus
         undo.callback(_remove, copies.remove)
         if spec.compose:
             file = read_compose_cluster(spec)
+            add_secrets(MASKS, file.document, [node.service for node in file.nodes])
             images = {n.service: image_config(file, n.service, say=say) for n in file.nodes}
             if file.app is not None:
                 image_config(file, file.app.name, say=say)

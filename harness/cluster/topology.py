@@ -54,6 +54,7 @@ class Node:
         server_log: None if the node logs only to the container's output.
         is_spare: its JVM does not start with the cluster.
         wait_for: the `host:port` listeners that must be open before the node's first start.
+        private_variables: names and values of its environment that must not be stored.
     """
 
     node_id: int
@@ -72,6 +73,7 @@ class Node:
     heap_mib: int = 256
     wait_for: tuple[str, ...] = ()
     is_spare: bool = False
+    private_variables: tuple[tuple[str, str], ...] = field(default=(), repr=False)
 
     @property
     def client_port(self) -> int:
@@ -103,6 +105,7 @@ class Topology:
         secrets: the brokers' secrets, by the environment variable that Compose reads.
         shown: `compose` with secrets redacted; None if it contains none.
         chroot: the cluster's path in ZooKeeper; empty for the root.
+        gates: by service, the containers that need packet filters before the others start.
     """
 
     project: str
@@ -114,6 +117,7 @@ class Topology:
     secrets: Mapping[str, str] = field(default_factory=dict, repr=False)
     shown: str | None = None
     chroot: str = ""
+    gates: Mapping[str, str] = field(default_factory=dict)
 
     @property
     def bootstrap(self) -> str:

@@ -117,6 +117,7 @@ class ClusterSpec:
             broker reports its version, and `brokers` comes from the file.
         compose_cluster: any Kafka service of the cluster to use, if the files have several.
         compose_services: services to start although the cluster does not depend on them.
+        compose_egress: services that may connect to addresses outside the run's networks.
         app_service, app_instances: a service of `compose` that is the application under test, and
             its number of instances. The workload sets them.
         bootstrap: `host:port,…` of running brokers outside Docker. Nothing is started, `kafka` is
@@ -166,6 +167,7 @@ class ClusterSpec:
     native: bool = False
     app_service: str | None = None
     app_instances: int = 0
+    compose_egress: tuple[str, ...] = ()
 
     def __post_init__(self) -> None:
         if isinstance(self.compose, list | tuple):
@@ -194,6 +196,8 @@ class ClusterSpec:
         self._reject_hosts()
 
     def _reject_hosts(self) -> None:
+        if self.compose is None and self.compose_egress:
+            raise UsageError("--compose-egress needs --compose.")
         if not 0 <= self.spare_brokers <= (MAX_BROKERS if self.is_ours else 0):
             raise UsageError(f"Spare brokers: choose 0 to {MAX_BROKERS}, in a built-in cluster.")
         if self.racks and not self.is_ours:

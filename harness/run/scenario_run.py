@@ -112,7 +112,7 @@ def _cluster_settings(cluster: ClusterSpec) -> dict[str, Any]:
     if cluster.is_ours:
         return asdict(cluster)
     # A custom cluster determines the other settings itself.
-    compose = ("compose", "compose_cluster", "compose_services")
+    compose = ("compose", "compose_cluster", "compose_services", "compose_egress")
     own = compose if cluster.compose else ("bootstrap", "kafka")
     names = (*own, "client_config")
     return {name: getattr(cluster, name) for name in names}

@@ -251,7 +251,8 @@ def test_the_programs_service_becomes_instances_that_start_later(tmp_path):
     instances = [document[f"billing-instance-{number}"] for number in range(3)]
     assert "billing" not in document
     assert [each["environment"]["APP_INSTANCE"] for each in instances] == ["0", "1", "2"]
-    assert ["ports" in each for each in instances] == [True, False, False]
+    gates = [document[each["network_mode"].removeprefix("service:")] for each in instances]
+    assert ["ports" in each for each in gates] == [True, False, False]
     for each in instances:
         assert (each["restart"], each["environment"]["MODE"]) == ("no", "fast")
         assert each["environment"]["KAFKA_BOOTSTRAP_SERVERS"] == "log:9092"

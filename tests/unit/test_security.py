@@ -20,7 +20,7 @@ from cryptography.hazmat.primitives.serialization import (
 )
 
 from harness.cluster.broker_socket import BrokerSocket
-from harness.cluster.compose_files.adapt import without_secrets
+from harness.cluster.compose_files.redaction import without_secrets
 from harness.cluster.security import Security, make_security
 from harness.cluster.topology import render
 from harness.core.cluster import ClusterSpec
@@ -215,7 +215,7 @@ def test_a_compose_file_is_shown_without_the_secrets_in_it() -> None:
         },
     }
 
-    shown = without_secrets(document)
+    shown = without_secrets(document, ["kafka-1"])
 
     assert "hush" not in str(shown)
     assert shown["services"]["kafka-1"]["environment"]["KAFKA_BROKER_ID"] == "1"

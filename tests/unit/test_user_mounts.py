@@ -127,7 +127,7 @@ def test_sockets_devices_and_privileges_are_removed(tmp_path, monkeypatch):
 
     left = {key: value for key, value in document["services"]["monitor"].items() if key in monitor}
     assert left == {"image": "monitor", "volumes": [], "cap_add": ["NET_ADMIN"]}
-    assert (copied, len(lines)) == ([], 12)
+    assert (copied, len(lines)) == ([], 13)
 
 
 def test_a_secret_stays_only_if_it_is_a_regular_file(tmp_path):

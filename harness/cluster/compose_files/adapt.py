@@ -17,7 +17,10 @@ import yaml
 
 from harness.cluster.agent import Jvm
 from harness.cluster.compose_files.app_service import add_instances
-from harness.cluster.compose_files.broker_config import PROPERTIES_CONFIG, write_properties
+from harness.cluster.compose_files.broker_addresses import redirect_to_brokers
+from harness.cluster.compose_files.broker_config import write_properties
+from harness.cluster.compose_files.client_listener import inside_port
+from harness.cluster.compose_files.egress import add_gates, confined_services, restrict_lookups
 from harness.cluster.compose_files.metadata_addresses import reject_outside_addresses
 from harness.cluster.compose_files.mounts import MakeCopies, escape, isolate_storage
 from harness.cluster.compose_files.networks import isolate_networks
@@ -29,6 +32,7 @@ from harness.cluster.compose_files.properties import (
     replication_port,
 )
 from harness.cluster.compose_files.read import ComposeFile, compose_command
+from harness.cluster.compose_files.redaction import private_variables, without_secrets
 from harness.cluster.compose_files.roles import chroot_of, looks_like_zookeeper
 from harness.cluster.compose_files.services import Service
 from harness.cluster.topology import Node, Topology, free_ports
@@ -42,6 +46,7 @@ from harness.machine.templates import agent_service
 
 ADDED_GC_LOG = "/tmp/kafka-chaos-gc-%p.log"  # noqa: S108  # writable by every image's user
 
+_AGENT = "kafka-chaos-agent"
 _SUPERVISOR = "/opt/kafka-chaos/supervisor"
 _RUN_FOLDER = "/run/kafka-chaos"
 _INSPECT_S = 60.0
@@ -53,11 +58,6 @@ _GC_LOG_FLAG = f"-Xlog:gc*:file={ADDED_GC_LOG}:uptimemillis,timenanos,tags:filec
 _PAUSE_FLAG = "-XX:-ExplicitGCInvokesConcurrent"
 _GC_LOG_ARGUMENT = re.compile(r"-Xlog:[^:]*\bgc\b[^:]*:(?:file=)?\"?([^:\"]+)|-Xloggc:(.+)")
 _JAR = re.compile(r"kafka-(?:server-common|clients)-(\d[\w.+-]*)\.jar")
-_SECRET = re.compile(r"(?i)passw|secret|jaas|token|credential|private|ssl_key|ssl\.key")
-"""Names of settings whose values must not be stored in a run folder."""
-_LOGIN = re.compile(r"LoginModule|PRIVATE KEY|(?i:password|secret)\s*=")
-"""Matches credentials in a value, whatever the setting is called."""
-HIDDEN = "(hidden: a secret)"
 _COLLISIONS = (
     (re.compile(r"container name \"?/?([\w.-]+)\"? is already in use"), "container name"),
     (re.compile(r":(\d+)\b\D*?(?:port is already allocated|address already in use)"), "host port"),
@@ -107,6 +107,8 @@ def adapt_compose_file(
     say(_describe_additions(file.nodes))
     if file.skipped:
         say(f"Not started: {', '.join(file.skipped)}. --compose-service NAME starts one.")
+    for warning in file.warnings:
+        say(warning)
     for variable in file.unset_variables:
         say(f"The variable {variable} is not set, so Compose substitutes an empty string.")
     for scaled in sorted(set(file.origins.values())):
@@ -140,48 +142,50 @@ def adapt_compose_file(
     for service in document["services"].values():
         service["labels"] = {**(service.get("labels") or {}), **labels}
         service.pop("profiles", None)
-    agent = f"{project}-agent"
-    document["services"]["kafka-chaos-agent"] = agent_service(
-        agent, image=agent_image, labels=labels
-    )
     document["name"] = project
-    if (app := file.app) is not None:
-        document["services"][app.name].setdefault("image", f"{file.document['name']}-{app.name}")
-        brokers = [f"{n.service}:{n.replication_port}" for n in nodes if n.kind == "broker"]
-        add_instances(document, app, bootstrap=brokers)
+    confined = _connect_services(file, document, connected, say)
+    gates = add_gates(document, confined, image=agent_image, labels=labels)
+    agent = f"{project}-agent"
+    document["services"][_AGENT] = agent_service(agent, image=agent_image, labels=labels)
     files = " + ".join(path.name for path in file.paths)
     header = f"# {files}, as kafka-chaos changed and started it.\n"
 
     def to_yaml(document: Mapping[str, Any]) -> str:
         return header + yaml.safe_dump(document, sort_keys=False, allow_unicode=True, width=100)
 
-    shown = without_secrets(document)
+    shown = without_secrets(document, [*names, _AGENT])
     return Topology(
         project=project,
         compose=to_yaml(document),
         nodes=tuple(nodes),
         agent=agent,
         chroot=chroot,
+        gates=gates,
         shown=to_yaml(shown) if shown != document else None,
     )
 
 
-def without_secrets(document: Mapping[str, Any]) -> dict[str, Any]:
-    """Return a Compose document with secret values redacted, including those in `x-` extensions."""
-    shown: dict[str, Any] = _redact(document)
-    return shown
-
-
-def _redact(part: Any, name: str = "") -> Any:  # noqa: ANN401 (any part of a document)
-    if name.startswith(PROPERTIES_CONFIG):
-        return {"content": HIDDEN}  # a whole properties file, which may hold keys
-    if isinstance(part, Mapping):
-        return {key: _redact(value, str(key)) for key, value in part.items()}
-    if isinstance(part, list):
-        return [_redact(each) for each in part]
-    if isinstance(part, str) and part and (_SECRET.search(name) or _LOGIN.search(part)):
-        return HIDDEN
-    return part
+def _connect_services(
+    file: ComposeFile, document: dict[str, Any], nodes: Sequence[ServiceNode], say: Say
+) -> list[str]:
+    """Give the other services the run's brokers, and return those that need a gate."""
+    services, names = document["services"], [node.service for node in nodes]
+    brokers = [
+        f"{node.service}:{inside_port(node.service, services, node.properties)}"
+        for node in nodes
+        if node.kind == "broker"
+    ]
+    redirect_to_brokers(services, nodes=names, bootstrap=brokers, say=say)
+    confined = confined_services(services, nodes=names, allowed=file.egress)
+    restrict_lookups(services, confined, say)
+    for name in (name for name in file.egress if name in services):
+        say(f"{name} can connect to everything that this machine can (--compose-egress).")
+    if (app := file.app) is not None:
+        services[app.name].setdefault("image", f"{file.document['name']}-{app.name}")
+        instances = add_instances(document, app, bootstrap=brokers)
+        if app.name in confined:
+            confined = [*(name for name in confined if name != app.name), *instances]
+    return confined
 
 
 def _describe_additions(nodes: Sequence[ServiceNode]) -> str:
@@ -284,6 +288,7 @@ def _node(node: ServiceNode, service: Service, properties: Mapping[str, str]) ->
         data=labels.get("kafka-chaos.data-dir") or metadata_folder(properties),
         gc_log=labels.get("kafka-chaos.gc-log") or ADDED_GC_LOG,
         server_log=labels.get("kafka-chaos.server-log"),
+        private_variables=tuple(private_variables(service, is_node=True).items()),
     )
 
 

@@ -48,8 +48,8 @@ def state_volume(instance: str) -> str:
     return f"{instance}-state"
 
 
-def add_instances(document: Document, app: AppService, *, bootstrap: Sequence[str]) -> None:
-    """Replace the program's service by its instances and a spare one, in place.
+def add_instances(document: Document, app: AppService, *, bootstrap: Sequence[str]) -> list[str]:
+    """Replace the program's service by its instances and a spare one, in place; return them.
 
     The document must have its final name, labels and networks.
     """
@@ -68,16 +68,21 @@ def add_instances(document: Document, app: AppService, *, bootstrap: Sequence[st
         instance["restart"] = "no"
         document["volumes"][state_volume(own)] = {"labels": dict(service["labels"])}
         instance["labels"][INSTANCE_LABEL] = str(number)
+        given = instance.get("environment") or {}
         instance["environment"] = {
-            "KAFKA_BOOTSTRAP_SERVERS": ",".join(bootstrap),
-            **(instance.get("environment") or {}),
+            **given,
+            "KAFKA_BOOTSTRAP_SERVERS": given.get("KAFKA_BOOTSTRAP_SERVERS") or ",".join(bootstrap),
             "APP_INSTANCE": str(number),
             "APP_STATE_DIR": _STATE_DIR,
         }
         state = {"type": "volume", "source": state_volume(own), "target": _STATE_DIR}
         instance["volumes"] = [*(instance.get("volumes") or []), state]
         _connect(instance, name, is_first=number == 0)
+        if number == app.instances and instance.get("networks"):
+            # The spare's gate always runs, so the service's names would lead to a closed port.
+            instance["networks"] = dict.fromkeys(instance["networks"])
         services[own] = instance
+    return [instance_service(name, number) for number in range(app.instances + 1)]
 
 
 def _connect(instance: Document, name: str, *, is_first: bool) -> None:

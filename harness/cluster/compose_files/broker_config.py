@@ -181,25 +181,28 @@ def mounted_files(service: Service, document: Document) -> dict[str, str]:
     These are the small files that are mounted on their own, and those with the usual names in
     mounted directories.
     """
-    sources = _mount_sources(service, document)
+    sources = mount_sources(service, document)
     for names in (_named_file(service), list(_ZOOKEEPER_FILE_NAMES)):
         sources.update(_mounted_properties(service, document, names))
-    texts = {}
-    for target, source in sources.items():
-        if isinstance(source, str):
-            texts[target] = source
-        elif is_regular_file(str(source)):
-            with suppress(OSError, UsageError):
-                content = read_limited(source, what="mounted file")
-                texts[target] = content.decode("utf-8-sig", errors="replace")
-    return texts
+    texts = {target: read_mounted(source) for target, source in sources.items()}
+    return {target: text for target, text in texts.items() if text is not None}
+
+
+def read_mounted(source: Path | str) -> str | None:
+    """Return the text of one of `mount_sources`; None unless it is a small, readable file."""
+    if isinstance(source, str):
+        return source
+    with suppress(OSError, UsageError):
+        if is_regular_file(str(source)):
+            return read_limited(source, what="mounted file").decode("utf-8-sig", errors="replace")
+    return None
 
 
 def _named_file(service: Service) -> list[str]:
     return [word for word in _start_arguments(service)[:1] if word.endswith(".properties")]
 
 
-def _mount_sources(service: Service, document: Document) -> dict[str, Path | str]:
+def mount_sources(service: Service, document: Document) -> dict[str, Path | str]:
     """Return the host path or text of each bind mount and config, by container path."""
     sources: dict[str, Path | str] = {
         mount["target"]: Path(mount["source"].replace("$$", "$"))
@@ -218,7 +221,7 @@ def _mounted_properties(
 ) -> Iterator[tuple[str, Path | str]]:
     """Yield the container path, and the host path or text, of each broker properties file."""
     suffixes = [f"/{name.removeprefix('./').lstrip('/')}" for name in named or _FILE_NAMES]
-    for target, source in _mount_sources(service, document).items():
+    for target, source in mount_sources(service, document).items():
         candidates = {target: source}
         if isinstance(source, Path):
             inner = [name.removeprefix(f"{target}/") for name in named or _FILE_NAMES]

@@ -5,7 +5,7 @@ from dataclasses import dataclass, field, replace
 from itertools import count
 
 from harness.cluster.compose_files.broker_config import has_default_listener
-from harness.cluster.compose_files.properties import split_list
+from harness.cluster.compose_files.properties import replication_port, split_list
 from harness.cluster.compose_files.services import (
     LOOPBACK,
     Services,
@@ -19,6 +19,7 @@ CLIENT_PORT_LABEL = "kafka-chaos.client-port"
 ADDED_LISTENER = "CHAOS"
 
 _PROTOCOLS = ("PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL")
+_DEFAULT_PORT = 9092
 _FIRST_ADDED_PORT = 9900
 _PROTOCOL_MAP = "listener.security.protocol.map"
 
@@ -61,18 +62,59 @@ class _Listener:
     port: str
 
 
-def choose_listener(
+def choose_listeners(
+    brokers: Mapping[str, Mapping[str, str]],
+    services: Services,
+    client: ClientSecurity,
+    *,
+    is_alone: bool,
+) -> dict[str, ClientListener]:
+    """Return each broker's client listener, given its properties, or raise UsageError.
+
+    All have one name, because a Metadata response lists only the brokers that have the listener
+    on which the request arrived. `is_alone` means that no other container connects to the broker.
+    """
+    first = next(iter(brokers.values()))
+    candidates = [each.name for each in _listeners(first, has_defaults=True)]
+    candidates.sort(key=lambda name: name == _inter_broker_name(first))
+    for only in (None, *candidates, ADDED_LISTENER):
+        chosen = {
+            name: _choose_listener(name, services, properties, client, is_alone=is_alone, only=only)
+            for name, properties in brokers.items()
+        }
+        names = {each.name for each in chosen.values()} - {None}
+        if len(names) <= 1 and (only is None or names == {only}):
+            break
+    hidden = [name for name, each in chosen.items() if each.name is None]
+    if hidden and any(each.host_port is None for each in chosen.values()):
+        raise UsageError(
+            f"every broker needs the listener {ADDED_LISTENER}, but the file does not show the "
+            f"listeners of {', '.join(hidden)}; set KAFKA_LISTENERS there."
+        )
+    return chosen
+
+
+def inside_port(name: str, services: Services, properties: Mapping[str, str]) -> int:
+    """Return a broker's port for other containers: without security if possible."""
+    listeners = _for_clients(_listeners(properties, has_defaults=False), properties)
+    direct = [e for e in listeners if not e.host or name in services_at(e.host, services)]
+    direct.sort(key=lambda e: (e.protocol != "PLAINTEXT", e.name != _inter_broker_name(properties)))
+    if direct:
+        return direct[0].bind_port
+    stated = label_of(services[name], "kafka-chaos.replication-port") or properties.get("port", "")
+    return int(stated) if stated.isdecimal() else replication_port(properties) or _DEFAULT_PORT
+
+
+def _choose_listener(
     name: str,
     services: Services,
     properties: Mapping[str, str],
     client: ClientSecurity,
     *,
     is_alone: bool,
+    only: str | None,
 ) -> ClientListener:
-    """Return the client listener of the broker `name`, or raise UsageError.
-
-    `is_alone` means that the cluster has no other broker.
-    """
+    """Return the client listener of the broker `name`. `only` excludes its other listeners."""
     published = host_ports(services[name])
     labelled = _labelled_port(name, services)
     listeners = _listeners(properties, has_defaults=has_default_listener(services[name]))
@@ -98,6 +140,8 @@ def choose_listener(
     usable.sort(key=lambda each: each.name == internal)
     reachable = [each for each in usable if _is_reachable(each, published)]
     _reject_ambiguous(name, reachable or usable, properties, client)
+    has_reachable = bool(reachable)
+    reachable = [each for each in reachable if only in (None, each.name)]
     if reachable:
         return ClientListener(
             name=reachable[0].name,
@@ -120,7 +164,9 @@ def choose_listener(
         container_port=port,
         host_port=None,
         changes=changes,
-        reason=f"no {client.protocol} listener is reachable from this machine ({advertised})",
+        reason="clients need a listener of the same name on every broker"
+        if has_reachable
+        else f"no {client.protocol} listener is reachable from this machine ({advertised})",
     )
 
 

@@ -73,7 +73,7 @@ def isolate_networks(
         if unverified:
             networks[name]["driver_opts"] = {MASQUERADE: "false"}
     for name in nodes:
-        _resolve_only_services(name, services, say, keeps_extra_hosts=name not in unverified)
+        resolve_only_services(name, services, say, keeps_extra_hosts=name not in unverified)
     say(
         "The nodes resolve only the names of the file's services and of their extra_hosts, so "
         "that they cannot find a real cluster."
@@ -117,7 +117,7 @@ def _attach_to_run(name: str, service: Service, say: Say) -> None:
         say(f"`network_mode: {mode}` is removed from {name}: it joins the run's default network.")
 
 
-def _resolve_only_services(
+def resolve_only_services(
     name: str, services: Services, say: Say, *, keeps_extra_hosts: bool
 ) -> None:
     """Stop name lookups at Docker, which forwards the name of a service that is not running yet."""

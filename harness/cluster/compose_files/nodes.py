@@ -9,7 +9,7 @@ from harness.cluster.compose_files.client_listener import (
     CLIENT_PORT_LABEL,
     ClientListener,
     ClientSecurity,
-    choose_listener,
+    choose_listeners,
 )
 from harness.cluster.compose_files.metadata_addresses import OutsideAddress
 from harness.cluster.compose_files.mounts import Document
@@ -70,12 +70,17 @@ class ServiceNode:
 
 
 def find_nodes(
-    document: Document, *, cluster: str | None = None, client: ClientSecurity | None = None
+    document: Document,
+    *,
+    cluster: str | None = None,
+    client: ClientSecurity | None = None,
+    has_app: bool = False,
 ) -> tuple[ServiceNode, ...]:
     """Return the brokers, isolated controllers and ZooKeeper servers, each sorted by node id.
 
-    `cluster` is any Kafka service of the cluster to use. Raises UsageError with a message that
-    continues the file's name and a colon.
+    `cluster` is any Kafka service of the cluster to use. `has_app` means that another container
+    must reach the brokers. Raises UsageError with a message that continues the file's name and
+    a colon.
     """
     services: Services = document.get("services") or {}
     everything = kafka_services(document)
@@ -90,17 +95,18 @@ def find_nodes(
     for name in (*kafka, *(node.service for node in zookeepers)):
         _reject_unsupported_service(name, services[name])
     nodes = list(zookeepers)
-    for name, (node_id, is_assigned) in _node_ids(kafka, services).items():
-        properties, listener = kafka[name].properties, None
+    node_ids = _node_ids(kafka, services)
+    listeners = choose_listeners(
+        {name: kafka[name].properties for name in brokers}, services, client or ClientSecurity(),
+        is_alone=len(brokers) == 1 and not has_app,
+    )  # fmt: skip
+    for name, (node_id, is_assigned) in node_ids.items():
+        properties, listener = kafka[name].properties, listeners.get(name)
         changes = {"broker.id": str(node_id)} if is_assigned else {}
         hosts = zookeeper_addresses(properties)
         if hosts and not named_zookeepers(properties, services):
             servers = ",".join(f"{node.service}:{node.inner_port}" for node in zookeepers)
             changes["zookeeper.connect"] = servers + chroot_of(properties)
-        if name in brokers:
-            listener = choose_listener(
-                name, services, properties, client or ClientSecurity(), is_alone=len(brokers) == 1
-            )
         nodes.append(
             ServiceNode(
                 node_id=node_id, service=name, kind=kafka[name].kind, listener=listener,

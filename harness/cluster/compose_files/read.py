@@ -9,8 +9,11 @@ from pathlib import Path
 from typing import Any
 
 from harness.cluster.compose_files.app_service import AppService
+from harness.cluster.compose_files.broker_addresses import redirect_to_brokers
 from harness.cluster.compose_files.broker_config import write_properties
 from harness.cluster.compose_files.client_listener import ClientSecurity, internal_tls
+from harness.cluster.compose_files.data_wipes import check_data_wipes
+from harness.cluster.compose_files.egress import confined_services
 from harness.cluster.compose_files.metadata_addresses import (
     OutsideAddress,
     reject_outside_addresses,
@@ -19,7 +22,12 @@ from harness.cluster.compose_files.mounts import Document
 from harness.cluster.compose_files.networks import drop_outside_addresses, reject_shared_namespace
 from harness.cluster.compose_files.nodes import ServiceNode, find_nodes
 from harness.cluster.compose_files.roles import kafka_services
-from harness.cluster.compose_files.selection import expand_replicas, keep_services, needed_services
+from harness.cluster.compose_files.selection import (
+    expand_replicas,
+    keep_services,
+    needed_services,
+    undeclared_dependencies,
+)
 from harness.cluster.compose_files.services import (
     image_name,
     services_at,
@@ -28,12 +36,15 @@ from harness.cluster.compose_files.services import (
 from harness.core.cluster import ClusterSpec, NodeKind
 from harness.core.errors import EnvironmentBroken, UsageError
 from harness.core.input_limits import MAX_SETTINGS_FILE_BYTES
+from harness.core.passwords import without_passwords
 from harness.machine.programs import last_error_line, run
 from harness.machine.user_yaml import read_yaml_text
 from harness.security.client_properties import summarize_client_properties
 
 _CONFIG_S = 60.0
 _UNSET_VARIABLE = re.compile(r'The \\?"?(\w+)\\?"? variable is not set')
+_QUOTED_VALUE = re.compile(r"(unterminated quoted value|in variable name) .*")
+"""Compose quotes the rest of a malformed env_file."""
 _IMAGE_WITH_GAP = re.compile(r"^[/:]|[/:@-]$|/[/:]|:[-.]")
 
 
@@ -47,6 +58,7 @@ class ComposeFile:
         skipped: the services that are not started.
         origins: the scaled service behind each service that stands for one of its replicas.
         unset_variables: those that the files use without a value or a default.
+        egress: the services that may connect to addresses outside the run.
     """
 
     paths: tuple[Path, ...]
@@ -56,6 +68,8 @@ class ComposeFile:
     origins: Mapping[str, str] = field(default_factory=dict)
     unset_variables: tuple[str, ...] = ()
     app: AppService | None = None
+    egress: tuple[str, ...] = ()
+    warnings: tuple[str, ...] = ()
 
     @property
     def brokers(self) -> int:
@@ -94,6 +108,7 @@ def read_compose_cluster(spec: ClusterSpec) -> ComposeFile:
         cluster=spec.compose_cluster,
         extra_services=spec.compose_services,
         client=client,
+        egress=spec.compose_egress,
         app=AppService(spec.app_service, spec.app_instances) if spec.app_service else None,
     )
 
@@ -104,6 +119,7 @@ def read_compose_file(
     extra_services: Sequence[str] = (),
     client: ClientSecurity | None = None,
     app: AppService | None = None,
+    egress: Sequence[str] = (),
 ) -> ComposeFile:
     """Merge files as `docker compose -f a -f b` does. Raises UsageError if they are unusable."""
     where = " + ".join(map(str, paths))
@@ -114,7 +130,7 @@ def read_compose_file(
     try:
         origins = expand_replicas(document)
         replica = next((name for name in origins if origins[name] == cluster), None)
-        nodes = find_nodes(document, cluster=replica or cluster, client=client)
+        nodes = find_nodes(document, cluster=replica or cluster, client=client, has_app=bool(app))
         needed = needed_services(services, nodes)
         started = needed | with_dependencies(extra_services, services)
         if app is not None:
@@ -122,7 +138,8 @@ def read_compose_file(
             started |= app.later
         keep_services(document, started)
         _reject_incomplete_images(document)
-        _reject_outside_access(document, nodes)
+        _reject_outside_access(document, nodes, egress)
+        warnings = list(check_data_wipes(document, nodes))
     except UsageError as error:
         reason = _behind_profiles(error, paths, where, services) or error
         raise UsageError(f"{where}: {reason}{_unset_hint(unset)}") from error
@@ -133,10 +150,28 @@ def read_compose_file(
             f"{', '.join(skipped) or 'nothing else'}."
         )
     _reject_unknown_storage(document, where)
+    if app or egress or extra_services:
+        known = _in_any_profile(paths, where) | services
+        others = set(known) - {node.service for node in nodes} - set(origins.values())
+        if unknown := sorted(set(egress) - others):
+            raise UsageError(
+                f"--compose-egress {unknown[0]}: choose a service of {where} that is not a node "
+                f"({', '.join(sorted(others)) or 'it has none'})."
+            )
+        absent = {name: known[name] for name in sorted(others - started)}
+        warnings += undeclared_dependencies(document, sorted(started & others), absent)
     return ComposeFile(
         paths=paths, document=document, nodes=nodes, skipped=skipped, origins=origins,
-        unset_variables=unset, app=app,
+        unset_variables=unset, app=app, egress=tuple(egress), warnings=tuple(warnings),
     )  # fmt: skip
+
+
+def _in_any_profile(paths: Sequence[Path], where: str) -> dict[str, Any]:
+    """Return all services; none if an inactive one is invalid, such as by a missing env_file."""
+    try:
+        return dict(_config([*compose_command(paths), "--profile", "*"], where)[0]["services"])
+    except UsageError:
+        return {}
 
 
 def _reject_incomplete_images(document: Document) -> None:
@@ -145,14 +180,19 @@ def _reject_incomplete_images(document: Document) -> None:
             raise UsageError(f"the image of {name}, {service['image']!r}, is incomplete.")
 
 
-def _reject_outside_access(document: Document, nodes: Sequence[ServiceNode]) -> None:
+def _reject_outside_access(
+    document: Document, nodes: Sequence[ServiceNode], egress: Sequence[str]
+) -> None:
     """Reject a file whose copy, with the run's changes to the nodes, could reach a real cluster."""
     for name, service in document["services"].items():
         reject_shared_namespace(name, service, is_node=False)
     changed = copy.deepcopy(document)
     for node in nodes:
         write_properties(node.service, changed, node.changes)
-    reject_outside_addresses(changed, [node.service for node in nodes])
+    services, names = changed["services"], [node.service for node in nodes]
+    reject_outside_addresses(changed, names)
+    confined_services(services, nodes=names, allowed=egress)
+    redirect_to_brokers(services, nodes=names, bootstrap=names[:1], say=lambda _: None)
 
 
 def _behind_profiles(
@@ -161,7 +201,7 @@ def _behind_profiles(
     """Return a better message if the missing controllers or ZooKeeper are in inactive profiles."""
     if not isinstance(error, OutsideAddress):
         return None
-    services = _config([*compose_command(paths), "--profile", "*"], where)[0]["services"]
+    services = _in_any_profile(paths, where)
     inactive = {n: s for n, s in services.items() if s.get("profiles") and n not in active}
     targets = [services_at(host, inactive) for host in error.hosts]
     if not all(targets):
@@ -219,7 +259,7 @@ def _config(command: Sequence[str], where: str) -> tuple[Document, tuple[str, ..
             raise EnvironmentBroken(
                 "`docker compose` is not installed: `kafka-chaos doctor --fix` installs it."
             )
-        reason = last_error_line(result)
+        reason = without_passwords(_QUOTED_VALUE.sub(r"\1", last_error_line(result)))
         raise UsageError(f"{where} is not a valid Compose file: {reason}{_unset_hint(unset)}")
     document: Document = json.loads(result.stdout)
     return document, unset

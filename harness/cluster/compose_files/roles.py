@@ -13,6 +13,7 @@ from harness.cluster.compose_files.services import (
     command_of,
     copies_of,
     image_name,
+    is_own_address,
     label_of,
     reachable,
     services_at,
@@ -150,6 +151,8 @@ def clusters_of(kafka: Mapping[str, KafkaService], services: Services) -> list[l
         properties = kafka[name].properties
         voters = quorum_hosts(properties)
         stores = {voter for host in voters for voter in services_at(host, services)}
+        # Brokers belong together even if their controller is missing, or in an inactive profile.
+        stores |= {h for h in voters if not (services_at(h, services) or is_own_address(h))}
         if voters or kafka[name].kind == "controller":
             stores.add(name)
         servers = named_zookeepers(properties, services) or zookeeper_addresses(properties)

@@ -2,8 +2,9 @@
 
 import copy
 import re
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterator, Sequence
 
+from harness.cluster.compose_files.broker_config import mounted_files
 from harness.cluster.compose_files.mounts import Document
 from harness.cluster.compose_files.nodes import ServiceNode
 from harness.cluster.compose_files.roles import kafka_services
@@ -19,6 +20,9 @@ from harness.core.cluster import MAX_BROKERS
 
 _NEEDS_SERVER = re.compile(r"quorum|zookeeper\.connect|sasl|ldap|oauth|authorizer|rsm\.|remote\.")
 """Properties that name a server without which a broker does not work."""
+_HOST = re.compile(r"(?:(?<=//)|(?<![\w./-]))[\w.-]++(?!://|:[^\s/]*@|[@=])")
+"""Any word but a URL's scheme, user or path."""
+_NO_ADDRESS = re.compile(r"(?i)(user(name)?|pass(word)?|_db|(?<!host)_name|topic|group(_id)?)$")
 
 
 def expand_replicas(document: Document) -> dict[str, str]:
@@ -63,6 +67,31 @@ def needed_services(services: Services, nodes: Sequence[ServiceNode]) -> set[str
 def _servers_in(text: str, services: Services) -> set[str]:
     hosts = re.findall(r"(?<=//)[\w.-]+|(?<![\w.-])[\w.-]+(?=:\d)", text)
     return {name for host in set(hosts) for name in services_at(host, services)}
+
+
+def undeclared_dependencies(
+    document: Document, names: Sequence[str], absent: Services
+) -> Iterator[str]:
+    """Yield a line for each `absent` service whose host name is in the settings of `names`."""
+    started = document["services"]
+    for name in names:
+        texts = {
+            **(started[name].get("environment") or {}),
+            "its command": " ".join(command_of(started[name])),
+            **mounted_files(started[name], document),
+        }
+        places = {
+            other: place
+            for place, text in reversed(texts.items())
+            for host in set(_HOST.findall(text or ""))
+            if not _NO_ADDRESS.search(place) and not services_at(host, started)
+            for other in services_at(host, absent)
+        }
+        for other, place in sorted(places.items()):
+            yield (
+                f"{name} names {other} in {place}, but does not depend on it, so {other} is not "
+                f"started: add it to depends_on, or pass --compose-service {other}."
+            )
 
 
 def _mounted(service: Service, *, only_writable: bool = False) -> set[str]:
