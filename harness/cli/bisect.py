@@ -5,14 +5,27 @@ from typing import Annotated
 import typer
 
 from harness.cli import console
-from harness.cli.options import DEFAULT_STORE, Anomaly, Json, Master, Resume, RunFolder, Store
+from harness.cli.options import (
+    DEFAULT_STORE,
+    Anomaly,
+    Json,
+    Master,
+    Resume,
+    RunFolder,
+    Store,
+    stored_experiment,
+)
 from harness.cli.session import campaign_session, end
 from harness.cli.settings import option
+from harness.core.scenario import Scenario
 from harness.core.verdict import Verdict
 from harness.journals.run_dir import RunDir
 
 
+@stored_experiment
 def bisect(
+    scenario: Scenario,
+    seed: int,
     path: RunFolder,
     good: Annotated[
         str, typer.Option("--good", metavar="VERSION", help="A release without the finding.")
@@ -37,12 +50,10 @@ def bisect(
     """
     from harness.campaigns.narrowing.bisect import Bisect, on_release, run_bisect
     from harness.campaigns.narrowing.trials import TargetFinding
-    from harness.configuration.overrides import repeated
     from harness.journals.verdict import read_verdict
     from harness.machine.images import kafka_versions
 
     run_dir = RunDir.open(path)
-    scenario, seed = repeated(run_dir)
     finding = TargetFinding.of(run_dir, read_verdict(run_dir), anomaly)
     bad = bad or scenario.cluster.kafka
     for version in (bad, good):

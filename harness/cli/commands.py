@@ -9,11 +9,9 @@ import typer
 from typer.core import TyperCommand
 
 from harness.cli.help_text import HELP_ALL, write_help
-from harness.cli.settings import BY_NAME
+from harness.cli.settings import BY_NAME, LIST_MARK
+from harness.cli.single_values import OF_PROGRAM, several_values
 from harness.inputs.spellings import matching_choice
-
-LIST_MARK = ",…"
-"""A flag whose metavar ends in this takes a comma-separated list."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,6 +41,9 @@ class Command(TyperCommand):
         lists = {f for p in self.params if (p.metavar or "").endswith(LIST_MARK) for f in p.opts}
         arguments = list(self.arguments(list(_with_switches_on(args))))
         ctx.meta[HELP_ALL] = any(argument.flag == HELP_ALL for argument in arguments)
+        for name in OF_PROGRAM:
+            if len({each.value for each in arguments if each.flag == BY_NAME[name].flag}) > 1:
+                raise several_values(name)
         words: list[str] = []
         for argument in arguments:
             if argument.flag in lists and argument.value is not None:

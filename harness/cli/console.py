@@ -143,7 +143,9 @@ def print_table(
     if err.is_terminal and not to_stdout:
         err.print(table)
     else:
-        Console(stderr=not to_stdout, highlight=False, width=_PIPE_WIDTH).print(table)
+        # The main output is never abbreviated, because users copy from it.
+        width = LONGEST_TEXT if to_stdout else _PIPE_WIDTH
+        Console(stderr=not to_stdout, highlight=False, width=width).print(table)
 
 
 def _coloured(text: str) -> Text:

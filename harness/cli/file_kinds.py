@@ -4,6 +4,7 @@ from pathlib import Path
 from typing import Any, Literal
 
 from harness.cli.settings import BY_NAME
+from harness.cli.single_values import COMMANDS, are_templates, are_words
 from harness.core.errors import UsageError
 from harness.core.input_limits import MAX_SETTINGS_FILE_BYTES
 
@@ -35,6 +36,16 @@ def _varies(name: str, node: Any) -> bool:  # noqa: ANN401 (PyYAML's node)
     """Return whether a setting has several values in a form that only a night file has."""
     setting = BY_NAME.get(name.replace("-", "_"))
     if node.id == "scalar" or (setting is None and name != "scenario"):
+        return False
+    if setting is not None and setting.name == "app_record":
+        templates = [item[0] if node.id == "mapping" else item for item in node.value]
+        return are_templates(each.value for each in templates)
+    if (
+        setting is not None
+        and setting.name in COMMANDS
+        and node.id == "sequence"
+        and are_words([item.value for item in node.value])
+    ):
         return False
     if node.id == "mapping":
         is_pairs = setting is not None and setting.syntax == "pairs"

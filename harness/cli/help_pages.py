@@ -72,14 +72,16 @@ HELP_PAGES = {
             "runs/latest": "minimise a failing run",
             "runs/latest --anomaly lost-write": "for one anomaly",
             "runs/latest --budget 1h": "with a time limit",
-        }
+        },
+        "--anomaly --budget --resume --store --master --json",
     ),
     "bisect": HelpPage(
         {
             "runs/latest --good 3.9.1": "find the release",
             "runs/latest --good 3.9.1 --budget 4h": "with a time limit",
             "runs/latest --good 3.9.1 --resume": "continue",
-        }
+        },
+        "--good --bad --anomaly --budget --resume --store --master --json",
     ),
     "matrix": HelpPage(
         {

@@ -50,6 +50,7 @@ from harness.cli.validate import ValidateCommand, validate
 from harness.configuration.stated_contract import source_lines
 from harness.configuration.versions import reject_misspelt_versions
 from harness.core.errors import KafkaChaosError, UsageError
+from harness.core.passwords import without_passwords
 from harness.core.registry import Registry, first_sentence
 from harness.core.scenario import Scenario
 from harness.journals.replicas import REPLICA_LIMIT_BYTES
@@ -417,8 +418,10 @@ def main() -> NoReturn:
 def _report(error: BaseException) -> tuple[int, str, str]:
     """Print an error, and return its exit code, its kind and its message."""
     if isinstance(error, KafkaChaosError):
-        console.say(f"{type(error).__name__}: {error}")
-        return error.exit_code, type(error).__name__, str(error)
+        # A message about a malformed file or flag quotes it.
+        message = without_passwords(str(error))
+        console.say(f"{type(error).__name__}: {message}")
+        return error.exit_code, type(error).__name__, message
     if isinstance(error, typer.Abort | KeyboardInterrupt):
         console.say("Interrupted.")
         return INTERRUPTED, "Interrupted", "Interrupted."

@@ -11,7 +11,14 @@ from harness.campaigns.nightly.run_titles import flag_text
 from harness.campaigns.nightly.user_matrix import Choice, NightMatrix
 from harness.cli.file_kinds import reject_compose_file
 from harness.cli.scenario_file import is_scenario_file, read_scenario_file
+from harness.cli.secret_flags import hidden
 from harness.cli.settings import BY_NAME, Flags, as_given, scenario_of
+from harness.cli.single_values import (
+    COMMANDS,
+    QUOTE_RECORD,
+    are_templates,
+    cannot_be_commands,
+)
 from harness.configuration.stated_contract import source_lines
 from harness.configuration.versions import reject_misspelt_versions
 from harness.configuration.yaml_file import (
@@ -100,6 +107,8 @@ def _choices(file: YamlFile, name: object, value: Any) -> tuple[Choice, ...] | M
         words = f"There is no setting {name}.{nearest(str(name), [*known, _SCENARIO, _EXCLUDE])}"
         return file.mistake((name,) if isinstance(name, str) else (), words)
     place: Place = (str(name),)
+    if _identifier(str(name)) == "app_record" and _varies(name, value) and not are_templates(value):
+        return file.mistake(place, QUOTE_RECORD)
     weighted: list[tuple[Any, Any]]
     if isinstance(value, dict):
         weighted = list(value.items())
@@ -213,6 +222,8 @@ def _settings_in(path: str) -> Flags:
 
 def _varies(name: object, value: Any) -> bool:  # noqa: ANN401 (what the file holds)
     """Return whether the setting has several values to combine."""
+    if isinstance(value, list) and _identifier(str(name)) in COMMANDS and cannot_be_commands(value):
+        return False
     # A flat list of Compose files names alternatives; files to merge are a nested list.
     if isinstance(value, list) and _is_repeatable(str(name)) and name != "compose":
         # A flat list of pairs is a single value that applies to every run.
@@ -226,7 +237,8 @@ def _given(name: str, value: Any) -> Any:  # noqa: ANN401 (what the file holds)
     if not all(isinstance(each, (str, bool, int, float)) for each in plain):
         raise UsageError(f"{value!r} must be a plain value.")
     is_one_file = name == "compose" and len(plain) == 1
-    given = as_given(value, repeatable=_is_repeatable(name) and not is_one_file)
+    given = as_given(value, repeatable=_is_repeatable(name) and not is_one_file, name=name)
+    given = hidden(_identifier(name), given)
     # The campaign compares workloads by name. Other values are stored as they were written.
     return BY_NAME[name].spell(given) if name == "workload" else given
 

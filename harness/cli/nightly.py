@@ -26,6 +26,7 @@ from harness.cli.options import (
     WorkloadName,
     new_seed,
 )
+from harness.cli.secret_flags import hidden
 from harness.cli.session import campaign_session, end
 from harness.cli.settings import Flags, option
 from harness.core.errors import KafkaChaosError, UsageError
@@ -98,6 +99,7 @@ def nightly(
     # Without a seed, --resume accepts a campaign with any seed.
     seed = new_seed() if seed is None and not resume else seed
     night: NightlySettings
+    client = hidden("client", client)
     given = {
         "kafka": kafka,
         "kafka_dist": kafka_dist,

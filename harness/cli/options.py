@@ -9,6 +9,7 @@ from typing import Annotated, Any, Literal
 
 import typer
 
+from harness.cli.secret_flags import SECRET_FLAGS, hidden
 from harness.cli.settings import (
     BY_NAME,
     CLIENT_HELP,
@@ -20,7 +21,9 @@ from harness.cli.settings import (
     scenario_of,
 )
 from harness.cli.sources import STEPS, scenario_argument
+from harness.core.command_secrets import placeholders_in, require_passwords
 from harness.core.errors import UsageError
+from harness.core.scenario import Scenario
 
 DEFAULT_STORE = Path("runs")
 
@@ -196,13 +199,10 @@ def experiment(command: Callable[..., None]) -> Callable[..., None]:
     """Add a run's settings to a command, which receives a scenario and a seed.
 
     --again takes both from an earlier run. It overrides the environment and all files, and cannot
-    be combined with another setting's flag.
+    be combined with another setting's flag, except to give a command's password again.
     """
 
     def with_experiment(given: Flags, **others: Any) -> None:  # noqa: ANN401
-        from harness.configuration.overrides import repeated
-        from harness.journals.run_dir import RunDir
-
         flags = {name: given[name] for name in _RUN_PARAMETERS}
         again, context = given["again"], given["context"]
         if given["plan"] is not None:
@@ -217,19 +217,52 @@ def experiment(command: Callable[..., None]) -> Callable[..., None]:
             seed = flags["seed"]
             command(scenario_of(flags), new_seed() if seed is None else seed, **others)
             return
-        conflicting = sorted(
-            _spelling(name) for name in flags if _is_on_command_line(context, name)
-        )
-        if conflicting:
-            raise UsageError(
-                "--again repeats a run with all of its settings: "
-                f"leave out {', '.join(conflicting)}."
-            )
-        command(*repeated(RunDir.open(again)), **others)
+        typed = {name: flags[name] for name in flags if _is_on_command_line(context, name)}
+        command(*_stored_experiment(again, typed, subject="--again"), **others)
 
     _, _, *own_parameters = inspect.signature(command).parameters.values()
     flags = {**_RUN_PARAMETERS, "plan": PlanFile, "again": Again, "context": typer.Context}
     return _with_flags(command, with_experiment, flags, own_parameters)
+
+
+def stored_experiment(command: Callable[..., None]) -> Callable[..., None]:
+    """Give a command the scenario and seed of the run at its `path`, and flags for passwords."""
+
+    def with_stored(given: Flags, **others: Any) -> None:  # noqa: ANN401
+        context = given["context"]
+        typed = {name: given[name] for name in SECRET_FLAGS if _is_on_command_line(context, name)}
+        command(*_stored_experiment(others["path"], typed, subject=command.__name__), **others)
+
+    help_ = "The run's value again, if it has a password."
+    flags: dict[str, Any] = {
+        name: Annotated[str | None, option(_spelling(name), help=help_)] for name in SECRET_FLAGS
+    }
+    _, _, *own_parameters = inspect.signature(command).parameters.values()
+    by_keyword = [each.replace(kind=each.KEYWORD_ONLY) for each in own_parameters]
+    return _with_flags(command, with_stored, {**flags, "context": typer.Context}, by_keyword)
+
+
+def _stored_experiment(path: Path, typed: Flags, *, subject: str) -> tuple[Scenario, int]:
+    """Return a run's scenario and seed. The `typed` flags may only supply its passwords."""
+    from harness.configuration.overrides import repeated
+    from harness.journals.run_dir import RunDir
+    from harness.run.user_commands import commands_of
+
+    def reject(names: list[str]) -> None:
+        if names:
+            raise UsageError(
+                f"{subject} repeats a run with all of its settings: "
+                f"leave out {', '.join(sorted(map(_spelling, names)))}."
+            )
+
+    supplied = {name: placeholders_in(str(value)) for name, value in typed.items()}
+    reject([name for name in typed if not supplied[name]])
+    scenario, seed = repeated(RunDir.open(path))
+    commands = commands_of(scenario)
+    require_passwords(commands)
+    stored = {name for _, command in commands for name in placeholders_in(command)}
+    reject([name for name in typed if not supplied[name] <= stored])
+    return scenario, seed
 
 
 def _with_plan(path: Path, flags: Flags) -> dict[str, Any]:
@@ -286,7 +319,7 @@ def _with_flags(
         if len(values.get("compose") or ()) == 1:
             # --resume compares flags with stored ones, in which one file is a string.
             (values["compose"],) = values["compose"]
-        call({name: values.pop(name) for name in flags}, **values)
+        call({name: hidden(name, values.pop(name)) for name in flags}, **values)
 
     kind = inspect.Parameter.POSITIONAL_OR_KEYWORD
     parameters = [

@@ -7,7 +7,9 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
+from harness.cli.secret_flags import hidden
 from harness.cli.settings import BY_NAME, flags_of
+from harness.cli.single_values import QUOTE_RECORD
 from harness.configuration.descriptions import call, parse_event, parse_fault, parse_target
 from harness.configuration.field_values import field_values
 from harness.configuration.yaml_file import Mistake, Place, as_pairs, nearest, read_yaml, reject
@@ -112,8 +114,11 @@ def read_scenario_file(path: Path) -> ScenarioFile:
     """Parse a file and collect its mistakes; raise UsageError if it is not readable YAML."""
     file = read_yaml(path, what="scenario file")
     document, marks = file.document, file.marks
-    if document is None:
-        return ScenarioFile(path=path)
+    if document is None or document == {}:
+        message = (
+            "The scenario file is empty: add a setting such as `duration: 60s`, or omit the file."
+        )
+        return ScenarioFile(path=path, mistakes=(file.mistake((), message),))
     if not isinstance(document, dict):
         mistake = Mistake(
             line=1, column=1, message="A scenario file must be a mapping of settings."
@@ -134,6 +139,8 @@ def read_scenario_file(path: Path) -> ScenarioFile:
         entries = value if isinstance(value, list) else [value]
         if all(isinstance(entry, (str, bool, int, float)) for entry in entries):
             settings[str(name).replace("-", "_")] = value
+        elif setting is not None and setting.name == "app_record":
+            note((name,), QUOTE_RECORD)
         else:
             note((name,), f"{name} must be a plain value or a list of plain values.")
     steps = _steps(document[_STEPS], note) if _STEPS in document else None
@@ -165,6 +172,7 @@ def _step(given: Any, place: Place, note: Callable[[Place, str], None]) -> Mappi
             note((*place, name), f"A step has no {name}.{hint} It has {', '.join(_PARTS)}.")
             continue
         written = value if name == "fault" and isinstance(value, dict) else str(value)
+        written = hidden("faults", written) if name == "fault" else written
         try:
             parsed = _PARTS[name](written)
         except UsageError as error:

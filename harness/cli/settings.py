@@ -10,6 +10,7 @@ import typer
 from typer.models import TyperPath
 
 import workloads
+from harness.cli.single_values import several_values, single_value
 from harness.configuration.client_settings import acks_name, with_producer_keys
 from harness.configuration.descriptions import (
     means_none,
@@ -34,6 +35,9 @@ from harness.inputs.topic_config import parse_topic_config
 
 Flags = Mapping[str, Any]
 """The value of each setting by name; None if it was not set."""
+
+LIST_MARK = ",…"
+"""A flag whose metavar ends in this takes a comma-separated list."""
 
 _hints = cache(get_type_hints)
 _Syntax = Literal["text", "duration", "durations", "pairs", "calls", "files", "names"]
@@ -82,7 +86,7 @@ class Setting:
             return "calls"
         if self.field == "compose":
             return "files"
-        if self.field == "compose_services":
+        if self.field in ("compose_services", "compose_egress"):
             return "names"
         if self.field == "hold_s":
             return "durations"
@@ -99,7 +103,8 @@ class Setting:
     @property
     def is_list(self) -> bool:
         """Whether one value is a comma-separated list, to which a repeated flag adds."""
-        return self.syntax == "calls" or self.name == "bootstrap"
+        has_mark = (self.metavar or "").endswith(LIST_MARK)
+        return self.syntax == "calls" or self.name == "bootstrap" or has_mark
 
     @property
     def parameter(self) -> Any:  # noqa: ANN401 (an annotation)
@@ -158,6 +163,8 @@ class Setting:
             case "files" | "names":
                 return tuple(map(str, value if isinstance(value, list | tuple) else [value]))
             case "text":
+                if self.name in ("app_input", "app_service") and "," in str(value):
+                    raise several_values(self.name)
                 value = self.spell(value) if isinstance(value, str) else value
                 return acks_name(value) if self.name == "acks" else value
 
@@ -208,8 +215,9 @@ def pair(flag: str, text: str) -> tuple[str, str]:
     return key, value
 
 
-def as_given(value: Any, *, repeatable: bool) -> Any:  # noqa: ANN401 (what a file holds)
-    """Convert a value from a file to its command-line form."""
+def as_given(value: Any, *, repeatable: bool, name: str = "") -> Any:  # noqa: ANN401 (what a file holds)
+    """Convert a file's value of the setting `name` to its command-line form."""
+    value = single_value(name.replace("-", "_"), value)
     if isinstance(value, list):
         texts = [as_given(entry, repeatable=False) for entry in value]
         return texts if repeatable else ",".join(texts)
@@ -268,6 +276,7 @@ _GENERAL_SETTINGS: tuple[Setting, ...] = (
         compose="Start the cluster from this Compose file. Repeat it to merge several files.",
         compose_cluster="A broker service of the cluster to use, if the Compose file has several.",
         compose_service="Also start this Compose service, such as a UI. Repeatable.",
+        compose_egress="Let this Compose service connect outside the run's networks. Repeatable.",
         bootstrap=(
             "Use running brokers outside Docker: host:port,…. Nothing is started, and the only "
             "available fault is own_command, which runs your commands."
@@ -409,6 +418,7 @@ _USER_CLUSTER_FIELDS = (
     "compose",
     "compose_cluster",
     "compose_services",
+    "compose_egress",
     "bootstrap",
     "client_config",
 )

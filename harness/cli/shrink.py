@@ -3,15 +3,28 @@
 from typing import Annotated
 
 from harness.cli import console
-from harness.cli.options import DEFAULT_STORE, Anomaly, Json, Master, Resume, RunFolder, Store
+from harness.cli.options import (
+    DEFAULT_STORE,
+    Anomaly,
+    Json,
+    Master,
+    Resume,
+    RunFolder,
+    Store,
+    stored_experiment,
+)
 from harness.cli.session import campaign_session, end
 from harness.cli.settings import option
+from harness.core.scenario import Scenario
 from harness.core.verdict import Verdict
 from harness.journals.run_dir import RunDir, write_atomically
 from harness.journals.run_info import read_info
 
 
+@stored_experiment
 def shrink(
+    scenario: Scenario,
+    seed: int,
     path: RunFolder,
     anomaly: Anomaly = None,
     budget: Annotated[str, option("--budget", help="Time limit, such as 30m or 2h.")] = "30m",
@@ -29,11 +42,9 @@ def shrink(
     from harness.campaigns.narrowing.shrink import Shrink, run_shrink, suspects
     from harness.campaigns.narrowing.trials import TargetFinding
     from harness.cli.scenario_file import scenario_text
-    from harness.configuration.overrides import repeated
     from harness.journals.verdict import read_verdict
 
     run_dir = RunDir.open(path)
-    scenario, seed = repeated(run_dir)
     report = read_verdict(run_dir)
     finding = TargetFinding.of(run_dir, report, anomaly)
     console.say(f"shrinking the run while it still shows {finding}")

@@ -105,7 +105,7 @@ def _setting_validator(context: typer.Context) -> Callable[[str, Any], None]:
         if _flag(key) not in known:
             raise UsageError(f"There is no setting {name}.{nearest(name, known)}")
         if setting := BY_NAME.get(key):
-            setting.check(as_given(value, repeatable=setting.is_repeatable))
+            setting.check(as_given(value, repeatable=setting.is_repeatable, name=key))
 
     return check
 
@@ -135,7 +135,7 @@ def applicable_settings(
             "cannot honour: remove it, or run in another directory."
         )
     return {
-        name: as_given(value, repeatable=known[name].multiple)
+        name: as_given(value, repeatable=known[name].multiple, name=name)
         for name, value in settings.items()
         if name in known
     }

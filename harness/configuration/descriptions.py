@@ -14,9 +14,10 @@ from pathlib import Path
 from typing import Any, TypeVar
 
 from harness.configuration.field_values import field_values
+from harness.core.command_secrets import hide_passwords
 from harness.core.errors import UsageError
 from harness.core.event import EVENTS, Event
-from harness.core.fault import FAULTS, TARGETS, Fault, Target
+from harness.core.fault import FAULTS, TARGETS, Fault, Target, parameter_text
 from harness.core.input_limits import (
     MAX_DURATION_S,
     MAX_NESTING,
@@ -34,6 +35,10 @@ from harness.journals.plan import Plan
 from harness.journals.run_dir import SCHEMA
 
 _Entry = TypeVar("_Entry")
+_QUOTED = r'''"(?=(?:\\.|[^"\\])*?[,()])(?:\\["\\nt]|[^"\\])*"'''
+"""A value with a comma or a parenthesis is written as a JSON string."""
+_ARGUMENT = re.compile(rf"\s*(?:[\w-]+\s*=\s*)?{_QUOTED}\s*(?=,|$)|[^,]+")
+_CALL = re.compile(rf"(?:\((?:(?<=[(,=])\s*{_QUOTED}(?=\s*[,)])|[^()])*+\)|[^,])+")
 
 
 def split_calls(text: str) -> tuple[str, ...]:
@@ -42,8 +47,30 @@ def split_calls(text: str) -> tuple[str, ...]:
         raise UsageError(
             f"The list {text[:20]!r}… is longer than the limit of {MAX_VALUE_CHARS:,} characters."
         )
-    parts = re.split(r",(?![^()]*\))", text)
-    return tuple(part.strip() for part in parts if part.strip())
+    return tuple(part.strip() for part in _CALL.findall(text) if part.strip())
+
+
+def _split_argument(part: str) -> tuple[str | None, str]:
+    """Return an argument's name, if it has one, and its value."""
+    named = re.fullmatch(r"(?s)([\w-]+)\s*=\s*(.*)", part.strip())
+    name, value = named.groups() if named else (None, part.strip())
+    return name, json.loads(value, strict=False) if re.fullmatch(_QUOTED, value) else value
+
+
+def hide_fault_passwords(text: str) -> str:
+    """Apply `hide_passwords` to the commands in a list of faults."""
+
+    def in_argument(match: re.Match[str]) -> str:
+        name, value = _split_argument(match[0])
+        if (hidden := hide_passwords(value)) == value:
+            return match[0]
+        return f"{name + '=' if name else ''}{parameter_text('', hidden)}"
+
+    def in_call(match: re.Match[str]) -> str:
+        own = re.fullmatch(r"(?is)(\s*own[_-]?command\s*\()(.*)(\)\s*)", match[0])
+        return f"{own[1]}{_ARGUMENT.sub(in_argument, own[2])}{own[3]}" if own else match[0]
+
+    return _CALL.sub(in_call, text) if len(text) <= MAX_VALUE_CHARS else text
 
 
 def means_none(calls: Sequence[object] | None) -> bool:
@@ -97,9 +124,9 @@ def _parse(
     known = [field.name for field in fields(kind)]
     unnamed = iter(known)
     parameters: dict[str, str] = {}
-    for part in (part.strip() for part in (match[2] or "").split(",") if part.strip()):
-        name, sign, value = (piece.strip() for piece in part.partition("="))
-        name, value = (matching_choice(name, known), value) if sign else (next(unnamed, ""), part)
+    for part in filter(None, map(str.strip, _ARGUMENT.findall(match[2] or ""))):
+        written, value = _split_argument(part)
+        name = matching_choice(written, known) if written else next(unnamed, "")
         if not name or name in parameters:
             raise UsageError(
                 f"{part!r} in {given!r} is one value too many: the {registry.kind} {match[1]} has "
@@ -159,16 +186,10 @@ def _parse_groups(text: str, *, owner: str) -> list[list[int]]:
     return [[int(node) for node in group.split("+")] for group in text.split("/")]
 
 
-def _format_value(name: str, value: Any) -> object:  # noqa: ANN401 (any parameter)
-    if name == "groups" and isinstance(value, tuple | list) and isinstance(value[0], tuple | list):
-        return "/".join("+".join(map(str, group)) for group in value)
-    return ("on" if value else "off") if isinstance(value, bool) else value
-
-
 def call(described: Mapping[str, Any]) -> str:
     """Format the result of `describe` as text that the `parse_` functions accept."""
     values = {
-        name: _format_value(name, value)
+        name: parameter_text(name, value)
         for name, value in described["parameters"].items()
         if value not in (None, (), [])
     }

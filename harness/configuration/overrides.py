@@ -55,6 +55,7 @@ from harness.journals.run_dir import RunDir
 from harness.journals.run_info import salvage_info
 from harness.security.access import has_client_tls
 from harness.security.client_properties import read_client_properties
+from workloads.clients.app_records import check_template
 
 DEFAULT_SCENARIO = "mixed"
 _APP_SCENARIO = "app"
@@ -111,6 +112,14 @@ class Overrides:
 
 def configure(name: str, overrides: Overrides) -> Scenario:
     """Return a registered scenario with overrides, or raise UsageError if it cannot run."""
+    scenario = _configure(name, overrides)
+    if isinstance(record := getattr(scenario.workload, "app_record", None), str):
+        check_template(record)
+    return scenario
+
+
+def _configure(name: str, overrides: Overrides) -> Scenario:
+    """As `configure`, but accepts the templates that runs of earlier releases have stored."""
     name, overrides = _with_app_defaults(name, overrides)
     scenario = SCENARIOS[registered_spelling(name, SCENARIOS)]()
     overrides = _with_client_settings(_without_none(overrides))
@@ -506,7 +515,7 @@ def repeated(run_dir: RunDir) -> tuple[Scenario, int]:
         )
     owner = f"settings in {run_dir.path / 'run.json'}"
     overrides = Overrides(**field_values(Overrides, run.settings, owner=owner))
-    return configure(run.scenario, _as_released(overrides)), run.seed
+    return _configure(run.scenario, _as_released(overrides)), run.seed
 
 
 def _as_released(stored: Overrides) -> Overrides:

@@ -1,5 +1,6 @@
 """The protocols and registries of faults and targets, and what they declare about themselves."""
 
+import json
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, fields
 from random import Random
@@ -247,19 +248,31 @@ def phrase(described: Mapping[str, Any]) -> str:
     return f"{described['name']}({values})" if values else str(described["name"])
 
 
-def brief(thing: object) -> str:
-    """Return `name`, or `name(value, value)` with the values that differ from the defaults.
+def parameter_text(name: str, value: Any) -> str:  # noqa: ANN401 (any parameter)
+    """Return a parameter's value as `--faults` takes it."""
+    if name == "groups" and isinstance(value, tuple | list) and isinstance(value[0], tuple | list):
+        return "/".join("+".join(map(str, group)) for group in value)
+    if isinstance(value, str) and set(value) & set(",()"):
+        return json.dumps(value, ensure_ascii=False)
+    return ("on" if value else "off") if isinstance(value, bool) else str(value)
 
-    A number is named if an earlier parameter is left out, and so is a switch.
+
+def brief(thing: object) -> str:
+    """Return the short form that `--faults` takes, with the values that differ from the defaults.
+
+    A value is named if an earlier parameter is left out or named, and so is a switch.
     """
-    described = describe(thing)
-    defaults = {entry.name: entry.default for entry in fields(thing)}  # type: ignore[arg-type]  # as above
-    changed: dict[str, object] = {}
-    for position, (name, value) in enumerate(described["parameters"].items()):
-        if value != defaults[name]:
-            is_ambiguous = type(value) in (int, float) and position > len(changed)
-            changed[name] = f"{name}={value}" if is_ambiguous else name if value is True else value
-    return phrase({**described, "parameters": changed})
+    parts: list[str] = []
+    unnamed = 0
+    for position, entry in enumerate(fields(thing)):  # type: ignore[arg-type]  # as above
+        value = getattr(thing, entry.name)
+        if value in (entry.default, None, (), []) or isinstance(value, Mapping):
+            continue
+        text = parameter_text(entry.name, value)
+        is_named = position > unnamed or isinstance(value, bool) or "=" in text or not text
+        parts.append(f"{entry.name}={text}" if is_named else text)
+        unnamed += not is_named
+    return f"{registered_name(thing)}({', '.join(parts)})" if parts else registered_name(thing)
 
 
 FAULTS: Registry[Callable[..., Fault]] = Registry("fault", "faults", is_replaceable=True)

@@ -5,7 +5,8 @@ import re
 _NAME = (
     r"(?:pass(?:word|wd|phrase)|(?<![a-z])(?:db|pg|ssh)?pass|pwd|(?<![a-z])pw|secret|token"
     r"|credentials?|(?<![a-z])auth|user[._-]info"
-    r"|(?:api|access|secret|private|account|license|signing|encryption|master)[._-]?key|_key)\d*"
+    r"|(?:api|access|secret|private|account|license|signing|encryption|master)[._-]?key"
+    r"|(?<!partition)(?<!sort)(?<!primary)(?<!routing)(?<!message)(?<!record)(?-i:_KEY))\d*"
 )
 """How the name of a secret ends. `--password-file` and `TOKEN_URL` name none."""
 _QUOTED = r"""'[^']*'|"(?:\\.|[^"\\])*\""""
@@ -34,7 +35,9 @@ _PATTERNS = (
     rf"""\b(?:curl|http){_ARGUMENTS}(?:-[a-zA-Z]*u|-a|--user)[\s=]*[^\s:'"]*:{_WORD}""",
     rf"""\b(?:curl|http){_ARGUMENTS}(?:-[a-zA-Z]*u|-a|--user)[\s=]*(['"])[^:'"]*:(?P<secret>.+?)\1""",
 )
-_NO_LITERAL = re.compile(r"""\\?"?(?:\$\w+|\$\{\w+\}|\$|\$\(.*|true|false|)\\?"?|''""")
+_NO_LITERAL = re.compile(
+    r"""\\?"?(?:\$\w+|\$\{\w+\}|\$|\$\(.*|true|false|…\W*|\{hidden[^}]*\}|)\\?"?|''"""
+)
 
 
 def is_secret_name(name: str) -> bool:

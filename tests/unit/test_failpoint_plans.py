@@ -166,7 +166,7 @@ def test_a_custom_point_survives_the_deletion_of_its_file(tmp_path):
     assert plan(configure("mixed", Overrides(faults=tuple(stored))), 1) == steps
     assert tuple(map(parse_step, json.loads(plan_json(scenario, 1))["steps"])) == steps
     assert tuple(map(parse_step, read_scenario_file(shrunk).steps)) == steps
-    assert brief(steps[0].fault) == f"pause_at(before_isr_shrink, {path})"
+    assert brief(steps[0].fault) == f"pause_at(before_isr_shrink, file={path})"
     assert steps[0].fault.failpoint == PauseAt("before_isr_shrink", definition=definition).failpoint
 
 

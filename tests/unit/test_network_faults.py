@@ -250,7 +250,7 @@ def test_groups_are_written_and_read_as_text():
 def test_a_number_is_named_where_its_position_would_mislead():
     assert brief(Latency(ms=200, jitter=50)) == "latency(jitter=50)"
     assert brief(Latency(ms=80, jitter=50)) == "latency(80, 50)"
-    assert brief(HostVanish(crash=True)) == "host_vanish(crash)"
+    assert brief(HostVanish(crash=True)) == "host_vanish(crash=on)"
 
 
 @pytest.mark.parametrize(

@@ -1,7 +1,10 @@
 """The inputs of a user's application: a template or a function turns each id into a record."""
 
 import base64
+import codecs
+import json
 import pickle
+import re
 import sys
 from collections.abc import Callable
 from pathlib import Path
@@ -17,6 +20,8 @@ _MAX_BYTES = 900_000
 """Below Kafka's default max.message.bytes."""
 _PICKLED = "pickled function:"
 _SAMPLE_RUN = "0123456789abcdef"
+_PLACEHOLDER = re.compile(r"""\{ *[A-Za-z_$][\w.$-]*(?:\([^(){}]*\)|[:!|][^{}"\n]*)? *\}""")
+_LIKE_JSON = re.compile(r"""[\s\[]*(?:\{+\s*(?:\\?["'“]|\w+\s*:|/[/*])|\[\s*")""")
 
 Encode = Callable[[str, str], bytes]
 """Takes an input's id and its key."""
@@ -36,9 +41,13 @@ def stored_record(given: str | Encode, *, is_line: bool) -> str:
     if given.startswith("@"):
         try:
             content = read_limited(Path(given[1:]), what="template of --app-record")
-            template = content.decode("utf-8-sig").removesuffix("\n").removesuffix("\r")
+            is_utf16 = content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
+            text = content.decode("utf-16" if is_utf16 else "utf-8-sig")
+            template = text.removesuffix("\n").removesuffix("\r")
         except (OSError, UnicodeDecodeError) as error:
             raise UsageError(f"--app-record {given} cannot be read as text: {error}") from error
+    if is_line and "\n" in template:
+        template = _without_layout(template)
     if "{id}" not in template or template.startswith("@"):
         raise UsageError(
             f"--app-record must contain {{id}}, and may not begin with @: write a template such as "
@@ -46,6 +55,35 @@ def stored_record(given: str | Encode, *, is_line: bool) -> str:
         )
     _check_sample(renderer(template, _SAMPLE_RUN)(0), is_line=is_line)
     return template
+
+
+def _without_layout(template: str) -> str:
+    """Remove blank lines around a template, and the line breaks in JSON and between XML tags."""
+    if _LIKE_JSON.match(template):
+        return " ".join(filter(None, map(str.strip, template.split("\n"))))
+    if template.lstrip().startswith("<"):
+        return re.sub(r">\s*\n\s*<", "><", template.strip())
+    return "\n".join(line.rstrip("\r") for line in template.split("\n") if line.strip())
+
+
+def check_template(record: str) -> None:
+    """Raise UsageError for a template that would not give the records that its author expects."""
+    if _is_pickled(record):
+        return
+    unknown = dict.fromkeys(p for p in _PLACEHOLDER.findall(record) if p not in ("{id}", "{key}"))
+    if unknown:
+        raise UsageError(
+            f"--app-record has the unknown placeholder {', '.join(unknown)}: only {{id}} and "
+            "{key} are filled in. In a JSON string, write a literal brace as \\u007b."
+        )
+    if _LIKE_JSON.match(record):
+        try:
+            json.loads(renderer(record, _SAMPLE_RUN)(0), parse_int=str)
+        except (ValueError, RecursionError) as error:
+            raise UsageError(
+                f"--app-record looks like JSON, but its records are not valid JSON ({error}). An "
+                f"id is text, so it needs double quotes, as in {DEFAULT_RECORD}."
+            ) from error
 
 
 def _check_sample(record: object, *, is_line: bool) -> None:

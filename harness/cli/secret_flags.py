@@ -1,0 +1,31 @@
+"""Hide the passwords in settings as they are read, because campaigns store and print them."""
+
+from collections.abc import Mapping
+from typing import Any
+
+from harness.configuration.descriptions import hide_fault_passwords
+from harness.core.command_secrets import hide_passwords
+
+SECRET_FLAGS = ("app", "app_feed", "app_dump", "client_cmd", "faults")
+"""The settings that hold a run's commands."""
+
+_CLIENT_COMMAND = "command:"
+
+
+def hidden(name: str, value: Any) -> Any:  # noqa: ANN401 (any setting's value)
+    """Return a setting's value with placeholders in place of passwords."""
+    if name == "faults" and isinstance(value, Mapping):
+        return _in_description(value) if value.get("name") == "own_command" else value
+    if not isinstance(value, str):
+        return value
+    if name == "client" and value.startswith(_CLIENT_COMMAND):
+        return _CLIENT_COMMAND + hide_passwords(value.removeprefix(_CLIENT_COMMAND).strip())
+    if name == "faults":
+        return hide_fault_passwords(value)
+    return hide_passwords(value) if name in SECRET_FLAGS else value
+
+
+def _in_description(part: object) -> object:
+    if isinstance(part, Mapping):
+        return {key: _in_description(value) for key, value in part.items()}
+    return hide_passwords(part) if isinstance(part, str) else part
