@@ -4,7 +4,7 @@ The verdicts of earlier releases, and that of a run that was never verified, lac
 """
 
 from collections.abc import Mapping, Sequence
-from typing import Any
+from typing import Any, NotRequired
 
 # pydantic needs this TypedDict before Python 3.12.
 from typing_extensions import TypedDict
@@ -176,6 +176,7 @@ class AppCause(_Section):
     """The violations of one anomaly and kind that are nearest to one fault, or near none.
 
     `group` has committed past them, and `was_committed` means that it had when the fault hit.
+    `missing_from` and `pending_in` are the details of `app-missing`.
     """
 
     anomaly: str
@@ -185,10 +186,12 @@ class AppCause(_Section):
     fault: str | None
     group: str | None
     was_committed: bool
+    missing_from: NotRequired[str | None]
+    pending_in: NotRequired[str | None]
 
 
 class AppSection(_Section, total=False):
-    """Of the `inputs` that the program had to process, `arrived` are in its output.
+    """Of the `inputs` that the program had to process, `arrived` are in the `required` outputs.
 
     A row of `latencies` is the start and width of a bin in seconds, and the p50, p95 and p99 of the
     time from a send to its first output in milliseconds.
@@ -198,6 +201,8 @@ class AppSection(_Section, total=False):
     ordered: bool
     inputs: int
     arrived: int
+    required: Sequence[Sequence[str]]
+    by_output: Mapping[str, int]
     repeated: int
     not_due: int
     lost_by_kafka: int

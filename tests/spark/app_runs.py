@@ -1,6 +1,6 @@
 """Builders for the history and the journal of a run with a user's application."""
 
-from harness.core.app import DUMP, FEED
+from harness.core.app import DUMP, FEED, id_of
 from harness.core.op import value_of
 from tests.spark.ops import TOPIC, Op, Rec, final, ok
 from tests.spark.removal_runs import at
@@ -11,11 +11,11 @@ READY_S, DUE_S, AWAITED_S = 100, 300, 400
 OBSERVER = 410
 
 
-def spec(guarantee="at-least-once", *, source=TOPIC, outputs=(OUTPUT,), ordered=False):
+def spec(guarantee="at-least-once", *, source=TOPIC, outputs=(OUTPUT,), ordered=False, **more):
     """Return the `meta` of a story."""
     app = {
         "command": "./billing", "input": source, "outputs": list(outputs), "partitions": 2,
-        "guarantee": guarantee, "ordered": ordered,
+        "guarantee": guarantee, "ordered": ordered, **more,
     }  # fmt: skip
     return {"app": app}
 
@@ -39,13 +39,26 @@ def outputs(*records, topic=OUTPUT, partition=0, seen_s=None):
     rows = [
         {
             "process": OBSERVER + (topic == DUMP), "is_final": seen_s is None, "topic": topic,
-            "partition": partition, "offset": offset, "key": None, "payload": None,
-            "ids": [value_of(1, n) for n in (each if isinstance(each, tuple) else (each,))],
+            "partition": partition, "offset": offset, "key": None,
+            "payload": ",".join(id_of("0" * 8, value) for value in values).encode(),
+            "ids": list(dict.fromkeys(values)),
             "time_ns": ns(910 if seen_s is None else seen_s),
         }
         for offset, each in enumerate(records)
+        for values in [[value_of(1, n) for n in (each if isinstance(each, tuple) else (each,))]]
     ]  # fmt: skip
     return Op("output", tuple(rows))
+
+
+def baseline(*rule, until_s=201.5):
+    """Return the line that ends the baseline, by default after two of `inputs`."""
+    rule = [list(names) for names in rule or [[OUTPUT]]]
+    return {"event": "baseline", "time_ns": ns(until_s), "until_ns": ns(until_s), "rule": rule}
+
+
+def pending(*sequences):
+    values = [value_of(1, n) for n in sequences]
+    return {"event": "pending", "time_ns": ns(AWAITED_S), "topic": "retry", "values": values}
 
 
 def app_journal(outcome="caught-up", *, committed=None, committed_s=290, problems=(), more=()):

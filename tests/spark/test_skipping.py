@@ -9,7 +9,7 @@ from kafka_chaos import Verdict, checker, offences
 from tests.spark.ops import Folder, ok
 from tests.spark.skipping import column_types, comparable, violations
 from tests.spark.stories import STORIES
-from tests.stored_runs import NAMES, unpack
+from tests.stored_runs import DUAL_WRITE, NAMES, unpack
 from verifiers.checks import execution
 from verifiers.checks.checker import CHECKERS
 from verifiers.checks.frame import FRAMES, Input
@@ -90,7 +90,7 @@ def test_a_custom_checker_is_executed_on_an_op_history_that_screening_clears(mon
 
 
 @pytest.mark.nightly
-@pytest.mark.parametrize("name", NAMES)
+@pytest.mark.parametrize("name", [*NAMES, DUAL_WRITE])
 def test_a_stored_run_has_the_same_violations_without_skipping(name, tmp_path):
     run = unpack(name, tmp_path)
     report, rows = verify(run, master="local[2]"), violations(run)

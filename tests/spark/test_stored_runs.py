@@ -7,7 +7,9 @@ from typer.testing import CliRunner
 
 from harness.cli.main import app
 from harness.cli.verify import verify_paths
-from tests.stored_runs import FINGERPRINTS, NAMES, unpack
+from harness.configuration.overrides import repeated
+from harness.journals.run_dir import RunDir
+from tests.stored_runs import DUAL_WRITE, FINGERPRINTS, NAMES, unpack
 
 pytestmark = [pytest.mark.spark, pytest.mark.usefixtures("spark")]
 
@@ -87,3 +89,22 @@ def test_report_and_compare_open_the_stored_runs(tmp_path):
         assert verdict in report.output
     for comparison in comparisons:
         assert "1 VALID" in comparison.output
+
+
+def test_a_stored_dual_write_opens_and_is_now_invalid(tmp_path):
+    folder = unpack(DUAL_WRITE, tmp_path)
+    stored = json.loads((folder / "verdict.json").read_text())
+    assert "✓ VALID" in CliRunner().invoke(app, ["report", str(folder)]).output
+    assert repeated(RunDir(folder))[0].workload.app_dump == "python orders.py dump"
+
+    (result,) = verify_paths([folder], subscribe=False, ww_deps=False, master=None)
+
+    verdict = json.loads(json.dumps(result.document))
+    counts = verdict["app"]["by_output"]
+    assert _outcome(verdict) == ("INVALID", {"app-missing": counts["(dump)"] - counts["invoices"]})
+    assert counts["(dump)"] == stored["app"]["arrived"]
+    assert {reason["code"] for reason in verdict["reason_details"]} == {"forbidden-anomaly"}
+    assert _keys(stored) <= _keys(verdict)
+    console = " ".join(CliRunner().invoke(app, ["report", str(folder)]).output.split())
+    assert "orders never reached invoices." in console
+    assert "Each input must reach invoices and the dump" in console

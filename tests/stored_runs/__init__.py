@@ -7,6 +7,8 @@ import tarfile
 from pathlib import Path
 
 NAMES = ("e9631b5-valid", "85ad0a0-valid", "85ad0a0-invalid", "fc66309e-valid")
+DUAL_WRITE = "30888646-dual-write"
+"""A run with --app. Its program lost events, which that release did not notice."""
 FINGERPRINTS = {
     "e9631b5-valid": set(),
     "85ad0a0-valid": set(),

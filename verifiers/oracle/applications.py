@@ -25,7 +25,7 @@ _UNFINISHED = undecided(
 APPLICATIONS = (
     rule_set(
         "app-missing",
-        "An input is in no output of the program, which has worked past it.",
+        "An input is missing from a required output of the program, which has worked past it.",
         permitted(
             "The program wrote the output, and Kafka lost it.",
             "output-lost",
@@ -45,13 +45,19 @@ APPLICATIONS = (
             given=_AT_MOST_ONCE,
         ),
         _UNFINISHED,
+        undecided(
+            "They are unconsumed in another topic. For a retry topic, raise --app-stuck-after "
+            "above its delay. Add a dead-letter topic to --app-output.",
+            "pending",
+            source=_JOURNAL,
+        ),
         _MAY_BE_KAFKA,
         forbidden(
             "The program had these inputs, and must not commit or drop one before its output is "
-            "durable.",
+            "durable. If it only delays them, raise --app-stuck-after.",
             source=_SEMANTICS,
         ),
-        kinds=("unfinished", "output-lost", "vanished", "skipped", "dropped"),
+        kinds=("pending", "unfinished", "output-lost", "vanished", "skipped", "dropped"),
     ),
     rule_set(
         "app-stuck",
@@ -90,7 +96,11 @@ APPLICATIONS = (
             source="Kafka's documentation, Main Concepts",
         ),
         _MAY_BE_KAFKA,
-        forbidden("The order of each key is required.", source="--app-ordered"),
+        forbidden(
+            "The order of each key is required. A dump must print its records in the order "
+            "in which they were written, which in SQL needs ORDER BY.",
+            source="--app-ordered",
+        ),
         kinds=("overtaken", "spread"),
     ),
     rule_set(

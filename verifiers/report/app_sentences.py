@@ -1,6 +1,9 @@
 """The sentences about a user's application."""
 
+from collections import Counter
+
 from harness.core.app import FEED, AppSpec
+from harness.core.app_outputs import output_text, rule_text
 from harness.journals.verdict import AnomalyFinding
 from harness.journals.verdict_sections import AppCause, AppSection
 from verifiers.report import units
@@ -25,7 +28,9 @@ def lead(record: RunRecord, name: str, finding: AnomalyFinding) -> str:
     if record.app is None or name not in _OF_INPUTS or "output-lost" in finding.kinds:
         return ""
     spec = record.app.spec
-    what = _OF_INPUTS[name].format(outputs=spec.output_names)
+    lacking = {cause.get("missing_from") for cause in _causes_of(record, name, finding)}
+    outputs = "every required output" if len(lacking) > 1 else next(iter(lacking), None)
+    what = _OF_INPUTS[name].format(outputs=outputs or spec.output_names)
     # A program may also repeat the inputs from before it was ready.
     total = max(finding.count, record.report.app.get("inputs", 0))
     return units.visible(f"{units.count(finding.count)} of {_inputs(spec, total)} {what}.")
@@ -41,9 +46,8 @@ def valid_lead(record: RunRecord, faults: str) -> str:
     once = " exactly once" if spec.guarantee == "exactly-once" and arrived == total else ""
     order = " in order" if spec.ordered else ""
     how = f"{once}{' and' if once and order else ''}{order}"
-    return units.visible(
-        f"{share} {_inputs(spec, total)} reached {spec.output_names}{how} under {faults}."
-    )
+    outputs = rule_text(section.get("required", [spec.outputs]))
+    return units.visible(f"{share} {_inputs(spec, total)} reached {outputs}{how} under {faults}.")
 
 
 def _inputs(spec: AppSpec, count: int) -> str:
@@ -57,13 +61,33 @@ def _inputs(spec: AppSpec, count: int) -> str:
 
 def causes(record: RunRecord) -> list[str]:
     """Return where the violations of the worst forbidden anomaly happened, most frequent first."""
-    name, finding = next(iter(record.ruled("forbidden")), ("", None))
-    own = [
-        cause
-        for cause in record.report.app.get("causes", ())
-        if finding and cause["anomaly"] == name and cause["kind"] in finding.kinds
+    own = [cause for worst in record.ruled("forbidden")[:1] for cause in _causes_of(record, *worst)]
+    pending = Counter[str]()
+    for cause in record.report.app.get("causes", ()):
+        if cause["kind"] == "pending":
+            pending[str(cause.get("pending_in"))] += cause["count"]
+    lines = [_cause(cause, is_only=len(own) == 1) for cause in own]
+    lines += [
+        f"The topic {topic} has {units.counted(count, 'missing input')} that no group has consumed."
+        for topic, count in pending.items()
     ]
-    return [units.visible(_cause(cause, is_only=len(own) == 1)) for cause in own]
+    return [units.visible(line) for line in lines]
+
+
+def _causes_of(record: RunRecord, name: str, finding: AnomalyFinding) -> list[AppCause]:
+    every = record.report.app.get("causes", ())
+    return [cause for cause in every if cause["anomaly"] == name and cause["kind"] in finding.kinds]
+
+
+def output_rule(record: RunRecord) -> list[str]:
+    """Return the rule for the outputs and the count of each, if the program has several."""
+    section = record.report.app
+    if record.app is None or len(section.get("by_output", ())) < 2:
+        return []
+    source = "" if record.app.spec.required else "as before the first fault; see "
+    counted = (f"{units.count(n)} in {output_text([o])}" for o, n in section["by_output"].items())
+    rule = f"Each input must reach {rule_text(section['required'])} ({source}--app-require)"
+    return [units.visible(f"{rule}: {', '.join(counted)}.")]
 
 
 def _cause(cause: AppCause, *, is_only: bool) -> str:

@@ -67,6 +67,7 @@ def render(record: RunRecord) -> str:
         headline=sentences.headline(record),
         fault_summary=sentences.fault_summary(record),
         app_causes=app_sentences.causes(record)[:_MAX_CAUSES],
+        output_rule=app_sentences.output_rule(record),
         reasons=sentences.reasons(record),
         contract=sentences.contract(record),
         counts=sentences.counts(record),

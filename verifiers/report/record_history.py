@@ -11,6 +11,7 @@ import pyarrow.dataset as ds
 
 from harness.core import share
 from harness.core.app import id_of
+from harness.core.app_outputs import output_text
 from harness.core.op import producer_of, sequence_of
 from harness.history.seal import SCHEMAS, Dataset
 from harness.journals.verdict import ViolationExample
@@ -103,8 +104,13 @@ def _of_app(record: RunRecord, example: ViolationExample) -> Iterator[tuple[int,
     for row in own:
         verb = "the final read of the output has" if row["is_final"] else "the output gets"
         yield row["time_ns"], "output", f"{verb} {name}{_place(row)}"
-    if app.read and app.is_read and not any(row["is_final"] for row in own):
-        yield app.read.time_ns, "output", f"the final read of {app.spec.output_names} lacks {name}"
+    kept_in = {row["topic"] for row in own if row["is_final"]}
+    for names in record.report.app.get("required", [app.spec.outputs]):
+        if app.read and app.is_read and kept_in.isdisjoint(names):
+            yield app.read.time_ns, "output", f"the final read of {output_text(names)} lacks {name}"
+    for pending in app.pending:
+        if value in pending.values:
+            yield pending.time_ns, "program", f"{name} is unconsumed in {pending.topic}"
     partition, offset = example.partition, example.offset
     if (
         partition is not None

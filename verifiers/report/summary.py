@@ -29,7 +29,7 @@ def console_lines(record: RunRecord) -> list[str]:
             else []
         ),
         *_truncated([f"  {line}" for line in app_sentences.causes(record)], 3, "causes"),
-        *(f"  {line}" for line in _about(record)),
+        *(f"  {line}" for line in (*app_sentences.output_rule(record), *_about(record))),
     ]
     # For UNKNOWN, the reasons cover nearly the same as `missing_evidence`, which is omitted.
     if report.verdict is not Verdict.VALID:
@@ -97,7 +97,10 @@ def markdown(record: RunRecord) -> str:
     what, *items = _about(record)
     lead = sentences.lead(record)
     rest = f"{sentences.headline(record).removeprefix(lead)} {sentences.fault_summary(record)}"
-    items[:0] = [*app_sentences.causes(record)[:1], rest.strip()]
+    items[:0] = [
+        *app_sentences.causes(record)[:1],
+        " ".join([*app_sentences.output_rule(record), rest.strip()]),
+    ]
     if report.verdict is not Verdict.VALID:
         items += _truncated(list(sentences.reasons(record)), 3, "reasons", "")
     anomalies = sentences.anomaly_list(record.findings, limit=8)

@@ -9,8 +9,10 @@ from harness.core.app import AppSpec
 from harness.journals.app import (
     APP_EVENTS,
     AppAwaited,
+    AppBaseline,
     AppCommits,
     AppEvent,
+    AppPending,
     AppProgress,
     AppReady,
     InstanceChange,
@@ -34,6 +36,8 @@ class AppRecord:
     progress: Sequence[AppProgress] = ()
     commits: Sequence[AppCommits] = ()
     ready: AppReady | None = None
+    baseline: AppBaseline | None = None
+    pending: Sequence[AppPending] = ()
     awaited: AppAwaited | None = None
     read: OutputsRead | None = None
 
@@ -48,6 +52,8 @@ class AppRecord:
             progress=every(AppProgress),
             commits=every(AppCommits),
             ready=next(iter(every(AppReady)), None),
+            baseline=next(iter(every(AppBaseline)), None),
+            pending=every(AppPending),
             awaited=next(iter(every(AppAwaited)), None),
             read=next(iter(every(OutputsRead)), None),
         )

@@ -12,7 +12,7 @@ from harness.cluster.docker_cluster import DockerCluster
 from harness.core.app import FEED, AppSpec
 from harness.core.app_outputs import rule_text
 from harness.core.errors import KafkaChaosError, UsageError, WaitTimeout
-from harness.core.wait import wait_until
+from harness.core.wait import pause, wait_until
 from harness.core.workload import ClientSpec
 from harness.journals.app import APP_EVENTS, AppProgress, AppReady, OutputsRead
 from harness.run.app import probes, readiness
@@ -37,6 +37,7 @@ _RECENT_NS = 2_000_000_000
 """The program counts as processing if its outputs are at most this old."""
 _ALL_PARTITIONS_S = 30.0
 """After its first output, the program gets this long to start on the other partitions."""
+_LATE_INSTANCE_S = 15.0
 _IDLE_RETRY_S = 5.0
 """The wait before a fault, once the program has not resumed in time."""
 _EARLY_SHARE = 1 / 3
@@ -177,6 +178,9 @@ class AppSession:
     def _examine(self, *, is_hit: bool) -> None:
         """Learn the rule for the outputs, and check that faults can show a loss."""
         context, ledger = self._context, self._ledger
+        if is_hit and self.spec.instances > 1:
+            # The first outputs may all be those of the instance that started first.
+            pause(min(_LATE_INSTANCE_S, 1 + self.startup_s / 2), context.stop)
         baseline = observe_baseline(self.spec, ledger, context.stop)
         self._journal.append(baseline)
         is_repeated = probes.repeats_inputs(ledger)

@@ -1,7 +1,19 @@
 """A user's program: what is its fault, what is Kafka's, and what the guarantee permits."""
 
+from dataclasses import replace
+
 from harness.core.app import DUMP, FEED
-from tests.spark.app_runs import DUE_S, OUTPUT, app_journal, fed, inputs, outputs, spec
+from tests.spark.app_runs import (
+    DUE_S,
+    OUTPUT,
+    app_journal,
+    baseline,
+    fed,
+    inputs,
+    outputs,
+    pending,
+    spec,
+)
 from tests.spark.ops import Rec, fail, final, info, ok
 from tests.spark.removal_runs import at
 from tests.spark.run_events import FULL, Fault, journals, ns, unclean, under
@@ -71,6 +83,75 @@ def missing():
         "an unanswered input that Kafka kept is required",
         [at(200, info(1, 0)), *FOUR[1:], outputs(1, 2, 3)], ("app-missing", "dropped", FORBIDDEN),
     )  # fmt: skip
+
+
+def several_outputs():
+    two, both = (OUTPUT, DUMP), [baseline([OUTPUT], [DUMP])]
+    stored, dropped = (
+        [*FOUR, outputs(0, 1, 2, 3, topic=DUMP)],
+        ("app-missing", "dropped", FORBIDDEN),
+    )
+    unpublished, meta = [*stored, outputs(0, 1, 3)], spec(outputs=two)
+    yield case(
+        "a dual write loses its second half", unpublished, dropped, meta=meta, more=both,
+        finds=[input_row("app-missing", "dropped", 2, missing_from=OUTPUT)],
+    )  # fmt: skip
+    yield case(
+        "both halves of a dual write are one loss",
+        [*FOUR, outputs(0, 1, 3), outputs(0, 1, 3, topic=DUMP)], dropped, meta=meta, more=both,
+        finds=[input_row("app-missing", "dropped", 2, missing_from=OUTPUT)],
+    )  # fmt: skip
+    yield case(
+        "the flag accepts any output", unpublished, meta=spec(outputs=two, required=[two]),
+        more=[baseline(two)],
+    )  # fmt: skip
+    sample = [*stored, outputs(1, 3)]
+    yield case("an output never had every input", sample, meta=meta, more=[baseline(two)])
+    yield case(
+        "the flag requires an output that never had every input", sample, dropped, more=both,
+        meta=spec(outputs=two, required=[[OUTPUT], [DUMP]]),
+    )  # fmt: skip
+    yield case(
+        "a dead letter replaces a required output", [*unpublished, outputs(2, topic="dead")],
+        meta=spec(outputs=(*two, "dead")), more=[baseline([OUTPUT, "dead"], [DUMP, "dead"])],
+    )  # fmt: skip
+    behind = [*stored, outputs(0, 1, 2)]
+    yield case(
+        "an output that the run did not wait for is behind", behind, meta=meta, committed=4,
+        more=[baseline(two)],
+    )  # fmt: skip
+    yield case(
+        "an output that the run waited for is behind", behind,
+        ("app-missing", "skipped", FORBIDDEN), meta=meta, committed=4, more=both,
+    )  # fmt: skip
+    seen = [outputs(0, 1, 2, 3, topic=name, seen_s=210) for name in two]
+    yield case(
+        "its database is empty at the end, and its topic is not",
+        [*FOUR, *seen, outputs(0, 1, 2, 3)], ("app-missing", "vanished", FORBIDDEN), meta=meta,
+    )  # fmt: skip
+
+
+def held_inputs():
+    gap, waited = [*FOUR, outputs(0, 1, 3)], {"outcome": "quiet", "more": [baseline()]}
+    late = [*inputs(0, 1, 2, 3, from_s=DUE_S - 1.5), outputs(0, 1, 3)]
+    yield case("an input is neither committed nor due", late, outcome="quiet", committed=2)
+    yield case("a later stage holds an input when the load ends", late, committed=4, **waited)
+    yield case(
+        "an uncommitted input is overdue", gap, ("app-stuck", "stalled", FORBIDDEN), committed=2,
+        **waited,
+    )  # fmt: skip
+    yield case(
+        "an uncommitted input was awaited without load", gap,
+        ("app-stuck", "unfinished", UNDECIDED), outcome="quiet", committed=2,
+    )  # fmt: skip
+    for title, sequence, kind, ruling in (
+        ("the missing input", 2, "pending", UNDECIDED),
+        ("another input", 1, "skipped", FORBIDDEN),
+    ):
+        yield case(
+            f"a retry topic has {title}", gap, ("app-missing", kind, ruling), outcome="quiet",
+            committed=4, more=[baseline(), pending(sequence)],
+        )  # fmt: skip
 
 
 def stuck():
@@ -174,6 +255,14 @@ def feeds_and_dumps():
         [*FOUR, outputs(2, topic=DUMP, seen_s=210), outputs(0, 1, 3, topic=DUMP)],
         ("app-missing", "vanished", FORBIDDEN), meta=spec(outputs=(DUMP,)),
     )  # fmt: skip
+    for title, lines, meta in (
+        ("a duplicate", [(0, 1, 1), (2, 3)], spec("exactly-once", outputs=(DUMP,))),
+        ("the order", [(0, 2, 1, 3)], spec(outputs=(DUMP,), ordered=True)),
+    ):
+        story = case(
+            f"a line of the dump hides {title}", [*FOUR, outputs(*lines, topic=DUMP)], meta=meta
+        )
+        yield replace(story, reasons=["The dump has several ids on 1 of its lines"])
 
 
 def losses_of_kafka():
@@ -198,6 +287,8 @@ def losses_of_kafka():
 
 STORIES = (
     *missing(),
+    *several_outputs(),
+    *held_inputs(),
     *stuck(),
     *repeated(),
     *nearest_fault(),

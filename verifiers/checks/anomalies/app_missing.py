@@ -15,17 +15,20 @@ from verifiers.checks.details import columns, input_span
     kind_phrases={
         "output-lost": ("output of the program was lost by Kafka", "outputs of the program were "
                         "lost by Kafka"),
+        "pending": ("input was still waiting in another topic", "inputs were still waiting in "
+                    "another topic"),
         "unfinished": ("input had not reached the output when the run ended", "inputs had not "
                        "reached the output when the run ended"),
     },
 )  # fmt: skip
 def app_missing(app_absent: DataFrame) -> DataFrame:
-    """Find inputs that Kafka kept or the feed confirmed, and that no output has.
+    """Find inputs that Kafka kept or the feed confirmed, and that a required output lacks.
 
     One row per input, at its place in the input topic. An input that Kafka lost is a `lost-write`
     instead, and one that the program has not reached is `app-stuck`. The first matching kind
     applies:
 
+    - pending: it is unconsumed in another topic, such as a retry topic.
     - unfinished: the final read of the output is incomplete, or the wait for it was cut short.
     - output-lost: an output topic had it during the run, and no longer has it.
     - vanished: the dump had it during the run, and no longer has it.
@@ -38,6 +41,12 @@ def app_missing(app_absent: DataFrame) -> DataFrame:
         app_absent.where(F.col("kind").isNotNull()),
         span=input_span(),
         detail=columns(
-            "key", "group", "fault_id", nearest_fault="fault", committed_offset="committed"
+            "key",
+            "group",
+            "missing_from",
+            "pending_in",
+            "fault_id",
+            nearest_fault="fault",
+            committed_offset="committed",
         ),
     )

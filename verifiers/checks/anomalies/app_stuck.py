@@ -18,7 +18,7 @@ from verifiers.checks.details import columns, input_span
     },
 )  # fmt: skip
 def app_stuck(app_absent: DataFrame) -> DataFrame:
-    """Find due inputs of a key for which neither they nor any later input reached the output.
+    """Find due inputs that the program has not reached, or that it holds without committing.
 
     One row per input. The kind is "stalled" if the program made no progress on a healthy cluster
     for `still_s` seconds while new inputs arrived, and otherwise "unfinished". A stalled program

@@ -36,9 +36,11 @@ declare(
 )
 declare(
     "app_absent",
-    "The `app_inputs` that the final output lacks. `kind` is that of `app-missing`, or null if the "
-    "program has not reached the input. `committed` is the group's final offset.",
-    struct(_SUSPECT_INPUT, kind=TEXT, group=TEXT, committed=LONG), feature=APPLICATION,
+    "The `app_inputs` that a required output lacks. `kind` is that of `app-missing`, or null if "
+    "the program has not reached the input. `committed` is the group's final offset.",
+    struct(_SUSPECT_INPUT, kind=TEXT, group=TEXT, committed=LONG, missing_from=TEXT,
+           pending_in=TEXT),
+    feature=APPLICATION,
 )
 declare(
     "app_repeats",

@@ -6,15 +6,20 @@ from pyspark.sql import Column, DataFrame, SparkSession
 from pyspark.sql import functions as F
 
 from harness.core.app import DUMP, FEED, KEY_BURST, KEYS, AppSpec
+from harness.core.app_outputs import bits_of
+from verifiers.facts.causes.window import END_NS
 from verifiers.facts.history.recorded import History, readable, sequence_of
 from verifiers.run_folder.shared_job import JobRun
 from verifiers.spark.arrow import frame_of
 from verifiers.spark.columns import BOOL, INT, LONG, TEXT, in_columns, struct
 
-_OUTPUTS_SCHEMA = struct(topic=TEXT, input_topic=TEXT, output=INT, is_dump=BOOL)
+_OUTPUTS_SCHEMA = struct(
+    topic=TEXT, input_topic=TEXT, output=INT, is_dump=BOOL, bit=LONG, awaited_ns=LONG
+)
 _EVIDENCE_SCHEMA = struct(
     topic=TEXT, value=LONG, output=INT, outcome=INT, partition=INT, invoke_ns=LONG,
-    complete_ns=LONG, offset=LONG, is_final=BOOL, seen_ns=LONG, in_topic_ns=LONG,
+    complete_ns=LONG, offset=LONG, is_final=BOOL, seen_ns=LONG, in_topic_ns=LONG, final_in=LONG,
+    seen_in=LONG,
 )  # fmt: skip
 _TYPES = ("ok", "info", "fail")
 _ROWS_PER_TASK = 500_000
@@ -22,12 +27,22 @@ _ROWS_PER_TASK = 500_000
 
 
 def recorded_outputs(spark: SparkSession, history: History, members: Sequence[JobRun]) -> DataFrame:
-    """Return the dataset `output` with `input_topic`, `is_dump` and `output`, an index from 0."""
+    """Return the dataset `output` with `input_topic`, `is_dump` and `output`, an index from 0.
+
+    `bit` is the output as a bit set, and `awaited_ns` the end of the wait for the program.
+    """
     rows = [
-        (member.named(name), member.named(spec.input), number, name == DUMP)
+        (
+            member.named(name),
+            member.named(app.spec.input),
+            number,
+            name == DUMP,
+            bits_of([name], app.spec.outputs),
+            app.awaited.time_ns if app.awaited else END_NS,
+        )
         for member in members
-        if (spec := member.run.info.app)
-        for number, name in enumerate(spec.outputs)
+        if (app := member.run.app)
+        for number, name in enumerate(app.spec.outputs)
     ]
     assert history.outputs is not None  # noqa: S101 (the history of a run folder has it)
     return history.outputs.join(F.broadcast(frame_of(spark, rows, _OUTPUTS_SCHEMA)), "topic")
@@ -47,6 +62,8 @@ def joined(
         copies: how often that read has it. A confirmed input of a feed has 1.
         position: orders the inputs of a key; null if it has no copy.
         outputs: the number of records with the id in the final read of all outputs.
+        final_in: the outputs whose final read has it, as a bit set.
+        seen_in: those that had it before the wait ended. A later record may miss the final read.
         repeats, repeated_in: the most records in one output, and that output's index.
         first_ns: when it was first seen at any output during the run, and `in_topic_ns` in a topic.
         last_ns: when it was last seen. A dump shows an id only once.
@@ -66,6 +83,8 @@ def joined(
                 "topic": F.col("input_topic"), "value": F.col("value"), "output": F.col("output"),
                 "is_final": F.col("is_final"), "seen_ns": live_ns,
                 "in_topic_ns": F.when(~F.col("is_dump"), live_ns),
+                "final_in": F.when(F.col("is_final"), F.col("bit")),
+                "seen_in": F.when(live_ns < F.col("awaited_ns"), F.col("bit")),
             },
         ),
     )  # fmt: skip
@@ -81,6 +100,7 @@ def joined(
         .groupBy("topic", "value")
         .agg(
             *(F.min(name).alias(name) for name in lowest),
+            *(F.coalesce(F.bit_or(name), F.lit(0)).alias(name) for name in ("final_in", "seen_in")),
             F.min("seen_ns").alias("first_ns"),
             F.max("seen_ns").alias("last_ns"),
             F.count("offset").alias("copies"),

@@ -8,9 +8,10 @@ from operator import itemgetter
 from pyspark.sql import DataFrame, Row
 from pyspark.sql import functions as F
 
+from harness.core.app_outputs import OutputRule, bits_of
 from harness.core.grouping import by_key
 from harness.journals.verdict_sections import AppCause, AppSection
-from verifiers.facts.app.suspects import is_phantom, is_repeated, is_tested
+from verifiers.facts.app.suspects import has_arrived, is_phantom, is_repeated, is_tested
 from verifiers.facts.causes.app import Suspect
 from verifiers.facts.causes.window import S
 from verifiers.run_folder.app import AppRecord
@@ -21,15 +22,17 @@ _QUANTILES = (0.5, 0.95, 0.99)
 _ACCURACY = 200
 _MAX_BINS = 500
 _COUNTS = ("tested", "arrived", "repeated", "phantoms", "lost_by_kafka")
+_TRAITS = ("kind", "missing_from", "pending_in")
 _SAMPLE_NS = 2 * S
 """A commit shows in a sample within this time."""
 
 
 @dataclass(slots=True)
 class Counted:
-    """One run's `_COUNTS`, and rows of `AppSection.latencies`."""
+    """One run's `_COUNTS`, its tested inputs by output, and rows of `AppSection.latencies`."""
 
     totals: Counter[str] = field(default_factory=Counter)
+    by_output: Counter[str] = field(default_factory=Counter)
     latency: list[Sequence[float]] = field(default_factory=list)
 
 
@@ -39,12 +42,22 @@ def count(ids: DataFrame, runs: DataFrame, members: Sequence[JobRun]) -> dict[in
     bin_ns = (1 + length_s // _MAX_BINS) * S
     is_lost = (F.col("type") == "ok") & (F.col("copies") == 0)
     took_ms = F.when(is_tested(), (F.col("first_ns") - F.col("invoke_ns")) / 1e6)
+    bits = {
+        member.number: {name: bits_of([name], spec.outputs) for name in spec.outputs}
+        for member in members
+        if (spec := member.run.info.app)
+    }
+    in_outputs = [
+        F.count_if(is_tested() & (F.col("final_in").bitwiseAND(bit) != 0)).alias(f"in_{bit}")
+        for bit in {bit for own in bits.values() for bit in own.values()}
+    ]
     rows = (
-        ids.join(runs.select("topic", "ready_ns"), "topic")
+        ids.join(runs.select("topic", "ready_ns", "rule"), "topic")
         .groupBy("topic", F.floor(F.col("first_ns") / bin_ns).alias("bin"))
         .agg(
             F.count_if(is_tested()).alias("tested"),
-            F.count_if(is_tested() & (F.col("outputs") > 0)).alias("arrived"),
+            F.count_if(is_tested() & has_arrived()).alias("arrived"),
+            *in_outputs,
             F.count_if(is_repeated()).alias("repeated"),
             F.count_if(is_phantom()).alias("phantoms"),
             F.count_if(is_lost).alias("lost_by_kafka"),
@@ -57,6 +70,7 @@ def count(ids: DataFrame, runs: DataFrame, members: Sequence[JobRun]) -> dict[in
     for row in sorted(rows, key=lambda row: row["bin"] or 0):
         number = number_of(row["topic"])
         counted[number].totals.update({name: row[name] for name in _COUNTS})
+        counted[number].by_output.update({n: row[f"in_{bit}"] for n, bit in bits[number].items()})
         if row["ms"] is not None:
             from_s = round((row["bin"] * bin_ns - origins_ns[number]) / 1e9, 3)
             percentiles = (round(ms, 1) for ms in row["ms"])
@@ -71,17 +85,21 @@ def group_violations(frames: Mapping[str, DataFrame]) -> dict[int, list[Row]]:
     marked = [
         frame.select(
             F.lit(anomaly).alias("anomaly"), "topic", "partition", "offset", "fault_id",
-            (F.col("kind") if "kind" in frame.columns else F.lit("")).alias("kind"),
+            *(name if name in frame.columns else F.lit("").alias(name) for name in _TRAITS),
         )
         for anomaly, frame in frames.items()
     ]  # fmt: skip
-    groups = union(marked).groupBy("topic", "anomaly", "kind", "fault_id", "partition")
+    groups = union(marked).groupBy("topic", "anomaly", *_TRAITS, "fault_id", "partition")
     rows = groups.agg(F.count("*").alias("count"), F.max("offset").alias("last")).collect()
     return by_key(rows, lambda row: number_of(row["topic"]))
 
 
 def section(
-    app: AppRecord, counted: Counted, groups: Sequence[Row], suspects: Sequence[Suspect]
+    app: AppRecord,
+    rule: OutputRule,
+    counted: Counted,
+    groups: Sequence[Row],
+    suspects: Sequence[Suspect],
 ) -> AppSection:
     """Return one run's section, given its rows of `group_violations`."""
     totals = counted.totals
@@ -91,13 +109,15 @@ def section(
     with_kind = (row for row in groups if row["kind"] is not None)
     causes = [
         _cause(app, rows, by_id.get(rows[0]["fault_id"]))
-        for rows in by_key(with_kind, itemgetter("anomaly", "kind", "fault_id")).values()
+        for rows in by_key(with_kind, itemgetter("anomaly", *_TRAITS, "fault_id")).values()
     ]
     return {
         "guarantee": app.spec.guarantee,
         "ordered": app.spec.ordered,
         "inputs": totals["arrived"] + missing,
         "arrived": totals["arrived"],
+        "required": [list(names) for names in rule],
+        "by_output": {name: counted.by_output[name] for name in app.spec.outputs},
         "repeated": totals["repeated"],
         "not_due": max(0, totals["tested"] - totals["arrived"] - missing),
         "lost_by_kafka": totals["lost_by_kafka"],
@@ -120,4 +140,6 @@ def _cause(app: AppRecord, rows: Sequence[Row], suspect: Suspect | None) -> AppC
         "fault": suspect.text if suspect else None,
         "group": last.group if last else None,
         "was_committed": bool(is_earlier),
+        "missing_from": rows[0]["missing_from"] or None,
+        "pending_in": rows[0]["pending_in"] or None,
     }

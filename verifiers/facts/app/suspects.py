@@ -10,6 +10,8 @@ from pyspark.sql import Column, DataFrame, SparkSession, Window
 from pyspark.sql import functions as F
 from pyspark.sql.types import ArrayType, MapType
 
+from harness.core.app import DUMP
+from harness.core.app_outputs import OutputRule, bits_of, output_text
 from verifiers.facts.causes.app import Suspect
 from verifiers.facts.causes.window import END_NS, S
 from verifiers.run_folder.app import AppRecord
@@ -23,17 +25,20 @@ NEAR_NS = 10 * S
 _SUSPECT = struct(
     fault_id=TEXT, text=TEXT, at_ns=LONG, from_ns=LONG, to_ns=LONG, handicap_ns=LONG
 )  # fmt: skip
+_REQUIREMENT = struct(bits=LONG, topic_bits=LONG, text=TEXT, is_awaited=BOOL)
+_PENDING_SCHEMA = struct(topic=TEXT, value=LONG, pending_in=TEXT)
 _RUNS_SCHEMA = struct(
     topic=TEXT, ready_ns=LONG, due_ns=LONG, awaited_ns=LONG, wait=TEXT, still_s=TEXT, is_read=BOOL,
     is_ordered=BOOL, output_names=ArrayType(TEXT), suspects=ArrayType(_SUSPECT),
-    commits=MapType(INT, struct(offset=LONG, group=TEXT)),
+    commits=MapType(INT, struct(offset=LONG, group=TEXT)), rule=ArrayType(_REQUIREMENT),
+    kept_load=BOOL,
 )  # fmt: skip
 _OFFSET_BITS = 48
 _BLOCK_BITS = 8
 
 
 def runs_frame(
-    spark: SparkSession, runs: Iterable[tuple[JobRun, AppRecord, Sequence[Suspect]]]
+    spark: SparkSession, runs: Iterable[tuple[JobRun, AppRecord, Sequence[Suspect], OutputRule]]
 ) -> DataFrame:
     """Return one row per run, keyed by its input topic, for a broadcast join."""
     rows = [
@@ -52,10 +57,40 @@ def runs_frame(
                 (partition, {"offset": offset, "group": member.named(group)})
                 for partition, (offset, group) in app.committed().items()
             ],
+            [_requirement(app, names) for names in rule],
+            app.baseline is not None,
         )
-        for member, app, suspects in runs
+        for member, app, suspects, rule in runs
     ]
     return F.broadcast(frame_of(spark, rows, _RUNS_SCHEMA))
+
+
+def _requirement(app: AppRecord, names: Sequence[str]) -> dict[str, object]:
+    outputs = app.spec.outputs
+    awaited = app.baseline.rule if app.baseline else (outputs,)
+    return {
+        "bits": bits_of(names, outputs),
+        "topic_bits": bits_of(set(names) - {DUMP}, outputs),
+        "text": output_text(names) if set(names) != set(outputs) else None,
+        "is_awaited": any(set(each) <= set(names) for each in awaited),
+    }
+
+
+def pending_frame(spark: SparkSession, apps: Iterable[tuple[JobRun, AppRecord]]) -> DataFrame:
+    """Return the inputs that wait in another topic, with its name as `pending_in`."""
+    topics = {
+        (member.named(app.spec.input), value): pending.topic
+        for member, app in apps
+        for pending in app.pending
+        for value in pending.values
+    }
+    rows = [(*place, topic) for place, topic in topics.items()]
+    return F.broadcast(frame_of(spark, rows, _PENDING_SCHEMA))
+
+
+def has_arrived() -> Column:
+    """Return whether the final outputs of an input meet every requirement. Needs `rule`."""
+    return F.forall("rule", lambda requirement: _has("final_in", requirement["bits"]))
 
 
 def is_tested() -> Column:
@@ -76,27 +111,73 @@ def is_phantom() -> Column:
     return was_not_sent & (F.col("copies") == 0) & (F.col("outputs") > 0)
 
 
-def absent(ids: DataFrame, runs: DataFrame) -> DataFrame:
-    """Return the inputs that must be in the final output, and are not.
+def absent(ids: DataFrame, runs: DataFrame, pending: DataFrame) -> DataFrame:
+    """Return the inputs that must be in a final output, and are not.
 
-    Columns, besides those of `ids` and `_with_fault`:
-        is_overtaken: a later input with its key has arrived.
+    Columns, besides those of `ids`, `pending` and `_with_fault`:
+        missing_from: the outputs of the first requirement that it fails; null if that is all.
+        is_overtaken: a later input with its key has reached those.
         committed, group: the final committed offset of its partition, and the group that has it.
-        kind: that of `app-missing`; null if the program has not reached the input.
-        wait, still_s, is_read: how the wait and the final read ended.
+        kind: that of `app-missing`; null if the program has not reached the input, or holds it.
+        wait, still_s, is_read: how the wait for it and the final read ended.
     """
-    has_arrived = (F.col("outputs") > 0) | F.col("first_ns").isNotNull()
-    newest = ids.where(has_arrived).groupBy("topic", "key").agg(F.max("position").alias("newest"))
+    wait, is_overtaken = F.col("wait"), F.col("is_overtaken")
+    was_seen = _has("seen_in", F.col("bits"))
+    is_committed = _is(F.col("offset") < F.col("committed"))
+    is_uncommitted = _is(F.col("offset") >= F.col("committed"))
+    is_early = F.col("complete_ns") <= F.col("due_ns")
+    is_awaited = (F.col("type") == "ok") & (F.col("is_awaited") | (F.col("outputs") == 0))
+    # Release 1.0.0 waited for every overtaken input, but after the end of the load.
+    was_awaited_idle = (wait == "quiet") & ~F.col("kept_load")
+    is_due = (is_early & is_awaited) | (
+        is_overtaken & ~is_uncommitted & (is_early | was_awaited_idle)
+    )
+    # The program would get an uncommitted input again, so it has not lost it.
+    is_held = is_uncommitted & ~was_seen & wait.isin("quiet", "stalled")
+    kind = (
+        F.when(F.col("pending_in").isNotNull() & ~was_seen, "pending")
+        .when(is_held | ~(was_seen | is_committed | is_overtaken), F.lit(None))
+        .when(~F.col("is_read"), "unfinished")
+        .when(_has("seen_in", F.col("topic_bits")), "output-lost")
+        .when(was_seen, "vanished")
+        .when(wait == "unfinished", "unfinished")
+        .when(is_committed, "skipped")
+        .otherwise("dropped")
+    )
+    own_wait = F.when(is_held & F.col("kept_load"), "stalled").otherwise(wait)
+    of_input = Window.partitionBy("topic", "partition", "value").orderBy(kind.isNull(), "bits")
+    due = (
+        _unmet(ids, runs)
+        .join(pending, ["topic", "value"], "left")
+        .where(is_due | was_seen)
+        .withColumns({"kind": kind, "wait": own_wait, "rank": F.row_number().over(of_input)})
+        .where(F.col("rank") == 1)
+        .withColumnRenamed("text", "missing_from")
+        .drop("rank", *_REQUIREMENT.names)
+    )
+    return _with_fault(due, F.greatest("reached_ns", "complete_ns"))
+
+
+def _unmet(ids: DataFrame, runs: DataFrame) -> DataFrame:
+    """Return a row for each tested input and each requirement that its final outputs fail."""
+    ruled, bits = ids.join(runs.select("topic", "rule"), "topic"), F.col("bits")
+    newest = (
+        ruled.withColumn("bits", F.explode("rule.bits"))
+        .where(_has("final_in", bits) | _has("seen_in", bits))
+        .groupBy("topic", "key", "bits")
+        .agg(F.max("position").alias("newest"))
+    )
     earlier = Window.partitionBy("topic", "partition").orderBy("position")
     commit = F.try_element_at("commits", F.col("partition"))
-    rows = (
-        _around_gaps(ids)
+    return (
+        _around_gaps(ruled)
         # The program came to a missing input just after the output of the input before it.
         .withColumn("reached_ns", F.last("first_ns", ignorenulls=True).over(earlier))
-        .where(F.col("outputs") == 0)
-        .join(runs, "topic")
+        .select("*", F.inline("rule"))
+        .where(~_has("final_in", bits))
+        .join(runs.drop("rule"), "topic")
         .where(is_tested())
-        .join(F.broadcast(newest), ["topic", "key"], "left")
+        .join(F.broadcast(newest), ["topic", "key", "bits"], "left")
         .withColumns(
             {
                 "is_overtaken": _is(F.col("newest") > F.col("position")),
@@ -105,31 +186,13 @@ def absent(ids: DataFrame, runs: DataFrame) -> DataFrame:
             }
         )
     )
-    # A program that was still working may have written it after the final read began.
-    was_seen = _is(F.col("first_ns") < F.col("awaited_ns"))
-    is_early = F.col("complete_ns") <= F.col("due_ns")
-    is_due = (is_early & (F.col("type") == "ok")) | (
-        F.col("is_overtaken") & (is_early | (F.col("wait") == "quiet"))
-    )
-    is_committed = _is(F.col("offset") < F.col("committed"))
-    kind = (
-        F.when(~(was_seen | is_committed | F.col("is_overtaken")), F.lit(None))
-        .when(~F.col("is_read"), "unfinished")
-        .when(F.col("in_topic_ns") < F.col("awaited_ns"), "output-lost")
-        .when(was_seen, "vanished")
-        .when(F.col("wait") == "unfinished", "unfinished")
-        .when(is_committed, "skipped")
-        .otherwise("dropped")
-    )
-    due = rows.where(is_due | was_seen).withColumn("kind", kind)
-    return _with_fault(due, F.greatest("reached_ns", "complete_ns"))
 
 
 def _around_gaps(ids: DataFrame) -> DataFrame:
-    """Return the inputs without an output and some before each, so that not all are sorted."""
+    """Return the inputs that lack an output and some before each, so that not all are sorted."""
     block = F.shiftright("position", _BLOCK_BITS)
     kept = ids.where(F.col("copies") > 0)
-    blocks = kept.where(F.col("outputs") == 0).select(
+    blocks = kept.where(~has_arrived()).select(
         "topic", "partition", F.explode(F.array(block, block - 1)).alias("block")
     )
     return kept.withColumn("block", block).join(
@@ -212,8 +275,12 @@ def _with_fault(rows: DataFrame, at_ns: Column, until_ns: Column | None = None) 
                 "time_ns": F.greatest(at_ns, F.col("nearest.at_ns")),
             }
         )
-        .drop("nearest", "suspects", "commits", "output_names", "before")
+        .drop("nearest", "suspects", "commits", "output_names", "before", "rule", "kept_load")
     )
+
+
+def _has(outputs: str, bits: Column) -> Column:
+    return F.col(outputs).bitwiseAND(bits) != 0
 
 
 def _is(condition: Column) -> Column:

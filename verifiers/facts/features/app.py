@@ -4,6 +4,7 @@ from pyspark.sql import DataFrame
 
 from verifiers.facts.app import summary, suspects
 from verifiers.facts.app.join import joined, recorded_outputs
+from verifiers.facts.app.outputs import ambiguous_lines, output_rules
 from verifiers.facts.causes import app as causes
 from verifiers.facts.features.feature import FeatureFrames, FeatureInputs, feature
 from verifiers.spark.arrow import nothing_like
@@ -22,19 +23,20 @@ _OUTPUT_COLUMNS = ("topic", "partition", "offset", "key", "payload", "ids", "inp
 def application(inputs: FeatureInputs) -> FeatureFrames:
     """The inputs and outputs of a user's program."""
     spark, members = inputs.spark, inputs.members
-    apps = [
-        (member, app, causes.suspects(inputs.events[member.number], app))
-        for member in members
-        if (app := member.run.app)
-    ]
-    runs = suspects.runs_frame(spark, apps)
+    apps = [(member, app) for member in members if (app := member.run.app)]
     outputs = recorded_outputs(spark, inputs.history, members)
-    specs = {member.named(app.spec.input): app.spec for member, app, _ in apps}
+    specs = {member.named(app.spec.input): app.spec for member, app in apps}
     ids = keep(joined(inputs.history, outputs, specs, rows=inputs.rows))
+    rules, ambiguous = output_rules(spark, ids, apps), ambiguous_lines(outputs, apps)
+    described = [
+        (member, app, causes.suspects(inputs.events[member.number], app), rules[member.number])
+        for member, app in apps
+    ]
+    runs = suspects.runs_frame(spark, described)
     counted = summary.count(ids, runs, members)
     totals = [each.totals for each in counted.values()]
     candidates = {
-        "app-missing": suspects.absent(ids, runs),
+        "app-missing": suspects.absent(ids, runs, suspects.pending_frame(spark, apps)),
         "app-duplicate": suspects.repeats(ids, runs),
         "app-disorder": suspects.disorder(ids, outputs, runs),
     }
@@ -42,7 +44,7 @@ def application(inputs: FeatureInputs) -> FeatureFrames:
     may_have_rows = {
         "app-missing": any(t["tested"] > t["arrived"] for t in totals),
         "app-duplicate": any(t["repeated"] for t in totals),
-        "app-disorder": any(app.spec.ordered for _, app, _ in apps),
+        "app-disorder": any(app.spec.ordered for _, app in apps),
     }
     found = {name: keep(frame) for name, frame in candidates.items() if may_have_rows[name]}
     groups = summary.group_violations(found)
@@ -61,11 +63,14 @@ def application(inputs: FeatureInputs) -> FeatureFrames:
             "app_phantoms": ids.where(suspects.is_phantom()) if has_phantoms else nothing_like(ids),
         },
         kept=(ids, *found.values()),
-        figures={number: dict(each.totals) for number, each in counted.items()},
+        figures={
+            number: {**each.totals, "ambiguous_lines": ambiguous.get(number, 0)}
+            for number, each in counted.items()
+        },
         app={
             member.number: summary.section(
-                app, counted[member.number], groups.get(member.number, ()), faults
+                app, rule, counted[member.number], groups.get(member.number, ()), faults
             )
-            for member, app, faults in apps
+            for member, app, faults, rule in described
         },
     )

@@ -46,6 +46,11 @@ def app_output_read(evidence: RunEvidence) -> RuleResult:
         return not_applicable(_NO_APPLICATION)
     problems = app.read.problems if app.read else ["There was no final read."]
     reasons = [f"The program's output was not read to its end. {text}" for text in problems]
+    if lines := evidence.figures[APPLICATION].get("ambiguous_lines"):
+        reasons.append(
+            f"The dump has several ids on {lines:,} of its lines, which hides duplicates and their "
+            "order. Let --app-dump print one record per line."
+        )
     if app.awaited is None or app.awaited.outcome == "unfinished":
         reasons.append(
             "The wait for the program ended before it had caught up or become idle on a healthy "
