@@ -29,7 +29,7 @@ function security(config, login) {
 }
 
 /** Returns the entry point of the library for an `open` request. `onLog` sees its warnings. */
-function kafkaFor({ config, sasl }, onLog = () => {}) {
+function kafkaFor({ config, sasl }, { retry, onLog = () => {} }) {
   return new Kafka({
     brokers: config['bootstrap.servers'].split(','),
     clientId: config['client.id'],
@@ -37,6 +37,7 @@ function kafkaFor({ config, sasl }, onLog = () => {}) {
     // A response may take twice this long: once on the leader and once in transit.
     ...('request.timeout.ms' in config && { requestTimeout: 2 * config['request.timeout.ms'] }),
     ...security(config, sasl),
+    retry,
     logLevel: logLevel.WARN,
     // The default logger writes to stdout.
     logCreator: () => entry => {

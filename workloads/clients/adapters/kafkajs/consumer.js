@@ -51,7 +51,7 @@ class Consumer {
     }
     this.reportsPositions = request.positions
     this.reportRebalance = reportRebalance
-    this.kafka = kafkaFor(request, log => log.message === RESET_LOG && this.onOutOfRange(log))
+    this.kafka = kafkaFor(request, { onLog: log => log.message === RESET_LOG && this.onOutOfRange(log) })
     this.admin = this.kafka.admin()
     this.consumer = null
     this.isManual = false

@@ -46,7 +46,6 @@ class Producer {
 
   constructor(request) {
     const { config } = request
-    this.kafka = kafkaFor(request)
     this.options = {
       createPartitioner: Partitioners.DefaultPartitioner,
       transactionalId: config['transactional.id'],
@@ -71,6 +70,8 @@ class Producer {
       throw new Rejected('_INVALID_ARG', `KafkaJS has no codec for ${config['compression.type']}`)
     }
     this.batchBytes = Number(config['batch.size'] ?? DEFAULT_BATCH_BYTES)
+    // A send also fails when the retries of a reconnection run out, and those are the client's.
+    this.kafka = kafkaFor(request, { retry: this.options.retry })
     this.producer = this.kafka.producer(this.options)
     this.partitioner = Partitioners.DefaultPartitioner()
     this.partitions = new Map() // by topic, a promise of its partition metadata

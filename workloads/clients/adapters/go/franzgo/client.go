@@ -76,8 +76,7 @@ func perform(r request) response {
 		flag(err, func(p *problem) { p.Fatal = !p.Retriable })
 	case "begin_transaction":
 		sendFailure.Store(nil)
-		// franz-go has already retried every recoverable error.
-		flag(client.BeginTransaction(), func(p *problem) { p.Fatal, p.Retriable = true, false })
+		flag(client.BeginTransaction(), func(p *problem) { p.Fatal = !p.Retriable })
 	case "commit_transaction":
 		err := client.Flush(background)
 		if failure := sendFailure.Load(); failure != nil {

@@ -29,6 +29,8 @@ func problemOf(err error) problem {
 	}
 	failure := problem{Name: "_FAIL", Message: err.Error(), Fatal: errors.Is(err, kgo.ErrClientClosed)}
 	_, isNetwork := errors.AsType[net.Error](err)
+	// franz-go suspects wrong TLS or SASL settings, but a port proxy does this while its broker is down.
+	_, isClosedAtOnce := errors.AsType[*kgo.ErrFirstReadEOF](err)
 	if known, isKafka := errors.AsType[*kerr.Error](err); isKafka {
 		failure.Name, failure.Code, failure.Retriable = known.Message, &known.Code, known.Retriable
 		failure.Fatal = slices.Contains(fatal, known)
@@ -36,7 +38,7 @@ func problemOf(err error) problem {
 	} else if slices.ContainsFunc([]error{context.DeadlineExceeded, kgo.ErrRecordTimeout, kgo.ErrRecordRetries},
 		func(late error) bool { return errors.Is(err, late) }) {
 		failure.Name, failure.Retriable = "_TIMED_OUT", true
-	} else if isNetwork || kgo.IsRetryableBrokerErr(err) {
+	} else if isNetwork || isClosedAtOnce || kgo.IsRetryableBrokerErr(err) {
 		failure.Name, failure.Retriable = "_TRANSPORT", true
 	} else if unreadableBatch.MatchString(failure.Message) {
 		failure.Name = "_BAD_MSG"

@@ -153,6 +153,7 @@ func options() []kgo.Opt {
 		chosen = append(chosen, found...)
 	}
 	chosen = append(chosen, security()...)
+	chosen = append(chosen, retryEOF...)
 	least, _ := strconv.Atoi(cmp.Or(config["retry.backoff.ms"], "100"))
 	most, _ := strconv.Atoi(cmp.Or(config["retry.backoff.max.ms"], "1000"))
 	chosen = append(chosen, kgo.RetryBackoffFn(func(tries int) time.Duration {
