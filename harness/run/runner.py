@@ -25,6 +25,7 @@ from harness.core.workload import ClientSpec
 from harness.history.manifest import write_manifest
 from harness.history.seal import seal
 from harness.journals.clock import clock_name
+from harness.journals.machine import MACHINE
 from harness.journals.operations import OPERATIONS_JOURNAL
 from harness.journals.plan import PLAN
 from harness.journals.replicas import REPLICA_LIMIT_BYTES
@@ -38,6 +39,7 @@ from harness.machine.versions import reject_unknown_versions
 from harness.operations.change_checks import HEALTHY_BOUND_S, check_at_end
 from harness.run.broker_exits import BrokerExits
 from harness.run.context import Phases, Run, RunContext
+from harness.run.machine_watch import MachineWatch
 from harness.run.monitor import Monitor
 from harness.run.sampler import Sampler
 from harness.run.watcher import Watcher
@@ -163,12 +165,15 @@ class Runner:
                 runtime = ensure_client(client, say=self.progress.say)
             require_checks(getattr(self.run, "doctor_checks", ()), say=self.progress.say)
             cluster = self.pool.acquire(self.run.cluster, run_dir, say=self.progress.say)
+            # The machine is watched until the brokers' files have been copied.
+            until_disposed = stack.enter_context(ExitStack())
             stack.callback(self._dispose, cluster, phase)
             for topic in topics:
                 cluster.create_topic(topic)
             cluster.await_full_isr(names, timeout_s=_STEADY_S)
             # With a custom Compose file, the Kafka version is known only after start-up.
             run_dir.update(cluster_timing_s=cluster.timing_s, **_cluster_fields(cluster.spec))
+        self._watch_machine(run_dir, until_disposed)
         timeline = stack.enter_context(closing(TIMELINE.open(run_dir.path)))
         internal = None
         if cluster.zookeeper is not None:
@@ -201,6 +206,12 @@ class Runner:
         settings = cluster.internal_topics()
         run_dir.update(internal_topics=settings)
         self._final_reads(context)
+
+    def _watch_machine(self, run_dir: RunDir, stack: ExitStack) -> None:
+        journal = stack.enter_context(closing(MACHINE.open(run_dir.path)))
+        watcher = MachineWatch(journal.append).watcher
+        watcher.start()
+        stack.callback(self._stop_watching, watcher)
 
     def _stop_watching(self, watcher: Watcher) -> None:
         watcher.stop()
