@@ -114,6 +114,17 @@ class ReplicaLag(_Section, total=False):
     at_ns: int
 
 
+class ClockStepEntry(_Section):
+    at_s: float
+    by_s: float
+
+
+class MachineEntry(_Section):
+    stalled_s: float
+    overloaded_s: float
+    clock_steps: Sequence[ClockStepEntry]
+
+
 class TimelineSection(_Section, total=False):
     source: str
     samples: int
@@ -123,6 +134,7 @@ class TimelineSection(_Section, total=False):
     controllers: Sequence[ControllerEntry]
     faults: Mapping[str, ReactionTimes]
     widest_lag: ReplicaLag | None
+    machine: MachineEntry
 
 
 class LongestGap(_Section, total=False):

@@ -20,6 +20,8 @@ from harness.journals.records import as_json
 from tests.parsed import info_of
 from verifiers.facts.timeline.clock import BrokerClock
 from verifiers.facts.timeline.processes import read_processes
+from verifiers.oracle.circumstances import Circumstances
+from verifiers.oracle.table import rule
 from verifiers.run_folder.folder import RunInput
 
 S = 1_000_000_000
@@ -284,3 +286,31 @@ def test_a_broker_that_is_killed_after_a_fatal_error_was_already_exiting(tmp_pat
     rows = run_of(tmp_path, (1, 40, 137), log=f"[2026-11-22 12:00:34,000] {level} Exiting\n")
 
     assert [row["kind"] for row in rows if row["kind"]] == [kind]
+
+
+UNREGISTERED = "Shutting down because we were unable to register with the controller quorum."
+NO_ZOOKEEPER = "Fatal error during startup.\nkafka.zookeeper.ZooKeeperClientTimeoutException: Timed"
+
+
+@pytest.mark.parametrize(
+    ("error", "exits", "rulings"),
+    [
+        (UNREGISTERED, [(1, 81, 1)], ["UNKNOWN"]),
+        (NO_ZOOKEEPER, [(1, 81, 1)], ["UNKNOWN"]),
+        ("Could not load a log.", [(1, 81, 1)], ["forbidden"]),
+        (UNREGISTERED, [(1, 81, 139)], ["forbidden"]),
+        (UNREGISTERED, [(2, 81, 1)], ["forbidden"]),
+        (UNREGISTERED, [(1, 81, 1), (1, 90, 1)], ["UNKNOWN", "forbidden"]),
+    ],
+    ids=["quorum", "zookeeper", "other error", "crash", "other broker", "next process"],
+)
+def test_an_exit_after_a_registration_timeout_is_undecided(tmp_path, error, exits, rulings):
+    log = (
+        f"[2026-11-22 12:01:20,000] ERROR {error}\n"
+        "[2026-11-22 12:01:20,500] ERROR Exiting Kafka due to fatal exception during startup.\n"
+    )
+    at = Circumstances(contract=Contract(), kafka="4.4.0")
+
+    rows = run_of(tmp_path, (1, 11, 137), *exits, faults=kill(1, since=10), log=log)
+
+    assert [rule("broker-ended", row["kind"], at).ruling for row in rows] == rulings

@@ -286,3 +286,10 @@ def test_two_defects_of_kafka_have_two_fingerprints(one: str, other: str, anomal
 def test_a_commit_lost_by_the_coordinator_is_told_from_one_lost_with_its_disk() -> None:
     """KAFKA-5600 and a loss of power, in one run of 0.11.0.0."""
     assert len(of_search("kafka5600", "lost-commit")) == 2
+
+
+def test_a_client_side_error_keeps_the_id_that_it_had_as_kind_fatal():
+    released = Fingerprint(anomaly="client-gave-up", kind="fatal")
+
+    assert replace(released, kind="client-side").id == released.id
+    assert replace(released, kind="fenced").id != released.id

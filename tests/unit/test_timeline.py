@@ -140,10 +140,12 @@ def test_the_best_of_several_answers_counts() -> None:
     assert late - early < 30 * MS
 
 
-def test_a_clock_that_was_set_back_is_not_believed() -> None:
+def test_a_clock_that_was_set_back_widens_a_span_by_the_step() -> None:
     known = BrokerClock.read(SAMPLES.parse([clock(0), clock(10_000, shift_ms=-500)]))
 
-    assert known.span_ns(ERA_MS + 5000) is None
+    early, late = known.span_ns(ERA_MS + 5000)
+
+    assert (early / MS, late / MS) == pytest.approx((5000, 5500), abs=20)
 
 
 @pytest.mark.parametrize("step_ms", [30, 51_000])

@@ -72,9 +72,18 @@ class Cause(StrEnum):
         "an unclean election or the destruction of a last copy, in any topic",
     )
 
+    MACHINE_STALL = "machine-stall", "a stall of the machine"
+    CPU_PRESSURE = "cpu-pressure", "CPU pressure"
+    CLOCK_STEP = "clock-step", "a step of its clock"
+    SESSION_STALL = "session-stall", "a stall of the machine that can outlast a member's session"
+
     UNKNOWN = "leaders-unknown"
     """The run did not record the leaders and ISRs that would show whether the event happened."""
 
+
+MACHINE_DELAYS = (Cause.MACHINE_STALL, Cause.CPU_PRESSURE, Cause.CLOCK_STEP)
+"""These explain a missed time limit if the time that they cost adds up to enough of it."""
+MACHINE_CAUSES = frozenset({*MACHINE_DELAYS, Cause.SESSION_STALL})
 
 INTERNAL_LOSSES = {
     OFFSETS_TOPIC: (Cause.OFFSETS_UNCLEAN, Cause.OFFSETS_DESTROYED),

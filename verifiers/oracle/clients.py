@@ -8,7 +8,7 @@ from verifiers.oracle.rules import forbidden, permitted, rule_set, undecided
 
 _ENDS = (
     "fenced", "own", "timed-out", "destroyed", "partly-destroyed", "sequence", "refused", "state",
-    "unbegun", "fatal", "crashed", "killed", "ended", "late", "late-end",
+    "unbegun", "fatal", "crashed", "killed", "ended", "late", "late-end", "client-side",
 )  # fmt: skip
 
 CLIENTS = (
@@ -87,6 +87,12 @@ CLIENTS = (
             "A client library must not crash its process, whatever a broker responds.",
             "crashed",
             source="librdkafka, INTRODUCTION.md, error handling",
+        ),
+        forbidden(
+            "The client library or its adapter became unusable and reported no error code of a "
+            "broker. A client must survive timeouts and closed connections.",
+            "client-side",
+            source="Kafka protocol, error codes; the client's log in clients/",
         ),
         reasons.unclean_election("sequence"),
         reasons.copies_destroyed("sequence"),

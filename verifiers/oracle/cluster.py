@@ -2,6 +2,7 @@
 
 from verifiers.oracle import reasons
 from verifiers.oracle.internal_topics import transaction_state_lost
+from verifiers.oracle.machine import busy_machine
 from verifiers.oracle.rules import forbidden, rule_set, undecided
 
 CLUSTER = (
@@ -12,6 +13,7 @@ CLUSTER = (
         reasons.unclean_election(),
         reasons.copies_destroyed(),
         *transaction_state_lost(),
+        busy_machine("overdue", "unmarked"),
         forbidden(
             "When a transaction ends or times out, its coordinator must write a marker to each of "
             "its partitions. Until then read_committed consumers cannot read past it.",
@@ -51,12 +53,21 @@ CLUSTER = (
             "unasked",
             source="cluster/processes.json of the run",
         ),
+        undecided(
+            "A starting broker exits if it cannot register with the controller quorum or ZooKeeper "
+            "within its timeout. A fault or a busy machine can delay it for that long.",
+            "registration-timeout",
+            source="initial.broker.registration.timeout.ms; zookeeper.connection.timeout.ms",
+        ),
         forbidden(
             "A node may only exit when it is stopped or can no longer write. It must survive "
             "network faults, pauses and the failure of other nodes.",
             source="KIP-112, log directory failure; Kafka documentation, replication design",
         ),
-        kinds=("exited", "crashed", "killed", "terminated", "no-space", "container", "unasked"),
+        kinds=(
+            *("exited", "crashed", "killed", "terminated", "no-space", "container", "unasked"),
+            "registration-timeout",
+        ),
     ),
     rule_set(
         "isr-not-whole",
@@ -77,6 +88,7 @@ CLUSTER = (
             "truncating",
             source="KIP-279",
         ),
+        busy_machine("caught-up"),
         forbidden(
             "A leader must add a follower that has caught up back to the ISR.",
             source="Kafka documentation, replication design and replica.lag.time.max.ms; KIP-497",

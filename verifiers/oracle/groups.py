@@ -5,6 +5,7 @@ from verifiers.oracle import reasons
 from verifiers.oracle.causes import Cause
 from verifiers.oracle.circumstances import LATE_REQUEST
 from verifiers.oracle.internal_topics import commits_lost, transaction_state_lost
+from verifiers.oracle.machine import busy_machine
 from verifiers.oracle.rules import Reason, forbidden, permitted, rule_set, undecided
 from verifiers.run_folder.group import WHY_BEHIND
 
@@ -143,6 +144,7 @@ GROUPS = (
             source="the limit in harness/run/scenario_run.py",
         ),
         undecided("The group's progress is unknown.", "unasked", source="members.jsonl of the run"),
+        busy_machine("stalled"),
         forbidden(
             "A dead member is removed after its session timeout, and a rebalance waits at most "
             "max.poll.interval.ms. After that, live members must own all partitions and resume "

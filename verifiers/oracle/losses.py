@@ -4,6 +4,7 @@ from verifiers.oracle import reasons
 from verifiers.oracle.causes import Cause
 from verifiers.oracle.circumstances import ACKS_0, ACKS_1, COPIES_DESTROYED
 from verifiers.oracle.internal_topics import transaction_state_lost
+from verifiers.oracle.machine import busy_machine
 from verifiers.oracle.rules import forbidden, permitted, rule_set
 
 LOSSES = (
@@ -69,6 +70,7 @@ LOSSES = (
     rule_set(
         "unavailable",
         "A partition acknowledged no send for longer than the scenario allows.",
+        busy_machine(),
         forbidden(
             "The scenario requires availability: while min.insync.replicas brokers and a majority "
             "of the controllers are up, a partition must elect a leader and accept writes.",

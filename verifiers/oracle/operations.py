@@ -1,5 +1,6 @@
 """Rule sets for the results of operations."""
 
+from verifiers.oracle.machine import busy_machine
 from verifiers.oracle.rules import forbidden, rule_set, undecided
 
 _UNCHECKED = undecided(
@@ -20,6 +21,7 @@ OPERATIONS = (
             source="Kafka documentation, replication design",
         ),
         _UNCHECKED,
+        busy_machine(),
         forbidden(
             "The controller must complete a reassignment once its new replicas are in the ISR.",
             "in-progress",

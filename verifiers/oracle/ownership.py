@@ -2,6 +2,7 @@
 
 from verifiers.oracle.causes import Cause
 from verifiers.oracle.internal_topics import group_metadata_lost
+from verifiers.oracle.machine import stalled_session
 from verifiers.oracle.rules import forbidden, permitted, rule_set
 
 DELAYS = (Cause.GROUP_HIT, Cause.COORDINATOR_FAULT, Cause.MEMBER_FREEZE)
@@ -26,6 +27,7 @@ OWNERSHIP = (
             by="an expired session",
         ).only_after(*DELAYS, Cause.CLIENT_REPORT),
         *group_metadata_lost(),
+        stalled_session(),
         forbidden(
             "A partition is assigned only after its owner has revoked it or lost its session.",
             source="KIP-429; KIP-848, reconciliation",
@@ -63,6 +65,7 @@ OWNERSHIP = (
             by="a delayed or lost request",
         ).only_after(*DELAYS, Cause.CLIENT_REPORT, within_s=0),
         *group_metadata_lost("fenced"),
+        stalled_session("not-returned", "moved"),
         forbidden(
             "A static member that returns within its session gets its partitions back without a "
             "rebalance, and only a second member with the same instance id is fenced.",

@@ -7,7 +7,7 @@ from operator import attrgetter
 from typing import Any
 
 from harness.core.errors import UsageError
-from verifiers.oracle.causes import Cause
+from verifiers.oracle.causes import MACHINE_CAUSES, Cause
 from verifiers.oracle.circumstances import ALWAYS, Circumstances, Condition
 
 
@@ -129,6 +129,9 @@ class RuleSet:
         causes, lacking = circumstances.causes, list[ContractRule]()
         for rule in self.rows:
             if not rule.matches(kind, circumstances):
+                continue
+            # A contract says nothing about the machine, so its events are never assumed.
+            if MACHINE_CAUSES.intersection(rule.after) and MACHINE_CAUSES.isdisjoint(causes or ()):
                 continue
             if not rule.after or causes is None or not causes.isdisjoint(rule.after):
                 return _without_event(rule, lacking)

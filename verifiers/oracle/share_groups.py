@@ -3,6 +3,7 @@
 from verifiers.oracle import reasons
 from verifiers.oracle.causes import Cause
 from verifiers.oracle.internal_topics import share_state_lost
+from verifiers.oracle.machine import busy_machine
 from verifiers.oracle.rules import Reason, forbidden, permitted, rule_set, undecided
 
 _DURABLE_STATE = "KIP-932, managing durable share-partition state"
@@ -46,6 +47,7 @@ SHARE_GROUPS = (
             source="members.jsonl of the run",
         ),
         *share_state_lost("stuck", "abandoned"),
+        busy_machine("stuck", "abandoned"),
         forbidden(
             "A share group delivers every record until it is accepted, is rejected or reaches the "
             "delivery limit. Live members polled a healthy cluster for longer than the session "

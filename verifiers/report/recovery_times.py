@@ -39,10 +39,26 @@ def rows(record: RunRecord) -> list[RecoveryRow]:
     ]
 
 
+def machine_line(record: RunRecord) -> str:
+    """Return the machine's stalls, CPU pressure and clock steps; empty if it had none."""
+    if not (machine := record.report.timeline.get("machine")):
+        return ""
+    durations_s = {"stalled": machine["stalled_s"], "was overloaded": machine["overloaded_s"]}
+    parts = [f"{what} for {units.span(took_s)}" for what, took_s in durations_s.items() if took_s]
+    if steps := machine["clock_steps"]:
+        largest = max(steps, key=lambda step: abs(step["by_s"]))
+        others = f" (the largest of {len(steps):,} steps)" if len(steps) > 1 else ""
+        parts.append(
+            f"stepped its clock by {largest['by_s']:+g} s at {units.instant(largest['at_s'])}"
+            f"{others}"
+        )
+    return f"the machine {' and '.join(parts)}" if parts else ""
+
+
 def notes(record: RunRecord) -> list[str]:
-    """Return sentences on liveness, the largest replica lag and controller changes."""
+    """Return sentences on liveness, the machine, the largest replica lag and controller changes."""
     timeline = record.report.timeline
-    lines = [line] if (line := sentences.liveness_line(record)) else []
+    lines = list(filter(None, (sentences.liveness_line(record), machine_line(record))))
     lag = timeline.get("widest_lag") or {}
     if (records := lag.get("records")) is not None:
         lines.append(

@@ -17,6 +17,7 @@ from harness.core.errors import KafkaChaosError, UsageError
 from harness.core.grouping import by_key
 from harness.core.verdict import Verdict
 from harness.history.seal import seal
+from harness.journals.machine import MACHINE, ClockStep
 from harness.journals.run_dir import SCHEMA, RunDir
 from verifiers.checks.checker import checkers_of_runs
 from verifiers.facts.features.feature import FEATURES
@@ -139,6 +140,10 @@ def self_test(
         copy_run(source.path, base, raw=True)
         if (base / "history" / "raw").is_dir():
             seal(base)
+        # The machine's delays would leave an injected timeout undecided.
+        steps = [event for event in MACHINE.read(base) if isinstance(event, ClockStep)]
+        (base / MACHINE.name).unlink(missing_ok=True)
+        MACHINE.append(base, steps)
         say(f"Verifying {source.name} unchanged.")
         (report,) = verify_each([base], master=master, exact=exact)
         before = read_violations(base / "anomalies")

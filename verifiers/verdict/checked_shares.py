@@ -7,7 +7,7 @@ from verifiers.checks.checker import CHECKERS
 from verifiers.facts.causes.coverage import Covered, uncovered_share
 from verifiers.facts.causes.run_events import RunEvents
 from verifiers.facts.causes.window import CauseWindow, later, tested_partitions
-from verifiers.oracle.causes import Cause
+from verifiers.oracle.causes import MACHINE_DELAYS, Cause
 from verifiers.oracle.circumstances import Circumstances
 from verifiers.oracle.rules import RuleSet
 from verifiers.run_folder.folder import RunInput
@@ -51,7 +51,8 @@ def _peers(run: RunInput) -> Callable[[int], int]:
 def _causes_of(rules: RuleSet, at: Circumstances) -> dict[Cause, float | None]:
     """Return the causes that excuse an anomaly, each with the `within_s` of its rule."""
     needing = (rule for kind in (None, *rules.kinds) for rule in rules.needing_events(kind, at))
-    of_rules = {cause: rule.within_s for rule in needing for cause in rule.after}
+    # A violation that the machine's delays explain makes the run UNKNOWN, so they hide nothing.
+    of_rules = {c: r.within_s for r in needing for c in r.after if c not in MACHINE_DELAYS}
     return dict.fromkeys(rules.blind_after) | of_rules
 
 

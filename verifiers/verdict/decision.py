@@ -5,11 +5,12 @@ from collections.abc import Iterator, Mapping, Sequence
 from harness.core.hit import has_missed
 from harness.core.verdict import Verdict
 from harness.journals.reasons import LossCause, ReasonCode, VerdictReason
-from harness.journals.verdict import AnomalyFinding, VerifiedFault
+from harness.journals.verdict import CAUSE, AnomalyFinding, VerifiedFault
 from harness.journals.verdict_sections import LivenessSection, LongestGap, TimelineSection
 from verifiers.checks.checker import CHECKERS
 from verifiers.checks.execution import CheckResults
 from verifiers.facts.causes.effects import Effect
+from verifiers.oracle.causes import MACHINE_CAUSES
 from verifiers.oracle.circumstances import Circumstances
 from verifiers.run_folder.folder import RunInput
 from verifiers.verdict.adequacy.rule import RuleResult, reasons_of
@@ -52,17 +53,19 @@ def evaluate_liveness(
     timeline: TimelineSection,
     found: Mapping[tuple[str, str | None], int],
     widest: LongestGap | None,
+    findings: Mapping[str, AnomalyFinding] | None = None,
 ) -> LivenessSection:
     """Return `liveness` of verdict.json: whether partitions accepted writes within the bound.
 
     `judged_s` is the time during which the faults left enough replicas to accept writes. The
     verdict is UNKNOWN if there is no bound or that time does not exceed it. `widest` is the longest
-    gap between acknowledgements on any partition.
+    gap between acknowledgements on any partition. `findings` say whether the machine explains it.
     """
     judged_s = timeline.get("judged_s", {}).get("demands", 0)
     verdict = Verdict.VALID if bound_s and judged_s > bound_s else Verdict.UNKNOWN
     if any(name == "unavailable" for name, _ in found):
-        verdict = Verdict.INVALID
+        is_undecided = findings is not None and findings["unavailable"].undecided
+        verdict = Verdict.UNKNOWN if is_undecided else Verdict.INVALID
     return {"verdict": verdict.name, "bound_s": bound_s, "judged_s": judged_s, "widest": widest}
 
 
@@ -103,9 +106,14 @@ def _anomaly_reasons(run: RunInput, findings: Mapping[str, AnomalyFinding]) -> l
                 forbidden.append(VerdictReason(code=code, text=text, anomaly=name, at_s=at_s))
             elif part.undecided:
                 code = ReasonCode.UNDECIDED_ANOMALY
-                text = f"{name}: {count:,} {part.phrase}{others}. {part.why}"
+                text = f"{name}: {count:,} {part.phrase}{others}{_machine_event(part)}. {part.why}"
                 undecided.append(VerdictReason(code=code, text=text, anomaly=name, at_s=at_s))
     return forbidden + undecided
+
+
+def _machine_event(finding: AnomalyFinding) -> str:
+    explained = (each for each in finding.examples if each.cause_code in MACHINE_CAUSES)
+    return next((f": {example.detail[CAUSE]}" for example in explained), "")
 
 
 def _run_reasons(run: RunInput) -> Iterator[VerdictReason]:

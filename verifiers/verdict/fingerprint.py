@@ -21,6 +21,8 @@ from verifiers.run_folder.folder import RunInput
 
 _HASHED_EXAMPLES = 32
 """Released ids were computed from this many examples of an anomaly, whatever their kinds."""
+_HASHED_KINDS = {("client-gave-up", "client-side"): "fatal"}
+"""A kind that was split off another one keeps the released ids."""
 _POSITION = attrgetter("position")
 
 CONTROL_PREFIX = "control-"
@@ -75,10 +77,11 @@ class Fingerprint:
     @property
     def id(self) -> str:
         """The anomaly's name and eight hexadecimal digits of a hash of the other fields."""
+        kind = _HASHED_KINDS.get((self.anomaly, self.kind), self.kind)
         key = " · ".join(
             part
             for part in (
-                f"{self.anomaly} ({self.kind})" if self.kind else self.anomaly,
+                f"{self.anomaly} ({kind})" if kind else self.anomaly,
                 self.control and f"control {self.control}",
                 self.workload,
                 self.contract,

@@ -24,7 +24,7 @@ from verifiers.facts.causes.window import (
 from verifiers.oracle.causes import Cause
 from verifiers.run_folder.folder import RunInput, TopicPartition, partition_name
 
-_SESSIONS = 2
+SESSIONS = 2
 """After a fault, a session can expire, and the member needs another to find that out."""
 _RETRANSMITTED_SESSIONS = 5
 """TCP may deliver a request this many sessions after the heal of a partitioned link."""
@@ -77,12 +77,12 @@ def coordinator_faults(events: RunEvents) -> Iterator[CauseWindow]:
         during = states_during(states, fault.decided_ns, fault.end_ns)
         if states and all(fault.victims.isdisjoint(replicas_of(state)) for state in during):
             continue
-        window = fault_window(events, Cause.GROUP_OUTAGE, fault, _SESSIONS * session)
+        window = fault_window(events, Cause.GROUP_OUTAGE, fault, SESSIONS * session)
         window = replace(window, is_certain=bool(states))
         yield window
         if not fault.traits.is_crash and led_by_victims(states, fault):
             is_cut = fault.traits.cuts_links or fault.traits.cuts_clients
-            sessions = _RETRANSMITTED_SESSIONS if is_cut else _SESSIONS
+            sessions = _RETRANSMITTED_SESSIONS if is_cut else SESSIONS
             settled_ns = later(fault.end_ns, sessions * session)
             yield replace(window, cause=Cause.COORDINATOR_FAULT, settled_ns=settled_ns, attempts=1)
     for change in (*elections(events, tp), *isr_changes(events, tp)) if states else ():
@@ -111,7 +111,7 @@ def member_changes(events: RunEvents) -> Iterator[CauseWindow]:
                 window,
                 cause=Cause.MEMBER_FREEZE,
                 text=f"member {move.process} was frozen at {at(events, made_ns)}",
-                to_ns=later(thawed_ns, _SESSIONS * session_ns(run)),
+                to_ns=later(thawed_ns, SESSIONS * session_ns(run)),
             )
     clients = [client for client in read_clients(run.path) if client.role != "producer"]
     if not clients or any(client.ended_ns is None for client in clients):

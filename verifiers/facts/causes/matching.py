@@ -18,17 +18,21 @@ from verifiers.oracle.causes import Cause
 from verifiers.oracle.internal_topics import TRANSACTION_S
 from verifiers.run_folder.shared_job import JobRun
 from verifiers.spark.arrow import frame_of
-from verifiers.spark.columns import BOOL, INT, LONG, TEXT, struct
+from verifiers.spark.columns import BOOL, DOUBLE, INT, LONG, TEXT, struct
 
 _WINDOW = struct(
     cause=TEXT, text=TEXT, at_ns=LONG, from_ns=LONG, to_ns=LONG, settled_ns=LONG, process=INT,
-    broker=INT, lowest_offset=LONG, attempts=INT, is_certain=BOOL,
+    broker=INT, lowest_offset=LONG, attempts=INT, is_certain=BOOL, lost_share=DOUBLE,
 )  # fmt: skip
 WINDOWS_SCHEMA = struct(of_topic=TEXT, of_partition=INT, windows=ArrayType(_WINDOW))
 """The frame `cause_windows`. ANY_PARTITION has a topic's windows, and the empty topic a run's."""
+MACHINE_PARTITION = ANY_PARTITION - 1
+"""With the empty topic, it has the machine's delays, which explain something only in their sum."""
 
 SPAN = "span"
 """The column of a checker's result that says when a violation's cause must have happened."""
+WAIT = struct(from_ns=LONG, to_ns=LONG, needed_ns=LONG)
+"""A span's `wait`: the interval of a missed time limit, and the delay that would explain it."""
 
 MARKER_NS = round(TRANSACTION_S * 1e9)
 """How long after a send has completed the marker of its transaction may be written."""
@@ -56,13 +60,18 @@ def windows_frame(spark: SparkSession, runs: Iterable[RunWindows]) -> DataFrame:
             key: list[object]() for key in (*partitions, *((t, ANY_PARTITION) for t in topics))
         }
         everything = places["", ANY_PARTITION] = []
+        delays = list[object]()
         for window in run.windows:
             entry = _entry(window, member)
+            if window.lost_share:
+                delays.append(entry)
+                continue
             own = () if window.tp is None else (window.tp, (window.tp[0], ANY_PARTITION))
             for place in own or places:
                 places.setdefault(place, []).append(entry)
             if own:
                 everything.append(entry)
+        places["", MACHINE_PARTITION] = delays
         rows += [(member.named(topic), number, own) for (topic, number), own in places.items()]
     return frame_of(spark, rows, WINDOWS_SCHEMA)
 
@@ -96,7 +105,8 @@ def written(begin: Time, end: Time) -> Column:
 
 def _span(since: Time, until: Time, seen_at: Time) -> Column:
     times = {"since_ns": since, "until_ns": until, "seen_ns": seen_at}
-    return F.struct(*(_column(time).cast("long").alias(name) for name, time in times.items()))
+    fields = (_column(time).cast("long").alias(name) for name, time in times.items())
+    return F.struct(*fields, F.lit(None).cast(WAIT).alias("wait"))
 
 
 def _column(value: Time) -> Column:

@@ -36,6 +36,7 @@ class CauseWindow:
         broker: the replica that was absent.
         lowest_offset: it affects no record below this offset.
         attempts: the most delivery attempts of one record in a share group that it can use up.
+        lost_share: the part of the interval, from 0 to 1, that the machine took from the run.
         is_certain: false if the run does not show whether the event happened.
     """
 
@@ -50,6 +51,7 @@ class CauseWindow:
     broker: int | None = None
     lowest_offset: int | None = None
     attempts: int = 0
+    lost_share: float = 0.0
     is_certain: bool = True
 
     def overlaps(self, from_ns: int, to_ns: int) -> bool:

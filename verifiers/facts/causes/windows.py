@@ -7,6 +7,7 @@ from verifiers.facts.causes.app import kafka_losses
 from verifiers.facts.causes.groups import coordinator_faults, member_changes, session_ns
 from verifiers.facts.causes.leaders import elections, isr_changes, long_absences
 from verifiers.facts.causes.lost_records import lost_records, lost_state
+from verifiers.facts.causes.machine import machine_windows
 from verifiers.facts.causes.replicas import replica_faults
 from verifiers.facts.causes.requests import request_hits
 from verifiers.facts.causes.run_events import RunEvents
@@ -30,5 +31,6 @@ def cause_windows(
         *request_hits(events, session_ns(events.run)),
         *coordinator_faults(events),
         *member_changes(events),
+        *machine_windows(events),
     )
     return tuple(dict.fromkeys((*windows, *kafka_losses(events, windows))))

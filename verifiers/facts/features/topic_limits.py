@@ -10,6 +10,7 @@ from verifiers.facts.history.recorded import History
 from verifiers.facts.history.removals import Removals
 from verifiers.facts.scanning.removed_blocks import key_blocks
 from verifiers.facts.timeline.clock import clock_shifts
+from verifiers.facts.timeline.machine import forward_steps, machine_events
 from verifiers.run_folder.folder import RunInput
 from verifiers.run_folder.retention import compacted_topics, expiring_topics
 from verifiers.run_folder.shared_job import JobRun
@@ -68,12 +69,14 @@ def compacted_limits(spark: SparkSession, members: Sequence[JobRun]) -> DataFram
             for topic in compacted_topics(member.run):
                 cleanup, keys = topic.cleanup, topic.keys
                 assert keys is not None  # noqa: S101 (or the topic would not count as compacted)
+                longest_ms = cleanup.delete_retention_ms + cleanup.min_compaction_lag_ms
                 yield (
                     member.named(topic.name), topic.partitions, keys.hot_keys,
                     keys.tombstone_percent, keys.stride,
                     _at_least_ns(cleanup.delete_retention_ms, member.run),
                     _at_least_ns(cleanup.min_compaction_lag_ms, member.run),
-                    not member.run.contract.idempotent, _shifts(member.run),
+                    not member.run.contract.idempotent,
+                    _shifts(member.run, longest_ms),
                 )  # fmt: skip
 
     return frame_of(spark, list(rows()), _COMPACTED_SCHEMA)
@@ -87,7 +90,7 @@ def expiring_limits(spark: SparkSession, members: Sequence[JobRun]) -> DataFrame
             None if (ms := topic.cleanup.retention_ms) is None else _at_least_ns(ms, member.run),
             topic.cleanup.retention_bytes,
             topic.record_bytes,
-            _shifts(member.run),
+            _shifts(member.run, ms or 0),
         )
         for member in members
         for topic in expiring_topics(member.run)
@@ -95,11 +98,19 @@ def expiring_limits(spark: SparkSession, members: Sequence[JobRun]) -> DataFrame
     return frame_of(spark, rows, _EXPIRING_SCHEMA)
 
 
-def _shifts(run: RunInput) -> list[dict[str, int]]:
-    return [
+def _shifts(run: RunInput, limit_ms: int = 0) -> list[dict[str, int]]:
+    """Return the injected shifts and the machine's steps, for a time limit of this length."""
+    shifts = [
         {"from_ns": shift.from_ns, "to_ns": shift.to_ns, "by_ns": shift.by_ms * 1_000_000}
         for shift in clock_shifts(run.journal)
     ]
+    steps = forward_steps(machine_events(run.path))
+    for number, step in enumerate(steps):
+        # Until a step forward, the clock was behind: by that step and those that follow it.
+        until_ns = step.to_ns + limit_ms * 1_000_000
+        by_ns = -sum(each.by_ns for each in steps[number:] if each.from_ns <= until_ns)
+        shifts.append({"from_ns": step.from_ns, "to_ns": step.to_ns, "by_ns": by_ns})
+    return shifts
 
 
 def _at_least_ns(limit_ms: int, run: RunInput) -> int:

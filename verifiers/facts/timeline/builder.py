@@ -20,6 +20,7 @@ from verifiers.facts.replicas.copied import Replica, epoch_starts
 from verifiers.facts.timeline.elections import read_elections
 from verifiers.facts.timeline.explanations import clients_of, explanations
 from verifiers.facts.timeline.late_requests import late_requests, stalls
+from verifiers.facts.timeline.machine import forward_steps, machine_entry
 from verifiers.facts.timeline.metrics import reaction_times
 from verifiers.facts.timeline.partition_states import Timeline, read_timeline, write_states
 from verifiers.facts.timeline.processes import read_processes
@@ -123,6 +124,8 @@ def read_rows(run: RunInput, replicas: Sequence[Replica]) -> TimelineRows:
         "recovery": recovery_in(run.info.recovery),
         **reaction_times(timeline, run.decided_faults, run.info.topics),
     }
+    if timeline.machine:
+        document["machine"] = machine_entry(timeline.machine, run.origin_ns)
     return TimelineRows(rows=rows, document=document, timeline=timeline)
 
 
@@ -185,11 +188,12 @@ def _rows(
 
 
 def _shifts(timeline: Timeline) -> dict[str, list[int]]:
-    shifts = timeline.clock.shifts
+    shifts = [(s.from_ns, s.to_ns, abs(s.by_ms) * 1_000_000) for s in timeline.clock.shifts]
+    shifts += [(step.from_ns, step.to_ns, step.by_ns) for step in forward_steps(timeline.machine)]
     return {
-        "shift_begins_ns": [shift.from_ns for shift in shifts],
-        "shift_ends_ns": [shift.to_ns for shift in shifts],
-        "shifts_ns": [abs(shift.by_ms) * 1_000_000 for shift in shifts],
+        "shift_begins_ns": [from_ns for from_ns, _, _ in shifts],
+        "shift_ends_ns": [to_ns for _, to_ns, _ in shifts],
+        "shifts_ns": [by_ns for _, _, by_ns in shifts],
     }
 
 

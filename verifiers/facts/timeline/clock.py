@@ -2,21 +2,22 @@
 
 A broker's clock may be wrong, so the two are never compared directly. The harness reads it between
 two readings of its own clock. These samples give any other broker time an earliest and a latest
-time on the harness's clock. A fault that shifts a node's clock widens these bounds, and the order
-of a log narrows them again.
+time on the harness's clock. A fault that shifts a node's clock widens these bounds, as does a step
+of the machine's clock, and the order of a log narrows them again.
 """
 
 import math
 from bisect import bisect_left
+from collections import deque
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from itertools import pairwise
+from operator import attrgetter
 
 from harness.journals.faults import FOR_EVER_NS, RecordedFault
+from harness.journals.machine import DRIFT_IN, ClockStep, clock_step
 from harness.journals.samples import ClockSample, Sample, samples_of
 
-_DRIFT_IN = 1000
-"""Two synchronised clocks drift apart by less than one part in 1,000."""
 _NEAREST_SAMPLES = 4
 _MS_NS = 1_000_000
 _UNSAMPLED_NS = 600 * 10**9
@@ -26,6 +27,16 @@ _DISORDER_NS = 10**9
 
 Span = tuple[int, int]
 """The earliest and the latest time of an event on the harness's clock."""
+_Reading = tuple[int, int, int]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class _Period:
+    """The readings between two steps back, and the longest that this period can have lasted."""
+
+    readings: tuple[_Reading, ...]
+    from_ns: int
+    to_ns: int
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -58,20 +69,19 @@ class BrokerClock:
 
     A reading is its time in ns since the epoch, and the lowest and highest possible offset from
     that to the harness's clock. `narrowed` has the spans that `in_order` found, by timestamp.
+    A clock that was set back has shown some times twice, so it also has `periods`.
     """
 
-    readings: tuple[tuple[int, int, int], ...] = ()
+    readings: tuple[_Reading, ...] = ()
+    periods: tuple[_Period, ...] = ()
     shifts: tuple[ClockShift, ...] = ()
     narrowed: Mapping[int, Span] = field(default_factory=dict)
 
     @classmethod
     def read(cls, samples: Iterable[Sample], faults: Iterable[RecordedFault] = ()) -> "BrokerClock":
         """Return the clock that the lines of samples.jsonl describe."""
-        readings = [
-            (each.host_ns, each.asked_ns - each.host_ns, each.answered_ns - each.host_ns)
-            for each in samples_of(ClockSample, samples)
-        ]
-        return cls(readings=tuple(sorted(readings)), shifts=clock_shifts(faults))
+        own = samples_of(ClockSample, samples)
+        return cls(readings=_readings(own), periods=_periods(own), shifts=clock_shifts(faults))
 
     def of_nodes(self, nodes: Collection[int]) -> "BrokerClock":
         """Return the clock for timestamps that one of these nodes wrote."""
@@ -84,7 +94,7 @@ class BrokerClock:
 
         A timestamp near a shift has several possible times. The order of the log rules most out.
         """
-        if not self.shifts:
+        if not self.shifts and not self.periods:
             return self
         timed = [(at_ms, spans) for at_ms in times_ms if (spans := self._possible_spans(at_ms))]
         forwards = _without_earlier([spans for _, spans in timed])
@@ -115,45 +125,84 @@ class BrokerClock:
 
     def _possible_spans(self, at_ms: int) -> list[Span]:
         """Return a span for each clock that may have written a timestamp; none if unknown."""
-        spans = []
-        for shift in self.shifts:
-            span = self._unshifted_span_ns(at_ms - shift.by_ms)
-            if span is None:
-                return []
-            if span[0] <= shift.to_ns and shift.from_ns <= span[1]:
-                spans.append(span)
-        if not spans or self._is_during_run(at_ms):
-            span = self._unshifted_span_ns(at_ms)
-            if span is None:
-                return []
-            spans.append(span)
+        spans = [
+            span
+            for shift in self.shifts
+            for span in self._unshifted_spans(at_ms - shift.by_ms)
+            if span[0] <= shift.to_ns and shift.from_ns <= span[1]
+        ]
+        if not spans or _is_during(self.readings, at_ms):
+            spans += self._unshifted_spans(at_ms)
         return spans
 
-    def _is_during_run(self, at_ms: int) -> bool:
-        first_ns, last_ns = self.readings[0][0], self.readings[-1][0]
-        return first_ns - _UNSAMPLED_NS <= at_ms * _MS_NS <= last_ns + _UNSAMPLED_NS
+    def _unshifted_spans(self, at_ms: int) -> list[Span]:
+        """Return a span for each time that the machine's own clock showed a timestamp."""
+        if not self.periods:
+            return [_span_by(self.readings, at_ms)] if self.readings else []
+        near, far = list[Span](), list[Span]()
+        for period in self.periods:
+            first_ns, last_ns = _span_by(period.readings, at_ms)
+            span = max(first_ns, period.from_ns), min(last_ns, period.to_ns)
+            if span[0] <= span[1]:
+                (near if _is_during(period.readings, at_ms) else far).append(span)
+        return near or far
 
-    def _unshifted_span_ns(self, at_ms: int) -> Span | None:
-        shown_ns = at_ms * _MS_NS
-        place = bisect_left(self.readings, (shown_ns,))
-        around = self.readings[max(0, place - _NEAREST_SAMPLES) : place + _NEAREST_SAMPLES]
-        if not around:
-            return None
-        drifts = [abs(shown_ns - host_ns) // _DRIFT_IN for host_ns, _, _ in around]
-        least = max(low - drift for (_, low, _), drift in zip(around, drifts, strict=True))
-        most = min(high + drift for (_, _, high), drift in zip(around, drifts, strict=True))
-        if least <= most:
-            return shown_ns + least, shown_ns + _MS_NS + most
-        # The samples contradict each other, so the clock was set in between. A virtual machine
-        # does that to catch up after a pause. If it never went back, it still shows the order.
-        if any(low > high for (_, _, high), (_, low, _) in pairwise(around)):
-            return None
-        before = [host_ns + low for host_ns, low, _ in around if host_ns <= shown_ns]
-        after = [host_ns + high for host_ns, _, high in around if host_ns >= shown_ns + _MS_NS]
-        return (
-            max(before) if before else after[0] - _UNSAMPLED_NS,
-            min(after) if after else before[-1] + _UNSAMPLED_NS,
+
+def sampled_steps(samples: Iterable[Sample]) -> list[ClockStep]:
+    """Return the steps of the brokers' clock that its samples show, in order."""
+    steps, recent = [], deque[ClockSample](maxlen=2 * _NEAREST_SAMPLES)
+    for sample in sorted(samples_of(ClockSample, samples), key=attrgetter("asked_ns")):
+        # A slow sample agrees with those on both sides of a small step.
+        if step := next(filter(None, (clock_step(each, sample) for each in recent)), None):
+            steps.append(step)
+            recent.clear()
+        recent.appendleft(sample)
+    return steps
+
+
+def _readings(samples: Iterable[ClockSample]) -> tuple[_Reading, ...]:
+    return tuple(
+        sorted((s.host_ns, s.asked_ns - s.host_ns, s.answered_ns - s.host_ns) for s in samples)
+    )
+
+
+def _periods(samples: Sequence[ClockSample]) -> tuple[_Period, ...]:
+    steps = [(step.from_ns, step.to_ns) for step in sampled_steps(samples) if step.by_ns < 0]
+    edges = [(-FOR_EVER_NS, -FOR_EVER_NS), *steps, (FOR_EVER_NS, FOR_EVER_NS)] if steps else []
+    return tuple(
+        _Period(
+            readings=_readings(
+                each for each in samples if begun_ns <= each.answered_ns and each.asked_ns <= end_ns
+            ),
+            from_ns=from_ns,
+            to_ns=to_ns,
         )
+        for (from_ns, begun_ns), (end_ns, to_ns) in pairwise(edges)
+    )
+
+
+def _is_during(readings: Sequence[_Reading], at_ms: int) -> bool:
+    return readings[0][0] - _UNSAMPLED_NS <= at_ms * _MS_NS <= readings[-1][0] + _UNSAMPLED_NS
+
+
+def _span_by(readings: Sequence[_Reading], at_ms: int) -> Span:
+    """Return the span of a timestamp, given readings of a clock that was not set back."""
+    shown_ns = at_ms * _MS_NS
+    place = bisect_left(readings, (shown_ns,))
+    around = readings[max(0, place - _NEAREST_SAMPLES) : place + _NEAREST_SAMPLES]
+    drifts = [abs(shown_ns - host_ns) // DRIFT_IN for host_ns, _, _ in around]
+    least = max(low - drift for (_, low, _), drift in zip(around, drifts, strict=True))
+    most = min(high + drift for (_, _, high), drift in zip(around, drifts, strict=True))
+    if least <= most:
+        return shown_ns + least, shown_ns + _MS_NS + most
+    # The samples contradict each other, so the clock was set forward in between. A virtual machine
+    # does that to catch up after a pause. It still shows the order.
+    before = [host_ns + low for host_ns, low, _ in around if host_ns <= shown_ns]
+    after = [host_ns + high for host_ns, _, high in around if host_ns >= shown_ns + _MS_NS]
+    return (
+        max(before) if before else after[0] - _UNSAMPLED_NS,
+        min(after) if after else before[-1] + _UNSAMPLED_NS,
+    )
 
 
 def _covering(spans: Sequence[Span]) -> Span:

@@ -15,10 +15,12 @@ from pathlib import Path
 
 from harness.core.grouping import by_key
 from harness.journals.faults import read_faults
+from harness.journals.machine import MachineEvent
 from harness.journals.run_dir import RunDir, write_atomically
 from harness.journals.samples import SAMPLES, Sample
 from harness.journals.timeline import INTERNAL_TIMELINE, TIMELINE, PolledState
 from verifiers.facts.timeline.clock import BrokerClock
+from verifiers.facts.timeline.machine import machine_events
 from verifiers.facts.timeline.metadata_log import MetadataLog, furthest, read_metadata_logs
 from verifiers.run_folder.folder import TopicPartition
 
@@ -57,6 +59,7 @@ class Timeline:
         lines: the lines of timeline.jsonl.
         log: the longest copy of the metadata log; None under ZooKeeper or if none was copied.
         logs: every node's copy, by service name.
+        machine: the machine's stalls, CPU pressure and clock steps.
     """
 
     states: Mapping[TopicPartition, Sequence[CommittedState]]
@@ -65,6 +68,7 @@ class Timeline:
     log: MetadataLog | None
     clock: BrokerClock
     logs: Mapping[str, MetadataLog] = field(default_factory=dict)
+    machine: Sequence[MachineEvent] = ()
 
     @property
     def source(self) -> str:
@@ -85,7 +89,15 @@ def read_timeline(path: Path) -> Timeline:
         states = _by_versions([*lines, *INTERNAL_TIMELINE.read(folder.path)])
     else:
         states = _by_log(log, clock_of_log(log, clock))
-    return Timeline(states=states, samples=samples, lines=lines, log=log, clock=clock, logs=logs)
+    return Timeline(
+        states=states,
+        samples=samples,
+        lines=lines,
+        log=log,
+        clock=clock,
+        logs=logs,
+        machine=machine_events(folder.path, samples),
+    )
 
 
 def clock_of_log(log: MetadataLog, clock: BrokerClock) -> BrokerClock:
@@ -114,7 +126,7 @@ def _by_log(log: MetadataLog, clock: BrokerClock) -> dict[TopicPartition, list[C
     for tp, changes in by_key(log.changes, attrgetter("topic", "partition")).items():
         began = [span_ns for change in changes if (span_ns := clock.span_ns(change.at_ms))]
         if last is None or len(began) < len(changes):
-            # The brokers' clock was stepped, so these changes cannot be timed.
+            # The brokers' clock was not sampled, so these changes cannot be timed.
             continue
         ends = [*(after_ns for after_ns, _ in began[1:]), last[0]]
         states[tp] = [

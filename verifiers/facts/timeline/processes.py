@@ -1,5 +1,6 @@
 """Exits of the nodes' processes that no fault explains."""
 
+import math
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import chain, pairwise
@@ -19,6 +20,10 @@ _KILL = _BY_A_SIGNAL + 9
 _TERMINATED = frozenset({_BY_A_SIGNAL + 1, _BY_A_SIGNAL + 2, _BY_A_SIGNAL + 15})
 _ERROR_LINE = re.compile(rb"\[[^\]]+\] (ERROR|FATAL) ")
 _ZNODE_EXISTS = re.compile(r"NodeExists|already (?:exists|registered)")
+_REGISTRATION_TIMEOUT = re.compile(
+    r"unable to register with the controller quorum"
+    r"|ZooKeeperClientTimeoutException|ZkTimeoutException"
+)
 _NO_SPACE = "No space left on device"
 _ERROR_WINDOW_S = 30.0
 _MAX_ERROR_LENGTH = 300
@@ -57,16 +62,12 @@ def read_processes(run: RunInput, clock: BrokerClock) -> list[_Row]:
                 continue
             # A search kills a broker that hangs while it exits (KAFKA-4039).
             was_exiting = status == _KILL and any(level == "FATAL" for level, _ in errors)
-            rows.append(
-                {
-                    **known,
-                    **span,
-                    # `no-space` is for a disk that filled up by accident.
-                    "kind": _kind(1 if was_exiting else status, None if is_planned else last_error),
-                    "status": status,
-                    "said": last_error,
-                }
-            )
+            # `no-space` is for a disk that filled up by accident.
+            kind = _kind(1 if was_exiting else status, None if is_planned else last_error)
+            started_ns = max((e.to_ns for e in node.exits if e.from_ns < end.from_ns), default=0)
+            if kind == "exited" and (line := _registration_timeout(log, clock, started_ns, **span)):
+                kind, last_error = "registration-timeout", line
+            rows.append({**known, **span, "kind": kind, "status": status, "said": last_error})
         container = node.container
         entire_run = {**known, "from_ns": run.origin_ns, "to_ns": document.asked_ns}
         if container is None or (container.running and node.why):
@@ -165,6 +166,14 @@ def _kind(status: int, last_error: str | None) -> str:
     return "crashed" if status > _BY_A_SIGNAL else "exited"
 
 
+def _registration_timeout(
+    log: Path, clock: BrokerClock, started_ns: int, from_ns: int, to_ns: int
+) -> str | None:
+    """Return the error in which this process, and not its predecessor, gave up registering."""
+    errors = _errors_before(log, clock, from_ns, to_ns, since_ns=started_ns)
+    return next((line for _, line in errors if _REGISTRATION_TIMEOUT.search(line)), None)
+
+
 def _of_container(state: ContainerState) -> str:
     words = [f"its container exited at {state.finished_at}"]
     words += ["out of memory"] if state.oom_killed else []
@@ -173,16 +182,17 @@ def _of_container(state: ContainerState) -> str:
 
 
 def _errors_before(
-    log: Path, clock: BrokerClock, from_ns: int, to_ns: int
+    log: Path, clock: BrokerClock, from_ns: int, to_ns: int, since_ns: float = -math.inf
 ) -> list[tuple[str, str]]:
     """Return the level and text of the errors that a node logged in its last 30 s."""
     if not log.is_file():
         return []
+    since_ns = max(since_ns, from_ns - _ERROR_WINDOW_S * 1e9)
     timed = ((level, clock.span_ns(at_ms), line) for level, at_ms, line in _logged_errors(log))
     return [
         (level, line)
         for level, at_ns, line in timed
-        if at_ns and at_ns[1] >= from_ns - _ERROR_WINDOW_S * 1e9 and at_ns[0] <= to_ns
+        if at_ns and at_ns[1] >= since_ns and at_ns[0] <= to_ns
     ]
 
 
