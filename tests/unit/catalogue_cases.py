@@ -128,7 +128,12 @@ REUSED = Case(
     failed=((2, 1, 79.5, 80, "_PURGE_QUEUE"),),
 )  # fmt: skip
 
+NOT_RETRIED = "Could not execute transactional request for unknown reasons: "
+TIMED_OUT = "[Error 7] RequestTimedOutError: Request timed out after 5000 ms"
+
 PRODUCER_CASES = [
+    ("finding-31", Case("client-gave-up(client-side)", one(words=NOT_RETRIED + TIMED_OUT)),
+     [{"violations": one(words=NOT_RETRIED + "None")}, {"violations": one(words=TIMED_OUT)}]),
     ("finding-3", replace(FATAL, logged=rejection(STALE)),
      [*other_rejections(STALE), {"logged": rejection(AHEAD)}, {"kafka": "3.5.2"},
       {"violations": one(words="Broker: Invalid message")},

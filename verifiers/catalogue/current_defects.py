@@ -243,4 +243,18 @@ CURRENT_DEFECTS = (
         link=f"{LIBRDKAFKA}5586",
         advice='Replace the consumer after the error "Failed to fetch committed offsets".',
     ),
+    Defect(
+        id="finding-30",
+        finding=30,
+        title="KafkaJS loses acknowledged records after a failed send",
+        advice="Set unlimited retries on the Kafka client as well as on its producer, and create a "
+        "new producer after a failed send.",
+    ),
+    Defect(
+        id="finding-31",
+        finding=31,
+        title="One request timeout makes kafka-python's transactional producer unusable",
+        advice="Create a new producer, and treat the outcome of the transaction as unknown.",
+        signs={"client-gave-up(client-side)": producers.timeout_was_fatal},
+    ),
 )

@@ -285,3 +285,10 @@ def _reused_offsets(evidence: RunEvidence, place: Place) -> tuple[list[int], lis
         if (cause := sequence_was_reused(evidence, lost))
     }
     return sorted(causes), [causes[offset] for offset in sorted(causes)]
+
+
+def timeout_was_fatal(_: RunEvidence, violation: ViolationExample) -> Event | None:
+    """kafka-python's own message names the timeout that it did not retry."""
+    words = violation.detail.get("words", "")
+    is_timeout = "transactional request for unknown reasons: [Error 7] RequestTimedOut" in words
+    return Event(violation.time_ns) if is_timeout and violation.time_ns is not None else None
