@@ -13,6 +13,8 @@ from harness.campaigns.matrix.guarantee_run import Recovery, recovery_of
 from harness.campaigns.matrix.guarantees import GUARANTEES
 from harness.cli.settings import scenario_of
 from harness.core.verdict import Verdict
+from harness.journals.machine import MachineStall
+from harness.journals.verdict import DefectMatch
 from harness.run.scenario_run import ScenarioRun
 from tests.unit.campaign_fixture import any_version, machine, report
 
@@ -196,3 +198,39 @@ def test_recovery_is_unknown_if_the_outage_was_not_confirmed(table, machine):
     code, outcomes, _ = table("recovery", "--client", "sarama", "--runs", "1")
 
     assert (code, outcomes) == (3, {("sarama", "recovery"): "unknown"})
+
+
+@pytest.mark.parametrize(("stall_s", "has_stalled"), [(2, True), (10, False)])
+def test_time_that_the_machine_lost_does_not_count_against_a_client(stall_s, has_stalled):
+    stall = MachineStall(from_ns=10 * SECOND, to_ns=(10 + stall_s) * SECOND)
+    acks = [(0, 2 * SECOND), (0, 42 * SECOND)]
+
+    recovery = recovery_of(acks, [], roles=ROLES, restart_ns=0, machine=[stall])
+
+    assert recovery.has_stalled_producer == has_stalled
+
+
+@pytest.mark.parametrize(
+    ("defects", "label"),
+    [
+        ({"G1a": "KAFKA-17754", "duplicate": "KAFKA-17754"}, "Kafka's old protocol"),
+        ({"G1a": "KAFKA-17754", "duplicate": "librdkafka-4953"}, "violated"),
+        ({"G1a": "KAFKA-17754"}, "violated"),
+    ],
+)
+def test_a_cell_names_the_old_protocol_if_it_explains_all(table, machine, defects, label):
+    def verdict_of(runner):
+        found = report(runner, Verdict.INVALID, G1a=(3, False), duplicate=(1, False))
+        matches = tuple(
+            DefectMatch(id=defect, title="", link="", advice="", anomaly=name, kind=kind)
+            for name, defect in defects.items()
+            for kind in found.anomalies[name].kinds_forbidden
+        )
+        return replace(found, known_defects=matches)
+
+    machine.report = verdict_of
+
+    code, outcomes, page = table("transactions", "--client", "sarama", "--runs", "1")
+
+    assert f"| {label} (1 of 1 run); G1a" in page
+    assert (code, outcomes) == (1, {("sarama", "transactions"): "violated"})

@@ -67,6 +67,12 @@ class TableCell:
         return [run for run in self.runs if run.outcome == self.outcome]
 
     @property
+    def label(self) -> str:
+        """The outcome for display, which does not blame a library for Kafka's protocol."""
+        is_kafka = self.deciding and all(run.is_due_to_old_protocol for run in self.deciding)
+        return "Kafka's old protocol" if is_kafka else self.outcome
+
+    @property
     def count(self) -> str:
         total = f"{len(self.runs)} run{'s' * (len(self.runs) != 1)}"
         return total if self.outcome == "held" else f"{len(self.deciding)} of {total}"
@@ -92,7 +98,7 @@ class TableCell:
     def __str__(self) -> str:
         if not self.runs:
             return self.outcome
-        return "; ".join([f"{self.outcome} ({self.count})", *self.remarks])
+        return "; ".join([f"{self.label} ({self.count})", *self.remarks])
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -175,6 +181,7 @@ class ClientTable:
                     "client": client,
                     "guarantee": name,
                     "outcome": cell.outcome,
+                    "label": cell.label,
                     "why": cell.unsupported or None,
                     "runs": [run.run for run in cell.runs],
                 }

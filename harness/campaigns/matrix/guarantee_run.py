@@ -1,6 +1,6 @@
 """The result of one run of the client table."""
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import asdict, dataclass
 from functools import partial
 from typing import Any, Literal
@@ -13,10 +13,15 @@ from harness.campaigns.shared.campaign import Cell
 from harness.campaigns.shared.scenario_result import ScenarioResult
 from harness.campaigns.shared.single_run import RunResult
 from harness.configuration.field_values import read_dataclass
+from harness.journals.machine import MachineEvent
 from harness.journals.run_info import read_info
+from verifiers.facts.causes.machine import lost_ns
+from verifiers.facts.timeline.machine import machine_events
 
 Outcome = Literal["held", "violated", "unknown"]
 
+_OLD_PROTOCOL = frozenset({"KAFKA-17754", "KAFKA-12671"})
+"""The defects of the transaction protocol before KIP-890, which every library that uses it has."""
 _STALL_S = 30.0
 """A client has stalled if it achieves nothing although records are acknowledged for this long."""
 
@@ -70,6 +75,16 @@ class GuaranteeRun:
             names += ["a consumer never read again"] * self.recovery.has_stalled_consumer
             names += ["a producer never wrote again"] * self.recovery.has_stalled_producer
         return names
+
+    @property
+    def is_due_to_old_protocol(self) -> bool:
+        """Whether defects of Kafka's transaction protocol explain every one of its violations."""
+        found = [each for each in self.result.fingerprints if each.anomaly in self.violations]
+        return (
+            bool(found)
+            and {each.anomaly for each in found} == set(self.violations)
+            and all(each.defects and _OLD_PROTOCOL.issuperset(each.defects) for each in found)
+        )
 
     @property
     def other_violations(self) -> list[str]:
@@ -156,6 +171,7 @@ def _recovery(verified: RunResult) -> Recovery | None:
         zip(*reads.to_pydict().values(), strict=True),
         roles={client.process: client.role for client in info.clients},
         restart_ns=restart_ns,
+        machine=machine_events(verified.run_dir.path),
     )
 
 
@@ -165,6 +181,7 @@ def recovery_of(
     *,
     roles: Mapping[int, str | None],
     restart_ns: int,
+    machine: Sequence[MachineEvent] = (),
 ) -> Recovery:
     """Measure a recovery from the process and time of each acknowledgement and read after it."""
     acks = list(acks)
@@ -177,11 +194,15 @@ def recovery_of(
         return round((max(first_ns[process] for process in processes) - restart_ns) / 1e9, 1)
 
     first_ack_s, first_read_s = slowest_s(acks, "producer"), slowest_s(reads, "consumer")
-    last_ack_s = (max((time_ns for _, time_ns in acks), default=0) - restart_ns) / 1e9
-    had_time = first_ack_s is not None and last_ack_s - first_ack_s >= _STALL_S
-    acked_s = last_ack_s - (min((time_ns for _, time_ns in acks), default=0) - restart_ns) / 1e9
+    acked_ns = [time_ns for _, time_ns in acks] or [restart_ns]
+
+    def had_time_since(from_ns: int) -> bool:
+        to_ns = max(acked_ns)
+        return to_ns - from_ns - lost_ns(machine, from_ns, to_ns) >= _STALL_S * 1e9
+
+    had_time = first_ack_s is not None and had_time_since(restart_ns + round(first_ack_s * 1e9))
     return Recovery(
-        has_stalled_producer=first_ack_s is None and acked_s >= _STALL_S,
+        has_stalled_producer=first_ack_s is None and had_time_since(min(acked_ns)),
         first_ack_s=first_ack_s,
         first_read_s=first_read_s,
         has_stalled_consumer=had_time and first_read_s is None and "consumer" in roles.values(),
