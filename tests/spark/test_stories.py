@@ -156,6 +156,8 @@ def test_a_story_is_judged_as_it_says(story: Story, judged: Mapping[str, Judged]
     assert found == story.rulings, story.why
     assert {name: list(anomalies[name].kinds) for name in story.kinds} == story.kinds
     assert {name: outcome.report.checked_shares[name] for name in story.shares} == story.shares
+    if gaps := anomalies.get("unavailable"):
+        assert outcome.report.liveness["verdict"] == ("INVALID" if gaps.forbidden else "UNKNOWN")
     for example in (each for finding in anomalies.values() for each in finding.examples):
         assert example.detail.get("cause") or not example.cause_code
     for begin in story.reasons:

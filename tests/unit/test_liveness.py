@@ -75,3 +75,14 @@ def test_a_run_of_which_nothing_is_known_says_nothing(tmp_path: Path) -> None:
     assert recovery_times.notes(read_record(run)) == []
     write_report(run)
     assert "Recovery times" not in (run / "report.html").read_text("utf-8")
+
+
+def test_the_result_names_the_events_of_the_machine(tmp_path):
+    machine = {"stalled_s": 4.0, "overloaded_s": 0.0, "clock_steps": [{"at_s": 6.0, "by_s": 51.0}]}
+    run = run_of(tmp_path, timeline={"machine": machine})
+
+    console = "\n".join(write_report(run))
+
+    for text in (console, (run / "summary.md").read_text(), (run / "report.html").read_text()):
+        assert "the machine stalled for 4" in text
+        assert "51 s at 6" in text

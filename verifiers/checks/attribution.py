@@ -16,6 +16,7 @@ from verifiers.facts.causes.matching import (
     meets,
     with_windows,
 )
+from verifiers.facts.causes.time_limits import with_machine_delay
 from verifiers.oracle.circumstances import Circumstances
 from verifiers.run_folder.shared_job import JobRun, number_by_process, number_column
 from verifiers.spark.arrow import frame_of
@@ -59,8 +60,8 @@ def attributed(
     named = F.map_filter(F.create_map(*facts), lambda _, fact: fact.isNotNull())
     others = F.map_filter("detail", lambda name, _: ~F.map_contains_key("named", name))
     return (
-        with_windows(rows, cause_windows, topic)
-        .withColumn("event", event)
+        with_windows(with_machine_delay(rows, cause_windows), cause_windows, topic)
+        .withColumn("event", F.coalesce(event, "machine_delay"))
         .withColumn("named", named)
         .withColumn("detail", F.map_concat(others, "named"))
         .select(*(name for name in found.columns if name != SPAN))

@@ -2,6 +2,7 @@
 
 from verifiers.oracle.causes import Cause
 from verifiers.oracle.circumstances import Condition
+from verifiers.oracle.machine import busy_machine
 from verifiers.oracle.rules import forbidden, permitted, rule_set, undecided
 
 _SEMANTICS = "Kafka's documentation, Message Delivery Semantics"
@@ -64,6 +65,7 @@ APPLICATIONS = (
         "The program did not reach an input after the last fault was healed.",
         _UNFINISHED,
         _MAY_BE_KAFKA,
+        busy_machine("stalled"),
         forbidden(
             "The program made no progress for --app-stuck-after, although the cluster was healthy "
             "and new inputs arrived.",

@@ -10,6 +10,7 @@ from harness.journals.verdict import AnomalyFinding, ViolationExample
 from verifiers.report import app_sentences, sentences, units
 from verifiers.report.hits import preceding_hit
 from verifiers.report.model import FaultRecord, RunRecord
+from verifiers.report.recovery_times import machine_line
 from verifiers.run_folder.large_files import LargeFiles
 from verifiers.spark import storage
 from verifiers.verdict.findings import other_counts
@@ -40,7 +41,8 @@ def console_lines(record: RunRecord) -> list[str]:
     anomalies = [_anomaly_line(record, *named) for named in report.anomalies.items()]
     lines += _truncated(anomalies or [_nothing_found(record)], 4, "anomalies")
     lines += _truncated([f"    {cause}" for cause in sentences.loss_causes(record)], 2, "causes")
-    lines += [f"  {line}" for line in (_unavailable(record), _timing(record)) if line]
+    timing = "; ".join(filter(None, (_timing(record), machine_line(record))))
+    lines += [f"  {line}" for line in (_unavailable(record), timing) if line]
     home = LargeFiles.of(record.folder).home
     lines.append(f"  report: {storage.join(home, 'report.html')}")
     if report.verdict is not Verdict.VALID and record.command:
@@ -110,7 +112,7 @@ def markdown(record: RunRecord) -> str:
     items += _truncated(list(sentences.loss_causes(record)), 2, "causes", "")
     if unconfirmed := [fault.title for fault in record.faults if not fault.result.proven]:
         items.append(f"faults not confirmed: {', '.join(unconfirmed[:8])}")
-    if unavailable := _unavailable(record):
+    if unavailable := "; ".join(filter(None, (_unavailable(record), machine_line(record)))):
         items.append(unavailable)
     lines = [
         f"### {head}: {escape(lead, _LONGEST_LINE)}",

@@ -407,6 +407,7 @@ class Verification:
                 loaded.timeline.document,
                 found.counts,
                 lanes.widest_gap,
+                findings,
             ),
         )
         return replace(

@@ -12,6 +12,7 @@ from tests.spark.stories import (
     disks,
     groups,
     late_requests,
+    machine,
     operations,
     order,
     ownership,
@@ -43,5 +44,6 @@ STORIES = (
     *compaction.STORIES,
     *retention.STORIES,
     *causes.STORIES,
+    *machine.STORIES,
     *applications.STORIES,
 )

@@ -285,6 +285,15 @@ STORIES = (
         ],
     ),
     Story(
+        title="a fatal error without a Kafka error code is attributed to the client",
+        why="no broker returned an error",
+        ops=[fatal(1, "_FAIL: is TLS missing?")],
+        timeline={"clients": [ended(1, 0)]},
+        finds=None,
+        kinds={"client-gave-up": ["client-side"]},
+        reasons=["client-gave-up was found 1 time: The client library or its adapter"],
+    ),
+    Story(
         title="other fatal errors, and a cluster that lets a client in no more",
         why="librdkafka, INTRODUCTION.md, fatal errors",
         ops=[

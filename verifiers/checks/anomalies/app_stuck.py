@@ -5,6 +5,7 @@ from pyspark.sql import functions as F
 
 from verifiers.checks.checker import Severity, checker, offences
 from verifiers.checks.details import columns, input_span
+from verifiers.facts.causes.time_limits import overdue
 
 
 @checker(
@@ -30,10 +31,14 @@ def app_stuck(app_absent: DataFrame) -> DataFrame:
     is_unreached = F.col("kind").isNull() | (
         is_stalled & (F.col("kind") == "skipped") & ~F.col("is_overtaken")
     )
+    # The wait ends as soon as this reaches --app-stuck-after.
+    still_s = F.col("still_s").cast("double")
     return offences(
         app_absent.where(is_unreached),
         kind=F.when(is_stalled, "stalled").otherwise("unfinished"),
-        span=input_span(),
+        span=overdue(
+            until_ns=F.col("awaited_ns"), waited_s=still_s, limit_s=still_s, span=input_span()
+        ),
         detail=columns(
             "key",
             "group",

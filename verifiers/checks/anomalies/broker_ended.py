@@ -23,7 +23,8 @@ def broker_ended(node_exits: DataFrame) -> DataFrame:
     Exits before the clients start are ignored.
 
     Kinds: `exited` (any status), `crashed` (SIGSEGV, SIGABRT or similar), `killed` (SIGKILL),
-    `terminated` (SIGTERM, SIGINT or SIGHUP), `no-space` (exited after logging a full disk) and
+    `terminated` (SIGTERM, SIGINT or SIGHUP), `no-space` (exited after logging a full disk),
+    `registration-timeout` (exited after it could not register with the quorum or ZooKeeper) and
     `container` (the whole container stopped). time_ns is the latest possible exit time, and `said`
     holds the errors that the node logged before it.
 

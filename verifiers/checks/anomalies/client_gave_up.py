@@ -73,6 +73,7 @@ def client_gave_up(
     - state, unbegun: the coordinator had the transaction in another state, or did not know the
       transaction that the client tried to abort.
     - refused: authentication, authorisation or version negotiation failed.
+    - client-side: any other fatal error that has no Kafka error code.
     - fatal: any other fatal error.
     - crashed, killed, ended: the process crashed, was killed from outside, or exited.
 
@@ -167,7 +168,7 @@ def _kind() -> Column:
         .when((error == "INVALID_TXN_STATE") & ~F.col("committing"), "unbegun")
         .when((error == "INVALID_TXN_STATE") & F.exists("held", _may_end_transaction), "late-end")
         .when(error == "INVALID_TXN_STATE", "state")
-        .when(~error.isin(*FENCED), "fatal")
+        .when(~error.isin(*FENCED), F.when(error.startswith("_"), "client-side").otherwise("fatal"))
         .when(F.coalesce(is_late, F.lit(False)), "timed-out")
         .when(F.exists("held", _may_fence), "late")
         .when(F.col("is_doubtful") | F.exists("slow_inits", _may_be_stranded), "own")

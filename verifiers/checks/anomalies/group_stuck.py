@@ -7,6 +7,7 @@ from harness.journals.verdict import CAUSE
 from verifiers.checks.checker import Severity, checker, offences
 from verifiers.checks.details import columns
 from verifiers.checks.frame import shared_frame
+from verifiers.facts.causes.time_limits import overdue
 from verifiers.facts.history.consumption import acknowledged
 from verifiers.facts.history.late_commits import with_late_commit
 from verifiers.facts.history.unanswered_commits import with_unanswered_commit
@@ -62,6 +63,9 @@ def group_stuck(groups_behind: DataFrame, events: DataFrame, late_requests: Data
         .when(went_back & F.col("is_unanswered"), "unanswered")
         .otherwise(F.col("why")),
         offset="committed",
+        span=overdue(
+            until_ns=F.col("time_ns"), waited_s=F.col("still_s"), limit_s=F.col("bound_s")
+        ),
         detail=columns("group", "end", "still_s", "bound_s", "members", "strangers", "state")
         | {CAUSE: F.when(went_back, F.col("late.cause"))},
     )

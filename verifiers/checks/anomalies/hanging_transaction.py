@@ -5,6 +5,9 @@ from pyspark.sql import functions as F
 
 from verifiers.checks.checker import Severity, checker, offences
 from verifiers.checks.details import columns
+from verifiers.facts.causes.matching import seen
+from verifiers.facts.causes.time_limits import overdue
+from verifiers.facts.timeline.transactions import MARKERS_S
 
 _ENDED = ("Empty", "CompleteCommit", "CompleteAbort", "Dead")
 
@@ -49,4 +52,10 @@ def hanging_transaction(
     )  # fmt: skip
     hanging = joined.withColumn("kind", kind).where(F.col("kind").isNotNull())
     owner = columns("producer_id", "producer_epoch", "transactional_id", "state")
-    return offences(hanging, detail=owner | columns("last_offset", "batches", "broker"))
+    span = overdue(
+        until_ns=F.col("asked_ns"),
+        waited_s=(F.col("asked_ns") - F.col("due_ns")) / 1e9 + MARKERS_S,
+        limit_s=F.lit(MARKERS_S),
+        span=seen(None, None),
+    )
+    return offences(hanging, span=span, detail=owner | columns("last_offset", "batches", "broker"))

@@ -5,6 +5,8 @@ from pyspark.sql import functions as F
 
 from verifiers.checks.checker import Severity, checker, offences
 from verifiers.checks.details import columns
+from verifiers.facts.causes.time_limits import overdue
+from verifiers.facts.timeline.recovery import CAUGHT_UP_S
 
 
 @checker(
@@ -27,6 +29,11 @@ def isr_not_whole(recoveries: DataFrame) -> DataFrame:
     return offences(
         recoveries.where(F.col("kind").isNotNull()),
         time_ns="to_ns",
+        span=overdue(
+            until_ns=F.col("to_ns"),
+            waited_s=F.col("caught_up_ns") / 1e9,
+            limit_s=F.lit(CAUGHT_UP_S),
+        ),
         detail={
             **columns("missing", "leader", "isr"),
             "caught_up_s": F.round(F.col("caught_up_ns") / 1e9, 3),

@@ -3,8 +3,10 @@
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
+from harness.operations.change_checks import HEALTHY_BOUND_S
 from verifiers.checks.checker import Severity, checker, offences
 from verifiers.checks.details import columns
+from verifiers.facts.causes.time_limits import overdue
 
 
 @checker(
@@ -25,5 +27,8 @@ def operation_stuck(operation_changes: DataFrame) -> DataFrame:
     return offences(
         operation_changes.where(F.col("stuck").isNotNull()),
         kind="stuck",
+        span=overdue(
+            until_ns=F.col("time_ns"), waited_s=F.col("healthy_s"), limit_s=F.lit(HEALTHY_BOUND_S)
+        ),
         detail=columns("fault", "what", "requested", "seen", "healthy_s"),
     )

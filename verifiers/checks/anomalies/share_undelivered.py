@@ -6,6 +6,7 @@ from pyspark.sql import functions as F
 from verifiers.checks.checker import Severity, checker, offences
 from verifiers.checks.details import columns
 from verifiers.facts.causes.matching import best, cause_details, matching, with_windows, written
+from verifiers.facts.causes.time_limits import overdue
 from verifiers.facts.features.share_groups import RECORD
 from verifiers.facts.history.recorded import readable
 from verifiers.oracle.share_groups import LOST_ATTEMPTS
@@ -80,7 +81,12 @@ def share_undelivered(
     return offences(
         rows,
         kind=F.when(is_lost, "lost").otherwise(_kind()),
-        span=written(F.coalesce("time_ns", "invoke_ns"), F.when(is_lost, F.col("invoke_ns"))),
+        span=overdue(
+            until_ns=F.col("awaited_ns"),
+            waited_s=F.col("still_s"),
+            limit_s=F.col("bound_s"),
+            span=written(F.coalesce("time_ns", "invoke_ns"), F.when(is_lost, F.col("invoke_ns"))),
+        ),
         detail=columns("group", delivery_count="count")
         | cause_details(F.when(~F.coalesce(is_lost, F.lit(False)), F.col("event"))),
     )

@@ -4,6 +4,7 @@ from pyspark.sql import DataFrame, Window
 from pyspark.sql import functions as F
 
 from verifiers.checks.checker import Severity, checker, offences
+from verifiers.facts.causes.time_limits import overdue
 
 
 @checker(
@@ -36,6 +37,12 @@ def unavailable(sends: DataFrame, availability_windows: DataFrame) -> DataFrame:
     return offences(
         long,
         time_ns="since_ns",
+        span=overdue(
+            until_ns=F.col("at_ns"),
+            waited_s=(F.col("at_ns") - F.col("since_ns")) / 1e9,
+            limit_s=F.col("bound_ns") / 1e9,
+            has_succeeded=F.col("at_ns") < F.col("to_ns"),
+        ),
         detail={
             "gap_s": F.round((F.col("at_ns") - F.col("since_ns")) / 1e9, 3),
             "bound_s": F.round(F.col("bound_ns") / 1e9, 3),

@@ -14,7 +14,7 @@ from verifiers.oracle.share_groups import LOST_SESSIONS
 from verifiers.run_folder.folder import RunInput
 from verifiers.run_folder.shared_job import JobRun, number_of
 from verifiers.spark.arrow import frame_of
-from verifiers.spark.columns import INT, LONG, TEXT, struct
+from verifiers.spark.columns import DOUBLE, INT, LONG, TEXT, struct
 from verifiers.spark.plans import keep
 
 SHARE_GROUPS = "share-groups"
@@ -22,7 +22,7 @@ RECORD = ["topic", "partition", "offset", "value"]
 
 PARTITIONS_SCHEMA = struct(
     topic=TEXT, partition=INT, group=TEXT, lock_ns=LONG, delivery_limit=INT, end=LONG, why=TEXT,
-    session_ns=LONG,
+    session_ns=LONG, awaited_ns=LONG, still_s=DOUBLE, bound_s=DOUBLE,
 )  # fmt: skip
 """`share_partitions`. `end` and `why` are as in `GroupEnd`."""
 
@@ -74,6 +74,7 @@ def _partitions(member: JobRun) -> Iterator[tuple[object, ...]]:
             member.named(topic), partition, member.named(group.name),
             round(group.share.lock_s * 1e9), group.share.delivery_limit,
             end and end.end, end and end.why, round(group.share.session_s * 1e9),
+            end and end.time_ns, end and end.still_s, end and end.bound_s,
         )  # fmt: skip
 
 

@@ -17,7 +17,7 @@ def unexplained_answer(copy: RunCopy) -> InjectedChange:
 @injection("client-gave-up")
 def client_gave_up(copy: RunCopy) -> InjectedChange:
     template = "client {} failed with a fatal error"
-    return add_error(copy, template, "fatal", "_FATAL", "client-gave-up", "fatal")
+    return add_error(copy, template, "fatal", "_FATAL", "client-gave-up", "client-side")
 
 
 def add_error(
