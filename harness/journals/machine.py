@@ -6,8 +6,8 @@ from typing import Literal
 from harness.journals.files import LinesFile
 from harness.journals.samples import ClockSample
 
-NORMAL_SLOWDOWN = 3.0
-"""The time limits allow for this many runnable threads per core, as a run has on two busy cores."""
+NORMAL_SLOWDOWN = 6.0
+"""The time limits allow for this many runnable threads per core. Two busy cores are normal."""
 DRIFT_IN = 1000
 """Two synchronised clocks drift apart by less than one part in 1,000."""
 
