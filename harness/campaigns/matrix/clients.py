@@ -9,7 +9,12 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Literal
 
-from harness.campaigns.matrix.guarantee_run import GuaranteeRun, Outcome, guarantee_cell
+from harness.campaigns.matrix.guarantee_run import (
+    OLD_PROTOCOL,
+    GuaranteeRun,
+    Outcome,
+    guarantee_cell,
+)
 from harness.campaigns.matrix.guarantees import GUARANTEES, Guarantee
 from harness.campaigns.shared.campaign import (
     RESULTS,
@@ -70,7 +75,7 @@ class TableCell:
     def label(self) -> str:
         """The outcome for display, which does not blame a library for Kafka's protocol."""
         is_kafka = self.deciding and all(run.is_due_to_old_protocol for run in self.deciding)
-        return "Kafka's old protocol" if is_kafka else self.outcome
+        return OLD_PROTOCOL if is_kafka else self.outcome
 
     @property
     def count(self) -> str:

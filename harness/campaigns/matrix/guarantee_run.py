@@ -20,7 +20,8 @@ from verifiers.facts.timeline.machine import machine_events
 
 Outcome = Literal["held", "violated", "unknown"]
 
-_OLD_PROTOCOL = frozenset({"KAFKA-17754", "KAFKA-12671"})
+OLD_PROTOCOL = "Kafka's old protocol"
+_PROTOCOL_DEFECTS = frozenset({"KAFKA-17754", "KAFKA-12671"})
 """The defects of the transaction protocol before KIP-890, which every library that uses it has."""
 _STALL_S = 30.0
 """A client has stalled if it achieves nothing although records are acknowledged for this long."""
@@ -83,7 +84,7 @@ class GuaranteeRun:
         return (
             bool(found)
             and {each.anomaly for each in found} == set(self.violations)
-            and all(each.defects and _OLD_PROTOCOL.issuperset(each.defects) for each in found)
+            and all(each.defects and _PROTOCOL_DEFECTS.issuperset(each.defects) for each in found)
         )
 
     @property
@@ -105,7 +106,7 @@ class GuaranteeRun:
         return "unknown" if self.doubts or self.stopped or not self.run else "held"
 
     def __str__(self) -> str:
-        return f"{self.outcome} · {self.result}"
+        return f"{OLD_PROTOCOL if self.is_due_to_old_protocol else self.outcome} · {self.result}"
 
     def document(self) -> dict[str, Any]:
         return {
