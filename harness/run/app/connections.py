@@ -42,7 +42,8 @@ class ConnectionWatch:
             try:
                 process = psutil.Process(pid)
                 self._cpu_s[pid] = sum(process.cpu_times()[:2])
-                peers = {_normal(*c.raddr) for c in process.net_connections("tcp") if c.raddr}
+                remote = (each.raddr for each in process.net_connections("tcp"))
+                peers = {_normal(*peer) for peer in filter(None, remote)}
             except psutil.Error as error:
                 # The sockets of another user's process cannot be listed.
                 self._is_blind |= isinstance(error, psutil.AccessDenied)
