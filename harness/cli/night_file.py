@@ -11,7 +11,6 @@ from harness.campaigns.nightly.run_titles import flag_text
 from harness.campaigns.nightly.user_matrix import Choice, NightMatrix
 from harness.cli.file_kinds import reject_compose_file
 from harness.cli.scenario_file import is_scenario_file, read_scenario_file
-from harness.cli.secret_flags import hidden
 from harness.cli.settings import BY_NAME, Flags, as_given, scenario_of
 from harness.cli.single_values import (
     COMMANDS,
@@ -19,6 +18,7 @@ from harness.cli.single_values import (
     are_templates,
     cannot_be_commands,
 )
+from harness.configuration.secret_flags import hidden
 from harness.configuration.stated_contract import source_lines
 from harness.configuration.versions import reject_misspelt_versions
 from harness.configuration.yaml_file import (

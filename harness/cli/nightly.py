@@ -26,9 +26,9 @@ from harness.cli.options import (
     WorkloadName,
     new_seed,
 )
-from harness.cli.secret_flags import hidden
 from harness.cli.session import campaign_session, end
 from harness.cli.settings import Flags, option
+from harness.configuration.secret_flags import hidden
 from harness.core.errors import KafkaChaosError, UsageError
 from harness.inputs.duration import parse_duration_s
 from harness.journals.run_dir import SCHEMA

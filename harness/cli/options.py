@@ -9,7 +9,6 @@ from typing import Annotated, Any, Literal
 
 import typer
 
-from harness.cli.secret_flags import SECRET_FLAGS, hidden
 from harness.cli.settings import (
     BY_NAME,
     CLIENT_HELP,
@@ -21,6 +20,7 @@ from harness.cli.settings import (
     scenario_of,
 )
 from harness.cli.sources import STEPS, scenario_argument
+from harness.configuration.secret_flags import SECRET_FLAGS, hidden
 from harness.core.command_secrets import placeholders_in, require_passwords
 from harness.core.errors import UsageError
 from harness.core.scenario import Scenario

@@ -7,11 +7,11 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from harness.cli.secret_flags import hidden
 from harness.cli.settings import BY_NAME, flags_of
 from harness.cli.single_values import QUOTE_RECORD
 from harness.configuration.descriptions import call, parse_event, parse_fault, parse_target
 from harness.configuration.field_values import field_values
+from harness.configuration.secret_flags import hidden
 from harness.configuration.yaml_file import Mistake, Place, as_pairs, nearest, read_yaml, reject
 from harness.core.errors import UsageError
 from harness.core.fault import Fault, describe

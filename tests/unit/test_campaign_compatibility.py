@@ -5,8 +5,15 @@ from pathlib import Path
 
 import pytest
 
+from harness.core import command_secrets
 from harness.core.version import DEFAULT_KAFKA
-from tests.unit.campaign_commands import COMMANDS, identify, output_keys, run_until_interrupted
+from tests.unit.campaign_commands import (
+    COMMANDS,
+    STORED_FILES,
+    identify,
+    output_keys,
+    run_until_interrupted,
+)
 from tests.unit.campaign_fixture import any_version, machine
 
 __all__ = ["any_version", "machine"]
@@ -56,6 +63,32 @@ def test_a_campaign_keeps_its_default_version_beside_a_newer_campaign(invoke, ma
     run_until_interrupted(invoke, machine, "search", "--resume", runs=0)
 
     assert machine.runners[0].run.cluster.kafka == json.loads(old.read_text())["kafka"]
+
+
+@pytest.mark.parametrize("command", ["nightly n.yaml --budget 1h", "search --budget 1h", "matrix"])
+def test_a_campaign_that_stored_passwords_resumes(invoke, machine, monkeypatch, command):
+    settings = {
+        "app": "./w --token tiger1", "app-input": "in", "app-dump": "PGPASSWORD=tiger2 psql",
+        "faults": "own_command(./a, ./b --token tiger3, ./c)",
+    }  # fmt: skip
+    varied = {"app": [settings["app"], "./v --token tiger4"], "faults": [settings["faults"]]}
+    Path("n.yaml").write_text(json.dumps(settings | varied))
+    flags = [] if "nightly" in command else [f"--{k}={v}" for k, v in settings.items()]
+    monkeypatch.setitem(COMMANDS, "own", (*command.split(), "--seed", "7", *flags))
+    monkeypatch.setattr(command_secrets, "_passwords", {})
+    run_until_interrupted(invoke, machine, "own")
+    for path in (path for name in STORED_FILES for path in Path("runs").glob(name)):
+        assert "tiger" not in path.read_text()
+        path.write_text(command_secrets.with_passwords(path.read_text()))
+    monkeypatch.setattr(command_secrets, "_passwords", {})
+
+    out, err = run_until_interrupted(invoke, machine, "own", "--resume", "--json", runs=0)
+
+    (made,) = Path("runs").glob("*/made.jsonl")
+    first, second, _, resumed = (json.loads(s)["settings"] for s in made.read_text().splitlines())
+    assert resumed not in (first, second)
+    assert "tiger" not in made.read_text()
+    assert "tiger" not in out + err
 
 
 def edit_stored_matrix(edit):

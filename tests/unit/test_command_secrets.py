@@ -8,9 +8,9 @@ import pytest
 
 from harness.cli.night_file import read_night
 from harness.cli.scenario_file import scenario_text
-from harness.cli.secret_flags import hidden
 from harness.cli.settings import scenario_of
 from harness.configuration.descriptions import parse_fault
+from harness.configuration.secret_flags import hidden
 from harness.core import command_secrets
 from harness.core.command_secrets import hide_passwords, with_passwords
 from harness.core.errors import UsageError

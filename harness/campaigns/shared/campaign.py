@@ -25,6 +25,7 @@ from harness.campaigns.shared.resume import (
     has_settings,
 )
 from harness.campaigns.shared.shard import WHOLE, Shard
+from harness.campaigns.shared.stored_passwords import with_placeholders
 from harness.campaigns.shared.verification_queue import Interpret, VerificationQueue
 from harness.cluster import cleanup
 from harness.cluster.pool import ClusterPool
@@ -243,7 +244,7 @@ def campaigns_in(store: Path, name: str) -> list[Path]:
 
 def stored_settings(folder: Path) -> dict[str, Any]:
     """Return a campaign's stored settings."""
-    return read_object(folder / _SETTINGS)
+    return dict(with_placeholders(read_object(folder / _SETTINGS)))
 
 
 def runs_in(folder: Path) -> frozenset[str]:
@@ -253,7 +254,7 @@ def runs_in(folder: Path) -> frozenset[str]:
 
 def executed_in(folder: Path) -> list[dict[str, Any]]:
     """Return the settings of the cells that a campaign has executed, including stopped ones."""
-    return [line["settings"] for line in read_lines(folder / _EXECUTED)]
+    return [with_placeholders(line["settings"]) for line in read_lines(folder / _EXECUTED)]
 
 
 def _remove_leftovers(folder: Path, session: Session) -> None:
@@ -479,7 +480,7 @@ def key_of(settings: Mapping[str, Any]) -> str:
 
 def _reopen(path: Path) -> tuple[list[dict[str, Any]], Journal[Mapping[str, Any]]]:
     """Return the lines of a JSON lines file and a journal for appending; drop a partial line."""
-    documents = list(read_lines(path))
+    documents = [with_placeholders(line) for line in read_lines(path)]
     lines = (json.dumps(each, sort_keys=True, ensure_ascii=False) for each in documents)
     write_atomically(path, "".join(f"{line}\n" for line in lines))
     return documents, Journal(path)
