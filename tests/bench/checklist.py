@@ -1,0 +1,115 @@
+"""Measure how many ordinary bugs the checklist finds, and whether it accuses correct programs.
+
+Usage: `kafka-chaos bench checklist [NAME…]`. Each of 16 programs has one bug and a corrected twin,
+and keeps its library's default timeouts. Runs that are in `--store` already are not repeated. The
+Java programs need Maven and a JDK.
+"""
+
+import argparse
+import json
+import shlex
+import subprocess
+import sys
+from dataclasses import dataclass
+from pathlib import Path
+
+from tests.bench._goals import Goal, exit_code
+
+_FOLDER = Path(__file__).with_name("programs")
+_TARGET = _FOLDER / "java" / "target"
+_COMMANDS = {
+    "librdkafka": [sys.executable, str(_FOLDER / "with_librdkafka.py")],
+    "kafka-python": [sys.executable, str(_FOLDER / "with_kafka_python.py")],
+    "java": [
+        "java", "-Xmx128m", "-XX:TieredStopAtLevel=1", "-cp",
+        f"{_TARGET}/classes:{_TARGET}/dependency/*", "Billing",
+    ],
+}  # fmt: skip
+_DUMP = r'''find "$APP_STATE_ROOT" -type l -printf "%l\n"'''
+_ONCE = ("--guarantee", "exactly-once")
+
+
+@dataclass(frozen=True)
+class Program:
+    """`case` must fail for the wrong variant. It is requested if its name ends in -input."""
+
+    name: str
+    library: str
+    case: str
+    flags: tuple[str, ...] = ()
+
+    def arguments(self, variant, *, is_alone=False):
+        """Return the arguments of `kafka-chaos run`."""
+        if self.library == "java" and not (_TARGET / "dependency").is_dir():
+            build = ["mvn", "-q", "compile", "dependency:copy-dependencies"]
+            subprocess.run(build, cwd=_TARGET.parent, check=True)
+        cases = ["--app-cases", self.case if is_alone else f"default,{self.case}"]
+        is_sink = self.library == "kafka-python"
+        return [
+            "--app", shlex.join([*_COMMANDS[self.library], self.name, variant]),
+            "--app-input", "orders",
+            *(("--app-dump", _DUMP) if is_sink else ("--app-output", "invoices")),
+            *self.flags,
+            *(cases if is_alone or self.case.endswith("-input") else ()),
+        ]  # fmt: skip
+
+
+PROGRAMS = {
+    program.name: program
+    for program in (
+        Program("auto_commit", "librdkafka", "kill-before-produce"),
+        Program("acks_1", "librdkafka", "leader-deposed"),
+        Program("ignored_send_error", "librdkafka", "writes-refused"),
+        Program("reset_to_latest", "librdkafka", "kill-before-first-commit"),
+        Program("parallel_commits", "librdkafka", "kill-with-backlog"),
+        Program("offsets_outside_transaction", "librdkafka", "kill-after-end-txn", _ONCE),
+        Program("no_idempotence", "librdkafka", "request-failed", ("--app-ordered",)),
+        Program("no_flush_on_revoke", "librdkafka", "instance-joins"),
+        Program("no_flush_on_sigterm", "librdkafka", "sigterm"),
+        Program("no_deduplication", "kafka-python", "kill-before-commit", _ONCE),
+        Program("deduplication_by_offset", "kafka-python", "duplicate-input", _ONCE),
+        Program("check_then_insert", "kafka-python", "frozen", _ONCE),
+        Program("read_uncommitted", "kafka-python", "aborted-input"),
+        Program("poison_pill", "kafka-python", "malformed-input"),
+        Program("send_not_awaited", "java", "kill-before-produce"),
+        Program("acks_0", "java", "leader-deposed"),
+    )
+}
+
+
+def _result(program, variant, store):
+    folder = store / f"{program.name}-{variant}"
+    file = folder / "latest" / "verdict.json"
+    if not file.is_file():
+        command = [sys.executable, "-m", "kafka_chaos", "run", *program.arguments(variant)]
+        subprocess.run([*command, "--store", folder], check=False)
+    verdict = json.loads(file.read_text()) if file.is_file() else {}
+    cases = verdict.get("app", {}).get("cases", ())
+    return {
+        "verdict": verdict.get("verdict"),
+        "failed": [case["name"] for case in cases if case["state"] == "failed"],
+        "timing_s": {k: v for k, v in verdict.get("timing_s", {}).items() if ":" not in k},
+    }
+
+
+def main(arguments):
+    """Print one JSON document; return 1 if two bugs are missed, or a twin is not VALID."""
+    parser = argparse.ArgumentParser(prog="kafka-chaos bench checklist", description=__doc__)
+    parser.add_argument("names", nargs="*", metavar="NAME")
+    parser.add_argument("--store", type=Path, default=Path("runs", "bench-checklist"))
+    options = parser.parse_args(arguments)
+    if unknown := set(options.names) - set(PROGRAMS):
+        parser.error(f"unknown: {', '.join(sorted(unknown))}; choose from {', '.join(PROGRAMS)}")
+    results = {
+        name: {each: _result(PROGRAMS[name], each, options.store) for each in ("wrong", "right")}
+        for name in options.names or PROGRAMS
+    }
+    sys.stdout.write(json.dumps(results, indent=2) + "\n")
+    missed = sum(PROGRAMS[name].case not in of["wrong"]["failed"] for name, of in results.items())
+    accused = sum(of["right"]["verdict"] != "VALID" for of in results.values())
+    return exit_code(
+        [
+            Goal(name="bugs not found in their case", measured=missed, at_most=1),
+            Goal(name="twins that are not VALID", measured=accused, at_most=0),
+        ]
+    )

@@ -1,0 +1,157 @@
+"""Programs that copy `orders` to `invoices`. Arguments: a function's name, and wrong or right."""
+
+import os
+import random
+import signal
+import sys
+import time
+from concurrent.futures import ThreadPoolExecutor, as_completed
+from contextlib import suppress
+
+from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
+
+CLUSTER = {"bootstrap.servers": os.environ["KAFKA_BOOTSTRAP_SERVERS"]}
+
+
+def subscribe(settings=(), **callbacks):
+    usual = {"group.id": "billing", "auto.offset.reset": "earliest", "enable.auto.commit": False}
+    consumer = Consumer(CLUSTER | usual | dict(settings))
+    consumer.subscribe(["orders"], **callbacks)
+    return consumer
+
+
+def new_producer(settings=()):
+    return Producer(CLUSTER | (dict(settings) or {"enable.idempotence": True}))
+
+
+def batches(consumer, size=100):
+    while True:
+        if records := [each for each in consumer.consume(size, 0.2) if not each.error()]:
+            yield records
+
+
+def exit_on_error(error, _message):
+    if error:
+        os._exit(1)
+
+
+def send(producer, records, on_delivery=exit_on_error):
+    for record in records:
+        producer.produce("invoices", record.value(), record.key(), on_delivery=on_delivery)
+
+
+def commit(consumer, **what):
+    # If the partitions have moved, their new owner repeats the records.
+    with suppress(KafkaException):
+        consumer.commit(asynchronous=False, **what)
+
+
+def copy(consumer, producer, *, on_delivery=exit_on_error, commits=True):
+    for records in batches(consumer):
+        send(producer, records, on_delivery)
+        producer.flush()
+        if commits:
+            commit(consumer)
+
+
+def auto_commit(is_wrong):
+    copy(subscribe({"enable.auto.commit": is_wrong}), new_producer(), commits=not is_wrong)
+
+
+def acks_1(is_wrong):
+    copy(subscribe(), new_producer({"acks": "1" if is_wrong else "all"}))
+
+
+def ignored_send_error(is_wrong):
+    copy(subscribe(), new_producer(), on_delivery=None if is_wrong else exit_on_error)
+
+
+def reset_to_latest(is_wrong):
+    copy(subscribe({"auto.offset.reset": "latest" if is_wrong else "earliest"}), new_producer())
+
+
+def parallel_commits(is_wrong):
+    """Wrong: commits each record as its worker ends, past those that are still in progress."""
+    consumer, producer, pool = subscribe(), new_producer(), ThreadPoolExecutor(50)
+
+    def enrich(record):
+        time.sleep(random.uniform(0, 0.1))
+        return record
+
+    for records in batches(consumer):
+        for number, done in enumerate(as_completed([pool.submit(enrich, r) for r in records])):
+            send(producer, [done.result()])
+            if is_wrong and number % 10 == 0:
+                producer.flush()
+                commit(consumer, message=done.result())
+        producer.flush()
+        commit(consumer)
+
+
+def offsets_outside_transaction(is_wrong):
+    producer = new_producer({"transactional.id": f"billing-{os.environ['APP_INSTANCE']}"})
+    producer.init_transactions()
+    # Unlike consume(), poll() cannot return records from both sides of a rebalance.
+    records = []
+    consumer = subscribe(on_revoke=lambda *_: records.clear())
+    while True:
+        end_s = time.monotonic() + 0.3
+        while time.monotonic() < end_s:
+            if (record := consumer.poll(0.05)) and not record.error():
+                records.append(record)
+        if records:
+            producer.begin_transaction()
+            send(producer, records)
+            if not is_wrong:
+                ends = {each.partition(): each.offset() + 1 for each in records}
+                offsets = [TopicPartition("orders", *end) for end in ends.items()]
+                producer.send_offsets_to_transaction(offsets, consumer.consumer_group_metadata())
+            producer.commit_transaction()
+            if is_wrong:
+                commit(consumer)
+            records.clear()
+
+
+def no_idempotence(is_wrong):
+    """Sends each record at once, and commits every second."""
+    producer = new_producer({"enable.idempotence": not is_wrong, "linger.ms": 0})
+    consumer, due_s = subscribe(on_revoke=lambda *_: producer.flush()), 0.0
+    for records in batches(consumer, 1):
+        send(producer, records)
+        producer.poll(0)
+        if time.monotonic() > due_s:
+            producer.flush()
+            commit(consumer)
+            due_s = time.monotonic() + 1
+
+
+def buffering(*, flushes_on_revoke=True, flushes_on_sigterm=True):
+    held, producer, stopping = [], new_producer(), []
+
+    def checkpoint(flushes):
+        send(producer, held if flushes else ())
+        held.clear()
+        producer.flush()
+        commit(consumer)
+
+    consumer = subscribe(on_revoke=lambda *_: checkpoint(flushes_on_revoke))
+    signal.signal(signal.SIGTERM, lambda *_: stopping.append(1))
+    while not stopping:
+        if len(held) >= 100:
+            checkpoint(flushes=True)
+        if (record := consumer.poll(0.2)) and not record.error():
+            held.append(record)
+    checkpoint(flushes_on_sigterm)
+    consumer.close()
+
+
+def no_flush_on_revoke(is_wrong):
+    buffering(flushes_on_revoke=not is_wrong)
+
+
+def no_flush_on_sigterm(is_wrong):
+    buffering(flushes_on_sigterm=not is_wrong)
+
+
+if __name__ == "__main__":
+    globals()[sys.argv[1]](sys.argv[2] == "wrong")
