@@ -10,6 +10,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import cast
 
+from fault_agent.proxy import refusal
 from fault_agent.proxy.framing import (
     REQUEST_HEAD_BYTES,
     RESPONSE_HEAD_BYTES,
@@ -142,11 +143,15 @@ class Connection:
         self._delayed: tuple[Rule, Hit] | None = None
         self._timer: asyncio.TimerHandle | None = None
         self._is_blocked = False
+        self._response_id: int | None = None
 
     @property
     def is_detached(self) -> bool:
         """Whether the sender was disconnected because its request is held."""
         return self._held is not None and self._held.hit is not None
+
+    def is_open(self) -> bool:
+        return not (self.sender.has_eof or self.sender.is_closed)
 
     def reset(self) -> None:
         self.sender.reset()
@@ -187,7 +192,14 @@ class Connection:
         if request is None:
             return
         self._identify(request.client_id, request.api_key)
-        rules = self._shared.rules.values()
+        rules = [
+            rule
+            for rule in self._shared.rules.values()
+            if rule.is_active and rule.applies_to(self._address, request.client_id)
+        ]
+        for rule in rules:
+            if rule.settings.effect == "watch" and self.route in rule.routes:
+                rule.census.count(rule.routes[self.route], request, self.is_open)
         if blocking := next((r for r in rules if r.blocks(self.route, request)), None):
             self._block(blocking)
             return
@@ -195,12 +207,22 @@ class Connection:
             (r for r in rules if self._can_apply(r, request) and r.selects(self.route, request)),
             None,
         )
-        if selecting is not None and selecting.settings.effect == "hold":
+        if selecting and selecting.settings.effect == "refuse" and self._request_start:
+            refusal.invalidate(self._request_start, request)
+        if selecting is not None and selecting.settings.before:
+            selecting.record(self.route, request.client_id, request)
+            self._block(selecting)
+        elif selecting is not None and selecting.settings.effect == "hold":
             self._held = _Held(selecting, request)
         elif selecting is not None or self._shared.holding.get(request.client_id):
             self._awaited[request.correlation_id] = request, selecting
-            if len(self._awaited) > _MAX_AWAITED:
-                self._stop_awaiting(next(iter(self._awaited)))
+            oldest = next(iter(self._awaited))
+            if len(self._awaited) > _MAX_AWAITED and not self._is_refused(oldest):
+                self._stop_awaiting(oldest)
+
+    def _is_refused(self, correlation_id: int) -> bool:
+        _, rule = self._awaited.get(correlation_id, (None, None))
+        return rule is not None and rule.settings.effect == "refuse"
 
     def _stop_awaiting(self, correlation_id: int) -> None:
         _, rule = self._awaited.pop(correlation_id)
@@ -221,9 +243,12 @@ class Connection:
             self.reset()
 
         self._is_blocked = True
+        rule.blocked += 1
         rule.pending[reset] = reset
 
     def _can_apply(self, rule: Rule, request: Request) -> bool:
+        if rule.settings.effect == "refuse":
+            return self._request_start is not None and refusal.can_refuse(request)
         return rule.settings.effect != "hold" or (
             self._request_start is not None
             and request.size <= MAX_HELD_BYTES
@@ -286,7 +311,12 @@ class Connection:
             else:
                 self._response_start += piece.data
             if piece.head is not None:
-                self._on_response(correlation_id_of(piece.head))
+                self._response_id = correlation_id_of(piece.head)
+            # The error codes of a refused request are spread over its whole response.
+            needs_all = self._response_id is not None and self._is_refused(self._response_id)
+            if piece.is_last if needs_all else piece.head is not None:
+                correlation_id, self._response_id = self._response_id, None
+                self._on_response(correlation_id)
                 if self._delayed is None:
                     self._send_response_start()
 
@@ -308,10 +338,14 @@ class Connection:
             connection.deliver_after(request)
         if rule is None:
             return
+        refused = 0
+        if rule.settings.effect == "refuse" and self._response_start:
+            refused = refusal.replace_errors(self._response_start, rule.settings.error_code)
         if not rule.is_active or self.sender.transport.is_closing():
             rule.miss()
             return
         hit = rule.record(self.route, request.client_id, request)
+        hit |= {"refused": refused} if refused else {}
         if rule.settings.effect == "drop":
             self.reset()
         else:

@@ -2,7 +2,7 @@
 
 import struct
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import NamedTuple
 
 _SIZE_BYTES = 4
@@ -13,8 +13,11 @@ _HEADER = struct.Struct(">ihhih")
 _MAX_API_KEY = 127
 _MAX_API_VERSION = 63
 
-REQUEST_HEAD_BYTES = _HEADER.size + 256
+_MAX_ID_BYTES = 256
 """Longer client ids are truncated."""
+
+REQUEST_HEAD_BYTES = 1024
+"""Enough for the header of the first batch of a Produce request."""
 RESPONSE_HEAD_BYTES = 8
 
 
@@ -68,12 +71,13 @@ class Framer:
 
 @dataclass(frozen=True, slots=True)
 class Request:
-    """A request's header. `size` is in bytes."""
+    """A request's header. `size` is in bytes, and `head` has its first bytes."""
 
     size: int
     api_key: int
     correlation_id: int
     client_id: str
+    head: bytes = field(default=b"", compare=False, repr=False)
 
 
 def parse_request(head: bytes) -> Request | None:
@@ -84,8 +88,8 @@ def parse_request(head: bytes) -> Request | None:
     fits = -1 <= id_bytes <= size + _SIZE_BYTES - _HEADER.size
     if not (fits and 0 <= api_key <= _MAX_API_KEY and 0 <= version <= _MAX_API_VERSION):
         return None
-    client_id = head[_HEADER.size : _HEADER.size + max(0, id_bytes)].decode(errors="replace")
-    return Request(size, api_key, correlation_id, client_id)
+    client_id = head[_HEADER.size : _HEADER.size + max(0, id_bytes)][:_MAX_ID_BYTES]
+    return Request(size, api_key, correlation_id, client_id.decode(errors="replace"), head)
 
 
 def correlation_id_of(head: bytes) -> int | None:

@@ -7,13 +7,14 @@ from random import Random
 from typing import Any
 
 from fault_agent import AgentError
+from fault_agent.proxy.census import Census
 from fault_agent.proxy.framing import Request
 
 OBSERVER_ID = "kafka-chaos"
 """The client id of the harness's own connections, which are never hit."""
 MAX_JOURNAL = 5000
 """Later hits are only counted. Later requests are not held: the verifier must know each one."""
-_EFFECTS = ("hold", "drop", "delay", "reset", "cut_off")
+_EFFECTS = ("hold", "drop", "delay", "reset", "cut_off", "refuse", "watch")
 _HANDSHAKE_KEYS = (17, 18, 36)
 """SaslHandshake, ApiVersions and SaslAuthenticate, which are hit only if a rule names them."""
 _WRITE_KEYS = (0, 8, 26, 28, 79)
@@ -40,6 +41,11 @@ class Settings:
     limit: int | None = None
     ms: int = 0
     until_key: int | None = None
+    of_program: bool = False
+    addresses: tuple[str, ...] = ()
+    before: bool = False
+    skip: int = 0
+    error_code: int = 0
 
     def __post_init__(self) -> None:
         if self.effect not in _EFFECTS:
@@ -64,6 +70,8 @@ class Rule:
     matched: int = 0
     selected: int = 0
     hit_count: int = 0
+    blocked: int = 0
+    census: Census = field(default_factory=Census)
     unanswered: int = 0
     hits: list[Hit] = field(default_factory=list)
     pending: dict[object, Callable[[], None]] = field(default_factory=dict)
@@ -75,14 +83,23 @@ class Rule:
         self._random = Random(self.settings.seed)  # noqa: S311 (seeded, not a secret)
         self._start_s = time.monotonic() + self.settings.start_ms / 1000
 
+    def applies_to(self, address: str, client_id: str) -> bool:
+        """Return whether a sender is the user's program, if the rule is only for that."""
+        settings = self.settings
+        if settings.addresses:
+            return address in settings.addresses
+        # In a run with a program, the ids of all other clients begin with OBSERVER_ID.
+        is_limited = settings.of_program or settings.effect == "cut_off"
+        return not (is_limited and client_id.startswith(OBSERVER_ID))
+
     def selects(self, route: Route, request: Request) -> bool:
         """Count a request, and return whether to hit it."""
         settings = self.settings
-        if not self.is_active or route not in self.routes or settings.effect == "reset":
+        if not self.is_active or route not in self.routes or settings.effect in ("reset", "watch"):
             return False
         if settings.effect == "cut_off":
             is_due = not self.selected and time.monotonic() >= self._start_s
-            matches = is_due and _is_of_program(request, settings.api_keys)
+            matches = is_due and request.api_key in settings.api_keys
         elif settings.api_key is None:
             matches = request.api_key not in _HANDSHAKE_KEYS
         else:
@@ -90,6 +107,8 @@ class Rule:
         if not matches or request.client_id == OBSERVER_ID:
             return False
         self.matched += 1
+        if self.matched <= settings.skip:
+            return False
         if settings.limit is not None and self.selected >= settings.limit:
             return False
         if settings.share is None:
@@ -109,7 +128,7 @@ class Rule:
         """Return whether a request of the program must not reach the broker."""
         keys = _WRITE_KEYS if self.selected else self.settings.blocked_keys
         is_cut_off = self.is_active and self.settings.effect == "cut_off"
-        return is_cut_off and route in self.routes and _is_of_program(request, keys)
+        return is_cut_off and route in self.routes and request.api_key in keys
 
     def record(self, route: Route, sender: str, request: Request | None) -> Hit:
         """Journal a hit on a request, or on a whole connection."""
@@ -119,7 +138,7 @@ class Rule:
         self.hit_count += 1
         if len(self.hits) < MAX_JOURNAL or self.settings.effect == "hold":
             self.hits.append(hit)
-            if self.settings.effect not in ("delay", "cut_off"):
+            if self.settings.effect not in ("delay", "cut_off", "refuse"):
                 self._disconnected.setdefault(sender, []).append(hit)
         return hit
 
@@ -145,8 +164,3 @@ class Rule:
         self.is_active = False
         for deliver in list(self.pending.values()):
             deliver()
-
-
-def _is_of_program(request: Request, api_keys: tuple[int, ...]) -> bool:
-    """In a run with a user's program, the ids of all other clients begin with OBSERVER_ID."""
-    return request.api_key in api_keys and not request.client_id.startswith(OBSERVER_ID)

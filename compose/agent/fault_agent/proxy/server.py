@@ -102,6 +102,8 @@ class Proxy:
             "pending": len(state.pending),
             "unanswered": state.unanswered,
             "hits": state.hits,
+            "blocked": state.blocked,
+            **({"census": state.census.summary()} if state.settings.effect == "watch" else {}),
         }
 
     def _reset(self, rule: Rule, route: Route) -> None:
