@@ -1,68 +1,59 @@
-"""Crash the user's application, at any moment or just after one of its requests."""
+"""Crash the user's application, at any moment or just before or after one of its requests."""
 
+import time
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
-from typing import Any, ClassVar, Literal
+from typing import ClassVar, Literal
 
 from faults.support.app_instances import AppFault, app_traits, application_of, occurs, take_down
-from faults.support.kafka_apis import api_key
-from faults.support.request_proxy import ProxiedListener, ProxyFault
+from faults.support.program_rule import ProgramRule, needs_requests
 from faults.support.request_selection import MAX_MS
-from harness.core.app import Application
+from harness.core.app import INSTANCES, Application
 from harness.core.cluster import Broker, Cluster, ClusterSpec
-from harness.core.errors import ClusterBroken
+from harness.core.errors import ClusterBroken, UsageError
 from harness.core.fault import Evidence, FaultTraits, fault
 from harness.core.hit import hit_details
+from harness.core.kafka_apis import api_key
 from harness.core.wait import pause
-from harness.security.access import has_client_tls
 
 _COMMITS = ("OffsetCommit", "EndTxn")
 _AUTO_WAIT_S = 12.0
 _STALL_S = 7.0
 """Both exceed 5 s, the default interval of auto-commit."""
-_NAMED_WAIT_S = 45.0
-"""Kafka Streams commits every 30 s by default."""
-_REBALANCE_S, _LONGEST_JOIN_S = 3.0, 30.0
-"""The other members learn of a new one within the default heartbeat interval."""
+_NAMED_WAIT_S = 70.0
+"""Kafka Connect commits every 60 s by default."""
+_BACKLOG_COMMITS = 2
+"""With a backlog, this many commits pass first, so that the program is at full speed."""
 _ARMING_MS = 1000
 """The rule selects no request until it has reached every broker."""
 
 
 @dataclass(frozen=True, slots=True)
-class _CutOff(ProxyFault):
-    """The rule in the proxy that cuts the program off at its next request of these APIs.
+class _CutOff:
+    """The moment at which the proxy cuts the program off: its next request of these APIs.
 
     With `stalls`, its Produce requests do not reach a broker from the start.
     """
 
-    apis: tuple[str, ...] = ()
+    apis: tuple[str, ...]
     stalls: bool = False
+    is_before: bool = False
+    skip: int = 0
 
-    def listener_on(self, cluster: ClusterSpec | None) -> ProxiedListener:
-        # A service cannot use the listener that advertises this machine's addresses.
-        return "replication" if cluster and cluster.app_service else "client"
-
-    def unmet_requirement(self, cluster: ClusterSpec) -> str | None:
-        listener = self.listener_on(cluster)
-        has_tls = (
-            has_client_tls(cluster) if listener == "client" else listener in cluster.internal_tls
-        )
-        if has_tls or cluster.bootstrap is not None:
-            return "app_kill can see requests only in Docker and without TLS: use after=nothing."
-        return None
-
-    def rule_settings(self) -> dict[str, Any]:
-        return {
+    @property
+    def rule(self) -> ProgramRule:
+        settings = {
             "effect": "cut_off",
             "api_keys": list(map(api_key, self.apis)),
             "blocked_keys": [api_key("Produce")] if self.stalls else [],
-            "start_ms": _ARMING_MS,
+            "before": self.is_before,
+            "skip": self.skip,
+            "start_ms": 0 if self.skip else _ARMING_MS,
             "ms": MAX_MS,
         }
-
-    def describe_hit(self, api: str | None, sender: str) -> str:
-        return f"withheld {api} response to {sender}"
+        part = "request of" if self.is_before else "response to"
+        return ProgramRule(settings, f"withheld {{api}} {part} {{sender}}")
 
 
 _AFTER_PRODUCE = _CutOff(("Produce",))
@@ -73,11 +64,12 @@ _TURNS = (_CutOff(_COMMITS, stalls=True), _CutOff(_COMMITS), None, _AFTER_PRODUC
 @fault("app_kill")
 @dataclass(frozen=True, slots=True)
 class AppKill(AppFault):
-    """Kill the program with SIGKILL, at once or just after a request; heal by restarting it.
+    """Kill the program with SIGKILL, at once or at a request; heal by restarting it.
 
-    With a request, the broker performs it, and its response never reaches the program. The
-    program's later writes and commits do not reach Kafka, as if it had died at that moment. The
-    sender of a request is not known, so all instances are killed. Otherwise one is.
+    With `after`, the broker performs the request, and its response never reaches the program. With
+    `before`, the request never reaches the broker. The program's later writes and commits do not
+    reach Kafka, as if it had died at that moment. The sender of a request is not known, so all
+    instances are killed. Otherwise one is.
 
     With `auto`, the kills of a run take four moments in turn: after a commit while the program's
     Produce requests are delayed, after a commit, at once, and after a Produce request. The first
@@ -88,10 +80,16 @@ class AppKill(AppFault):
     healing, the instance runs.
 
     Limits: requests are seen only in Docker and without TLS. With `auto`, a program that does not
-    send the request within 12 s is killed anyway. A named request must come within 45 s.
+    send the request within 12 s is killed anyway. A named request must come within 70 s.
 
     Attributes:
-        after: `OffsetCommit`, `Produce`, `EndTxn`, `auto`, or `nothing` to kill at once.
+        after: `OffsetCommit`, `Produce`, `TxnOffsetCommit`, `EndTxn`, `auto`, or `nothing` to kill
+            at once.
+        before: instead of `after`, one of the four requests. With `Produce`, the program first gets
+            7 s in which it can commit what it has not written.
+        backlog_s: instead, keep all instances down for this long, and kill them again while they
+            work through the backlog.
+        every_instance: kill all instances, also without a request.
         instance: kill this instance, at once. By default the one that has run the longest.
     """
 
@@ -99,65 +97,81 @@ class AppKill(AppFault):
         "the instance's processes must be gone, after the request if one is named, and then restart"
     )
 
-    after: Literal["auto", "nothing", "OffsetCommit", "Produce", "EndTxn"] = "auto"
+    after: Literal["auto", "nothing", "OffsetCommit", "Produce", "TxnOffsetCommit", "EndTxn"] = (
+        "auto"
+    )
+    before: Literal["OffsetCommit", "Produce", "TxnOffsetCommit", "EndTxn"] | None = None
+    backlog_s: float | None = None
+    every_instance: bool = False
+
+    def __post_init__(self) -> None:
+        AppFault.__post_init__(self)
+        if (self.after != "auto") + (self.before is not None) + (self.backlog_s is not None) > 1:
+            raise UsageError("app_kill takes only one of after, before and backlog_s.")
+        if self.backlog_s is not None and self.backlog_s <= 0:
+            raise UsageError(f"backlog_s must be above 0, not {self.backlog_s:g}.")
+
+    @property
+    def _api(self) -> str | None:
+        return self.before or (None if self.after in ("auto", "nothing") else self.after)
 
     def unmet_requirement(self, cluster: ClusterSpec) -> str | None:
-        if self.after in ("auto", "nothing"):
-            return None
-        if self.instance is not None:
-            return "app_kill after a request kills every instance: leave out instance."
-        return _CutOff().unmet_requirement(cluster)
+        if self.instance is not None and (self._api or self.backlog_s or self.every_instance):
+            return "This app_kill kills every instance: leave out instance."
+        return needs_requests("app_kill", cluster) if self._api else None
 
     def prepare(self, cluster: Cluster) -> None:
-        if self._may_use_requests(cluster):
-            _CutOff().prepare(cluster)
+        """Do nothing. Released extensions call this, but the run now sets up the proxy itself."""
 
     def inject(self, cluster: Cluster, victims: Sequence[Broker]) -> Evidence:
         del victims
         app, number = application_of(cluster), self.choose(cluster)
-        trigger = self._trigger(app) if self._may_use_requests(cluster) else None
-        if trigger is None:
-            return take_down(cluster, [number])
+        everyone = sorted({number, *range(app.spec.instances)})
+        chosen = everyone if self.every_instance else [number]
+        if self.backlog_s:
+            return _kill_with_backlog(cluster, everyone, self.backlog_s)
+        if (trigger := self._trigger(app)) is None:
+            return take_down(cluster, chosen)
         if trigger.stalls:
-            _await_members(app)
-        is_named = self.after != "auto"
-        limit_s = _NAMED_WAIT_S if is_named else _STALL_S if trigger.stalls else _AUTO_WAIT_S
+            app.await_members()
+        rule, brokers = trigger.rule, cluster.brokers
+        limit_s = _STALL_S if trigger.stalls else _NAMED_WAIT_S if self._api else _AUTO_WAIT_S
         try:
-            trigger.inject(cluster, cluster.brokers)
+            rule.inject(cluster, brokers)
+            is_blocked = self.before == "Produce" and occurs(
+                app, lambda: rule.blocked(cluster, brokers), _NAMED_WAIT_S, "the program's Produce"
+            )
             is_hit = occurs(
-                app, lambda: trigger.hits(cluster, cluster.brokers), limit_s,
+                app, lambda: rule.hits(cluster, brokers), limit_s,
                 f"the program's {' or '.join(trigger.apis)}",
             )  # fmt: skip
-            hits = trigger.hits(cluster, cluster.brokers) if is_hit else ()
-            numbers = {number, *(app.instances.running() if is_hit or trigger.stalls else ())}
-            evidence = take_down(cluster, sorted(numbers))
+            evidence = take_down(cluster, everyone if is_hit or trigger.stalls else chosen)
+            hits = rule.hits(cluster, brokers) if is_hit else ()
         except ClusterBroken:
-            if is_named:
+            if self._api:
                 raise
-            return take_down(cluster, [number])
+            return take_down(cluster, cluster.fault_state.get(INSTANCES, chosen))
         finally:
-            # If this fails, the agent releases the proxy when the lease ends.
-            with suppress(ClusterBroken):
-                trigger.release(cluster, cluster.brokers)
+            _release(cluster, rule)
         # A correct program does not commit while its writes are delayed.
         app.tally[f"missed {trigger}"] += not (is_hit or trigger.stalls)
         details = {**evidence.details, **({"delayed": True} if trigger.stalls else {})}
-        if not is_hit and not is_named:
+        if not is_hit and (is_blocked or not self._api):
             return replace(evidence, details=details)
         return replace(
             evidence,
             observed=evidence.observed and is_hit,
             details=details | hit_details(hits),
-            question="" if is_hit else f"does the program send {self.after} requests?",
+            question="" if is_hit else f"does the program send {self._api} requests?",
         )
 
-    def _may_use_requests(self, cluster: Cluster) -> bool:
-        is_wanted = self.after != "nothing" and self.instance is None
-        return is_wanted and _CutOff().unmet_requirement(cluster.spec) is None
-
     def _trigger(self, app: Application) -> _CutOff | None:
-        if self.after != "auto":
-            return _CutOff((self.after,))
+        if self.before == "Produce":
+            return _CutOff(_COMMITS, stalls=True)
+        if self._api:
+            return _CutOff((self._api,), is_before=self.before is not None)
+        if self.after == "nothing" or self.instance is not None or not app.routes.ports:
+            return None
         spec = app.spec
         ordered = _TURNS if spec.guarantee == "at-least-once" else (_TURNS[-1], *_TURNS[:-1])
         turns = [
@@ -170,7 +184,34 @@ class AppKill(AppFault):
         return turns[(app.tally["kills"] - 1) % len(turns)]
 
 
-def _await_members(app: Application) -> None:
-    """Give a restarted instance time to join: a group commits nothing while it rebalances."""
-    join_s = min(app.startup_s + _REBALANCE_S, _LONGEST_JOIN_S)
-    pause(max(0.0, join_s - app.instances.since_start_s()), app.stop)
+def _kill_with_backlog(cluster: Cluster, numbers: Sequence[int], backlog_s: float) -> Evidence:
+    """The second kill follows an early commit or, if none comes, the first outputs."""
+    app, rule = application_of(cluster), _CutOff(_COMMITS, skip=_BACKLOG_COMMITS).rule
+    if not (first := take_down(cluster, numbers)).observed:
+        return first
+    down_ns = time.monotonic_ns()
+    pause(backlog_s, app.stop)
+    try:
+        if app.routes.ports:
+            rule.inject(cluster, cluster.brokers)
+        for number in numbers:
+            app.instances.start(number)
+        has_begun = occurs(
+            app, lambda: any(app.processed_since(down_ns)) or rule.hits(cluster, cluster.brokers),
+            app.spec.stuck_after_s, "the program to begin with its backlog",
+        )  # fmt: skip
+        evidence = take_down(cluster, numbers)
+    finally:
+        if app.routes.ports:
+            _release(cluster, rule)
+    return replace(
+        evidence,
+        observed=evidence.observed and has_begun,
+        question="" if has_begun else "does the program continue after a restart?",
+    )
+
+
+def _release(cluster: Cluster, rule: ProgramRule) -> None:
+    # If this fails, the agent releases the proxy when the lease ends.
+    with suppress(ClusterBroken):
+        rule.release(cluster, cluster.brokers)

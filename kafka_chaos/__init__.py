@@ -27,11 +27,13 @@ from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from faults.address_change import AddressChange as AddressChange
+    from faults.app_bad_input import AppBadInput as AppBadInput
     from faults.app_kill import AppKill as AppKill
     from faults.app_pause import AppPause as AppPause
     from faults.app_scale import AppScale as AppScale
     from faults.app_stop import AppStop as AppStop
     from faults.app_wipe import AppWipe as AppWipe
+    from faults.app_write_error import AppWriteError as AppWriteError
     from faults.bandwidth import Bandwidth as Bandwidth
     from faults.broker_kill import BrokerKill as BrokerKill
     from faults.broker_pause import BrokerPause as BrokerPause

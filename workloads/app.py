@@ -74,6 +74,12 @@ class App(Load):
             metavar="OUTPUT,…",
         ),
         Flag("guarantee", "How often each input must reach the output. Default: at-least-once."),
+        Flag(
+            "app_cases",
+            "Try only these cases of the checklist; `list cases` names them. `default` and `all` "
+            "stand for several.",
+            metavar="CASE,…",
+        ),
         Flag("app_ordered", "Also require the order of the inputs of each key."),
         Flag(
             "app_ready_within",
@@ -112,6 +118,7 @@ class App(Load):
     app_dump: str | None = None
     app_require: str | tuple[str, ...] | None = None
     guarantee: Guarantee = "at-least-once"
+    app_cases: str | tuple[str, ...] | None = None
     app_ordered: bool = False
     app_ready_within_s: float = 90.0
     app_stuck_after_s: float = 90.0

@@ -6,12 +6,12 @@ from contextlib import suppress
 from typing import Any, ClassVar, Literal, get_args
 from uuid import uuid4
 
-from faults.support.kafka_apis import api_name
 from harness.core.cluster import Broker, ClusterSpec, Nodes
 from harness.core.errors import ClusterBroken, UsageError, WaitTimeout
 from harness.core.evidence import EvidenceLabel, EvidenceLabels, per_broker
 from harness.core.fault import Evidence
 from harness.core.hit import Hit, hit_details
+from harness.core.kafka_apis import api_name
 from harness.core.wait import wait_until
 
 ProxiedListener = Literal["client", "replication", "controller"]
@@ -26,6 +26,7 @@ _REACTIONS = {
     "retried_ns": "retried",
     "answered_ns": "answered_late",
     "abandoned_ns": "abandoned",
+    "refused": "refused",
 }
 
 
@@ -48,6 +49,7 @@ class ProxyFault(ABC):
             "senders' reactions", "the sender disconnected during {} of them"
         ),
         "answered_late": EvidenceLabel("broker's responses", "the broker responded to {} of them"),
+        "refused": EvidenceLabel("broker's responses", "the broker refused {} of them"),
         "waited": EvidenceLabel("TCP statistics", "the connection was silent during {} of them"),
         "undelivered": EvidenceLabel("proxy journal", "{} still in the proxy"),
     }
@@ -80,13 +82,9 @@ class ProxyFault(ABC):
         if not ports:
             raise ClusterBroken(f"No victim has a known {self._listener(cluster)} listener.")
         # Lease ids are reused, for example by the tests that share a cluster.
-        rule = cluster.fault_state["rule"] = uuid4().hex
+        cluster.fault_state["rule"] = uuid4().hex
         for node, port in ports:
-            cluster.ask_agent(node, "proxy_route", port=port, reset_direct=True)
-            cluster.ask_agent(
-                node, "proxy_arm", port=port, node=node.node_id, rule=rule,
-                settings=self.rule_settings(),
-            )  # fmt: skip
+            self._arm(cluster, node, port, self.rule_settings())
         redirected = {
             node.node_id: port in cluster.ask_agent(node, "proxy_redirects")["ports"]
             for node, port in ports
@@ -155,6 +153,17 @@ class ProxyFault(ABC):
         cluster.ask_agent(victims[0], "proxy_disarm")
         cluster.ask_agent(victims[0], "proxy_unroute")
 
+    def blocked(self, cluster: Nodes, victims: Sequence[Broker]) -> int:
+        """Return the number of requests that have not been allowed to reach a broker."""
+        return int((_journal(cluster, victims) or {}).get("blocked", 0))
+
+    def _arm(self, cluster: Nodes, node: Broker, port: int, settings: dict[str, Any]) -> None:
+        cluster.ask_agent(node, "proxy_route", port=port, reset_direct=True)
+        cluster.ask_agent(
+            node, "proxy_arm", port=port, node=node.node_id, rule=cluster.fault_state["rule"],
+            settings=settings,
+        )  # fmt: skip
+
     def _listener(self, cluster: Nodes) -> ProxiedListener:
         return self.listener_on(getattr(cluster, "spec", None))
 
@@ -174,6 +183,8 @@ class ProxyFault(ABC):
         counts = {name: sum(key in hit for hit in hits) for key, name in _REACTIONS.items()}
         # Half, because the kernel's clock is coarse and the heal ends the last delay early.
         silence_ms = self.rule_settings()["ms"] / 2
+        if self.rule_settings()["effect"] == "refuse":
+            return {"refused": counts["refused"]} if counts["refused"] else {}
         counts["waited"] = sum(hit.get("silent_ms", -1) >= silence_ms for hit in hits)
         return {name: count for name, count in counts.items() if count}
 

@@ -4,12 +4,12 @@ from dataclasses import dataclass, field, replace
 from random import Random
 from typing import Any, Self
 
-from faults.support.kafka_apis import BETWEEN_BROKERS, TO_CONTROLLERS, api_key
 from faults.support.request_proxy import ProxiedListener, ProxyFault, check_listener
 from harness.core.app import FEED
 from harness.core.cluster import ClusterSpec
 from harness.core.errors import UsageError
 from harness.core.fault import FaultTraits
+from harness.core.kafka_apis import BETWEEN_BROKERS, TO_CONTROLLERS, api_key
 from harness.core.registry import registered_name
 from harness.core.scenario import Scenario
 from harness.core.workload import Grouped, Sharing, transactional_ids_of

@@ -53,6 +53,8 @@ from harness.core.errors import KafkaChaosError, UsageError
 from harness.core.passwords import without_passwords
 from harness.core.registry import Registry, first_sentence
 from harness.core.scenario import Scenario
+from harness.core.schedule import Checklist
+from harness.core.workload_hooks import workload_hooks
 from harness.journals.replicas import REPLICA_LIMIT_BYTES
 from harness.journals.run_dir import RunDir, canonical_json
 
@@ -112,7 +114,9 @@ def run(
         progress.say(
             f"scenario {scenario.name} · kafka {scenario.cluster.kafka}{client} · seed {seed}"
         )
-        for line in (str(scenario.contract), *source_lines(scenario)):
+        # With a program, the contract's producer is only the run's own feeder.
+        has_app = workload_hooks(scenario.workload).application is not None
+        for line in (*([] if has_app else [str(scenario.contract)]), *source_lines(scenario)):
             progress.say(line)
         runner = Runner(
             run=ScenarioRun(scenario),
@@ -141,7 +145,8 @@ def plan(scenario: Scenario, seed: int, as_json: Json = False) -> None:
     if as_json:
         typer.echo(plan_json(scenario, seed), nl=False)
         return
-    console.say(f"scenario {scenario.name} · seed {seed} · {scenario.duration_s:g} s")
+    limit = "at most " if isinstance(scenario.schedule, Checklist) else ""
+    console.say(f"scenario {scenario.name} · seed {seed} · {limit}{scenario.duration_s:g} s")
     heads = ["", "when", "fault", "target", "for"]
     steps = enumerate(steps_of(scenario, seed), start=1)
     console.print_table(
@@ -224,6 +229,7 @@ Kind = Literal[
     "rules",
     "situations",
     "defects",
+    "cases",
 ]
 
 _REGISTRIES: dict[Kind, tuple[str, str]] = {
@@ -261,6 +267,11 @@ def _meanings(kind: Kind) -> dict[str, str]:
         from verifiers.checks.frame_reference import summaries
 
         return summaries()
+    if kind == "cases":
+        from faults.scheduling.checklist import CHECKLIST
+
+        cases = (step.case for step in CHECKLIST.values() if step.case)
+        return {c.name: f"{c.what}{' (on request)' * c.is_on_request}" for c in cases}
     if kind == "failpoints":
         from faults.failpoints.catalog import built_in_failpoints
 

@@ -243,7 +243,7 @@ def stored_experiment(command: Callable[..., None]) -> Callable[..., None]:
 
 
 def _stored_experiment(path: Path, typed: Flags, *, subject: str) -> tuple[Scenario, int]:
-    """Return a run's scenario and seed. The `typed` flags may only supply its passwords."""
+    """Return a run's scenario and seed. The `typed` flags may only give passwords and cases."""
     from harness.configuration.overrides import repeated
     from harness.journals.run_dir import RunDir
     from harness.run.user_commands import commands_of
@@ -255,9 +255,11 @@ def _stored_experiment(path: Path, typed: Flags, *, subject: str) -> tuple[Scena
                 f"leave out {', '.join(sorted(map(_spelling, names)))}."
             )
 
+    typed = dict(typed)
+    cases = typed.pop("app_cases", None)
     supplied = {name: placeholders_in(str(value)) for name, value in typed.items()}
     reject([name for name in typed if not supplied[name]])
-    scenario, seed = repeated(RunDir.open(path))
+    scenario, seed = repeated(RunDir.open(path), cases)
     commands = commands_of(scenario)
     require_passwords(commands)
     stored = {name for _, command in commands for name in placeholders_in(command)}

@@ -9,6 +9,7 @@ from typing import Any
 
 from harness.cli.settings import BY_NAME, flags_of
 from harness.cli.single_values import QUOTE_RECORD
+from harness.configuration.app_checklist import case_step
 from harness.configuration.descriptions import call, parse_event, parse_fault, parse_target
 from harness.configuration.field_values import field_values
 from harness.configuration.secret_flags import hidden
@@ -27,6 +28,7 @@ _PARTS: Mapping[str, Callable[[Any], object]] = {
     "fault": parse_fault,
     "target": lambda text: parse_target(text, topic=""),
     "hold": parse_duration_s,
+    "case": case_step,
     "dense": lambda text: field_values(Step, {"dense": text.lower()}, owner="A step")["dense"],
 }
 """The parser for each key of a step. An omitted topic means the run's topic."""
@@ -60,6 +62,7 @@ def _step_document(step: Step) -> dict[str, Any]:
         "target": call(describe(step.target)),
         "hold": f"{step.hold_s:g}s",
         **({"dense": True} if step.dense else {}),
+        **({"case": step.case.name} if step.case else {}),
     }
 
 
@@ -195,4 +198,5 @@ def _step(given: Any, place: Place, note: Callable[[Place, str], None]) -> Mappi
         "target": read.get("target"),
         **({"after": after} if "after" in read else {}),
         **({"dense": True} if read.get("dense") else {}),
+        **({"case": read["case"]} if "case" in read else {}),
     }

@@ -79,6 +79,17 @@ def group_ids(access: Access) -> list[str]:
         return [group["group_id"] for group in client.list_groups()]
 
 
+def remove_members(access: Access, group: str, member_ids: Sequence[str]) -> tuple[str, ...]:
+    """Send LeaveGroup for dynamic members, and return those that were still in the group."""
+    with _connected(access, "remove group members") as client:
+        from kafka.admin import MemberToRemove
+        from kafka.errors import NoError
+
+        members = [MemberToRemove(member_id=each) for each in member_ids]
+        errors = client.remove_group_members(group, members)
+        return tuple(member for member, error in errors.items() if error is NoError)
+
+
 def features(access: Access) -> dict[str, FeatureLevels]:
     with _connected(access, "describe features") as client:
         described = client.describe_features()

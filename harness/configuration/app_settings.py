@@ -5,11 +5,12 @@ from dataclasses import replace
 
 from faults.app_scale import AppScale
 from harness.cluster.compose_files.read import read_compose_cluster
+from harness.core.app import AppSpec
 from harness.core.cluster_needs import cluster_to_start
 from harness.core.errors import UsageError
-from harness.core.fault import describe, fault_traits, target_traits
+from harness.core.fault import Fault, describe, fault_traits, target_traits
 from harness.core.scenario import Scenario, Schedule
-from harness.core.schedule import Mix, Script, scheduled_faults
+from harness.core.schedule import Checklist, Mix, Script, scheduled_faults
 from harness.core.workload import Workload
 from harness.core.workload_hooks import workload_hooks
 from harness.scenarios.app import APP_FAULTS
@@ -41,14 +42,11 @@ def with_app_faults(schedule: Schedule, workload: Workload) -> Schedule:
 def check_app(scenario: Scenario) -> None:
     """Raise UsageError if the faults or the cluster do not fit the presence of a program."""
     app, schedule = workload_hooks(scenario.workload).application, scenario.schedule
+    if app is None and isinstance(schedule, Checklist):
+        raise UsageError("A case needs a program to test: give --app or --app-service.")
     for fault in scheduled_faults(schedule):
-        name, number = describe(fault)["name"], getattr(fault, "instance", None)
-        if not fault_traits(fault).hits_app:
-            continue
-        if app is None:
-            raise UsageError(f"{name} needs a program to hit: give --app or --app-service.")
-        if number is not None and number >= app.instances:
-            raise UsageError(f"{name}: the instances are 0 to {app.instances - 1}, not {number}.")
+        if fault_traits(fault).hits_app:
+            _check_fault(fault, app)
     for step in schedule.script if isinstance(schedule, Script) else ():
         if fault_traits(step.fault).hits_app != target_traits(step.target).is_app:
             raise UsageError(
@@ -59,3 +57,11 @@ def check_app(scenario: Scenario) -> None:
         if not scenario.cluster.compose:
             raise UsageError("--app-service names a service of a Compose file: add --compose FILE.")
         read_compose_cluster(cluster_to_start(scenario))
+
+
+def _check_fault(fault: Fault, app: AppSpec | None) -> None:
+    name, number = describe(fault)["name"], getattr(fault, "instance", None)
+    if app is None:
+        raise UsageError(f"{name} needs a program to hit: give --app or --app-service.")
+    if number is not None and number >= app.instances:
+        raise UsageError(f"{name}: the instances are 0 to {app.instances - 1}, not {number}.")

@@ -13,6 +13,7 @@ from dataclasses import MISSING, fields
 from pathlib import Path
 from typing import Any, TypeVar
 
+from harness.configuration.app_checklist import case_step
 from harness.configuration.field_values import field_values
 from harness.core.command_secrets import hide_passwords
 from harness.core.errors import UsageError
@@ -199,7 +200,7 @@ def call(described: Mapping[str, Any]) -> str:
 
 def parse_step(given: Mapping[str, Any], *, topic: str | None = None) -> Step:
     """Parse a step of plan.json. Its fault, target and event may be in either form."""
-    known = {"at_s", "hold_s", "fault", "target", "after", "id", "pattern", "dense"}
+    known = {"at_s", "hold_s", "fault", "target", "after", "id", "pattern", "dense", "case"}
     if unknown := sorted(set(given) - known):
         raise UsageError(f"A step has no {', '.join(unknown)}: it has {', '.join(sorted(known))}.")
     if missing := [name for name in ("fault", "target", "hold_s") if name not in given]:
@@ -212,6 +213,7 @@ def parse_step(given: Mapping[str, Any], *, topic: str | None = None) -> Step:
         fault=parse_fault(given["fault"]),
         target=parse_target(given["target"], topic=topic),
         after=None if after is None else _after(after, topic),
+        case=case_step(str(given["case"])).case if given.get("case") else None,
         pattern=str(given.get("pattern", "")),
         **field_values(Step, {"dense": given.get("dense")}, owner="A step"),
     )

@@ -6,6 +6,7 @@ from pathlib import Path
 from typing import Any
 
 from harness.cluster.compose_files.read import ComposeFile, read_compose_cluster
+from harness.configuration.app_checklist import CHECKLIST_S, chosen_steps
 from harness.configuration.app_settings import check_app, names_app, with_app_faults
 from harness.configuration.client_capabilities import contract_for_client, workload_for_client
 from harness.configuration.client_settings import check_client_settings, with_producer_keys
@@ -36,8 +37,8 @@ from harness.core.distribution import read_distribution
 from harness.core.errors import UsageError
 from harness.core.fault import Fault, Target, describe, fault_traits, target_traits
 from harness.core.kafka_patch import read_patch
-from harness.core.scenario import SCENARIOS, Scenario, Schedule
-from harness.core.schedule import Mix, Script, scheduled_faults
+from harness.core.scenario import SCENARIOS, Scenario, Schedule, Step
+from harness.core.schedule import Checklist, Mix, Script, schedule_of, scheduled_faults
 from harness.core.time_limits import detection_timeouts_s
 from harness.core.version import numbers
 from harness.core.workload import (
@@ -55,11 +56,13 @@ from harness.journals.run_dir import RunDir
 from harness.journals.run_info import salvage_info
 from harness.security.access import has_client_tls
 from harness.security.client_properties import read_client_properties
+from workloads.app import App
 from workloads.clients.app_records import check_template
 
 DEFAULT_SCENARIO = "mixed"
 _APP_SCENARIO = "app"
 _SHARED_CLUSTER_TOPIC = "kafka-chaos-orders"
+_PLAN_FIELDS = ("faults", "dense_faults", "targets", "patterns", "hold_s", "gap_s", "steps")
 SCHEDULE_FLAGS = ("faults", "dense_faults", "targets", "patterns", "hold", "gap")
 """The flags that configure a generated schedule. Explicit steps replace them."""
 
@@ -149,11 +152,8 @@ def _configure(name: str, overrides: Overrides) -> Scenario:
     workload = hooks.under(contract) if hooks.under else workload
     workload = workload_for_client(workload, client, stated=overrides.workload)
     topics = [workload_hooks(each).topic for each in (scenario.workload, workload)]
-    schedule: Schedule = scenario.schedule
-    if overrides.steps is not None:
-        steps = (parse_step(step, topic=topics[1]) for step in overrides.steps)
-        schedule = Script(script=tuple(steps))
-    schedule = _on_topic(schedule, *topics)
+    scenario, workload = _with_steps(scenario, overrides, workload)
+    schedule = _on_topic(scenario.schedule, *topics)
     schedule = with_app_faults(schedule, workload)
     schedule = _with_mix_overrides(name, schedule, overrides, topic=topics[1])
     schedule = with_extra_targets(schedule, has_user_targets=overrides.targets is not None)
@@ -205,6 +205,35 @@ def _with_app_defaults(name: str, overrides: Overrides) -> tuple[str, Overrides]
         overrides = replace(overrides, workload_name=APP_WORKLOAD)
     is_app = overrides.workload_name == APP_WORKLOAD
     return _APP_SCENARIO if is_app and name == DEFAULT_SCENARIO else name, overrides
+
+
+def _with_steps(
+    scenario: Scenario, overrides: Overrides, workload: Workload
+) -> tuple[Scenario, Workload]:
+    """Replace the scenario's schedule by explicit steps or by the checklist, if there are any."""
+    schedule, topic = scenario.schedule, workload_hooks(workload).topic
+    if overrides.steps is not None:
+        schedule = schedule_of([parse_step(step, topic=topic) for step in overrides.steps])
+    if cases := _chosen_cases(scenario.name, overrides, workload):
+        schedule = Checklist(cases=cases)
+        # The steps now say which cases run, also after `shrink` has removed some.
+        workload = replace(workload, app_cases=None) if isinstance(workload, App) else workload
+    duration_s = CHECKLIST_S if isinstance(schedule, Checklist) else scenario.duration_s
+    return replace(scenario, schedule=schedule, duration_s=duration_s), workload
+
+
+def _chosen_cases(name: str, overrides: Overrides, workload: Workload) -> tuple[Step, ...]:
+    """Return the cases of the checklist, which is the default plan for a program."""
+    app, given = workload_hooks(workload).application, getattr(workload, "app_cases", None)
+    has_plan = name != _APP_SCENARIO or any(getattr(overrides, n) is not None for n in _PLAN_FIELDS)
+    if given is not None and has_plan:
+        raise UsageError(
+            "--app-cases replaces the faults of a run: leave out --faults and the other settings "
+            "of a schedule, and use the scenario app."
+        )
+    if app is None or has_plan:
+        return ()
+    return chosen_steps("default" if given is None else given, instances=app.instances)
 
 
 def _without_none(overrides: Overrides) -> Overrides:
@@ -503,8 +532,11 @@ def _workload(scenario: Scenario, overrides: Overrides) -> Workload:
     return changed
 
 
-def repeated(run_dir: RunDir) -> tuple[Scenario, int]:
-    """Return the scenario and seed of a stored run. Raises UsageError for the run of a claim."""
+def repeated(run_dir: RunDir, app_cases: str | None = None) -> tuple[Scenario, int]:
+    """Return the scenario and seed of a stored run. Raises UsageError for the run of a claim.
+
+    `app_cases` replaces its faults by these cases of the checklist.
+    """
     run, _ = salvage_info(run_dir.meta())
     if run.claim is not None:
         raise UsageError(f"{run_dir.path} is the run of a claim: repeat it with `{run.command}`.")
@@ -515,6 +547,12 @@ def repeated(run_dir: RunDir) -> tuple[Scenario, int]:
         )
     owner = f"settings in {run_dir.path / 'run.json'}"
     overrides = Overrides(**field_values(Overrides, run.settings, owner=owner))
+    if app_cases is not None:
+        workload = {**overrides.workload, "app_cases": app_cases}
+        unplanned: dict[str, Any] = dict.fromkeys((*_PLAN_FIELDS, "duration_s"))
+        return _configure(
+            _APP_SCENARIO, replace(overrides, workload=workload, **unplanned)
+        ), run.seed
     return _configure(run.scenario, _as_released(overrides)), run.seed
 
 

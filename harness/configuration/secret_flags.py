@@ -15,7 +15,9 @@ _CLIENT_COMMAND = "command:"
 def hidden(name: str, value: Any) -> Any:  # noqa: ANN401 (any setting's value)
     """Return a setting's value with placeholders in place of passwords."""
     if name == "faults" and isinstance(value, Mapping):
-        return _in_description(value) if value.get("name") == "own_command" else value
+        parameters = value.get("parameters")
+        has_commands = isinstance(parameters, Mapping) and "breaks" in parameters
+        return _in_description(value) if has_commands else value
     if not isinstance(value, str):
         return value
     if name == "client" and value.startswith(_CLIENT_COMMAND):

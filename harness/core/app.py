@@ -8,11 +8,13 @@ from typing import Any, Literal, Protocol
 
 from harness.core import app_outputs
 from harness.core.app_outputs import OutputRule, output_text
+from harness.core.app_traffic import ProgramRoutes, Traffic
 from harness.core.cluster import Broker
 from harness.core.op import producer_of, sequence_of, value_of
 
 Guarantee = Literal["at-least-once", "exactly-once", "at-most-once"]
 InstanceState = Literal["running", "paused", "exited"]
+BadInput = Literal["duplicate", "aborted", "malformed"]
 Signal = Literal["SIGKILL", "SIGTERM", "SIGSTOP", "SIGCONT"]
 
 APP_WORKLOAD = "app"
@@ -23,6 +25,9 @@ KEYS = 120
 """The number of input keys. Most partition counts divide it, so the partitions get equal loads."""
 KEY_BURST = 4
 """This many consecutive inputs share a key, so that a program with several threads may race."""
+
+BAD_INPUT_HEADER = "kafka-chaos-bad-input"
+"""Marks the records of `app_bad_input`, which the run's own readers skip."""
 
 THE_APP = Broker(node_id=0, container="app")
 """The victim of every fault on the program. The fault itself chooses the instance."""
@@ -148,6 +153,18 @@ class Application(Protocol):
 
     @property
     def instances(self) -> Instances: ...
+
+    @property
+    def routes(self) -> ProgramRoutes: ...
+
+    def traffic(self) -> Traffic:
+        """Return what its requests have shown so far."""
+
+    def await_members(self) -> None:
+        """Give the instance that was started last the time to join its group."""
+
+    def send_bad_inputs(self, kind: BadInput) -> int:
+        """Write extra records to the input topic, and return how many were acknowledged."""
 
     def processed_since(self, time_ns: int) -> list[bool]:
         """Return for each partition whether an input that was sent after a time has arrived."""

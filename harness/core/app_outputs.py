@@ -24,12 +24,12 @@ def names_of(bits: int, outputs: Sequence[str]) -> tuple[str, ...]:
 
 
 def output_text(names: Iterable[str]) -> str:
-    """Return alternative outputs for display: "invoices or the dump"."""
-    return " or ".join("the dump" if name == DUMP else name for name in names)
+    """Return alternative outputs for display: 'invoices' or the dump."""
+    return " or ".join("the dump" if name == DUMP else f"'{name}'" for name in names)
 
 
 def rule_text(rule: Sequence[Sequence[str]]) -> str:
-    """Return a rule for display: "the dump and (invoices or dead)"."""
+    """Return a rule for display: the dump and ('invoices' or 'dead')."""
     return " and ".join(
         f"({output_text(names)})" if len(names) > 1 and len(rule) > 1 else output_text(names)
         for names in rule

@@ -634,6 +634,9 @@ class Cluster(Processes, Links, Disks, GarbageCollections, ClusterMetadata, Prot
     def bootstrap(self) -> str:
         """Bootstrap servers for clients on this machine."""
 
+    def leader_known_by(self, broker: Broker, topic: str, partition: int) -> Broker | None:
+        """Return the leader according to one broker's own metadata."""
+
     def record_address(self, broker: Broker, address: str) -> None:
         """Use a node's new IP address in all later rules and probes."""
 

@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 from random import Random
 from typing import Protocol
 
+from harness.core.app_case import Case
 from harness.core.client_library import ClientLibrary
 from harness.core.cluster import LEASE_MARGIN_S, ClusterSpec
 from harness.core.contract import Contract, ContractSource
@@ -57,6 +58,8 @@ class Step:
         pattern: the name of the pattern that generated the step, if any. Ignored by `==`.
         dense: it is a request fault that runs beside the other steps. It neither waits for them nor
             counts towards `max_at_once`.
+        case: the case of a program's checklist that it tries. The case then chooses the time and
+            the victim.
     """
 
     at_s: float
@@ -66,6 +69,7 @@ class Step:
     after: After | None = None
     pattern: str = field(default="", compare=False)
     dense: bool = False
+    case: Case | None = None
 
     def __post_init__(self) -> None:
         if self.dense:
@@ -81,6 +85,8 @@ class Step:
         if self.after is not None:
             when = f"{self.after.delay_s:g} s after {phrase(describe(self.after.event))}"
         fault, target = brief(self.fault), phrase(describe(self.target))
+        if self.case:
+            when, target = "in turn", f"case {self.case.name}"
         return when, fault, target, f"{self.hold_s:g} s"
 
 

@@ -37,6 +37,36 @@ class Script:
         return tuple(sorted(placed, key=lambda step: step.at_s))
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Checklist:
+    """Steps that each have a `case`. They follow each other, and the duration only limits them."""
+
+    cases: tuple[Step, ...]
+
+    @property
+    def faults(self) -> tuple[Fault, ...]:
+        return tuple(step.fault for step in self.cases)
+
+    def steps(self, seed: int, duration_s: float) -> Sequence[Step]:  # noqa: ARG002 (protocol)
+        return self.cases
+
+
+def schedule_of(steps: Sequence[Step]) -> Script | Checklist:
+    """Return the schedule of explicit steps; raise UsageError if only some are cases."""
+    if not any(step.case for step in steps):
+        return Script(script=tuple(steps))
+    if not all(step.case for step in steps):
+        raise UsageError("Cases of the checklist cannot be mixed with other steps.")
+    return Checklist(cases=tuple(steps))
+
+
+def explicit_steps(schedule: Schedule) -> tuple[Step, ...] | None:
+    """Return the steps of a script or a checklist; None if they depend on the seed."""
+    if isinstance(schedule, Checklist):
+        return schedule.cases
+    return schedule.script if isinstance(schedule, Script) else None
+
+
 @renamed_field("quiet_s", "gap_s")
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Mix:

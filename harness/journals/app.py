@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from typing import Literal, get_args
 
 from harness.core.app_outputs import OutputRule
+from harness.core.app_traffic import AppProfile
 from harness.journals.files import LinesFile
 from harness.journals.records import optional
 
@@ -16,6 +17,8 @@ Outcome = Literal["caught-up", "quiet", "stalled", "unfinished"]
 - stalled: it did not reach some due inputs, and made no progress on a healthy cluster.
 - unfinished: it was still making progress, the cluster was unhealthy, or the run was stopped.
 """
+
+CaseOutcome = Literal["reached", "not reached", "not tried", "not applicable"]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -98,6 +101,54 @@ class AppPending:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class AppSeen:
+    """The program's settings, written before the faults and again after them."""
+
+    event: Literal["seen"] = "seen"
+    time_ns: int
+    profile: AppProfile
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class AppCase:
+    """A case of the checklist has ended.
+
+    Attributes:
+        faults: the ids of its faults, including those of missed attempts.
+        from_ns: the program had reached every earlier input before the first of them.
+    """
+
+    event: Literal["case"] = "case"
+    time_ns: int
+    name: str
+    what: str
+    outcome: CaseOutcome
+    reason: str
+    faults: tuple[str, ...]
+    from_ns: int
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class MembersRemoved:
+    """The run has removed the members of an instance that had exited from their group."""
+
+    event: Literal["removed"] = "removed"
+    time_ns: int
+    group: str
+    members: tuple[str, ...]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class BadInputs:
+    """Each of these partitions of the input topic has got one record of `app_bad_input`."""
+
+    event: Literal["bad-inputs"] = "bad-inputs"
+    time_ns: int
+    kind: str
+    partitions: tuple[int, ...]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class OutputsRead:
     """The final read of the outputs. `problems` is empty if each was read to its end."""
 
@@ -114,6 +165,10 @@ AppEvent = (
     | AppCommits
     | AppAwaited
     | AppPending
+    | AppSeen
+    | AppCase
+    | MembersRemoved
+    | BadInputs
     | OutputsRead
 )
 

@@ -202,6 +202,20 @@ class AppCause(_Section):
     pending_in: NotRequired[str | None]
 
 
+class CaseResult(_Section):
+    """A case of the checklist. `violations` counts the forbidden ones in its time by anomaly.
+
+    `state` is passed, failed, not reached, not tried or not applicable.
+    """
+
+    name: str
+    what: str
+    state: str
+    reason: str
+    faults: Sequence[str]
+    violations: Mapping[str, int]
+
+
 class AppSection(_Section, total=False):
     """Of the `inputs` that the program had to process, `arrived` are in the `required` outputs.
 
@@ -219,4 +233,6 @@ class AppSection(_Section, total=False):
     not_due: int
     lost_by_kafka: int
     causes: Sequence[AppCause]
+    cases: Sequence[CaseResult]
+    settings: Mapping[str, Any]
     latencies: Sequence[Sequence[float]]

@@ -89,6 +89,7 @@ def step_json(step: Step) -> dict[str, Any]:
         **(waits or {}),
         **({"pattern": step.pattern} if step.pattern else {}),
         **({"dense": True} if step.dense else {}),
+        **({"case": step.case.name} if step.case else {}),
     }
 
 

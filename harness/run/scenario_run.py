@@ -11,6 +11,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
+from harness.core.app import AppSpec
 from harness.core.client_library import ClientLibrary, known_defaults
 from harness.core.cluster import ClusterSpec, TopicSpec
 from harness.core.cluster_needs import cluster_to_start, doctor_checks
@@ -20,7 +21,7 @@ from harness.core.errors import ClusterBroken, WaitTimeout
 from harness.core.fault import describe, fault_traits
 from harness.core.producer_settings import require_settings
 from harness.core.scenario import Scenario, Step
-from harness.core.schedule import Mix, Script, longest_outage_s
+from harness.core.schedule import Checklist, Mix, explicit_steps, longest_outage_s, schedule_of
 from harness.core.wait import wait_until
 from harness.core.workload import (
     WORKLOADS,
@@ -32,6 +33,7 @@ from harness.core.workload import (
 )
 from harness.core.workload_hooks import workload_hooks
 from harness.journals.fault_table import FaultJournal
+from harness.run.app.checklist import run_checklist
 from harness.run.app.session import AppSession
 from harness.run.backlog import end_full_speed, limit_backlog
 from harness.run.broker_exits import BrokerExits, Restarter
@@ -80,6 +82,7 @@ _OVERRUN = 1.1
 def settings_of(scenario: Scenario) -> dict[str, Any]:
     """Return a scenario's settings as JSON, with the names and values of `Overrides`."""
     schedule, cluster = scenario.schedule, scenario.cluster
+    steps = explicit_steps(schedule)
     mix = schedule if isinstance(schedule, Mix) else None
     return {
         "cluster": _cluster_settings(cluster),
@@ -97,9 +100,7 @@ def settings_of(scenario: Scenario) -> dict[str, Any]:
         "patterns": mix and [describe(pattern) for pattern in mix.patterns],
         "hold_s": mix and mix.hold_s,
         "gap_s": mix and mix.gap_s,
-        "steps": [step_json(step) for step in schedule.script]
-        if isinstance(schedule, Script)
-        else None,
+        "steps": None if steps is None else [step_json(step) for step in steps],
         "duration_s": scenario.duration_s,
         "max_at_once": scenario.max_at_once,
         "available_within_s": scenario.available_within_s,
@@ -216,14 +217,7 @@ class ScenarioRun:
         prepare_faults(self.scenario, context)
         control_cleanup(self.topics(context.seed), context)
         if application := workload_hooks(workload).application:
-            app = AppSession(application, context)
-            context.start_clock()
-            with context.phase("steady"):
-                is_hit = any(
-                    fault_traits(step.fault).hits_app for step in plan(self.scenario, context.seed)
-                )
-                app.start(workload.clients(self.contract), is_hit=is_hit)
-            self._inject_faults(context, app=app)
+            self._test_app(application, context)
             return
         context.start_clock()
         with context.phase("steady"):
@@ -251,6 +245,19 @@ class ScenarioRun:
                 target=limit_backlog, args=(context, load_over), name="backlog", daemon=True
             ).start()
         self._inject_faults(context, churn.run)
+
+    def _test_app(self, spec: AppSpec, context: RunContext) -> None:
+        scenario, steps = self.scenario, plan(self.scenario, context.seed)
+        app = AppSession(spec, context, scenario.duration_s)
+        context.start_clock()
+        if isinstance(schedule_of(steps), Checklist):
+            run_checklist(scenario, steps, app, context)
+            return
+        with context.phase("steady"):
+            app.launch(scenario.workload.clients(self.contract))
+            app.await_first_output()
+            app.finish_start(is_hit=any(fault_traits(step.fault).hits_app for step in steps))
+        self._inject_faults(context, app=app)
 
     def _inject_faults(
         self,

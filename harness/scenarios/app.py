@@ -20,7 +20,10 @@ APP_FAULTS = (AppKill(), AppKill(), AppStop(), AppPause(), AppScale())
 
 @scenario("app")
 def app() -> Scenario:
-    """Kill, stop, freeze and scale the program of --app, and kill and partition brokers."""
+    """Try each known way in which the program of --app can lose or repeat records.
+
+    The mix replaces that checklist if a setting such as --faults or --hold is given.
+    """
     return Scenario(
         name="app",
         cluster=ClusterSpec(),

@@ -48,3 +48,13 @@ def has_client_tls(cluster: ClusterSpec) -> bool:
     """Return whether clients connect with TLS, to a built-in or a custom cluster."""
     protocol = Access("", cluster.client_config).security().get("security.protocol")
     return (protocol or cluster.security).lower().endswith("ssl")
+
+
+def why_requests_are_unseen(spec: ClusterSpec) -> str:
+    """Return why the proxy cannot read the requests of a user's program, or "".
+
+    Which listener a service uses is not known before it runs.
+    """
+    if spec.bootstrap is not None:
+        return "the brokers are outside Docker"
+    return "TLS" if has_client_tls(spec) and not spec.app_service else ""

@@ -106,5 +106,5 @@ def test_a_stored_dual_write_opens_and_is_now_invalid(tmp_path):
     assert {reason["code"] for reason in verdict["reason_details"]} == {"forbidden-anomaly"}
     assert _keys(stored) <= _keys(verdict)
     console = " ".join(CliRunner().invoke(app, ["report", str(folder)]).output.split())
-    assert "orders never reached invoices." in console
-    assert "Each input must reach invoices and the dump" in console
+    assert "orders never reached 'invoices'." in console
+    assert "Each input must reach 'invoices' and the dump" in console

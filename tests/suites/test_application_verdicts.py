@@ -29,9 +29,9 @@ def test_a_dual_write_is_invalid_and_the_result_counts_each_output(tmp_path):
     done, console = run(tmp_path, f"{ORDERS} dual_write", *DUMP, *IMPATIENT)
 
     counts = verdict_of(done, tmp_path, "app-missing").app["by_output"]
-    assert "orders never reached invoices." in console
-    assert "Each input must reach invoices and the dump" in console
-    assert f"{counts['invoices']:,} in invoices, {counts['(dump)']:,} in the dump" in console
+    assert "orders never reached 'invoices'." in console
+    assert "Each input must reach 'invoices' and the dump" in console
+    assert f"{counts['invoices']:,} in 'invoices', {counts['(dump)']:,} in the dump" in console
 
 
 @pytest.mark.parametrize(

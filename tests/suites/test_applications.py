@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 import yaml
+from junitparser import JUnitXml
 
 from harness.core.verdict import Verdict
 from harness.core.wait import wait_until
@@ -16,6 +17,7 @@ from harness.journals.run_dir import RunDir
 from harness.journals.verdict import read_verdict
 from harness.machine import apt
 from harness.processes.supervisor import descendants
+from tests.bench.checklist import PROGRAMS
 from tests.suites.leftovers import left_behind
 from tests.suites.verdicts import kinds_ruled
 from verifiers.self_test.injection import INJECTIONS
@@ -62,6 +64,45 @@ def maven():
     require("javac", "default-jdk-headless")
 
 
+def test_the_checklist_names_the_failed_case_and_its_fix(tmp_path):
+    cases = "kill-before-produce,kill-after-end-txn,request-failed"
+
+    done = execute(
+        *CLI, "run", "--app", f"{BILLING} --auto-commit", *TOPICS, "--app-cases", cases,
+        "--app-stuck-after", "20s", "--store", tmp_path,
+    )  # fmt: skip
+
+    report = verdict_of(done, tmp_path, "app-missing")
+    assert [case["state"] for case in report.app["cases"]] == ["failed", "not applicable", "passed"]
+    console = " ".join(done.stderr.split())
+    for text in (
+        "Cases: 1 failed, 1 passed.", "Set enable.auto.commit=false", "session timeout 6 s",
+        "--app-cases kill-before-produce",
+    ):  # fmt: skip
+        assert text in console
+    (suite,) = JUnitXml.fromfile(str(tmp_path / "latest" / "junit.xml"))
+    listed = [case for case in suite if case.classname == "kafka-chaos.case"]
+    assert [[r.type for r in case.result] for case in listed] == [
+        ["failed"],
+        ["not applicable"],
+        [],
+    ]
+
+
+@pytest.mark.nightly
+@pytest.mark.usefixtures("maven")
+@pytest.mark.parametrize("program", PROGRAMS.values(), ids=PROGRAMS)
+def test_a_bug_fails_its_case_alone(tmp_path, program):
+    words = program.arguments("wrong", is_alone=True)
+
+    done = execute(*CLI, "run", *words, "--app-stuck-after", "15s", "--store", tmp_path)
+
+    assert done.returncode == 1, done.stderr
+    assert f"Case {program.case} failed" in done.stderr
+    assert "usual fix:" in done.stderr
+
+
+@pytest.mark.nightly
 def test_auto_commit_loses_orders_and_the_verdict_says_how(tmp_path):
     done = execute(
         *CLI, "run", "--app", f"{BILLING} --auto-commit", *TOPICS, *SHORT, "--store", tmp_path
@@ -70,7 +111,7 @@ def test_auto_commit_loses_orders_and_the_verdict_says_how(tmp_path):
     report = verdict_of(done, tmp_path, "app-missing")
     assert kinds_ruled(report, "forbidden") == {("app-missing", "skipped")}
     console = " ".join(done.stderr.split())
-    assert "orders never reached invoices." in console
+    assert "orders never reached 'invoices'." in console
     assert "Group billing had committed past" in console
     assert "killed at" in console
 
@@ -154,7 +195,11 @@ def test_a_program_without_output_ends_the_run_with_its_log(tmp_path):
     )  # fmt: skip
 
     assert done.returncode == 2
-    for text in ("No consumer group joined", "Nothing was written to invoices", "No [b]config[/b]"):
+    for text in (
+        "No consumer group joined",
+        "Nothing was written to 'invoices'",
+        "No [b]config[/b]",
+    ):
         assert text in " ".join(done.stderr.split())
     assert left_behind((tmp_path / "latest").resolve()) == []
 
@@ -197,5 +242,7 @@ def test_a_service_of_a_compose_file(tmp_path, foreign_image):
 
     report = verdict_of(done, tmp_path)
     assert len({fault.name for fault in report.faults}) == 4
+    # Followers fetch on the same listener, with read_uncommitted.
+    assert list(report.app["settings"]["isolation"]) == ["read_committed"]
     assert (tmp_path / "latest" / "app" / "instance-1.log").stat().st_size
     assert left_behind((tmp_path / "latest").resolve()) == []

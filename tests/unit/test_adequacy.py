@@ -9,7 +9,7 @@ import pytest
 
 from harness.core.app import AppSpec
 from harness.core.registry import first_sentence
-from harness.journals.app import AppAwaited, AppProgress, OutputsRead
+from harness.journals.app import AppAwaited, AppCase, AppProgress, OutputsRead
 from tests.unit.evidence_fixture import CONSUMER, PRODUCER, READER, RECORDS, Given, complete
 from verifiers.run_folder.app import AppRecord
 from verifiers.verdict.adequacy.counts import ReadCount
@@ -19,6 +19,9 @@ S = 1_000_000_000
 Change = Callable[[Given], Any]
 
 AWAITED = AppAwaited(time_ns=99 * S, due_ns=90 * S, outcome="caught-up", still_s=0.1)
+MISSED = AppCase(
+    time_ns=S, name="frozen", what="", outcome="not reached", reason="why", faults=(), from_ns=0
+)
 
 
 def with_app(arrived=100, **changes):
@@ -35,7 +38,7 @@ def with_app(arrived=100, **changes):
 
 BROKEN: dict[str, list[tuple[str, Change, str]]] = {
     "app-processing": [
-        ("too few outputs", with_app(arrived=99), "Only 99 inputs reached invoices"),
+        ("too few outputs", with_app(arrived=99), "Only 99 inputs reached 'invoices'"),
         (
             "idle",
             with_app(
@@ -44,6 +47,7 @@ BROKEN: dict[str, list[tuple[str, Change, str]]] = {
             "No fault hit the program while it was processing",
         ),
     ],
+    "app-cases-reached": [("a missed case", with_app(cases=[MISSED]), "did not reach frozen: why")],
     "app-output-read": [
         ("no final read", with_app(read=None), "There was no final read"),
         (
@@ -358,6 +362,7 @@ def test_complete_evidence_breaks_no_rule(given: Given) -> None:
     assert reasons_of(answers) == []
     states = {name: answer.state for name, answer in answers.items()}
     assert states == dict.fromkeys(RULES, RuleState.HELD) | {
+        "app-cases-reached": RuleState.NOT_APPLICABLE,
         "app-output-read": RuleState.NOT_APPLICABLE,
         "app-processing": RuleState.NOT_APPLICABLE,
         "losses-explained": RuleState.NOT_APPLICABLE,

@@ -13,8 +13,9 @@ from faults.app_scale import AppScale
 from faults.app_stop import AppStop
 from faults.app_wipe import AppWipe
 from faults.support import app_instances
+from faults.support.program_rule import ProgramRule
 from harness.core.app import APP, AppSpec
-from harness.core.cluster import ClusterSpec
+from harness.core.app_traffic import ProgramRoutes
 from harness.core.errors import NotInjected
 from harness.core.wait import wait_until
 from harness.run.app.command_runtime import CommandRuntime, log_file
@@ -43,6 +44,7 @@ def start(tmp_path):
             spec=AppSpec(input="in", outputs=("out",), partitions=1), instances=instances,
             startup_s=0.0, stop=threading.Event(), tally=Counter(),
             has_processed_since=lambda _: True, processed_since=lambda _: [False],
+            routes=ProgramRoutes(ports=((1, 9094),)),
         )  # fmt: skip
         return SimpleNamespace(fault_state={APP: app}, app=app, runtime=runtime, events=events)
 
@@ -171,14 +173,27 @@ def test_a_fault_without_a_program_is_not_injected():
 
 def test_a_kill_with_delayed_writes_first_lets_a_restarted_instance_join(start, monkeypatch):
     cluster, steps = start(), []
-    cluster.spec, cluster.brokers, cluster.app.startup_s = ClusterSpec(), (), 20.0
-    monkeypatch.setattr(app_kill, "pause", lambda wait_s, _: steps.append(wait_s))
-    monkeypatch.setattr(cluster.app.instances, "since_start_s", lambda: 5.0)
-    monkeypatch.setattr(app_kill._CutOff, "inject", lambda rule, *_: steps.append(rule.stalls))
-    monkeypatch.setattr(app_kill._CutOff, "release", lambda *_: None)
+    cluster.brokers, cluster.app.await_members = (), lambda: steps.append("joined")
+    monkeypatch.setattr(
+        ProgramRule, "inject", lambda r, *_: steps.append(r.settings["blocked_keys"])
+    )
+    monkeypatch.setattr(ProgramRule, "release", lambda *_: None)
     monkeypatch.setattr(app_kill, "occurs", lambda *_: False)
 
     evidence = AppKill().inject(cluster, ())
 
-    assert steps == [18.0, True]
+    assert steps == ["joined", [0]]
     assert (evidence.observed, evidence.details["instances"]) == (True, [0, 1])
+
+
+@pytest.mark.parametrize(
+    "fault", [AppKill(before="Produce"), AppKill(before="EndTxn"), AppKill(backlog_s=0.01)]
+)
+def test_a_kill_whose_moment_never_comes_is_not_confirmed(start, monkeypatch, fault):
+    cluster = start()
+    cluster.brokers, cluster.app.await_members = (), lambda: None
+    monkeypatch.setattr(ProgramRule, "inject", lambda *_: None)
+    monkeypatch.setattr(ProgramRule, "release", lambda *_: None)
+    monkeypatch.setattr(app_kill, "occurs", lambda *_: False)
+
+    assert not fault.inject(cluster, ()).observed

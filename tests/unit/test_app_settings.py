@@ -14,7 +14,7 @@ from harness.cli.settings import scenario_of
 from harness.configuration.overrides import with_topic
 from harness.core.app import DUMP, FEED
 from harness.core.fault import describe, fault_traits
-from harness.core.schedule import Script
+from harness.core.schedule import schedule_of
 from harness.run.nemesis import plan
 
 FLAGS = {"app": "./billing {bootstrap}", "app_input": "requests", "app_output": "invoices,dead"}
@@ -94,7 +94,7 @@ def test_a_scenario_file_keeps_the_program_and_its_faults(tmp_path):
     given = {"guarantee": "exactly-once", "app_ordered": "on", "app_record": '{"a": "{id}"}'}
     scenario = scenario_of(FLAGS | given)
     steps = plan(scenario, 1)
-    scripted = replace(scenario, schedule=Script(script=steps))
+    scripted = replace(scenario, schedule=schedule_of(steps))
     (tmp_path / "s.yaml").write_text(scenario_text(scripted, 1))
 
     file = read_scenario_file(tmp_path / "s.yaml")

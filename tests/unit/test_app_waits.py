@@ -186,3 +186,18 @@ def test_a_command_is_a_launcher_only_if_the_work_continues_without_it(monkeypat
 
     with pytest.raises(UsageError, match="--app-service"):
         probes.reject_launcher(*probed(monkeypatch, lambda _: ["a container"]))
+
+
+@pytest.mark.parametrize(("healthy_s", "least_s", "most_s"), [(50, 5, 10), (10, 25, 35)])
+def test_the_time_since_a_loss_counts_towards_the_final_wait(
+    monkeypatch, healthy_s, least_s, most_s
+):
+    def program(values, now_s):
+        return [(value, FIRST) for value in values if int(now_s) != 2]
+
+    run = Simulation(monkeypatch, program, stuck_after_s=40)
+    run.wait(healthy_s)
+    begin_s = run.now_s
+
+    assert run.finish().outcome == "quiet"
+    assert least_s <= run.now_s - begin_s <= most_s

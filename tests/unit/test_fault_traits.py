@@ -86,7 +86,15 @@ def test_the_traits_of_the_faults_are_these() -> None:
     assert those("fails_disk") == {"disk_error", "disk_full", "io_error_at"}
     assert those("hits_code") == {"crash_at", "io_error_at", "pause_at"}
     assert those("slows_disk") == {"disk_slow", "disk_stall"}
-    assert those("hits_app") == {"app_kill", "app_pause", "app_scale", "app_stop", "app_wipe"}
+    assert those("hits_app") == {
+        "app_kill",
+        "app_pause",
+        "app_scale",
+        "app_stop",
+        "app_wipe",
+        "app_bad_input",
+        "app_write_error",
+    }
     assert PLAIN - those("needs_container") - those("hits_app") == {
         "add_partitions", "config_change", "leader_election", "reassign",
     }  # fmt: skip

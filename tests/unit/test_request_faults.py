@@ -10,7 +10,6 @@ import pytest
 from faults.response_delay import ResponseDelay
 from faults.response_drop import ResponseDrop
 from faults.scheduling.targets import Receivers
-from faults.support.kafka_apis import api_key
 from harness.campaigns.narrowing.shrink import _with_steps
 from harness.cli.scenario_file import read_scenario_file, scenario_text
 from harness.cluster.compose_files.nodes import ServiceNode
@@ -19,6 +18,7 @@ from harness.configuration.overrides import Overrides, configure, repeated
 from harness.core.cluster import Broker, ClusterSpec
 from harness.core.errors import UsageError
 from harness.core.fault import Evidence
+from harness.core.kafka_apis import api_key
 from harness.journals.run_dir import Journal, RunDir
 from harness.run.injector import Active, Header, Injector
 from harness.run.nemesis import plan

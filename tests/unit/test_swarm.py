@@ -63,7 +63,13 @@ def test_every_built_in_fault_can_be_chosen_except_three():
     dense = names(f for cell in default_cells() for f in cell.run.scenario.schedule.dense_faults)
     built_in = {name for name in FAULTS if FAULTS[name].__module__.startswith("faults.")}
 
-    assert built_in - listed - dense == {"upgrade", "own_command", "app_wipe"}
+    assert built_in - listed - dense == {
+        "upgrade",
+        "own_command",
+        "app_wipe",
+        "app_bad_input",
+        "app_write_error",
+    }
 
 
 def test_only_the_destructive_list_destroys_data():

@@ -361,7 +361,8 @@ def test_the_project_never_shares_anything_with_the_users_own() -> None:
         f"{done.project}-kafka-2",
     ]
     assert all(s["labels"].items() >= LABELS.items() for s in changed["services"].values())
-    assert len(notes) == 7
+    assert sum(note.startswith("No route out") for note in notes) == 1
+    assert len(notes) == 8
 
 
 def test_what_a_node_does_not_say_is_learned_from_the_running_broker() -> None:

@@ -7,6 +7,7 @@ from harness.core.app_outputs import output_text, rule_text
 from harness.journals.verdict import AnomalyFinding
 from harness.journals.verdict_sections import AppCause, AppSection
 from verifiers.report import units
+from verifiers.report.app_checklist import explanation
 from verifiers.report.model import RunRecord
 
 _OF_INPUTS = {
@@ -55,7 +56,7 @@ def _inputs(spec: AppSpec, count: int) -> str:
     if spec.input == FEED:
         return units.counted(count, "record")
     is_plural = spec.input.isalpha() and spec.input.endswith("s") and count != 1
-    records = f"{units.counted(count, 'record')} of {spec.input}"
+    records = f"{units.counted(count, 'record')} of {output_text([spec.input])}"
     return f"{units.count(count)} {spec.input}" if is_plural else records
 
 
@@ -66,12 +67,12 @@ def causes(record: RunRecord) -> list[str]:
     for cause in record.report.app.get("causes", ()):
         if cause["kind"] == "pending":
             pending[str(cause.get("pending_in"))] += cause["count"]
-    lines = [_cause(cause, is_only=len(own) == 1) for cause in own]
+    lines = explanation(record) or [_cause(cause, is_only=len(own) == 1) for cause in own]
     lines += [
-        f"The topic {topic} has {units.counted(count, 'missing input')} that no group has consumed."
+        f"The topic '{topic}' has {units.counted(count, 'missing input')}, still unconsumed."
         for topic, count in pending.items()
     ]
-    return [units.visible(line) for line in lines]
+    return [units.visible(line, 4000) for line in lines]
 
 
 def _causes_of(record: RunRecord, name: str, finding: AnomalyFinding) -> list[AppCause]:
@@ -100,10 +101,18 @@ def _cause(cause: AppCause, *, is_only: bool) -> str:
     return f"{subject}. Nearest fault: {fault}." if fault else f"{subject}, with no fault nearby."
 
 
-def guarantee(section: AppSection) -> str:
-    """Return the start of the contract's line; empty without an application."""
-    order = ", ordered by key" if section.get("ordered") else ""
-    return f"{section['guarantee']}{order} · " if "guarantee" in section else ""
+def contract(record: RunRecord) -> str:
+    """Return the guarantee, the program's own settings, and those of its topics."""
+    if record.app is None:
+        return ""
+    spec, terms = record.app.spec, record.contract
+    return units.visible(
+        f"{spec.guarantee}{', ordered by key' if spec.ordered else ''} · "
+        f"program: {record.app.profile} · topics: replication {terms.get('replication_factor')}, "
+        f"min.insync.replicas={terms.get('min_isr')}"
+        f"{', unclean election on' if terms.get('unclean_election') else ''}",
+        600,
+    )
 
 
 def counts(section: AppSection) -> tuple[str, ...]:

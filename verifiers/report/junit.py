@@ -6,7 +6,8 @@ from junitparser import Error, Failure, JUnitXml, Skipped, TestCase, TestSuite
 
 from harness.core.verdict import Verdict
 from harness.journals.verdict import AnomalyFinding
-from verifiers.report import sentences, units
+from harness.journals.verdict_sections import CaseResult
+from verifiers.report import app_checklist, sentences, units
 from verifiers.report.model import FaultRecord, RunRecord
 
 _RULING_LABELS = {
@@ -34,6 +35,8 @@ def write_junit(record: RunRecord, path: Path) -> None:
     for name, value in properties.items():
         suite.add_property(name, units.visible(value, 4000))
     suite.add_testcase(_verdict_case(record))
+    for result in app_checklist.cases(record):
+        suite.add_testcase(_checklist_case(record, result))
     checkers, anomalies = record.report.checkers, record.report.anomalies
     for name in dict.fromkeys([*checkers, *anomalies]):
         # An anomaly that was ruled out is a passed test.
@@ -42,7 +45,9 @@ def write_junit(record: RunRecord, path: Path) -> None:
         )
         suite.add_testcase(_checker_case(units.visible(name), state, anomalies.get(name)))
     for fault in record.faults:
-        suite.add_testcase(_fault_case(fault))
+        # The case of a checklist has the result of all of its attempts.
+        if fault.result.proven or not app_checklist.cases(record):
+            suite.add_testcase(_fault_case(fault))
     document = JUnitXml("kafka-chaos")
     document.add_testsuite(suite)
     document.update_statistics()  # type: ignore[no-untyped-call]  # the library has no types
@@ -64,6 +69,19 @@ def _verdict_case(record: RunRecord) -> TestCase:
         kind = Failure if verdict is Verdict.INVALID else Error
         case.result = [kind(headline, verdict.name)]
         case.result[0].text = text
+    case.system_out = text
+    return case
+
+
+def _checklist_case(record: RunRecord, result: CaseResult) -> TestCase:
+    case, state = TestCase(result["name"], "kafka-chaos.case"), result["state"]
+    text = units.visible(f"{state}: {app_checklist.detail(result) or result['what']}", 4000)
+    if state == "failed":
+        case.result = [Failure(text, state)]
+        lines = app_checklist.explain(record, result)
+        case.result[0].text = "\n".join(units.visible(line, 4000) for line in lines)
+    elif state != "passed":
+        case.result = [(Error if state == "not reached" else Skipped)(text, state)]
     case.system_out = text
     return case
 

@@ -13,6 +13,7 @@ from harness.journals.verdict import RULINGS, AnomalyFinding
 from harness.journals.verdict_sections import SituationEntry
 from verifiers.facts.situations.situation import SITUATIONS
 from verifiers.report import (
+    app_checklist,
     app_sentences,
     disks,
     interval_lanes,
@@ -67,6 +68,7 @@ def render(record: RunRecord) -> str:
         headline=sentences.headline(record),
         fault_summary=sentences.fault_summary(record),
         app_causes=app_sentences.causes(record)[:_MAX_CAUSES],
+        cases=[(case, app_checklist.detail(case)) for case in app_checklist.cases(record)],
         output_rule=app_sentences.output_rule(record),
         reasons=sentences.reasons(record),
         contract=sentences.contract(record),
@@ -90,7 +92,7 @@ def render(record: RunRecord) -> str:
         recovery_rows=recovery_times.rows(record),
         recovery_notes=recovery_times.notes(record),
         causes=sentences.unknown_causes(record),
-        situations=_situations(record),
+        situations=[] if record.app else _situations(record),
         rules=_rules(record),
         brokers=record.node_ids,
         style=Markup((_HERE / "page.css").read_text(encoding="utf-8")),  # noqa: S704 - ours

@@ -12,7 +12,7 @@ from harness.core.verdict import Verdict
 from harness.journals.verdict import AnomalyFinding, DefectMatch, ViolationExample
 from harness.journals.verdict_sections import UnknownCause
 from verifiers.facts.situations.situation import situations_summary
-from verifiers.report import app_sentences, units
+from verifiers.report import app_checklist, app_sentences, units
 from verifiers.report.hits import preceding_hit
 from verifiers.report.model import FaultRecord, Gap, RunRecord
 from verifiers.verdict.fault_evidence import evidence_sources, evidence_summary
@@ -46,7 +46,11 @@ def headline(record: RunRecord) -> str:
 
 
 def lead(record: RunRecord) -> str:
-    """Return the result of the run in one short sentence."""
+    """Return the result of the run in one short sentence, and the counts of a checklist."""
+    return f"{_result(record)}{app_checklist.tally(record)}"
+
+
+def _result(record: RunRecord) -> str:
     report, permitted = record.report, record.ruled("permitted")
     acked = units.counted(report.counts.acked, "acknowledged record")
     if report.verdict is Verdict.INVALID:
@@ -157,8 +161,7 @@ def contract(record: RunRecord) -> str:
     def switch(key: str) -> str:
         return "on" if terms.get(key) is True else "off"
 
-    return (
-        f"{app_sentences.guarantee(record.report.app)}"
+    return app_sentences.contract(record) or (
         f"acks={terms.get('acks', '?')} · min.insync.replicas={terms.get('min_isr', '?')} · "
         f"replication {terms.get('replication_factor', '?')} · "
         f"idempotence {switch('idempotence')} · unclean election {switch('unclean_election')}"
@@ -182,7 +185,7 @@ def counts(record: RunRecord) -> tuple[str, ...]:
         *(operations if record.verified else ()),
         _fault_counts(record),
         *([f"{units.counted(len(skipped), 'step')} skipped"] if skipped else ()),
-        *([situations_summary(situations)] if situations else ()),
+        *([situations_summary(situations)] if situations and not record.app else ()),
         *_members(record),
     )
 

@@ -7,7 +7,7 @@ from harness.core.grouping import by_key
 from harness.core.markdown import code, escape
 from harness.core.verdict import Verdict
 from harness.journals.verdict import AnomalyFinding, ViolationExample
-from verifiers.report import app_sentences, sentences, units
+from verifiers.report import app_checklist, app_sentences, sentences, units
 from verifiers.report.hits import preceding_hit
 from verifiers.report.model import FaultRecord, RunRecord
 from verifiers.report.recovery_times import machine_line
@@ -29,7 +29,8 @@ def console_lines(record: RunRecord) -> list[str]:
             if (note := sentences.control_note(record)) and report.verdict is Verdict.VALID
             else []
         ),
-        *_truncated([f"  {line}" for line in app_sentences.causes(record)], 3, "causes"),
+        *_truncated([f"  {line}" for line in app_sentences.causes(record)], 5, "causes"),
+        *(f"  {line}" for line in app_checklist.by_state(record)),
         *(f"  {line}" for line in (*app_sentences.output_rule(record), *_about(record))),
     ]
     # For UNKNOWN, the reasons cover nearly the same as `missing_evidence`, which is omitted.
@@ -48,7 +49,10 @@ def console_lines(record: RunRecord) -> list[str]:
     if report.verdict is not Verdict.VALID and record.command:
         lines.append(f"  again: {record.command}")
     lines += [*_defect_lines(record), *_next_steps(record)]
-    return [units.visible(line, _limit(line, first=not n)) for n, line in enumerate(lines)]
+    return [
+        units.visible(line, _limit(line, is_long=not n or record.app is not None))
+        for n, line in enumerate(lines)
+    ]
 
 
 def _anomaly_line(record: RunRecord, name: str, anomaly: AnomalyFinding) -> str:
@@ -85,11 +89,11 @@ def _next_steps(record: RunRecord) -> list[str]:
     return [*shrink, *draft] if is_local else []
 
 
-def _limit(line: str, *, first: bool) -> int:
+def _limit(line: str, *, is_long: bool) -> int:
     # A truncated command, path or link is useless.
-    if line.startswith(("  again:", "  report:", "  shrink:", "  bug report:")):
+    if line.startswith(("  again:", "  report:", "  shrink:", "  bug report:", "  this case")):
         return 4000
-    return 400 if first or line.startswith("  matches ") else 200
+    return 400 if is_long or line.startswith("  matches ") else 200
 
 
 def markdown(record: RunRecord) -> str:
@@ -100,7 +104,7 @@ def markdown(record: RunRecord) -> str:
     lead = sentences.lead(record)
     rest = f"{sentences.headline(record).removeprefix(lead)} {sentences.fault_summary(record)}"
     items[:0] = [
-        *app_sentences.causes(record)[:1],
+        *filter(None, [" ".join(app_sentences.causes(record)[:3])]),
         " ".join([*app_sentences.output_rule(record), rest.strip()]),
     ]
     if report.verdict is not Verdict.VALID:
@@ -144,7 +148,9 @@ def _fault_lines(record: RunRecord) -> Iterator[str]:
             lack or ", ".join(sentences.confirmed_by(fault)),
         )
 
-    for (name, proven, proof), faults in by_key(record.faults, group_key).items():
+    # The checklist already shows what was done.
+    listed = [f for f in record.faults if not (f.result.proven and app_checklist.cases(record))]
+    for (name, proven, proof), faults in by_key(listed, group_key).items():
         times = f" ×{len(faults)}" if len(faults) > 1 else ""
         victims = sorted({victim for fault in faults for victim in fault.result.victims})
         nodes = f" on {'node' if len(victims) == 1 else 'nodes'} {', '.join(map(str, victims))}"
@@ -177,7 +183,7 @@ def _first_place(anomaly: AnomalyFinding) -> str:
 
 def _first_hit(record: RunRecord, anomaly: AnomalyFinding) -> str:
     first = _first_example(anomaly)
-    hit = preceding_hit(record, first) if first else ""
+    hit = preceding_hit(record, first) if first and not app_checklist.cases(record) else ""
     return f", {hit}" if hit else ""
 
 
@@ -191,7 +197,7 @@ def _nothing_found(record: RunRecord) -> str:
 
 def _unavailable(record: RunRecord) -> str:
     gap = sentences.widest_gap(record)
-    if gap is None:
+    if gap is None or (record.app and not sentences.liveness_line(record)):
         return ""
     return sentences.liveness_line(record) or (
         f"longest time without an acknowledgement: {units.span(gap.width_s)}, "

@@ -6,15 +6,19 @@ from pathlib import Path
 from typing import TypeVar
 
 from harness.core.app import AppSpec
+from harness.core.app_traffic import AppProfile
 from harness.journals.app import (
     APP_EVENTS,
     AppAwaited,
     AppBaseline,
+    AppCase,
     AppCommits,
     AppEvent,
     AppPending,
     AppProgress,
     AppReady,
+    AppSeen,
+    BadInputs,
     InstanceChange,
     OutputsRead,
 )
@@ -24,6 +28,7 @@ _Event = TypeVar("_Event")
 
 ACTIVE_S = 10.0
 """The program was processing at a time if a new input reached its output this long before."""
+_NOT_RECORDED = AppProfile(unseen="the run did not record them")
 _SAMPLE_NS = 1_000_000_000
 
 
@@ -38,6 +43,9 @@ class AppRecord:
     ready: AppReady | None = None
     baseline: AppBaseline | None = None
     pending: Sequence[AppPending] = ()
+    profile: AppProfile = _NOT_RECORDED
+    cases: Sequence[AppCase] = ()
+    bad_inputs: Sequence[BadInputs] = ()
     awaited: AppAwaited | None = None
     read: OutputsRead | None = None
 
@@ -54,6 +62,9 @@ class AppRecord:
             ready=next(iter(every(AppReady)), None),
             baseline=next(iter(every(AppBaseline)), None),
             pending=every(AppPending),
+            profile=next((seen.profile for seen in reversed(every(AppSeen))), _NOT_RECORDED),
+            cases=every(AppCase),
+            bad_inputs=every(BadInputs),
             awaited=next(iter(every(AppAwaited)), None),
             read=next(iter(every(OutputsRead)), None),
         )
@@ -62,6 +73,11 @@ class AppRecord:
     def is_read(self) -> bool:
         """Whether every output was read to its end."""
         return self.read is not None and not self.read.problems
+
+    def skipped_by_reader(self, topic: str, partition: int) -> int:
+        """Count the committed records of `app_bad_input` in a partition."""
+        committed = (each.partitions for each in self.bad_inputs if each.kind != "aborted")
+        return sum(each.count(partition) for each in committed) if topic == self.spec.input else 0
 
     def committed(self) -> dict[int, tuple[int, str]]:
         """Return by partition the highest final offset of any group, and that group."""
@@ -90,6 +106,9 @@ class AppRecord:
 
     def was_processing(self, fault: RecordedFault) -> bool:
         """Return whether new inputs were reaching the output when a fault began."""
+        if self.ready and fault.decided_ns < self.ready.time_ns:
+            # Before its first commit, a program's outputs may not be visible yet.
+            return any(c.outcome == "reached" and fault.id in c.faults for c in self.cases)
         at_ns = fault.decided_ns
         since_ns = at_ns - round(ACTIVE_S * 1e9)
         counts = [p.arrived for p in self.progress if since_ns <= p.time_ns <= at_ns + _SAMPLE_NS]

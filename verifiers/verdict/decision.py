@@ -14,6 +14,7 @@ from verifiers.oracle.causes import MACHINE_CAUSES
 from verifiers.oracle.circumstances import Circumstances
 from verifiers.run_folder.folder import RunInput
 from verifiers.verdict.adequacy.rule import RuleResult, reasons_of
+from verifiers.verdict.app_cases import counted_faults
 from verifiers.verdict.fault_evidence import evidence_summary
 from verifiers.verdict.findings import finding_of, other_counts
 from verifiers.verdict.rulings import circumstances_of, rule_at_the_time
@@ -80,7 +81,7 @@ def reasons_not_valid(
     return (
         *_anomaly_reasons(run, findings),
         *_run_reasons(run),
-        *_fault_reasons(run.faults),
+        *_fault_reasons(counted_faults(run)),
         *_effect_reasons(effects),
         *_reasons(ReasonCode.GROUP_EVIDENCE, run.group.why_not() if run.group else ()),
         *_rule_reasons(rule_results),

@@ -58,6 +58,7 @@ from verifiers.spark.session import FEW_ROWS, in_service, is_short, tuned
 from verifiers.verdict.adequacy.counts import Counted, count
 from verifiers.verdict.adequacy.evidence import RunEvidence
 from verifiers.verdict.adequacy.rule import apply_rules
+from verifiers.verdict.app_cases import with_cases
 from verifiers.verdict.checked_shares import checked_shares
 from verifiers.verdict.decision import (
     evaluate_findings,
@@ -401,7 +402,9 @@ class Verification:
             timeline=loaded.timeline.document,
             metrics={METRIC: causes(sends.unknown, txns)},
             group=run.group.to_json() if run.group else {},
-            app=results.features[APPLICATION].app[member.number] if run.app else {},
+            app=with_cases(results.features[APPLICATION].app[member.number], run, findings)
+            if run.app
+            else {},
             liveness=evaluate_liveness(
                 run.info.available_within_s,
                 loaded.timeline.document,

@@ -8,6 +8,7 @@ import shlex
 import shutil
 import subprocess
 import time
+from collections import Counter
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -150,12 +151,12 @@ class Dump:
         self._settings, self._recorder = settings, recorder
         self.usual_error_lines: int | None = None
         earlier = read_frames(Path(settings.earlier_history)) if settings.earlier_history else ()
-        self._seen: set[int] = {
+        self._seen = Counter[int](
             value
             for _, batch in earlier
             if batch.schema.metadata[b"table"] == b"output"
             for value in batch["ids"].flatten().to_pylist()
-        }
+        )
 
     def record(self, control: Control, *, is_last_try: bool = True) -> str:
         """Record the lines, or before the final read the new ones; return the problem, if any."""
@@ -166,9 +167,10 @@ class Dump:
                 reason = self._hidden_failure(errors, control) if is_last_try else "It is repeated."
                 problem = reason and f"The dump lacks {lacking:,} ids that it had before. {reason}"
             lines.seek(0)
+            printed = Counter[int]()
             # An incomplete dump still shows what has arrived, but not what is missing.
             for number, line in enumerate(() if problem and own.is_final else lines):
-                self._take(number, line.rstrip(b"\r\n"))
+                self._take(number, line.rstrip(b"\r\n"), printed)
         if len(self._seen) > known:
             count, usual = len(errors.splitlines()), self.usual_error_lines
             self.usual_error_lines = count if usual is None else min(count, usual)
@@ -194,7 +196,7 @@ class Dump:
     def _count_lacking(self, lines: IO[bytes]) -> int:
         lines.seek(0)
         printed = (value for line in lines for value in values_of_ids(line, self._settings.run_id))
-        return len(self._seen.difference(printed))
+        return len(self._seen.keys() - printed)
 
     def _hidden_failure(self, errors: bytes, control: Control) -> str:
         """Return any sign that a command failed, although the shell's status was 0."""
@@ -210,11 +212,13 @@ class Dump:
             problem, _ = self._execute(strict, lines, control)
             return problem or ("" if self._count_lacking(lines) else "A later dump had them.")
 
-    def _take(self, number: int, line: bytes) -> None:
+    def _take(self, number: int, line: bytes, printed: Counter[int]) -> None:
+        """`printed` counts the lines of this dump by id, so that a repeat is recorded too."""
         ids = values_of_ids(line, self._settings.run_id)
+        printed.update(ids)
         if self._settings.is_final:
             self._recorder.output((DUMP, 0, number), ids, None, line)
-        elif new := [value for value in ids if value not in self._seen]:
+        elif new := [value for value in ids if printed[value] > self._seen[value]]:
             self._seen.update(new)
             self._recorder.output((DUMP, 0, number), new, None, line)
         elif line and not self._seen and number >= self._recorder.polled_count:

@@ -1,12 +1,13 @@
 """The settings file of a client process, and its validation."""
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import MISSING, dataclass, field, fields
 from functools import partial
 from pathlib import Path
 from types import UnionType
 from typing import Any, Literal, TypeVar, get_args, get_origin, get_type_hints
 
+from harness.core.app import BAD_INPUT_HEADER
 from harness.core.errors import UsageError
 from harness.core.keys import KeySpace
 from harness.core.workload import Role
@@ -20,6 +21,13 @@ from workloads.clients.record import decoder, values_of
 
 T = TypeVar("T")
 R = TypeVar("R", bound=SendRecorder)
+
+
+class _InputRecorder(RawRecorder):
+    """Skips the records of `app_bad_input`, which no client of the history has sent."""
+
+    def polled(self, op: int, messages: Sequence[Any]) -> None:
+        super().polled(op, [m for m in messages if BAD_INPUT_HEADER not in dict(m.headers() or ())])
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -62,7 +70,8 @@ class ClientSettings:
     def begin_polls(self, role: Role) -> RawRecorder:
         """Open the history of a consumer or reader."""
         keys = self.key_space
-        kind = RawRecorder if keys is None else partial(KeyedRecorder, keys)
+        plain = _InputRecorder if self.app_record else RawRecorder
+        kind = plain if keys is None else partial(KeyedRecorder, keys)
         return kind(
             Path(self.history),
             self.identity(role),

@@ -16,7 +16,7 @@ from harness.configuration.overrides import with_topic
 from harness.core.errors import UsageError
 from harness.core.fault import describe
 from harness.core.scenario import SCENARIOS, Scenario, Step
-from harness.core.schedule import Script
+from harness.core.schedule import Checklist, Script, explicit_steps, schedule_of
 from harness.journals.run_dir import SCHEMA, write_atomically
 from harness.journals.verdict import Report
 from harness.run.nemesis import ALONE, opens_pattern, plan, plan_json
@@ -93,12 +93,15 @@ class Shrink:
         # Explicit steps are identical in every candidate that keeps them. They use the scenario's
         # default topic, as plan and scenario files do. Part of a pattern is no longer that pattern.
         steps = plan(self.scenario, self.seed)
-        script = Script(script=tuple(replace(step, pattern="") for step in steps))
+        script = schedule_of([replace(step, pattern="") for step in steps])
         registered: Any = SCENARIOS[self.scenario.name]().workload
         begin = with_topic(replace(self.scenario, schedule=script), registered.topic)
         if not (yield from self._try_baseline(self._next("original run", begin), steps)):
             return
         yield from self._fewer_steps()
+        if isinstance(script, Checklist):
+            # A case has its own timing, and needs its load and its brokers.
+            return
         for change, smaller in _REDUCTIONS:
             # Repeat a reduction for as long as it still reproduces the finding.
             while (scenario := smaller(self._current)) is not None:
@@ -168,6 +171,9 @@ def suspects(report: Report, finding: TargetFinding, origin_ns: int | None) -> f
     These are the faults named as a loss cause, and those active at the time of a cause or of a
     violation. `origin_ns` is the start of the load, if known.
     """
+    for case in report.app.get("cases", ()):
+        if finding.anomaly in case["violations"]:
+            return frozenset(case["faults"][:1])
     fault_ids: set[str | None] = set()
     for example in report.anomalies[finding.anomaly].examples:
         if (example.kind or "") not in finding.kinds:
@@ -200,7 +206,7 @@ def _with_related_steps(steps: Sequence[Step], ids: Collection[str]) -> set[str]
 
 def steps_of(scenario: Scenario) -> tuple[Step, ...]:
     """Return the steps of a scripted scenario; none if its schedule is random."""
-    return scenario.schedule.script if isinstance(scenario.schedule, Script) else ()
+    return explicit_steps(scenario.schedule) or ()
 
 
 def _without_a_part(steps: tuple[Step, ...], parts: int) -> list[tuple[Step, ...]]:
@@ -211,6 +217,8 @@ def _without_a_part(steps: tuple[Step, ...], parts: int) -> list[tuple[Step, ...
 
 def _with_steps(scenario: Scenario, steps: Sequence[Step]) -> Scenario:
     """Return the scenario with only these steps, trimmed to start and end around them."""
+    if isinstance(scenario.schedule, Checklist):
+        return replace(scenario, schedule=schedule_of(steps))
     steps = [replace(s, after=None) if awaits_impossible_hit(s, steps) else s for s in steps]
     early_s = steps[0].at_s - min(steps[0].at_s, _QUIET_S)
     moved = tuple(replace(step, at_s=round(step.at_s - early_s, 2)) for step in steps)

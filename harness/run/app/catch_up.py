@@ -84,6 +84,10 @@ class CatchUp:
         unreached = ledger.unreached(self._due_ns)
         if not unreached and not self._overtaken(self._due_ns):
             return "caught-up"
+        if not unreached and self._still_s >= _SILENCE_S:
+            # A loss from early in the run has been waiting while the program worked.
+            latest_ns = max([ledger.late_ns, *ledger.overtaken(self._due_ns)])
+            self._still_s = max(self._still_s, self._throttle.healthy_s(latest_ns))
         if self._still_s < self._spec.stuck_after_s:
             return None
         if not context.cluster.has_full_isr(context.topics) or context.note_failures():

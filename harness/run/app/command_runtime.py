@@ -42,6 +42,9 @@ class CommandRuntime:
     def pids(self) -> list[int]:
         return [pid for command in list(self._running.values()) for pid in command.states()]
 
+    def addresses(self) -> list[str]:
+        return []
+
     def is_paused(self, number: int) -> bool:
         return set(self._running[number].states().values()) == {"T"}
 

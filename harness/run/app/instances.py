@@ -27,6 +27,9 @@ class Runtime(Protocol):
     def exit_code(self, number: int) -> int | None:
         """Return None while an instance that was started has any process."""
 
+    def addresses(self) -> list[str]:
+        """Return the IP addresses that only its instances have."""
+
     def is_paused(self, number: int) -> bool: ...
 
     def signal(self, number: int, signal: Signal) -> None: ...
@@ -51,7 +54,7 @@ class InstanceSet:
 
     Attributes:
         unexpected_exits: the status of each exit that the harness did not cause.
-        signalled_ns: when an instance last got a signal.
+        signalled_ns: when an instance last got a signal, and `exited_s` when one last exited.
     """
 
     def __init__(
@@ -62,7 +65,7 @@ class InstanceSet:
         self._lock = threading.RLock()
         self._is_closed = False
         self.unexpected_exits: list[int] = []
-        self.signalled_ns = 0
+        self.signalled_ns, self.exited_s = 0, 0.0
         self.watcher = Watcher("watch of the program's instances", self._restart, every_s=_POLL_S)
 
     def running(self) -> list[int]:
@@ -87,8 +90,7 @@ class InstanceSet:
         with self._lock:
             if self.running():
                 return None
-            exits_ns = (round((slot.exited_s or 0) * 1e9) for slot in self._slots.values())
-            return max(self.signalled_ns, *exits_ns)
+            return max(self.signalled_ns, round(self.exited_s * 1e9))
 
     def hold_down(self, number: int) -> None:
         with self._lock:
@@ -147,7 +149,8 @@ class InstanceSet:
             if not slot.is_held and code != slot.exit_code:
                 self._say(f"Instance {number} exited with status {code}, and is restarted.")
             self.unexpected_exits += [] if slot.is_held else [code]
-            slot.exited_s, slot.exit_code = time.monotonic(), code
+            slot.exited_s = self.exited_s = time.monotonic()
+            slot.exit_code = code
             self._record(
                 InstanceChange(
                     event="exited", time_ns=time.monotonic_ns(), instance=number, exit_code=code,

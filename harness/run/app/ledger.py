@@ -42,13 +42,14 @@ class Ledger:
         outputs: the number of output records, and `with_ids` of those that have an id.
         without_id: the content of the latest output that has none.
         latency_s: how long the latest input to arrive had taken.
+        late_ns: when an overtaken input last arrived.
         progress_ns: see `await_acknowledged`.
     """
 
     def __init__(self, files: Iterable[Path], spec: AppSpec) -> None:
         self.acknowledged = self.arrived = self.outputs = self.with_ids = 0
         self.without_id = b""
-        self.progress_ns = 0
+        self.progress_ns = self.late_ns = 0
         self.latency_s = 0.0
         self._outputs = spec.outputs
         self._bits = {name: bits_of([name], spec.outputs) for name in spec.outputs}
@@ -96,6 +97,10 @@ class Ledger:
         with self._lock:
             repeated = {value for (value, _), count in self._copies.items() if count > 1}
             return len(repeated) / max(1, len({value for value, _ in self._copies}))
+
+    def forget_repeats(self) -> None:
+        with self._lock:
+            self._copies.clear()
 
     def require(self, rule: OutputRule) -> None:
         """Apply a rule, also to the inputs that have reached some output already."""
@@ -198,6 +203,8 @@ class Ledger:
         sent_ns, now_ns = self._waiting.pop(value).sent_ns, time.monotonic_ns()
         key, partition = _key(value), key_of(value) % len(self._arrival_ns)
         self.arrived += 1
+        if self._newest_of_key.get(key, -1) > value:
+            self.late_ns = now_ns
         self.latency_s = (now_ns - sent_ns) / 1e9
         self._arrival_ns[partition] = now_ns
         self._newest_sent_ns[partition] = max(self._newest_sent_ns[partition], sent_ns)

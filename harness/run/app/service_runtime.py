@@ -56,6 +56,15 @@ class ServiceRuntime:
             state = container.attrs["State"]
         return None if state["Running"] else int(state["ExitCode"])
 
+    def addresses(self) -> list[str]:
+        """Return those of the instances' gates. Without a gate, an address changes at a restart."""
+        modes = (each.attrs["HostConfig"]["NetworkMode"] for each in self._containers)
+        gates = (self._project.find(mode.partition(":")[2]) for mode in modes if ":" in mode)
+        attached = (gate.attrs["NetworkSettings"]["Networks"].values() for gate in gates)
+        return [
+            each["IPAddress"] for networks in attached for each in networks if each["IPAddress"]
+        ]
+
     def is_paused(self, number: int) -> bool:
         with self._container(number, "inspect") as container:
             container.reload()

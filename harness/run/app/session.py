@@ -4,18 +4,21 @@ import os
 import threading
 import time
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
+from dataclasses import replace
 
 from harness.cluster.admin import Admin
 from harness.cluster.docker_cluster import DockerCluster
-from harness.core.app import FEED, AppSpec
+from harness.core.app import FEED, AppSpec, BadInput
 from harness.core.app_outputs import rule_text
+from harness.core.app_traffic import Traffic
 from harness.core.errors import KafkaChaosError, UsageError, WaitTimeout
-from harness.core.wait import pause, wait_until
+from harness.core.wait import StopOf, pause, wait_until
 from harness.core.workload import ClientSpec
-from harness.journals.app import APP_EVENTS, AppProgress, AppReady, OutputsRead
+from harness.journals.app import APP_EVENTS, AppProgress, AppReady, AppSeen, BadInputs, OutputsRead
 from harness.run.app import probes, readiness
+from harness.run.app.bad_inputs import send_bad_inputs
 from harness.run.app.baseline import observe_baseline
 from harness.run.app.catch_up import CatchUp
 from harness.run.app.command_runtime import CommandRuntime, log_file
@@ -27,6 +30,7 @@ from harness.run.app.ledger import Ledger
 from harness.run.app.other_topics import OtherTopics
 from harness.run.app.service_runtime import ServiceRuntime
 from harness.run.app.throttle import Throttle
+from harness.run.app.traffic import TrafficWatch
 from harness.run.client_process import ClientProcess
 from harness.run.context import RunContext
 from harness.run.watcher import Watcher
@@ -38,6 +42,11 @@ _RECENT_NS = 2_000_000_000
 _ALL_PARTITIONS_S = 30.0
 """After its first output, the program gets this long to start on the other partitions."""
 _LATE_INSTANCE_S = 15.0
+_REBALANCE_S, _LONGEST_JOIN_S = 3.0, 30.0
+"""The other members learn of a new one within the default heartbeat interval."""
+_SLOW_CATCH_UP_S = 300.0
+_OVERRUN, _OVERRUN_S = 20, 3600.0
+"""Each fault waits for the program, so the proxy must stay for far longer than the plan."""
 _IDLE_RETRY_S = 5.0
 """The wait before a fault, once the program has not resumed in time."""
 _EARLY_SHARE = 1 / 3
@@ -48,73 +57,124 @@ gets its input at the full rate."""
 class AppSession:
     """Implements `harness.core.app.Application`."""
 
-    def __init__(self, spec: AppSpec, context: RunContext) -> None:
+    def __init__(self, spec: AppSpec, context: RunContext, duration_s: float) -> None:
         self.spec, self._context = spec, context
         self.startup_s = 0.0
-        self.stop = threading.Event()
+        self.stop: threading.Event = StopOf(context.stop)
         self.tally = Counter[str]()
         self._folder = context.run_dir.path / "app"
         (self._folder / "state").mkdir(parents=True)
         self._journal = APP_EVENTS.open(context.run_dir.path)
+        self.record = self._journal.append
         self._variables = self._environment()
         admin, runtime = Admin(context.cluster.access), self._runtime()
-        self._commits = CommitWatch(context.cluster.access, admin, spec, self._journal.append)
+        self._commits = CommitWatch(context.cluster.access, admin, spec, self.record)
         self._other_topics = OtherTopics(spec, context, admin)
-        self.instances = InstanceSet(runtime, self._journal.append, context.progress.say)
+        self.instances = InstanceSet(runtime, self.record, context.progress.say)
+        limit_s = _OVERRUN * duration_s + _OVERRUN_S
+        self.watch = TrafficWatch(context.cluster, admin, runtime.addresses(), limit_s)
+        self.routes = self.watch.routes
         self._connections = None
         if isinstance(runtime, CommandRuntime) and (brokers := admin.addresses()):
             self._connections = ConnectionWatch(runtime.pids, brokers.values())
-        self._ledger = Ledger((), spec)
-        self._throttle = Throttle(spec, self._ledger, ())
+        self.ledger = Ledger((), spec)
+        self._throttle = Throttle(spec, self.ledger, ())
         self._watchers = [self.instances.watcher]
         self._observers: list[ClientProcess] = []
+        self._producers: list[ClientProcess] = []
         self._reported_s = 0.0
-        self._has_been_idle = self._lacks_partition = False
+        self._has_been_idle = self._lacks_partition = self._is_ready = False
         context.at_end.append(self._close)
         context.spoils_cluster = True
 
-    def start(self, clients: Sequence[ClientSpec], *, is_hit: bool = True) -> None:
-        """Start the program and the clients, and wait for the first outputs.
-
-        `is_hit` means that the plan has faults on the program.
-
-        Raises:
-            UsageError: none arrived in time, or faults on the program would prove nothing.
-        """
+    def launch(self, clients: Sequence[ClientSpec]) -> None:
+        """Start the program and the clients. `await_first_output` and `finish_start` follow."""
         context, spec = self._context, self.spec
         context.progress.say(f"Starting {spec.instances} × {spec.command or spec.service}")
         for number in range(spec.instances):
             self.instances.start(number)
-        begin_s = time.monotonic()
         started = context.start_clients(
             [client.with_settings(variables=self._variables, cwd=os.getcwd()) for client in clients]
         )
         self._observers = [client for client in started if client.spec.role == "observer"]
         producers = [client for client in started if client.spec.role == "producer"]
-        self._ledger = Ledger([client.history for client in (*producers, *self._observers)], spec)
-        self._throttle = Throttle(spec, self._ledger, producers)
+        self.ledger = Ledger([client.history for client in (*producers, *self._observers)], spec)
+        self._throttle = Throttle(spec, self.ledger, producers)
         self._watchers += [
             Watcher("watch of the program's output", self._follow, every_s=_POLL_S),
             Watcher("watch of the program's offsets", self._commits.sample, every_s=1.0),
         ]
         for watcher in self._watchers:
             watcher.start()
-        self._await_first_output(producers)
-        self.startup_s = time.monotonic() - begin_s
+        self._producers = producers
+
+    def finish_start(self, *, is_hit: bool) -> None:
+        """Make the program ready for the faults. `is_hit` means that some are faults on it.
+
+        Raises:
+            UsageError: faults on the program would prove nothing.
+        """
+        context = self._context
         with suppress(WaitTimeout):
             wait_until(
-                lambda: all(self._ledger.active_since(0)), timeout_s=_ALL_PARTITIONS_S,
+                lambda: all(self.ledger.active_since(0)), timeout_s=_ALL_PARTITIONS_S,
                 stop=context.stop, what="the program to process every partition",
             )  # fmt: skip
-        ready = AppReady(time_ns=time.monotonic_ns())
-        self._ledger.begin_at(ready.time_ns)
-        self._journal.append(ready)
-        self._throttle.follow_backlog()
+        self.mark_ready()
         self._examine(is_hit=is_hit)
+        self.record(seen := AppSeen(time_ns=time.monotonic_ns(), profile=self.traffic().profile))
+        context.progress.say(f"The program: {seen.profile}")
         self._plan_end()
 
+    def mark_ready(self) -> None:
+        """Require the inputs that are sent from the first call on."""
+        if not self._is_ready:
+            self._is_ready, ready = True, AppReady(time_ns=time.monotonic_ns())
+            self.ledger.begin_at(ready.time_ns)
+            self.record(ready)
+        self._throttle.follow_backlog()
+
+    def traffic(self) -> Traffic:
+        traffic = self.watch.sample()
+        if not traffic.profile.unseen:
+            return traffic
+        return Traffic(profile=replace(traffic.profile, groups=tuple(self._commits.groups)))
+
+    def may_be_launcher(self) -> bool:
+        """Return whether it is a command none of whose processes has connected to a broker."""
+        if self._connections is None:
+            return False
+        self._connections.sample()
+        return not self._connections.has_connected
+
+    def send_bad_inputs(self, kind: BadInput) -> int:
+        context = self._context
+        written = tuple(send_bad_inputs(kind, self.spec, context.cluster.access, context.run_id))
+        self.record(BadInputs(time_ns=time.monotonic_ns(), kind=kind, partitions=written))
+        return len(written)
+
+    def await_members(self) -> None:
+        join_s = min(self.startup_s + _REBALANCE_S, _LONGEST_JOIN_S)
+        pause(join_s - self.instances.since_start_s(), self.stop)
+
+    def await_caught_up(self, still_s: float) -> bool:
+        """Wait until it processes new inputs of every partition, or is still for `still_s`."""
+        since_ns, ledger = time.monotonic_ns(), self.ledger
+
+        def is_decided() -> bool:
+            earlier_ns = time.monotonic_ns() - round(still_s * 1e9)
+            is_still = earlier_ns > since_ns and not all(ledger.active_since(earlier_ns))
+            return is_still or self.has_processed_since(since_ns)
+
+        with suppress(WaitTimeout):
+            wait_until(
+                is_decided, timeout_s=still_s + _SLOW_CATCH_UP_S, stop=self.stop,
+                what="the program to catch up in every partition",
+            )  # fmt: skip
+        return self.has_processed_since(since_ns)
+
     def processed_since(self, time_ns: int) -> list[bool]:
-        return self._ledger.processed_since(time_ns)
+        return self.ledger.processed_since(time_ns)
 
     def has_processed_since(self, time_ns: int) -> bool:
         return all(self.processed_since(time_ns))
@@ -124,7 +184,7 @@ class AppSession:
 
         The fault is injected even if it has not. The verifier then does not count it.
         """
-        active_since = self._ledger.active_since
+        active_since = self.ledger.active_since
 
         def is_active() -> bool:
             return any(active_since(time.monotonic_ns() - _RECENT_NS))
@@ -166,45 +226,42 @@ class AppSession:
         return CommandRuntime(command, self._variables, self._folder)
 
     def _follow(self) -> None:
-        ledger = self._ledger
+        ledger = self.ledger
         ledger.refresh()
         if time.monotonic() >= self._reported_s + _PROGRESS_EVERY_S:
             self._reported_s, now_ns = time.monotonic(), time.monotonic_ns()
-            self._journal.append(
-                AppProgress(time_ns=now_ns, arrived=ledger.arrived, waiting=ledger.waiting)
-            )
+            self.record(AppProgress(time_ns=now_ns, arrived=ledger.arrived, waiting=ledger.waiting))
         self._throttle.adjust()
 
     def _examine(self, *, is_hit: bool) -> None:
         """Learn the rule for the outputs, and check that faults can show a loss."""
-        context, ledger = self._context, self._ledger
+        context, ledger = self._context, self.ledger
         if is_hit and self.spec.instances > 1:
             # The first outputs may all be those of the instance that started first.
             pause(min(_LATE_INSTANCE_S, 1 + self.startup_s / 2), context.stop)
         baseline = observe_baseline(self.spec, ledger, context.stop)
-        self._journal.append(baseline)
+        self.record(baseline)
         is_repeated = probes.repeats_inputs(ledger)
         ledger.require(baseline.rule)
         if len(self.spec.outputs) > 1:
             context.progress.say(f"Each input must reach {rule_text(baseline.rule)}")
         if not is_hit or context.stop.is_set():
             return
-        if self._connections:
-            self._connections.sample()
-            if not self._connections.has_connected:
-                probes.reject_launcher(self, ledger)
+        if self.may_be_launcher():
+            probes.reject_launcher(self, ledger)
         self._commits.list_groups()
         probes.reject_redundant_instances(
-            self, ledger, self._commits.groups, is_repeated=is_repeated
+            self, ledger, self.traffic().profile.groups, is_repeated=is_repeated
         )
 
-    def _await_first_output(self, producers: Sequence[ClientProcess]) -> None:
+    def await_first_output(self, unless: Callable[[], bool] = lambda: False) -> None:
+        """Wait for an output or for `unless`, or raise a UsageError that says what was seen."""
         context, exits = self._context, self.instances.unexpected_exits
         watch, early_s = self._connections, _EARLY_SHARE * self.spec.ready_within_s
         begin_s = time.monotonic()
 
         def ignores_brokers() -> bool:
-            is_seen = self._commits.groups or self._ledger.outputs or exits
+            is_seen = self._commits.groups or self.ledger.outputs or exits
             return watch is not None and not is_seen and watch.ignores_brokers(early_s)
 
         def is_decided() -> bool:
@@ -215,22 +272,25 @@ class AppSession:
                 self._throttle.lift()
             cannot_run = len(exits) > self.spec.instances and set(exits) <= readiness.CANNOT_RUN
             has_failed = cannot_run or ignores_brokers() or context.note_failures()
-            return bool(self._ledger.arrived) or has_failed
+            return bool(self.ledger.arrived) or has_failed or unless()
 
         with suppress(WaitTimeout):
             wait_until(
                 is_decided, timeout_s=self.spec.ready_within_s, stop=context.stop,
                 interval_s=_POLL_S, what="the first input to reach the program's output",
             )  # fmt: skip
-        if self._ledger.arrived or context.stop.is_set():
-            return
         waited_s = time.monotonic() - begin_s
+        self.startup_s = max(self.startup_s, waited_s)
+        if self.ledger.arrived or context.stop.is_set() or unless():
+            return
         self._commits.list_groups()
-        seen = [*readiness.observations(self.spec, self._ledger, self._commits, exits)]
+        seen = [*readiness.observations(self.spec, self.ledger, self._commits, exits)]
         seen += [text for each in self._observers if (text := each.counts.get("problem"))]
         self.instances.close()
         logs = [log_file(self._folder, 0)]
-        logs += [each.log_file for each in producers if self.spec.input == FEED or each.failure()]
+        logs += [
+            each.log_file for each in self._producers if self.spec.input == FEED or each.failure()
+        ]
         lines = [
             f"No input reached {self.spec.output_names} within {waited_s:.0f} s "
             "(--app-ready-within), so no fault was injected."
@@ -245,7 +305,7 @@ class AppSession:
 
     def _plan_end(self) -> None:
         context = self._context
-        catch_up = CatchUp(self.spec, self._ledger, self._throttle, context)
+        catch_up = CatchUp(self.spec, self.ledger, self._throttle, context)
         cluster_serves = context.await_working
 
         def await_working() -> bool:
@@ -255,11 +315,12 @@ class AppSession:
             return serves
 
         def finish() -> None:
-            self._journal.append(awaited := catch_up.await_rest())
+            self.record(awaited := catch_up.await_rest())
             problems = self._find_pending() if awaited.outcome in ("quiet", "stalled") else []
+            self.record(AppSeen(time_ns=time.monotonic_ns(), profile=self.traffic().profile))
             # The program still runs: a dump may query it, and it must end its transactions.
             problems += read_outputs(self.spec, self._observers, context)
-            self._journal.append(OutputsRead(time_ns=time.monotonic_ns(), problems=tuple(problems)))
+            self.record(OutputsRead(time_ns=time.monotonic_ns(), problems=tuple(problems)))
             context.stop_clients("observer", limit_s=30.0)
             self._close_program()
 
@@ -270,8 +331,8 @@ class AppSession:
         """Journal the inputs that wait in other topics; return the problem if that fails."""
         groups = self._commits.groups[:MAX_GROUPS]
         try:
-            for pending in self._other_topics.pending(groups, self._ledger.arrived):
-                self._journal.append(pending)
+            for pending in self._other_topics.pending(groups, self.ledger.arrived):
+                self.record(pending)
         except KafkaChaosError as error:
             return [f"Its other topics could not be searched for the missing inputs: {error}"]
         return []

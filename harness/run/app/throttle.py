@@ -2,6 +2,7 @@
 
 import threading
 import time
+from bisect import bisect
 from collections import deque
 from collections.abc import Sequence
 from contextlib import suppress
@@ -13,6 +14,8 @@ from harness.run.client_process import ClientProcess
 
 _BACKLOG_S = 5.0
 """The program is far behind with more than this many seconds of input."""
+_CURRENT_NS = 2_000_000_000
+"""A program keeps up if it has processed inputs of this age."""
 _BURST_S = 2.0
 """The inputs that arrive within this time count as one batch."""
 
@@ -30,6 +33,7 @@ class Throttle:
         self._limit = _BACKLOG_S * sum(each.spec.settings["rate_per_s"] for each in producers)
         self._arrivals = deque[tuple[float, int]]()
         self._follows_backlog = False
+        self._healthy_seconds: list[int] = []
         self._lock = threading.Lock()
 
     def follow_backlog(self) -> None:
@@ -51,10 +55,17 @@ class Throttle:
         # Every instance, and one that joins, may be filling a batch as large as the largest so far.
         batch = arrivals[-1][1] - arrivals[0][1]
         self._limit = max(self._limit, (self._spec.instances + 1) * batch)
+        is_working = all(self._ledger.processed_since(time.monotonic_ns() - _CURRENT_NS))
+        if is_working and self.full_since_ns and self._healthy_seconds[-1:] != [int(now_s)]:
+            self._healthy_seconds.append(int(now_s))
         with self._lock:
             if self._follows_backlog:
                 limit = self._limit / 2 if self.full_since_ns is None else self._limit
                 self._order(is_slow=self._ledger.unreached() > limit)
+
+    def healthy_s(self, since_ns: int) -> int:
+        """Return for how long the program has kept up with the full rate in every partition."""
+        return len(self._healthy_seconds) - bisect(self._healthy_seconds, since_ns / 1e9)
 
     def _order(self, *, is_slow: bool) -> None:
         if is_slow == (self.full_since_ns is None):

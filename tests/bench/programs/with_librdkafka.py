@@ -100,6 +100,8 @@ def offsets_outside_transaction(is_wrong):
             if (record := consumer.poll(0.05)) and not record.error():
                 records.append(record)
         if records:
+            # Ends the process if librdkafka hangs: finding 12 in docs/findings.md.
+            signal.alarm(30)
             producer.begin_transaction()
             send(producer, records)
             if not is_wrong:
@@ -107,6 +109,7 @@ def offsets_outside_transaction(is_wrong):
                 offsets = [TopicPartition("orders", *end) for end in ends.items()]
                 producer.send_offsets_to_transaction(offsets, consumer.consumer_group_metadata())
             producer.commit_transaction()
+            signal.alarm(0)
             if is_wrong:
                 commit(consumer)
             records.clear()

@@ -202,6 +202,17 @@ def nearest_fault():
         ("app-duplicate", None, PERMITTED), files=journals(broker, kill), more=[exited],
         finds=[repeat | {"time_ns": ns(229)}],
     )  # fmt: skip
+    cases = [
+        {"event": "case", "time_ns": 0, "name": name, "what": "", "outcome": "reached",
+         "reason": "", "faults": [fault_id], "from_ns": ns(from_s)}
+        for name, fault_id, from_s in (("leader-deposed", "1", 190), ("sigterm", "2", 201.5))
+    ]  # fmt: skip
+    yield case(
+        "a loss belongs to the case in which it was sent, not to the nearest fault",
+        [*FOUR, outputs(0, 1, 3)], ("app-missing", "dropped", FORBIDDEN),
+        files=journals(broker, kill), more=[exited, *cases],
+        finds=[input_row("app-missing", "dropped", 2, **killed) | {"time_ns": ns(229)}],
+    )  # fmt: skip
 
 
 def order():

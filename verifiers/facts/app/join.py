@@ -66,7 +66,7 @@ def joined(
         seen_in: those that had it before the wait ended. A later record may miss the final read.
         repeats, repeated_in: the most records in one output, and that output's index.
         first_ns: when it was first seen at any output during the run, and `in_topic_ns` in a topic.
-        last_ns: when it was last seen. A dump shows an id only once.
+        last_ns: when it was last seen. A dump shows each of its lines once.
     """
     sends = history.sends if history.fed is None else history.sends.unionByName(history.fed)
     own = {name: F.col(name) for name in ("topic", "value", "partition")}

@@ -10,6 +10,7 @@ from pyspark.sql import functions as F
 
 from harness.core.app_outputs import OutputRule, bits_of
 from harness.core.grouping import by_key
+from harness.journals.records import as_json
 from harness.journals.verdict_sections import AppCause, AppSection
 from verifiers.facts.app.suspects import has_arrived, is_phantom, is_repeated, is_tested
 from verifiers.facts.causes.app import Suspect
@@ -105,11 +106,9 @@ def section(
     totals = counted.totals
     missing = sum(row["count"] for row in groups if row["anomaly"] == "app-missing")
     by_id = {suspect.fault_id: suspect for suspect in suspects}
-    # A row without a kind is an input that the program has not reached.
-    with_kind = (row for row in groups if row["kind"] is not None)
     causes = [
         _cause(app, rows, by_id.get(rows[0]["fault_id"]))
-        for rows in by_key(with_kind, itemgetter("anomaly", *_TRAITS, "fault_id")).values()
+        for rows in by_key(groups, itemgetter("anomaly", *_TRAITS, "fault_id")).values()
     ]
     return {
         "guarantee": app.spec.guarantee,
@@ -122,6 +121,7 @@ def section(
         "not_due": max(0, totals["tested"] - totals["arrived"] - missing),
         "lost_by_kafka": totals["lost_by_kafka"],
         "causes": sorted(causes, key=lambda cause: (-cause["count"], cause["fault_id"] or "")),
+        "settings": as_json(app.profile),
         "latencies": counted.latency,
     }
 
@@ -133,8 +133,9 @@ def _cause(app: AppRecord, rows: Sequence[Row], suspect: Suspect | None) -> AppC
     # While its victim is down, nothing commits the victim's partitions.
     is_earlier = last and suspect and last.time_ns <= suspect.at_ns + _SAMPLE_NS
     return {
-        "anomaly": rows[0]["anomaly"],
-        "kind": rows[0]["kind"],
+        # A row without a kind is an input that the program has not reached.
+        "anomaly": "app-stuck" if rows[0]["kind"] is None else rows[0]["anomaly"],
+        "kind": rows[0]["kind"] or "",
         "count": sum(row["count"] for row in rows),
         "fault_id": suspect.fault_id if suspect else None,
         "fault": suspect.text if suspect else None,

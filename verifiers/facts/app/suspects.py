@@ -23,7 +23,7 @@ NEAR_NS = 10 * S
 """A fault that is further from a violation is not named."""
 
 _SUSPECT = struct(
-    fault_id=TEXT, text=TEXT, at_ns=LONG, from_ns=LONG, to_ns=LONG, handicap_ns=LONG
+    fault_id=TEXT, text=TEXT, at_ns=LONG, from_ns=LONG, to_ns=LONG, handicap_ns=LONG, is_case=BOOL
 )  # fmt: skip
 _REQUIREMENT = struct(bits=LONG, topic_bits=LONG, text=TEXT, is_awaited=BOOL)
 _PENDING_SCHEMA = struct(topic=TEXT, value=LONG, pending_in=TEXT)
@@ -155,7 +155,7 @@ def absent(ids: DataFrame, runs: DataFrame, pending: DataFrame) -> DataFrame:
         .withColumnRenamed("text", "missing_from")
         .drop("rank", *_REQUIREMENT.names)
     )
-    return _with_fault(due, F.greatest("reached_ns", "complete_ns"))
+    return _with_fault(due, F.greatest("reached_ns", "complete_ns"), case_ns=F.col("complete_ns"))
 
 
 def _unmet(ids: DataFrame, runs: DataFrame) -> DataFrame:
@@ -208,6 +208,11 @@ def repeats(ids: DataFrame, runs: DataFrame) -> DataFrame:
     return _with_fault(named, first_ns, F.coalesce("last_ns", first_ns))
 
 
+def phantoms(ids: DataFrame, runs: DataFrame) -> DataFrame:
+    """Return the ids in the output that were never written to the input."""
+    return _with_fault(ids.where(is_phantom()).join(runs, "topic"), F.col("first_ns"))
+
+
 def disorder(ids: DataFrame, outputs: DataFrame, runs: DataFrame) -> DataFrame:
     """Return the inputs that first appear in an output partition after a later one of their key.
 
@@ -247,16 +252,24 @@ def disorder(ids: DataFrame, outputs: DataFrame, runs: DataFrame) -> DataFrame:
     return _with_fault(rows, F.coalesce("first_ns", "complete_ns"))
 
 
-def _with_fault(rows: DataFrame, at_ns: Column, until_ns: Column | None = None) -> DataFrame:
+def _with_fault(
+    rows: DataFrame, at_ns: Column, until_ns: Column | None = None, *, case_ns: Column | None = None
+) -> DataFrame:
     """Add `fault_id` and `fault`, which are null if none was near the time, and `time_ns`.
 
     With `until_ns`, the time is an interval. A crash loses or repeats what came just before it. So
     of equally near faults the next one is chosen, and `time_ns` is never before that fault.
+    A case of the checklist is chosen only if it includes `case_ns`, by default the end of the time.
     """
     end_ns = at_ns if until_ns is None else until_ns
+    exact_ns = end_ns if case_ns is None else case_ns
 
     def candidate(suspect: Column) -> Column:
         distance = F.greatest(F.lit(0), suspect["from_ns"] - end_ns, at_ns - suspect["to_ns"])
+        in_case = F.when(exact_ns.between(suspect["from_ns"], suspect["to_ns"]), 0).otherwise(
+            END_NS
+        )
+        distance = F.when(suspect["is_case"], in_case).otherwise(distance)
         return F.struct(
             (distance + suspect["handicap_ns"]).alias("distance"),
             (suspect["at_ns"] < at_ns).alias("is_earlier"),

@@ -27,6 +27,7 @@ class Suspect:
         text: a clause, such as "instance 1 was killed at 31.2 s (fault 3)".
         at_ns: when it took effect. It was active from `from_ns` to `to_ns`.
         handicap_ns: added to its distance, so that a fault on the program wins a close call.
+        is_case: it stands for a case of the checklist, and the interval is exactly that case's.
     """
 
     fault_id: str
@@ -35,11 +36,12 @@ class Suspect:
     from_ns: int
     to_ns: int
     handicap_ns: int
+    is_case: bool = False
 
 
 def suspects(events: RunEvents, app: AppRecord) -> list[Suspect]:
-    """Return every fault that was injected."""
-    return [
+    """Return every fault that was injected or, with a checklist, the first one of each case."""
+    faults = [
         Suspect(
             fault_id=fault.id,
             text=_text(fault, app.first_change(fault), at(events, app.hit_ns(fault))),
@@ -51,6 +53,15 @@ def suspects(events: RunEvents, app: AppRecord) -> list[Suspect]:
         for fault in events.run.decided_faults
         if fault.injected_ns is not None
     ]
+    if not app.cases:
+        return faults
+    ends_ns = [*(case.from_ns for case in app.cases[1:]), END_NS]
+    tried = [
+        replace(own[0], from_ns=case.from_ns, to_ns=end_ns, handicap_ns=0, is_case=True)
+        for case, end_ns in zip(app.cases, ends_ns, strict=True)
+        if (own := [fault for fault in faults if fault.fault_id in case.faults])
+    ]
+    return [*tried[:-1], *(replace(last, to_ns=END_NS) for last in tried[-1:])]
 
 
 def _text(fault: RecordedFault, change: InstanceChange | None, when: str) -> str:
@@ -60,7 +71,8 @@ def _text(fault: RecordedFault, change: InstanceChange | None, when: str) -> str
     verb += " and lost its state" if fault.details("inject").get("removed") else ""
     *others, last = map(str, fault.instances)
     who = f"instances {', '.join(others)} and {last} were" if others else f"instance {last} was"
-    after = "".join(f", just after {hit.details.get('api')}" for hit in fault.hits[:1])
+    side = "before" if fault.parameters.get("before") not in (None, "Produce") else "after"
+    after = "".join(f", just {side} {hit.details.get('api')}" for hit in fault.hits[:1])
     return f"{who} {verb} at {when}{after} (fault {fault.id})"
 
 

@@ -39,12 +39,14 @@ def application(inputs: FeatureInputs) -> FeatureFrames:
         "app-missing": suspects.absent(ids, runs, suspects.pending_frame(spark, apps)),
         "app-duplicate": suspects.repeats(ids, runs),
         "app-disorder": suspects.disorder(ids, outputs, runs),
+        "app-phantom": suspects.phantoms(ids, runs),
     }
     # A frame that is known to be empty is neither planned nor computed.
     may_have_rows = {
         "app-missing": any(t["tested"] > t["arrived"] for t in totals),
         "app-duplicate": any(t["repeated"] for t in totals),
         "app-disorder": any(app.spec.ordered for _, app in apps),
+        "app-phantom": any(t["phantoms"] for t in totals),
     }
     found = {name: keep(frame) for name, frame in candidates.items() if may_have_rows[name]}
     groups = summary.group_violations(found)
@@ -52,7 +54,6 @@ def application(inputs: FeatureInputs) -> FeatureFrames:
     def frame_of(anomaly: str) -> DataFrame:
         return found[anomaly] if anomaly in found else nothing_like(candidates[anomaly])
 
-    has_phantoms = any(t["phantoms"] for t in totals)
     return FeatureFrames(
         by_name={
             "app_inputs": ids,
@@ -60,7 +61,7 @@ def application(inputs: FeatureInputs) -> FeatureFrames:
             "app_absent": frame_of("app-missing"),
             "app_repeats": frame_of("app-duplicate"),
             "app_disorder": frame_of("app-disorder"),
-            "app_phantoms": ids.where(suspects.is_phantom()) if has_phantoms else nothing_like(ids),
+            "app_phantoms": frame_of("app-phantom"),
         },
         kept=(ids, *found.values()),
         figures={

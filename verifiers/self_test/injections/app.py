@@ -10,7 +10,14 @@ import numpy as np
 
 from harness.core.app import key_of
 from harness.core.op import value_of
-from harness.journals.app import APP_EVENTS, AppAwaited, AppCommits, AppProgress, OutputsRead
+from harness.journals.app import (
+    APP_EVENTS,
+    AppAwaited,
+    AppCase,
+    AppCommits,
+    AppProgress,
+    OutputsRead,
+)
 from verifiers.facts.features.app import APPLICATION
 from verifiers.run_folder.app import AppRecord
 from verifiers.self_test.injection import InjectedChange, injected, injection
@@ -115,6 +122,16 @@ def the_program_was_idle(copy: RunCopy) -> InjectedChange:
         raise NotInjectable("the run has no faults")
     copy.keep_lines(APP_EVENTS, lambda event: not isinstance(event, AppProgress))
     return injected("no input reached the output before any fault")
+
+
+@injection(rule="app-cases-reached", feature=APPLICATION)
+def a_case_was_not_reached(copy: RunCopy) -> InjectedChange:
+    missed = AppCase(
+        time_ns=0, name="frozen", what="", outcome="not reached", reason="it was missed", faults=(),
+        from_ns=0,
+    )  # fmt: skip
+    copy.edit_lines(APP_EVENTS, lambda events: [missed, *events])
+    return injected("a case of the checklist was tried and missed")
 
 
 @injection(rule="app-output-read", feature=APPLICATION)

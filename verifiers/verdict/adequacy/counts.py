@@ -78,7 +78,7 @@ def count(
     `values` and `log` are the shared frames of those names; `batches` has BATCH_SCHEMA.
     """
     parts = [_polls(history.polls), _final(log), _fates(values)]
-    if history.transactional:
+    if history.transactional or any(m.run.app and m.run.app.bad_inputs for m in members):
         parts.append(_gaps(batches, history.ends))
     rows = reduce(lambda left, right: left.unionByName(right, allowMissingColumns=True), parts)
     of_member: dict[int, list[Row]] = {member.number: [] for member in members}

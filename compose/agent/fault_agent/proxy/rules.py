@@ -43,6 +43,7 @@ class Settings:
     until_key: int | None = None
     of_program: bool = False
     addresses: tuple[str, ...] = ()
+    other_addresses: tuple[str, ...] = ()
     before: bool = False
     skip: int = 0
     error_code: int = 0
@@ -90,7 +91,8 @@ class Rule:
             return address in settings.addresses
         # In a run with a program, the ids of all other clients begin with OBSERVER_ID.
         is_limited = settings.of_program or settings.effect == "cut_off"
-        return not (is_limited and client_id.startswith(OBSERVER_ID))
+        is_other = client_id.startswith(OBSERVER_ID) or address in settings.other_addresses
+        return not (is_limited and is_other)
 
     def selects(self, route: Route, request: Request) -> bool:
         """Count a request, and return whether to hit it."""

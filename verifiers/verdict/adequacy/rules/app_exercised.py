@@ -1,4 +1,4 @@
-"""The rules `app-processing` and `app-output-read`."""
+"""The rules `app-processing`, `app-cases-reached` and `app-output-read`."""
 
 from harness.core.grouping import by_key
 from verifiers.facts.features.app import APPLICATION
@@ -36,6 +36,20 @@ def app_processing(evidence: RunEvidence) -> RuleResult:
         )
     hit = sum(map(app.was_processing, (*run.app_faults, *others)))
     return rule_result(reasons, arrived=arrived, hit_while_processing=hit)
+
+
+@rule("app-cases-reached")
+def app_cases_reached(evidence: RunEvidence) -> RuleResult:
+    """Each case of the checklist that was tried happened while records were in flight."""
+    cases = evidence.run.app.cases if evidence.run.app else ()
+    if not cases:
+        return not_applicable("The run has no checklist.")
+    missed = by_key((case for case in cases if case.outcome == "not reached"), lambda c: c.reason)
+    reasons = [
+        f"The run did not reach {named(case.name for case in own)}: {reason.rstrip('?.')}."
+        for reason, own in missed.items()
+    ]
+    return rule_result(reasons, reached=sum(case.outcome == "reached" for case in cases))
 
 
 @rule("app-output-read")

@@ -73,6 +73,8 @@ def _rows(evidence: RunEvidence, tp: TopicPartition, end: FinalReadRange) -> dic
     gaps = [gap for (_, of), gap in evidence.counted.gaps.items() if of == tp]
     control, aborted = max(gaps, default=(0, 0))
     rows = 0 if final is None else final.rows
+    if app := evidence.run.app:
+        rows += app.skipped_by_reader(*tp)
     return {
         "start": end.low,
         "end": end.reached,

@@ -1,0 +1,74 @@
+"""Let the Produce requests of the user's application fail."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import ClassVar, Literal
+
+from faults.scheduling.targets import TheApp
+from faults.support.app_instances import app_traits
+from faults.support.program_rule import ProgramRule, needs_requests
+from harness.core.cluster import Broker, ClusterSpec, Nodes
+from harness.core.evidence import EvidenceLabels
+from harness.core.fault import Evidence, FaultTraits, Target, fault
+from harness.core.hit import Hit
+from harness.core.kafka_apis import api_key
+
+_NOT_LEADER_OR_FOLLOWER, _TOPIC_AUTHORIZATION_FAILED = 6, 29
+_PRODUCE = {"api_key": api_key("Produce")}
+_REFUSED = "refused {api} request of {sender}"
+_RULES = {
+    "fatal": ProgramRule(
+        {**_PRODUCE, "effect": "refuse", "error_code": _TOPIC_AUTHORIZATION_FAILED}, _REFUSED
+    ),
+    # While its response is delayed, the next requests overtake the failed one.
+    "retriable": ProgramRule(
+        {**_PRODUCE, "effect": "refuse", "error_code": _NOT_LEADER_OR_FOLLOWER, "every": 5,
+         "limit": 12, "ms": 300},
+        _REFUSED,
+    ),
+    "lost": ProgramRule(
+        {**_PRODUCE, "effect": "drop", "every": 5, "limit": 3}, "dropped {api} response to {sender}"
+    ),
+}  # fmt: skip
+
+
+@fault("app_write_error")
+@dataclass(frozen=True, slots=True)
+class AppWriteError:
+    """Let the program's Produce requests fail, and those of no other client.
+
+    `fatal` refuses every request with TOPIC_AUTHORIZATION_FAILED, which clients do not retry, as
+    if an ACL had been removed. `retriable` refuses up to 12 with NOT_LEADER_OR_FOLLOWER, while
+    those between succeed. `lost` lets the broker append up to three, and drops their responses.
+
+    Evidence: the broker's response shows that it appended nothing, or the sender reconnects.
+
+    Limits: requests are seen only in Docker and without TLS. Those with acks=0 are never hit. The
+    program's other topics are affected too.
+
+    Attributes:
+        kind: `fatal`, `retriable` or `lost`.
+    """
+
+    traits: ClassVar[FaultTraits] = app_traits(
+        "a Produce request of the program must be refused, or lose its response"
+    )
+    own_target: ClassVar[Target] = TheApp()
+    evidence_labels: ClassVar[EvidenceLabels] = ProgramRule.evidence_labels
+
+    kind: Literal["fatal", "retriable", "lost"] = "fatal"
+
+    def unmet_requirement(self, cluster: ClusterSpec) -> str | None:
+        return needs_requests("app_write_error", cluster)
+
+    def inject(self, cluster: Nodes, victims: Sequence[Broker]) -> Evidence:
+        del victims
+        return _RULES[self.kind].inject(cluster, cluster.brokers)
+
+    def hits(self, cluster: Nodes, victims: Sequence[Broker]) -> Sequence[Hit]:
+        del victims
+        return _RULES[self.kind].hits(cluster, cluster.brokers)
+
+    def heal(self, cluster: Nodes, victims: Sequence[Broker]) -> Evidence:
+        del victims
+        return _RULES[self.kind].heal(cluster, cluster.brokers)

@@ -1,0 +1,47 @@
+"""A rule in the request proxy that applies only to the user's program."""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any
+
+from faults.support.app_instances import application_of
+from faults.support.request_proxy import ProxiedListener, ProxyFault
+from harness.core.cluster import Broker, ClusterSpec, Nodes
+from harness.security.access import why_requests_are_unseen
+
+
+@dataclass(frozen=True, slots=True)
+class ProgramRule(ProxyFault):
+    """`settings` are those of `proxy_arm`, and `hit` describes one with {api} and {sender}."""
+
+    settings: Mapping[str, Any]
+    hit: str
+
+    def listener_on(self, cluster: ClusterSpec | None) -> ProxiedListener:
+        del cluster
+        return "client"
+
+    def rule_settings(self) -> dict[str, Any]:
+        return {"ms": 0, **self.settings}
+
+    def describe_hit(self, api: str | None, sender: str) -> str:
+        return self.hit.format(api=api, sender=sender)
+
+    def _arm(self, cluster: Nodes, node: Broker, port: int, settings: dict[str, Any]) -> None:
+        # The run has put the proxy in the program's path.
+        cluster.ask_agent(
+            node, "proxy_arm", port=port, node=node.node_id, rule=cluster.fault_state["rule"],
+            settings=settings | application_of(cluster).routes.senders(),
+        )  # fmt: skip
+
+    def _ports(self, cluster: Nodes, nodes: Sequence[Broker]) -> list[tuple[Broker, int]]:
+        ports = application_of(cluster).routes.ports
+        return [
+            (node, port) for node in nodes for node_id, port in ports if node_id == node.node_id
+        ]
+
+
+def needs_requests(name: str, cluster: ClusterSpec) -> str | None:
+    """Return the unmet requirement of a fault that must read the program's requests."""
+    is_unseen = why_requests_are_unseen(cluster)
+    return f"{name} can see requests only in Docker and without TLS." if is_unseen else None

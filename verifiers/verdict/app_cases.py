@@ -1,0 +1,68 @@
+"""The state of each case of the checklist, given the rulings on the violations in its time."""
+
+from collections import Counter
+from collections.abc import Mapping, Sequence
+
+from harness.core.hit import has_missed
+from harness.journals.app import AppCase
+from harness.journals.verdict import AnomalyFinding, VerifiedFault
+from harness.journals.verdict_sections import AppCause, AppSection, CaseResult
+from verifiers.run_folder.folder import RunInput
+
+
+def with_cases(
+    section: AppSection, run: RunInput, findings: Mapping[str, AnomalyFinding]
+) -> AppSection:
+    """Return the section `app` with its `cases`."""
+
+    def ruled(ruling: str) -> list[AppCause]:
+        return [
+            cause
+            for cause in section.get("causes", ())
+            if (finding := findings.get(cause["anomaly"]))
+            for part in finding.by_ruling()
+            if part.ruling == ruling and cause["kind"] in ("", *part.kinds)
+        ]
+
+    cases, forbidden, undecided = (
+        run.app.cases if run.app else (),
+        ruled("forbidden"),
+        ruled("unknown"),
+    )
+    return {**section, "cases": [_result(case, forbidden, undecided) for case in cases]}
+
+
+def _result(
+    case: AppCase, forbidden: Sequence[AppCause], undecided: Sequence[AppCause]
+) -> CaseResult:
+    violations = Counter[str]()
+    for cause in forbidden:
+        if cause["fault_id"] in case.faults:
+            violations[cause["anomaly"]] += cause["count"]
+    state, reason = "passed" if case.outcome == "reached" else str(case.outcome), case.reason
+    if violations:
+        state, reason = "failed", ""
+    elif any(cause["fault_id"] in case.faults for cause in undecided):
+        state, reason = "not reached", reason or "it is not known what became of some inputs"
+    return {
+        "name": case.name, "what": case.what, "state": state, "reason": reason,
+        "faults": case.faults, "violations": dict(violations),
+    }  # fmt: skip
+
+
+def counted_faults(run: RunInput) -> list[VerifiedFault]:
+    """Return the faults, without those that hit nothing in a case that another attempt reached."""
+    proven = {fault.id for fault in run.faults if fault.proven}
+    retried = {
+        fault_id
+        for case in (run.app.cases if run.app else ())
+        if case.outcome == "reached" and not proven.isdisjoint(case.faults)
+        for fault_id in case.faults
+    }
+    return [fault for fault in run.faults if not (fault.id in retried and _only_missed(fault))]
+
+
+def _only_missed(fault: VerifiedFault) -> bool:
+    unconfirmed = [phase for phase in fault.evidence.values() if not phase.get("observed")]
+    is_healed = fault.healed_at_s is not None and fault.error is None
+    return is_healed and [has_missed(each.get("details") or {}) for each in unconfirmed] == [True]
