@@ -6,8 +6,11 @@ from typing import Literal
 from harness.journals.files import LinesFile
 from harness.journals.samples import ClockSample
 
-NORMAL_SLOWDOWN = 6.0
-"""The time limits allow for this many runnable threads per core. Two busy cores are normal."""
+NORMAL_SLOWDOWN = 18.0
+"""The time limits allow for this many runnable threads per core.
+
+On two cores, a run alone has up to 13 while Spark starts beside it.
+"""
 DRIFT_IN = 1000
 """Two synchronised clocks drift apart by less than one part in 1,000."""
 

@@ -56,7 +56,7 @@ def test_two_readings_show_a_stall_or_a_step(following, events):
 
 @pytest.mark.parametrize(
     ("per_core", "stolen_share", "slowdown"),
-    [(6, 0, None), (8, 0, 8), (2, 0.75, 8), (0, 0.5, None)],
+    [(13, 0, None), (18, 0, None), (24, 0, 24), (6, 0.75, 24), (0, 0.5, None)],
 )
 def test_only_more_than_a_busy_machine_is_cpu_pressure(per_core, stolen_share, slowdown):
     load = {"per_core": per_core, "stolen_share": stolen_share}
@@ -79,7 +79,7 @@ def test_the_load_comes_from_proc_stat_or_else_the_load_average(tmp_path, monkey
 
 def test_overlapping_events_do_not_count_twice():
     events = [
-        CpuPressure(from_ns=0, to_ns=100 * S, slowdown=12),
+        CpuPressure(from_ns=0, to_ns=100 * S, slowdown=36),
         MachineStall(from_ns=10 * S, to_ns=40 * S),
     ]
 

@@ -63,16 +63,16 @@ def gaps():
         (late, "stalled twice for 2 s", STALLED, stall(105, 107), stall(120, 122)),
         (late, "stalled for 2 s", FORBIDDEN, stall(105, 107)),
         (late, "stalled before and after", FORBIDDEN, stall(20, 89), stall(137, 190)),
-        (late, "was overloaded for 20 s", OVERLOADED, pressure(12, 100, 120)),
-        (late, "was overloaded for 10 s", FORBIDDEN, pressure(12, 100, 110)),
+        (late, "was overloaded for 20 s", OVERLOADED, pressure(36, 100, 120)),
+        (late, "was overloaded for 10 s", FORBIDDEN, pressure(36, 100, 110)),
         (late, "stepped back 8 s", [("unknown", "clock-step")], step(-8, 110)),
         (late, "stepped forward 51 s", [("unknown", "clock-step")], step(51, 110)),
         (late, "stepped back 15 ms", FORBIDDEN, step(-0.015, 110)),
-        (stuck, "was busy", FORBIDDEN, pressure(10)),
-        (stuck, "was overloaded", OVERLOADED, pressure(16)),
-        (gap(120, ends=False), "was overloaded", FORBIDDEN, pressure(16)),
+        (stuck, "was busy", FORBIDDEN, pressure(30)),
+        (stuck, "was overloaded", OVERLOADED, pressure(48)),
+        (gap(120, ends=False), "was overloaded", FORBIDDEN, pressure(48)),
         (gap(120, ends=False), "stepped forward an hour", FORBIDDEN, step(3600, 110)),
-        (gap(20, ends=True), "was overloaded", [], pressure(16)),
+        (gap(20, ends=True), "was overloaded", [], pressure(48)),
     ):
         yield during(story, what, "unavailable", ruling, *events)
     reason = (
@@ -93,7 +93,7 @@ def waits():
     ):
         for what, ruling, *events in (
             ("stalled for 50 s", STALLED, stall(ended_s - 50, ended_s)),
-            ("was busy", FORBIDDEN, pressure(8), stall(ended_s - 2, ended_s + 60)),
+            ("was busy", FORBIDDEN, pressure(24), stall(ended_s - 2, ended_s + 60)),
         ):
             yield during(story, what, anomaly, sorted(ruling + others), *events)
 
@@ -106,7 +106,7 @@ def sessions():
     ):
         for what, ruling, *events in (
             ("stalled for a session", [("unknown", "session-stall")], stall(101, 107)),
-            ("stalled for less", FORBIDDEN, stall(103, 107), pressure(40)),
+            ("stalled for less", FORBIDDEN, stall(103, 107), pressure(120)),
             ("stalled long before", FORBIDDEN, stall(10, 60)),
         ):
             yield during(titled(ownership, words), what, anomaly, ruling, *events)
