@@ -349,7 +349,7 @@ def bench(
         str,
         typer.Argument(
             help="verify, verify-small, verify-runs, verify-ops, verify-logs, op-cycles, segments, "
-            "recording, "
+            "recording, checklist, "
             "throughput, start-up, faults, reactions or power."
         ),
     ],

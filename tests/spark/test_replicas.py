@@ -204,9 +204,7 @@ def test_equal_replicas_leave_nothing_for_checkers_and_their_batches_can_be_aske
         target=str(tmp_path / "replicas" / "batches"),
     )
 
-    assert comparison.empty == {
-        "differences", "disordered", "damaged", "disjoint", "unmarked",
-    }  # fmt: skip
+    assert comparison.suspects == {}
     rows = pq.read_table(tmp_path / "replicas" / "batches").to_pylist()
     assert {row["broker"] for row in rows} == set(BROKERS)
     assert rows[0]["segment"] == "cluster/broker-1/data/orders-0/00000000000000000000.log"

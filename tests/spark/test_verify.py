@@ -97,6 +97,7 @@ def test_a_run_in_order_with_a_proven_fault_is_valid(judged: Mapping[str, Judged
     assert set(report.checkers.values()) == {"ran", "skipped"}
     states = {name: answer["state"] for name, answer in report.adequacy.items()}
     unused = (
+        "app-cases-reached",
         "app-output-read",
         "app-processing",
         "losses-explained",

@@ -34,7 +34,9 @@ def test_the_verifier_follows_moved_replicas_new_partitions_and_a_new_broker(run
     assert_nothing_new(path)
     verdict = json.loads((path / "verdict.json").read_text())
     assert all(fault["proven"] for fault in verdict["faults"])
-    assert {verdict["checkers"][name] for name in ("operation-stuck", "operation-lost")} == {"ran"}
+    ruled_out = verdict["adequacy"]["checkers-ran"]["figures"]["ruled_out"]
+    for name in ("operation-stuck", "operation-lost"):
+        assert verdict["checkers"][name] == "ran" or name in ruled_out
     assert verdict["situations"]["fault-during-operation"]["count"]
     assert verdict["situations"]["new-replica-in-sync"]["count"]
     ends = json.loads((path / "history" / "ends.json").read_text())

@@ -298,5 +298,6 @@ def test_on_request_partitions_the_broker_that_received_the_request(run_scenario
     assert partition.victims == {hit.node}
     assert hit.details["hit_ns"] < partition.decided_ns < held.healed_ns
     assert partition.was_observed("inject")
-    assert result.report.checkers["metadata-divergence"] == "ran"
+    name = "metadata-divergence"
+    assert result.report.checkers[name] == "ran" or name in result.report.ruled_out
     assert "metadata-divergence" not in result.report.anomalies

@@ -94,12 +94,12 @@ def several_outputs():
     unpublished, meta = [*stored, outputs(0, 1, 3)], spec(outputs=two)
     yield case(
         "a dual write loses its second half", unpublished, dropped, meta=meta, more=both,
-        finds=[input_row("app-missing", "dropped", 2, missing_from=OUTPUT)],
+        finds=[input_row("app-missing", "dropped", 2, missing_from=f"'{OUTPUT}'")],
     )  # fmt: skip
     yield case(
         "both halves of a dual write are one loss",
         [*FOUR, outputs(0, 1, 3), outputs(0, 1, 3, topic=DUMP)], dropped, meta=meta, more=both,
-        finds=[input_row("app-missing", "dropped", 2, missing_from=OUTPUT)],
+        finds=[input_row("app-missing", "dropped", 2, missing_from=f"'{OUTPUT}'")],
     )  # fmt: skip
     yield case(
         "the flag accepts any output", unpublished, meta=spec(outputs=two, required=[two]),
