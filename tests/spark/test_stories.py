@@ -190,7 +190,9 @@ def test_no_skip_condition_holds_in_a_case_with_a_violation(
 
 
 @pytest.mark.nightly
-def test_skipping_gives_the_same_violations(judged: Mapping[str, Judged], tmp_path: Path) -> None:
+def test_skipping_gives_the_same_violations(judged, tmp_path, monkeypatch) -> None:
+    # Some cases have records on disk but no clients, so their job would not know those producers.
+    monkeypatch.setattr("verifiers.verdict.job.span_of", lambda _: 1 << 16)
     # A job skips a checker only if all its runs allow that, so cases are grouped by anomalies.
     groups = by_key(STORIES, lambda story: frozenset(judged[story.title].report.anomalies))
 
