@@ -20,7 +20,7 @@ from harness.core.app_traffic import AppProfile, Traffic
 from harness.core.errors import UsageError
 from harness.core.fault import Evidence
 from harness.journals.records import as_json
-from harness.run.app.checklist import Checklist
+from harness.run.app.checklist import ChecklistRun
 from harness.run.nemesis import plan
 from harness.run.scenario_run import settings_of
 from verifiers.report.app_advice import ADVICE, advice_for
@@ -95,7 +95,9 @@ def tried(cases, *, profile=PLAIN, confirmed=(True,), brokers=3, recovers=True, 
     cluster = Mock(brokers=range(brokers))
     app.spec, cluster.spec = scenario.workload.application, scenario.cluster
     steps = [replace(step, hold_s=0) for step in plan(scenario, 1)]
-    Checklist(scenario, steps, app, Mock(deadline_s=math.inf, cluster=cluster), injector).try_all()
+    ChecklistRun(
+        scenario, steps, app, Mock(deadline_s=math.inf, cluster=cluster), injector
+    ).try_all()
     return [(line.outcome, *line.faults) for line in lines]
 
 

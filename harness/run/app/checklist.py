@@ -72,7 +72,7 @@ def run_checklist(
 
         remove = DeadMembers(app, context.cluster.access).remove
         start(Watcher("removal of dead members", remove, every_s=_POLL_S))
-        checklist = Checklist(scenario, steps, app, context, injector)
+        checklist = ChecklistRun(scenario, steps, app, context, injector)
         with context.phase("steady"):
             checklist.start_program()
         start(Watcher("watch of the clients", check_clients, every_s=1.0))
@@ -80,7 +80,7 @@ def run_checklist(
             checklist.try_all()
 
 
-class Checklist:
+class ChecklistRun:
     """Each case ends once the program has caught up, so every input belongs to one case."""
 
     def __init__(
