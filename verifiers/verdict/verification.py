@@ -319,6 +319,7 @@ class Verification:
             history=history,
             frames=frames,
             replicas=compared,
+            exact=self.context.exact,
             events={member.number: loaded.events for member, loaded in self.members.items()},
             windows={member.number: loaded.windows for member, loaded in self.members.items()},
             scratch=self.context.scratch,

@@ -48,7 +48,11 @@ def application(inputs: FeatureInputs) -> FeatureFrames:
         "app-disorder": any(app.spec.ordered for _, app in apps),
         "app-phantom": any(t["phantoms"] for t in totals),
     }
-    found = {name: keep(frame) for name, frame in candidates.items() if may_have_rows[name]}
+    found = {
+        name: keep(frame)
+        for name, frame in candidates.items()
+        if inputs.exact or may_have_rows[name]
+    }
     groups = summary.group_violations(found)
 
     def frame_of(anomaly: str) -> DataFrame:

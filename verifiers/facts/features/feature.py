@@ -30,6 +30,7 @@ class FeatureInputs:
         scratch: a folder that all workers can access.
         digest_first: the history is long, so extra jobs that narrow it down pay off.
         rows: the size of the job's history.
+        exact: compute a frame even if a count shows that it is empty.
     """
 
     spark: SparkSession
@@ -42,6 +43,7 @@ class FeatureInputs:
     windows: Mapping[int, Sequence[CauseWindow]] = field(default_factory=dict)
     digest_first: bool = False
     rows: int = 0
+    exact: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
