@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 from typing import ClassVar
 
 from faults.scheduling.targets import TheApp
+from harness.core import wait
 from harness.core.app import APP, INSTANCES, Application, InstanceState
 from harness.core.cluster import Broker, Nodes
 from harness.core.errors import NotInjected, UsageError, WaitTimeout
@@ -132,12 +133,8 @@ def has_state(states: dict[int, InstanceState], wanted: InstanceState) -> bool:
 
 
 def occurs(app: Application, condition: Callable[[], object], timeout_s: float, what: str) -> bool:
-    """Wait for a condition that need not come true, and return whether it did."""
-    try:
-        wait_until(condition, timeout_s=timeout_s, interval_s=0.02, stop=app.stop, what=what)
-    except WaitTimeout:
-        return False
-    return True
+    """Poll so often that a fault can follow within milliseconds."""
+    return wait.occurs(condition, timeout_s=timeout_s, interval_s=0.02, stop=app.stop, what=what)
 
 
 def await_takeover(app: Application, since_ns: int, timeout_s: float) -> bool:

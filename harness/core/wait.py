@@ -159,6 +159,22 @@ def wait_until(
                 )
 
 
+def occurs(
+    condition: Callable[[], object],
+    *,
+    timeout_s: float,
+    what: str,
+    interval_s: float = 0.1,
+    stop: threading.Event | None = None,
+) -> bool:
+    """Wait for a condition that need not come true, and return whether it did."""
+    try:
+        wait_until(condition, timeout_s=timeout_s, what=what, interval_s=interval_s, stop=stop)
+    except WaitTimeout:
+        return False
+    return True
+
+
 def _last_seen(value: object) -> str:
     return "" if value is None or value is False else f"; last seen: {value!r}"
 

@@ -7,12 +7,12 @@ from dataclasses import dataclass, field, replace
 
 from harness.core.app import FEED, THE_APP
 from harness.core.app_case import Attempt, Case
+from harness.core.app_traffic import AppProfile
 from harness.core.cluster import Broker
-from harness.core.errors import WaitTimeout
 from harness.core.fault import Fault, fault_traits
 from harness.core.fault_hooks import fault_hooks
 from harness.core.scenario import Scenario, Step
-from harness.core.wait import pause, wait_until
+from harness.core.wait import occurs, pause
 from harness.journals.app import AppCase, CaseOutcome
 from harness.journals.fault_table import FaultJournal
 from harness.run.app.dead_members import DeadMembers
@@ -21,6 +21,7 @@ from harness.run.context import RunContext
 from harness.run.injector import Active, Header, Injector
 from harness.run.step_limits import WIND_DOWN_S
 from harness.run.watcher import Watcher
+from harness.security.access import why_requests_are_unseen
 
 _ATTEMPTS = 3
 _EFFECT_S = 45.0
@@ -136,7 +137,7 @@ class ChecklistRun:
     def _first_skipped(self, first: _Tried) -> tuple[CaseOutcome, str] | None:
         app, profile = self._app, self._app.traffic().profile
         if profile.unseen and app.spec.input != FEED:
-            return "not tried", f"its requests are not seen ({profile.unseen})"
+            return self._unseen(profile)
         if reason := first.case.inapplicable(app.spec, profile):
             return "not applicable", reason
         if not app.ledger.arrived and not profile.acks:
@@ -172,7 +173,7 @@ class ChecklistRun:
         if reason := case.inapplicable(app.spec, profile):
             return "not applicable", reason
         if case.api and profile.unseen:
-            return "not tried", f"its requests are not seen ({profile.unseen})"
+            return self._unseen(profile)
         if case.api and case.api not in profile.apis and not may_commit_later:
             return "not applicable", f"the program sends no {case.api} request for its inputs"
         if not fault_traits(tried.step.fault).hits_app and (reason := self._why_no_failover()):
@@ -182,6 +183,12 @@ class ChecklistRun:
         needed_s = profile.takeover_s if case.waits_for_timeout else 0
         is_late = time.monotonic() + needed_s > end_s
         return ("not tried", "the run's duration was over") if is_late else None
+
+    def _unseen(self, profile: AppProfile) -> tuple[CaseOutcome, str]:
+        """TLS rules a case out, but a proxy that did not start is missing evidence."""
+        has_failed = not (self._app.routes.ports or why_requests_are_unseen(self._scenario.cluster))
+        reason = f"its requests are not seen ({profile.unseen})"
+        return "not reached" if has_failed else "not tried", reason
 
     def _why_no_failover(self) -> str:
         cluster = self._context.cluster
@@ -306,10 +313,6 @@ class ChecklistRun:
             self._context.progress.say(f"case {case.name}: {missing:,} inputs are missing so far")
 
     def _occurs(self, condition: Callable[[], object], timeout_s: float, what: str) -> bool:
-        try:
-            wait_until(
-                condition, timeout_s=timeout_s, interval_s=_POLL_S, stop=self._app.stop, what=what
-            )
-        except WaitTimeout:
-            return False
-        return True
+        return occurs(
+            condition, timeout_s=timeout_s, interval_s=_POLL_S, stop=self._app.stop, what=what
+        )

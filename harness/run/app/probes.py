@@ -7,8 +7,8 @@ import time
 from collections.abc import Callable, Iterable, Sequence
 
 from harness.core.app import FEED, Application
-from harness.core.errors import UsageError, WaitTimeout
-from harness.core.wait import wait_until
+from harness.core.errors import UsageError
+from harness.core.wait import occurs
 from harness.run.app.ledger import Ledger
 
 _SHORT_S = 3.0
@@ -71,13 +71,12 @@ def _works_without(
         for number in numbers:
             app.instances.signal(number, "SIGSTOP")
         frozen_ns = time.monotonic_ns() + _SIGNAL_NS
-        wait_until(
+        has_worked = occurs(
             lambda: of_partitions(app.processed_since(frozen_ns)), timeout_s=limit_s,
             stop=app.stop, what="outputs while instances are frozen",
         )  # fmt: skip
-        return bool(numbers) and all(app.instances.state(n) == "paused" for n in numbers)
-    except WaitTimeout:
-        return False
+        states = {app.instances.state(number) for number in numbers}
+        return has_worked and states == {"paused"}
     finally:
         for number in numbers:
             app.instances.signal(number, "SIGCONT")

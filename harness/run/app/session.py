@@ -261,7 +261,9 @@ class AppSession:
         begin_s = time.monotonic()
 
         def ignores_brokers() -> bool:
-            is_seen = self._commits.groups or self.ledger.outputs or exits
+            # Only the proxy is sure to see the connections of a process that soon exits.
+            may_have_connected = exits and (not self.routes.ports or self.traffic().requests)
+            is_seen = self._commits.groups or self.ledger.outputs or may_have_connected
             return watch is not None and not is_seen and watch.ignores_brokers(early_s)
 
         def is_decided() -> bool:
