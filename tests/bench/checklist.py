@@ -1,8 +1,8 @@
 """Measure how many ordinary bugs the checklist finds, and whether it accuses correct programs.
 
 Usage: `kafka-chaos bench checklist [NAME…]`. Each of 16 programs has one bug and a corrected twin,
-and keeps its library's default timeouts. Runs that are in `--store` already are not repeated. The
-Java programs need Maven and a JDK.
+and keeps its library's default timeouts. Identical twins run once, and runs that are in `--store`
+already are not repeated. The Java programs need Maven and a JDK.
 """
 
 import argparse
@@ -77,7 +77,18 @@ PROGRAMS = {
 }
 
 
+_SAME_TWIN = {
+    "ignored_send_error": "auto_commit",
+    "reset_to_latest": "auto_commit",
+    "no_flush_on_sigterm": "no_flush_on_revoke",
+    "acks_0": "send_not_awaited",
+}
+"""Correcting these gives the same code, settings and flags as correcting another program."""
+
+
 def _result(program, variant, store):
+    if variant == "right":
+        program = PROGRAMS[_SAME_TWIN.get(program.name, program.name)]
     folder = store / f"{program.name}-{variant}"
     file = folder / "latest" / "verdict.json"
     if not file.is_file():
