@@ -49,6 +49,7 @@ if TYPE_CHECKING:
     from faults.disk_slow import DiskSlow as DiskSlow
     from faults.disk_stall import DiskStall as DiskStall
     from faults.disk_wipe import DiskWipe as DiskWipe
+    from faults.endpoint_error import EndpointError as EndpointError
     from faults.fetch_stall import FetchStall as FetchStall
     from faults.gc_pause import GcPause as GcPause
     from faults.host_vanish import HostVanish as HostVanish
@@ -124,6 +125,9 @@ if TYPE_CHECKING:
     from faults.scheduling.targets import TransactionCoordinatorOf as TransactionCoordinatorOf
     from faults.scheduling.targets import TwoFollowers as TwoFollowers
     from faults.scheduling.targets import WholeIsr as WholeIsr
+    from faults.service_cut import ServiceCut as ServiceCut
+    from faults.service_kill import ServiceKill as ServiceKill
+    from faults.service_pause import ServicePause as ServicePause
     from faults.support.checks import answers as answers
     from faults.support.checks import await_answers as await_answers
     from harness.campaigns.shared.single_run import RunResult as RunResult

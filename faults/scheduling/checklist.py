@@ -12,6 +12,7 @@ from faults.app_stop import AppStop
 from faults.app_write_error import AppWriteError
 from faults.broker_kill import BrokerKill
 from faults.partition import Partition
+from faults.scheduling.dependency_cases import DEPENDENCY_CASES, ENDPOINT_CASES
 from faults.scheduling.targets import CoordinatorOf, TheApp, TransactionCoordinatorOf
 from harness.core.app import FEED, Application, AppSpec
 from harness.core.app_case import Attempt, Case
@@ -208,5 +209,7 @@ _STEPS = (
     ),
 )  # fmt: skip
 
-CHECKLIST = {step.case.name: step for step in _STEPS if step.case}
+CHECKLIST = (
+    {step.case.name: step for step in _STEPS if step.case} | ENDPOINT_CASES | DEPENDENCY_CASES
+)
 """In the order of a run. The cases that show the most common losses come first."""

@@ -109,7 +109,13 @@ HELP_PAGES = {
         },
         "--budget --kafka --workload --known --keep --on-finish --jobs --resume --store --json",
     ),
-    "init": HelpPage({"": "write night.yaml", "weekly.yaml": "write another file"}),
+    "init": HelpPage(
+        {
+            "": "write night.yaml",
+            "weekly.yaml": "write another file",
+            "--compose compose.yaml --app-service billing": "write scenario.yaml",
+        }
+    ),
     "claims list": HelpPage({"": "all claims", "--json": "the same, as JSON"}),
     "claims show": HelpPage({"18": "by number", "kip101-hw-truncation-loss": "by name"}),
     "claims run": HelpPage(

@@ -20,6 +20,7 @@ from harness.cli.compare import compare
 from harness.cli.file_lists import Consumed, FileListCommand, Produced
 from harness.cli.help_text import HELP_ALL
 from harness.cli.index import index
+from harness.cli.init import init
 from harness.cli.matrix import matrix
 from harness.cli.nightly import nightly
 from harness.cli.options import (
@@ -324,16 +325,6 @@ def clean(
     )
 
 
-def init(
-    file: Annotated[Path, typer.Argument(metavar="[FILE.yaml]")] = Path("night.yaml"),
-) -> None:
-    """Write a commented template of a nightly campaign file."""
-    from harness.cli.night_file import write_template
-
-    write_template(file)
-    console.say(f"Wrote {file}. Edit it, then run `kafka-chaos nightly {file} --budget 8h`.")
-
-
 class _BenchCommand(RunningCommand):
     """Passes all flags after the benchmark's name, including `--help`, to the benchmark."""
 
@@ -392,7 +383,6 @@ _add_commands(
     (matrix, RunningCommand),
     (search, RunningCommand),
     (nightly, RunningCommand),
-    (init, Command),
 )
 app.add_typer(claims, name="claims", rich_help_panel="Run many experiments")
 _add_commands(
@@ -401,7 +391,9 @@ _add_commands(
     (prune, ConfiguredCommand),
     (archive, Command),
 )
-_add_commands("Set up and clean up", (doctor, Command), (heal, Command), (clean, Command))
+_add_commands(
+    "Set up and clean up", (init, Command), (doctor, Command), (heal, Command), (clean, Command)
+)
 _add_commands("Explore the tool", (list_, Command))
 app.command(
     cls=_BenchCommand,

@@ -2,6 +2,8 @@
 
 import copy
 import math
+import os
+import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -19,7 +21,15 @@ from harness.core.fault import Fault, describe
 from harness.core.scenario import Scenario, Step
 from harness.inputs.duration import parse_duration_s
 
+FILL_IN = "FILL_IN"
+"""`init` writes this where it cannot know a value."""
+
 _STEPS = "steps"
+_BEFORE_PATH = {
+    "compose": "", "app_schema": "", "app_record": "@", "app_topic_schema": "[^=]*=",
+    "app_topic_record": "[^=]*=@",
+}  # fmt: skip
+"""The settings that can name a file, with a pattern for the text before its path."""
 _PARTS: Mapping[str, Callable[[Any], object]] = {
     "at": parse_duration_s,
     "after": lambda text: parse_event(text, topic=""),
@@ -140,17 +150,31 @@ def read_scenario_file(path: Path) -> ScenarioFile:
         is_mapping = isinstance(written, dict) and setting is not None and setting.syntax == "pairs"
         value = as_pairs(written) if is_mapping else written
         entries = value if isinstance(value, list) else [value]
-        if all(isinstance(entry, (str, bool, int, float)) for entry in entries):
-            settings[str(name).replace("-", "_")] = value
+        if any(str(entry).startswith(FILL_IN) for entry in entries):
+            note((name,), f"Replace {FILL_IN} by the value of {name}, or remove the line.")
+        elif all(isinstance(entry, (str, bool, int, float)) for entry in entries):
+            key = str(name).replace("-", "_")
+            settings[key] = _beside(path.parent, key, value)
         elif setting is not None and setting.name == "app_record":
             note((name,), QUOTE_RECORD)
         else:
-            note((name,), f"{name} must be a plain value or a list of plain values.")
+            hint = " Quote a template that begins with a brace." * str(name).startswith("app")
+            note((name,), f"{name} must be a plain value or a list of plain values.{hint}")
     steps = _steps(document[_STEPS], note) if _STEPS in document else None
     return ScenarioFile(
         path=path, settings=settings, steps=steps, mistakes=tuple(mistakes),
         places={str(place[0]): mark for place, mark in marks.items() if len(place) == 1},
     )  # fmt: skip
+
+
+def _beside(folder: Path, name: str, value: object) -> object:
+    """Look for a file beside the scenario file, unless the working directory has it."""
+    if isinstance(value, list):
+        return [_beside(folder, name, entry) for entry in value]
+    match = name in _BEFORE_PATH and re.fullmatch(f"({_BEFORE_PATH[name]})([^#]+)(.*)", str(value))
+    if not match or os.path.exists(match[2]) or not os.path.exists(folder / match[2]):
+        return value
+    return f"{match[1]}{folder / match[2]}{match[3]}"
 
 
 def _steps(

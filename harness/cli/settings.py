@@ -163,7 +163,7 @@ class Setting:
             case "files" | "names":
                 return tuple(map(str, value if isinstance(value, list | tuple) else [value]))
             case "text":
-                if self.name in ("app_input", "app_service") and "," in str(value):
+                if self.name == "app_service" and "," in str(value):
                     raise several_values(self.name)
                 value = self.spell(value) if isinstance(value, str) else value
                 return acks_name(value) if self.name == "acks" else value

@@ -4,10 +4,14 @@ import re
 import shlex
 from collections.abc import Iterable, Sequence
 
+from harness.app_records.templates import has_id
 from harness.core.errors import UsageError
 
-COMMANDS = ("app", "app_feed", "app_dump", "client_cmd", "on_finish")
-OF_PROGRAM = ("app", "app_service", "app_input", "app_feed", "app_record", "app_dump")
+COMMANDS = ("app", "app_feed", "app_dump", "app_setup", "client_cmd", "on_finish")
+OF_PROGRAM = (
+    "app", "app_service", "app_feed", "app_record", "app_dump", "app_key", "app_schema",
+    "app_registry", "app_setup", "app_endpoint",
+)  # fmt: skip
 QUOTE_RECORD = (
     "app-record is text, and not a YAML mapping or list: quote it, as in "
     """app-record: '{"id": "{id}"}'."""
@@ -41,7 +45,7 @@ def cannot_be_commands(entries: Sequence[object]) -> bool:
 
 def are_templates(entries: Iterable[object]) -> bool:
     """Return whether a list's entries or a mapping's keys are each a value of --app-record."""
-    return all(isinstance(each, str) and ("{id}" in each or each[:1] == "@") for each in entries)
+    return all(isinstance(each, str) and (has_id(each) or each[:1] == "@") for each in entries)
 
 
 def single_value(name: str, value: object) -> object:

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 import typer
 
+from harness.app_records.check import sample_records
 from harness.cli import console
 from harness.cli.file_kinds import kind_of_file
 from harness.cli.nightly import explicit_flags
@@ -16,9 +17,12 @@ from harness.cluster.compose_files.nodes import ServiceNode
 from harness.cluster.compose_files.read import ComposeFile, read_compose_cluster
 from harness.configuration.stated_contract import source_lines
 from harness.configuration.versions import reject_misspelt_versions
+from harness.core.app import FEED, INPUT_HEADER
+from harness.core.app_formats import AppFormats
 from harness.core.cluster_needs import cluster_to_start
 from harness.core.errors import UsageError
 from harness.core.scenario import Scenario
+from harness.core.workload_hooks import workload_hooks
 from harness.journals.run_dir import canonical_json
 from harness.security.client_properties import ClientConfigSummary, summarize_client_properties
 
@@ -94,6 +98,8 @@ def validate(scenario: Scenario, seed: int, as_json: Json = False) -> None:
     console.say(f"Contract: {scenario.contract}")
     for line in source_lines(scenario):
         console.say(f"- {line}")
+    if setup := workload_hooks(scenario.workload).app_setup_plan:
+        document["records"] = _print_records(setup.formats)
     if spec.client_config:
         summary = summarize_client_properties(Path(spec.client_config))
         document["client_config"] = asdict(summary)
@@ -109,6 +115,26 @@ def validate(scenario: Scenario, seed: int, as_json: Json = False) -> None:
         typer.echo(canonical_json(document), nl=False)
     if failed:
         raise typer.Exit(UsageError.exit_code)
+
+
+def _print_records(formats: AppFormats) -> dict[str, dict[str, str]]:
+    """Print one record of each input, and return their parts by topic."""
+
+    def shown(content: bytes) -> str:
+        text = " ".join(content.decode(errors="replace").split())
+        return text if text.isprintable() and "\ufffd" not in text else f"0x{content.hex()}"
+
+    records: dict[str, dict[str, str]] = {}
+    for topic, record in sample_records(formats).items():
+        headers = {f"header {n}": each for n, each in record.headers.items() if n != INPUT_HEADER}
+        parts = {"key": None if topic == FEED else record.key, **headers, "value": record.text}
+        records[topic] = {name: shown(each) for name, each in parts.items() if each is not None}
+        if schema := formats.schemas.get(topic):
+            records[topic]["encoded"] = f"{len(record.value):,} bytes, by {Path(schema).name}"
+        console.say(f"A record of {'the feed' if topic == FEED else topic}:")
+        for name, text in records[topic].items():
+            console.say(f"- {name}: {text}")
+    return records
 
 
 def _check_protocol(scenario: Scenario) -> "list[CheckResult] | None":
@@ -136,10 +162,6 @@ def _check_protocol(scenario: Scenario) -> "list[CheckResult] | None":
     return checks
 
 
-def _other_services(file: ComposeFile) -> list[str]:
-    return sorted(set(file.document["services"]) - {node.service for node in file.nodes})
-
-
 def _compose_json(file: ComposeFile, changes: list[str]) -> dict[str, Any]:
     return {
         "files": [str(path) for path in file.paths],
@@ -152,22 +174,23 @@ def _compose_json(file: ComposeFile, changes: list[str]) -> dict[str, Any]:
                 "listener": node.listener and node.listener.name,
                 "host_port": node.port,
             }
-            for node in file.nodes
+            for node in (() if file.replaced else file.nodes)
         ],
-        "other_services": _other_services(file),
+        "other_services": sorted(file.other_services),
         "not_started": list(file.skipped),
         "changes": changes,
     }
 
 
 def _print_compose(file: ComposeFile, changes: list[str]) -> None:
-    mode = "ZooKeeper" if file.has_zookeeper else "KRaft"
-    console.say(f"{' + '.join(map(str, file.paths))}: a cluster in {mode} mode.")
-    console.print_table(
-        ["service", "role", "node id", "client address"],
-        [[node.service, node.kind, str(node.node_id), _address(node)] for node in file.nodes],
-    )
-    if others := _other_services(file):
+    if not file.replaced:
+        mode = "ZooKeeper" if file.has_zookeeper else "KRaft"
+        console.say(f"{' + '.join(map(str, file.paths))}: a cluster in {mode} mode.")
+        console.print_table(
+            ["service", "role", "node id", "client address"],
+            [[node.service, node.kind, str(node.node_id), _address(node)] for node in file.nodes],
+        )
+    if others := sorted(file.other_services):
         console.say(f"Also started: {', '.join(others)}.")
     console.say("Changes in the run's copy:")
     for change in changes:

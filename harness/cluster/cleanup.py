@@ -2,7 +2,7 @@
 
 import os
 from collections import Counter, defaultdict
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from contextlib import closing
 from dataclasses import dataclass
 from pathlib import Path
@@ -13,6 +13,7 @@ from docker.models.containers import Container
 
 from harness.cluster import private_folder
 from harness.cluster.agent import Agent
+from harness.cluster.compose_files.app_service import DEPENDENCY_LABEL
 from harness.cluster.containers import PROJECT_LABEL
 from harness.cluster.loop_disks import DISKS_LABEL, release_disks
 from harness.core.errors import HealFailed, KafkaChaosError
@@ -24,6 +25,7 @@ RUN_LABEL = "kafka-chaos.run"
 OWNER_LABEL = "kafka-chaos.owner"
 AGENT_LABEL = "kafka-chaos.agent"
 
+_KILLED = 137
 _LABELLED: dict[str, str | list[str] | bool] = {"label": LABEL}
 
 _Object = tuple[str, Any, dict[str, bool]]
@@ -94,7 +96,18 @@ def _heal_cluster(containers: list[Container]) -> list[str]:
     if agent.status != "running":
         agent.start()
     with closing(Agent(agent)) as client:
-        return client.heal_all()
+        return [*client.heal_all(), *_resume_dependencies(nodes)]
+
+
+def _resume_dependencies(containers: list[Container]) -> Iterator[str]:
+    """The agent cannot reach the engine, so `service_pause` and `service_kill` have no lease."""
+    for container in (each for each in containers if DEPENDENCY_LABEL in each.labels):
+        if container.status == "paused":
+            container.unpause()
+            yield f"unpaused {container.name}"
+        elif container.status == "exited" and container.attrs["State"]["ExitCode"] == _KILLED:
+            container.start()
+            yield f"started {container.name}"
 
 
 def clean(*, everything: bool = False, owner: str | None = None, say: Say) -> Removed:

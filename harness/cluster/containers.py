@@ -13,14 +13,16 @@ from tenacity import retry, retry_if_exception_type, stop_after_attempt, wait_fi
 from testcontainers.compose import DockerCompose
 
 from harness.cluster.compose_files.adapt import explain_collision
-from harness.cluster.compose_files.app_service import PROFILE
+from harness.cluster.compose_files.app_service import DEPENDENCY_LABEL
 from harness.cluster.compose_files.egress import filter_script
 from harness.cluster.compose_files.mount_copies import MountCopies
+from harness.cluster.compose_files.stages import PROFILE
 from harness.cluster.loop_disks import release_disks
 from harness.cluster.mount_check import RunStorage
 from harness.cluster.topology import Topology
 from harness.core.errors import ClusterBroken, EnvironmentBroken
 from harness.core.masking import MASKS
+from harness.core.wait import waiting_for
 from harness.machine.engine import ENGINE_ERRORS, connect
 from harness.machine.programs import last_error_line, run
 
@@ -147,13 +149,43 @@ class ComposeProject:
     def create_services(self, names: Sequence[str]) -> None:
         """Create the containers of the application's services, and check their mounts."""
         # Later commands need the profile too, or they would not remove these containers.
-        self._compose.compose_command_property.extend(["--profile", PROFILE])
+        if PROFILE not in self._compose.compose_command_property:
+            self._compose.compose_command_property.extend(["--profile", PROFILE])
         self._compose.execute("create", "--no-recreate", *names)
         self.storage().check_mounts()
 
     def start_service(self, name: str) -> None:
         """Start a service once its dependencies meet their conditions."""
         self._compose.execute("up", "--detach", "--no-recreate", name)
+
+    def start_stage(self, stage: str) -> None:
+        """Start the services of a stage, and wait for the conditions that others have on them."""
+        if stage in self._topology.stages:
+            self.create_services([stage])
+            try:
+                with waiting_for("the services that the program depends on"):
+                    self.start_service(stage)
+            except ClusterBroken as error:
+                logs = (
+                    f"\nThe log of {name} ends:\n{each.logs(tail=10).decode(errors='replace')}"
+                    for name, each in self.dependencies().items()
+                    if each.attrs["State"]["ExitCode"] or each.health == "unhealthy"
+                )
+                raise ClusterBroken(MASKS.apply(f"{error}{''.join(logs)}")) from error
+
+    def dependencies(self) -> dict[str, Container]:
+        """Return a container of each service that is neither a node nor the program."""
+        labels = [f"{PROJECT_LABEL}={self.name}", DEPENDENCY_LABEL]
+        try:
+            containers = self._engine.containers.list(all=True, filters={"label": labels})
+        except ENGINE_ERRORS as error:
+            raise ClusterBroken(f"Cannot list the services: {error}") from error
+        return {each.labels[DEPENDENCY_LABEL]: each for each in containers}
+
+    def network_of(self, container: Container) -> NodeContainer:
+        """Return the container that has a service's addresses: its gate, if it has one."""
+        gate = container.attrs["HostConfig"]["NetworkMode"].partition(":")[2]
+        return NodeContainer.of(self.find(gate or str(container.id)))
 
     def run_on_volume(self, volume: str, target: str, script: str) -> str:
         """Run a shell script in a new container that mounts a volume, and return its output."""

@@ -11,13 +11,16 @@ from harness.cluster import private_folder
 from harness.cluster.cleanup import owner
 from harness.cluster.compose_files.adapt import (
     adapt_compose_file,
+    adapt_services,
     complete_node,
     image_config,
     kafka_version,
 )
+from harness.cluster.compose_files.builds import build_services
 from harness.cluster.compose_files.mount_copies import MountCopies
 from harness.cluster.compose_files.read import read_compose_cluster
 from harness.cluster.compose_files.redaction import add_secrets
+from harness.cluster.compose_files.stages import JOBS
 from harness.cluster.containers import ComposeProject
 from harness.cluster.docker_cluster import PROBE_TOPIC, DockerCluster
 from harness.cluster.effective_config import reject_ignored_config
@@ -69,12 +72,11 @@ def launch(spec: ClusterSpec, *, run: str, folder: Path, say: Say) -> DockerClus
     security: Security | None = None
     with ExitStack() as undo:
         undo.callback(_remove, copies.remove)
-        if spec.compose:
-            file = read_compose_cluster(spec)
+        if file := read_compose_cluster(spec) if spec.compose else None:
             add_secrets(MASKS, file.document, [node.service for node in file.nodes])
+            build_services(file, say=say)
+        if file and not file.replaced:
             images = {n.service: image_config(file, n.service, say=say) for n in file.nodes}
-            if file.app is not None:
-                image_config(file, file.app.name, say=say)
             topology = adapt_compose_file(
                 file, images, labels=run_labels, agent_image=agent_image, make_copies=copies.make,
                 say=say,
@@ -86,9 +88,19 @@ def launch(spec: ClusterSpec, *, run: str, folder: Path, say: Say) -> DockerClus
             if security:
                 undo.callback(security.remove)
             topology = render(
-                spec, run=run, owner=owner(), image=image, agent_image=agent_image,
+                spec,
+                run=run,
+                owner=owner(),
+                image=image,
+                agent_image=agent_image,
                 security=security,
-            )  # fmt: skip
+                service_ports=file.replaced.ports if file and file.replaced else (),
+            )
+            if file:
+                topology = adapt_services(
+                    file, topology, labels=run_labels, agent_image=agent_image,
+                    make_copies=copies.make, say=say,
+                )  # fmt: skip
         project = ComposeProject(
             topology,
             _write_compose_file(topology, folder),
@@ -107,6 +119,7 @@ def launch(spec: ClusterSpec, *, run: str, folder: Path, say: Say) -> DockerClus
             cluster.zookeeper.start()
             undo.callback(cluster.zookeeper.close)
         _await_ready(cluster, started_at, say)
+        project.start_stage(JOBS)
         undo.pop_all()
     return cluster
 
@@ -151,7 +164,7 @@ def _await_ready(cluster: DockerCluster, started_at: float, say: Say) -> None:
         effective = settings[broker.node_id]
         cluster.keep_settings(broker, effective)
         reject_ignored_config(f"Broker {broker.node_id}", dict(cluster.spec.config), effective)
-    if cluster.spec.compose:
+    if cluster.spec.has_compose_brokers:
         _complete_topology(cluster, settings, say)
 
 
@@ -231,7 +244,7 @@ def internal_topics(spec: ClusterSpec) -> tuple[TopicSpec, ...]:
 
 
 def _broker_config(cluster: DockerCluster, broker: Broker) -> dict[str, str]:
-    if cluster.spec.compose or numbers(cluster.spec.kafka) >= FIRST_IDEMPOTENCE:
+    if cluster.spec.has_compose_brokers or numbers(cluster.spec.kafka) >= FIRST_IDEMPOTENCE:
         return cluster.admin.broker_config(broker.node_id)
     return settings_in(cluster.said(broker))
 

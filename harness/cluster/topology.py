@@ -1,6 +1,7 @@
 """Render the Compose file of a built-in cluster from a `ClusterSpec`."""
 
 import base64
+import itertools
 import socket
 import uuid
 from collections.abc import Mapping, Sequence
@@ -54,6 +55,7 @@ class Node:
         server_log: None if the node logs only to the container's output.
         is_spare: its JVM does not start with the cluster.
         wait_for: the `host:port` listeners that must be open before the node's first start.
+        service_ports: further plaintext listeners, for the services of a user's Compose file.
         private_variables: names and values of its environment that must not be stored.
     """
 
@@ -74,10 +76,13 @@ class Node:
     wait_for: tuple[str, ...] = ()
     is_spare: bool = False
     private_variables: tuple[tuple[str, str], ...] = field(default=(), repr=False)
+    service_ports: tuple[int, ...] = ()
 
     @property
     def client_port(self) -> int:
-        return ZOOKEEPER_PORT if self.kind == "zookeeper" else CLIENT_PORT
+        return (
+            ZOOKEEPER_PORT if self.kind == "zookeeper" else _beside(CLIENT_PORT, self.service_ports)
+        )
 
     @property
     def protocol(self) -> Protocol:
@@ -86,7 +91,7 @@ class Node:
     @property
     def health_port(self) -> int:
         """A container port that is open when a built-in node is up."""
-        return self.client_port if self.port else CONTROLLER_PORT
+        return self.client_port if self.port else _beside(CONTROLLER_PORT, self.service_ports)
 
     @property
     def probe_port(self) -> int | None:
@@ -106,6 +111,7 @@ class Topology:
         shown: `compose` with secrets redacted; None if it contains none.
         chroot: the cluster's path in ZooKeeper; empty for the root.
         gates: by service, the containers that need packet filters before the others start.
+        stages: the services that each start a group of others, after the cluster.
     """
 
     project: str
@@ -118,6 +124,7 @@ class Topology:
     shown: str | None = None
     chroot: str = ""
     gates: Mapping[str, str] = field(default_factory=dict)
+    stages: tuple[str, ...] = ()
 
     @property
     def bootstrap(self) -> str:
@@ -167,7 +174,7 @@ class Topology:
         return ports
 
 
-def render(
+def render(  # noqa: PLR0913 (keywords)
     spec: ClusterSpec,
     *,
     run: str,
@@ -175,10 +182,11 @@ def render(
     image: str,
     agent_image: str,
     security: Security | None = None,
+    service_ports: tuple[int, ...] = (),
 ) -> Topology:
     """Render a cluster's Compose file, with free host ports and the labels of `run` and `owner`."""
     project = f"kc-{uuid.uuid4().hex[:8]}"
-    nodes = [_with_storage(spec, node) for node in _nodes(spec, project)]
+    nodes = [_with_storage(spec, node) for node in _nodes(spec, project, service_ports)]
     nodes = [replace(node, properties=_properties(spec, node, nodes)) for node in nodes]
     agent = f"{project}-agent"
     text = rendered(
@@ -212,9 +220,15 @@ def labels(run: str, owner: str) -> dict[str, str]:
     return {"kafka-chaos": "1", "kafka-chaos.run": run, "kafka-chaos.owner": owner}
 
 
-def _nodes(spec: ClusterSpec, project: str) -> list[Node]:
+def _beside(port: int, taken: Sequence[int]) -> int:
+    """Return a built-in port, moved if a user's services expect another listener there."""
+    return next(each for each in itertools.count(port, 100) if each not in taken)
+
+
+def _nodes(spec: ClusterSpec, project: str, service_ports: tuple[int, ...]) -> list[Node]:
     """Return brokers, extra controllers and ZooKeeper, without their properties."""
     has_zookeeper = spec.mode == "zookeeper"
+    replication_port = _beside(REPLICATION_PORT, service_ports)
     extra = range(FIRST_CONTROLLER, FIRST_CONTROLLER + spec.controllers)
     kinds: dict[int, NodeKind] = dict.fromkeys(
         range(1, spec.brokers + spec.spare_brokers + 1), "broker"
@@ -223,12 +237,12 @@ def _nodes(spec: ClusterSpec, project: str) -> list[Node]:
     if has_zookeeper:
         kinds[FIRST_ZOOKEEPER] = "zookeeper"
         # An extra controller has no replicas, so all of its traffic is controller traffic.
-        controller_ports = dict.fromkeys(extra, REPLICATION_PORT) | {
+        controller_ports = dict.fromkeys(extra, replication_port) | {
             FIRST_ZOOKEEPER: ZOOKEEPER_PORT
         }
-        start_after = tuple(f"{_service(node_id)}:{REPLICATION_PORT}" for node_id in extra)
+        start_after = tuple(f"{_service(node_id)}:{replication_port}" for node_id in extra)
     else:
-        controller_ports = dict.fromkeys(_voters(spec), CONTROLLER_PORT)
+        controller_ports = dict.fromkeys(_voters(spec), _beside(CONTROLLER_PORT, service_ports))
         start_after = ()
     return [
         Node(
@@ -237,11 +251,12 @@ def _nodes(spec: ClusterSpec, project: str) -> list[Node]:
             container=f"{project}-{_service(node_id)}",
             port=port if has_zookeeper or kind == "broker" else None,
             kind=kind,
-            replication_port=REPLICATION_PORT if kind == "broker" else None,
+            replication_port=replication_port if kind == "broker" else None,
             controller_port=controller_ports.get(node_id),
             heap_mib=_ZOOKEEPER_HEAP_MIB if kind == "zookeeper" else spec.heap_mib,
             wait_for=start_after if kind == "broker" else (),
             is_spare=kind == "broker" and node_id > spec.brokers,
+            service_ports=service_ports,
         )
         for (node_id, kind), port in zip(kinds.items(), free_ports(len(kinds)), strict=True)
     ]
@@ -266,7 +281,8 @@ def _properties(spec: ClusterSpec, node: Node, nodes: Sequence[Node]) -> str:
         quorum=",".join(controllers) if spec.mode == "kraft" else "",
         zookeeper=f"{_service(FIRST_ZOOKEEPER)}:{ZOOKEEPER_PORT}",
         remote_storage=REMOTE_STORAGE if spec.tiered else None,
-        replication_port=REPLICATION_PORT, offsets_partitions=OFFSETS_PARTITIONS,
+        replication_port=_beside(REPLICATION_PORT, node.service_ports),
+        offsets_partitions=OFFSETS_PARTITIONS,
         has_transactions=not version or version >= FIRST_IDEMPOTENCE,
         transactions_partitions=TRANSACTIONS_PARTITIONS, client_protocol=spec.security.upper(),
         rack=spec.rack_of(node.node_id),

@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 
 from faults.scheduling.checklist import CHECKLIST
+from faults.scheduling.dependency_cases import DEPENDENCY_CASES, ENDPOINT_CASES
 from harness.configuration.yaml_file import nearest
 from harness.core.errors import UsageError
 from harness.core.scenario import Step
@@ -21,10 +22,18 @@ def case_step(name: str) -> Step:
     return CHECKLIST[name]
 
 
-def chosen_steps(given: str | Sequence[str], *, instances: int) -> tuple[Step, ...]:
+def chosen_steps(
+    given: str | Sequence[str],
+    *,
+    instances: int,
+    has_services: bool = False,
+    has_endpoint: bool = False,
+) -> tuple[Step, ...]:
     """Return the steps for `--app-cases`, in the order of the checklist."""
     # A program that runs once may have a fixed port.
-    excluded = ("instance-joins", "instance-leaves") if instances == 1 else ()
+    excluded = ["instance-joins", "instance-leaves"] if instances == 1 else []
+    excluded += [] if has_services else DEPENDENCY_CASES
+    excluded += [] if has_endpoint else ENDPOINT_CASES
     every = [step for name, step in CHECKLIST.items() if name not in excluded]
     sets = {"all": every, "default": [s for s in every if s.case and not s.case.is_on_request]}
     words = given.split(",") if isinstance(given, str) else given

@@ -4,7 +4,10 @@ from collections.abc import Mapping
 from dataclasses import replace
 
 from faults.app_scale import AppScale
+from harness.app_records.numbers import NUMBER_FORMS
+from harness.app_records.templates import placeholders_in
 from harness.cluster.compose_files.read import read_compose_cluster
+from harness.cluster.compose_files.services import services_at
 from harness.core.app import AppSpec
 from harness.core.cluster_needs import cluster_to_start
 from harness.core.errors import UsageError
@@ -22,7 +25,7 @@ APP_SETTINGS = frozenset(name for flag in App.cli_flags for name in (flag.name, 
 
 def names_app(settings: Mapping[str, object]) -> bool:
     """Return whether flags, or the fields of a workload, imply the workload `app`."""
-    return any(settings.get(name) is not None for name in APP_SETTINGS)
+    return any(settings.get(name) not in (None, (), []) for name in APP_SETTINGS)
 
 
 def with_app_faults(schedule: Schedule, workload: Workload) -> Schedule:
@@ -53,10 +56,40 @@ def check_app(scenario: Scenario) -> None:
                 f"{describe(step.fault)['name']} cannot hit {describe(step.target)['name']}: the "
                 "target app goes with the faults on the program, and with no others."
             )
-    if app is not None and app.service:
-        if not scenario.cluster.compose:
-            raise UsageError("--app-service names a service of a Compose file: add --compose FILE.")
-        read_compose_cluster(cluster_to_start(scenario))
+    if app is not None:
+        _check_services(scenario, app)
+        _check_numbers(scenario)
+
+
+def _check_services(scenario: Scenario, app: AppSpec) -> None:
+    cluster = cluster_to_start(scenario)
+    if app.service and not cluster.compose:
+        raise UsageError("--app-service names a service of a Compose file: add --compose FILE.")
+    others = read_compose_cluster(cluster).other_services if cluster.compose else {}
+    names = [name for name in others if name != app.service]
+    choices = f"the run starts {', '.join(names)}" if names else "the run starts no other service"
+    if app.registry and app.registry == app.registry_host and not services_at(app.registry, others):
+        raise UsageError(
+            f"--app-registry {app.registry} must be a URL or a service, and {choices}."
+        )
+    faults = () if isinstance(scenario.schedule, Checklist) else scheduled_faults(scenario.schedule)
+    for fault in (fault for fault in faults if fault_traits(fault).hits_app):
+        service = getattr(fault, "service", "")
+        if service != "" and not (names and service in (None, *names)):
+            raise UsageError(
+                f"{describe(fault)['name']} needs a service of --compose that the program depends "
+                f"on, and {choices}."
+            )
+
+
+def _check_numbers(scenario: Scenario) -> None:
+    hooks, capacity = workload_hooks(scenario.workload), NUMBER_FORMS["number"].capacity
+    formats = hooks.app_setup_plan.formats.inputs.values() if hooks.app_setup_plan else ()
+    is_used = any("number" in placeholders_in(*each.templates) for each in formats)
+    if is_used and (hooks.rate_per_s or 0) * scenario.duration_s > capacity:
+        raise UsageError(
+            f"{{number}} has only {capacity:,} ids: use {{number64}}, or a lower --rate."
+        )
 
 
 def _check_fault(fault: Fault, app: AppSpec | None) -> None:

@@ -5,6 +5,7 @@ from dataclasses import dataclass, field, fields, is_dataclass, replace
 from pathlib import Path
 from typing import Any
 
+from harness.app_records.check import sample_records
 from harness.cluster.compose_files.read import ComposeFile, read_compose_cluster
 from harness.configuration.app_checklist import CHECKLIST_S, chosen_steps
 from harness.configuration.app_settings import check_app, names_app, with_app_faults
@@ -57,7 +58,6 @@ from harness.journals.run_info import salvage_info
 from harness.security.access import has_client_tls
 from harness.security.client_properties import read_client_properties
 from workloads.app import App
-from workloads.clients.app_records import check_template
 
 DEFAULT_SCENARIO = "mixed"
 _APP_SCENARIO = "app"
@@ -116,8 +116,8 @@ class Overrides:
 def configure(name: str, overrides: Overrides) -> Scenario:
     """Return a registered scenario with overrides, or raise UsageError if it cannot run."""
     scenario = _configure(name, overrides)
-    if isinstance(record := getattr(scenario.workload, "app_record", None), str):
-        check_template(record)
+    if setup := workload_hooks(scenario.workload).app_setup_plan:
+        sample_records(setup.formats)
     return scenario
 
 
@@ -132,6 +132,8 @@ def _configure(name: str, overrides: Overrides) -> Scenario:
             overrides, workload={"topic": _SHARED_CLUSTER_TOPIC, **overrides.workload}
         )
     changes = field_values(ClusterSpec, overrides.cluster, owner="The cluster")
+    if changes.get("compose") and "brokers" in changes and overrides.workload_name == APP_WORKLOAD:
+        changes["replaces_kafka"] = True
     cluster, compose_file = _cluster(scenario.cluster, changes)
     of_topic, topic_config = split_topic_config(overrides.workload.get("topic_config", ()))
     if of_topic:
@@ -233,7 +235,10 @@ def _chosen_cases(name: str, overrides: Overrides, workload: Workload) -> tuple[
         )
     if app is None or has_plan:
         return ()
-    return chosen_steps("default" if given is None else given, instances=app.instances)
+    return chosen_steps(
+        "default" if given is None else given, instances=app.instances,
+        has_services=bool(overrides.cluster.get("compose")), has_endpoint=bool(app.endpoint),
+    )  # fmt: skip
 
 
 def _without_none(overrides: Overrides) -> Overrides:
@@ -475,7 +480,7 @@ def _cluster(spec: ClusterSpec, changes: dict[str, Any]) -> tuple[ClusterSpec, C
     # Nothing else checks the version of an image or of running brokers, and the verdict uses it.
     if (bootstrap or changes.get("image")) and label != _UNKNOWN and not numbers(label):
         raise UsageError(f"{label!r} is not a Kafka version: write that of the brokers.")
-    if compose is None and bootstrap is None:
+    if (compose is None or changes.get("replaces_kafka")) and bootstrap is None:
         requested = changes.get("kafka")
         if "kafka_patch" in changes:
             # The label of a stored run has the checksum that the file must still have.
@@ -493,9 +498,10 @@ def _cluster(spec: ClusterSpec, changes: dict[str, Any]) -> tuple[ClusterSpec, C
     fixed = _FIXED_BY_USER_CLUSTER if compose is None else ("kafka", *_FIXED_BY_USER_CLUSTER)
     if conflicts := [_FLAGS.get(name, name.replace("_", "-")) for name in fixed if name in changes]:
         flag = "--bootstrap" if compose is None else "--compose"
+        hint = " For a program, --brokers 3 replaces the file's Kafka." if compose else ""
         raise UsageError(
             f"{flag} uses a cluster with its own settings: "
-            f"leave out --{', --'.join(conflicts)} or {flag}."
+            f"leave out --{', --'.join(conflicts)} or {flag}.{hint}"
         )
     properties = changes.get("client_config")
     if properties is not None:

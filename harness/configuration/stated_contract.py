@@ -182,7 +182,7 @@ def source_lines(scenario: Scenario, *, sampled: bool = False) -> list[str]:
     `sampled` means that a search replaces the scenario's own values.
     """
     sources = scenario.contract_sources
-    if not (scenario.cluster.compose or any(each.is_stated for each in sources)):
+    if not (scenario.cluster.has_compose_brokers or any(each.is_stated for each in sources)):
         return []
     kept = stated_flags(scenario)
     return [

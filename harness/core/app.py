@@ -4,9 +4,11 @@ import re
 import threading
 from collections import Counter
 from dataclasses import dataclass
-from typing import Any, Literal, Protocol
+from typing import Literal, Protocol
+from urllib.parse import urlsplit
 
 from harness.core import app_outputs
+from harness.core.app_dependencies import Dependency, Endpoint
 from harness.core.app_outputs import OutputRule, output_text
 from harness.core.app_traffic import ProgramRoutes, Traffic
 from harness.core.cluster import Broker
@@ -18,7 +20,7 @@ BadInput = Literal["duplicate", "aborted", "malformed"]
 Signal = Literal["SIGKILL", "SIGTERM", "SIGSTOP", "SIGCONT"]
 
 APP_WORKLOAD = "app"
-FEED, DUMP = "(feed)", app_outputs.DUMP
+FEED, DUMP, ENDPOINT = "(feed)", app_outputs.DUMP, app_outputs.ENDPOINT
 """The history has these in place of a topic. Kafka allows no parentheses in a topic's name."""
 
 KEYS = 120
@@ -36,8 +38,13 @@ APP = "app"
 INSTANCES = "instances"
 """The key of the instances that a fault has hit, in its evidence and in its `fault_state`."""
 
-ID_PATTERN = r"(?i)kc([0-9a-f]{8})p(\d\d)n(\d{10})"
+INPUT_HEADER = "kafka-chaos-input"
+"""Identifies an input whose value has no id as text. It does not count as an id in an output."""
+
+ID_PATTERN = r"(?i)(?:kc([0-9a-f]{8})p(\d\d)n|([0-9a-f]{8})-?6b63-?4c05-?80(\d\d)-?00)(\d{10})"
+"""An id, or its UUID with or without dashes."""
 _ID = re.compile(ID_PATTERN.encode())
+_BINARY_UUID = re.compile(rb"(?s).{4}\x6b\x63\x4c\x05\x80.{7}")
 
 
 def id_of(run_id: str, value: int) -> str:
@@ -45,20 +52,30 @@ def id_of(run_id: str, value: int) -> str:
     return f"kc{run_id[:8]}p{producer_of(value):02d}n{sequence_of(value):010d}"
 
 
+def uuid_of(run_id: str, value: int) -> str:
+    """Return an input's id as a UUID of version 4."""
+    return f"{run_id[:8]}-6b63-4c05-80{producer_of(value):02d}-{sequence_of(value):012d}"
+
+
 def values_of_ids(content: bytes, run_id: str | None = None) -> list[int]:
-    """Return the distinct values whose ids are in some bytes. With `run_id`, only that run's."""
+    """Return the distinct values whose ids or UUIDs are in some bytes; with `run_id`, its own."""
+    if b"\x4c\x05\x80" in content:
+        content = _BINARY_UUID.sub(lambda match: match[0].hex().encode(), content)
     values = (
-        value_of(int(producer), int(sequence))
-        for run, producer, sequence in _ID.findall(content)
-        if run_id is None or run.decode().lower() == run_id[:8]
+        value_of(int(producer or uuid_producer), int(sequence))
+        for run, producer, uuid_run, uuid_producer, sequence in _ID.findall(content)
+        if run_id is None or (run or uuid_run).decode().lower() == run_id[:8]
     )
     return list(dict.fromkeys(values))
 
 
-def values_of_record(message: Any, run_id: str) -> list[int]:  # noqa: ANN401 (the client's type)
-    """Return the values whose ids are in the key, value or headers of a consumed record."""
-    parts = (message.key(), message.value(), *(value for _, value in message.headers() or ()))
-    return values_of_ids(b"\0".join(filter(None, parts)), run_id)
+def input_mark(value: int) -> bytes:
+    """Return the content of INPUT_HEADER."""
+    return b"v%d" % value
+
+
+def value_of_mark(mark: bytes | None) -> int | None:
+    return int(mark[1:]) if mark and re.fullmatch(rb"v\d{1,18}", mark) else None
 
 
 def key_of(value: int) -> int:
@@ -73,7 +90,12 @@ class AppSpec:
     Attributes:
         command, service: a shell command, or a service of the user's Compose file.
         input: the topic that it reads, or FEED.
-        outputs: the topics that it writes, and DUMP if it has a dump command.
+        more_inputs: further topics whose records must come out. Each has `producers` of its own.
+        side_inputs: topics with reference data or joined records, which need not come out.
+        outputs: the topics that it writes, DUMP if it has a dump command, and ENDPOINT.
+        endpoint: the `host:port` at which it calls the recording endpoint. Port 0 is a free one.
+        registry: the URL or the service of its schema registry.
+        outage_s: for how long the checklist takes a dependency away; None for the default.
         required: the rule of `--app-require`.
         ordered: it must keep the order of the inputs of each key.
         stuck_after_s: it is stuck after this long without progress on a healthy cluster.
@@ -90,6 +112,25 @@ class AppSpec:
     ready_within_s: float = 90.0
     stuck_after_s: float = 90.0
     required: OutputRule | None = None
+    more_inputs: tuple[str, ...] = ()
+    side_inputs: tuple[str, ...] = ()
+    producers: int = 1
+    endpoint: str | None = None
+    registry: str | None = None
+    outage_s: float | None = None
+
+    @property
+    def inputs(self) -> tuple[str, ...]:
+        return (self.input, *self.more_inputs)
+
+    def input_number(self, value: int) -> int:
+        """Return the index in `inputs` of a value's topic; 0 if no producer can have sent it."""
+        number = producer_of(value) // self.producers
+        return number if number <= len(self.more_inputs) else 0
+
+    @property
+    def registry_host(self) -> str | None:
+        return self.registry and (urlsplit(self.registry).hostname or self.registry)
 
     @property
     def stated_rule(self) -> OutputRule | None:
@@ -98,7 +139,7 @@ class AppSpec:
 
     @property
     def output_topics(self) -> tuple[str, ...]:
-        return tuple(name for name in self.outputs if name != DUMP)
+        return tuple(name for name in self.outputs if name not in (DUMP, ENDPOINT))
 
     @property
     def output_names(self) -> str:
@@ -156,6 +197,18 @@ class Application(Protocol):
 
     @property
     def routes(self) -> ProgramRoutes: ...
+
+    @property
+    def endpoint(self) -> Endpoint | None: ...
+
+    def dependencies(self) -> list[str]:
+        """Return the services that it has connected to, apart from Kafka and the registry."""
+
+    def dependency(self, service: str) -> Dependency:
+        """Return a running service of its Compose file, or raise NotInjected."""
+
+    def await_dump(self) -> bool:
+        """Wait for a dump that begins after this call; return whether one succeeded."""
 
     def traffic(self) -> Traffic:
         """Return what its requests have shown so far."""

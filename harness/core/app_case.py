@@ -38,6 +38,8 @@ class Case:
         inapplicable: returns why else it does not apply to a program, or "".
         candidates: returns the possible victims, best first. Each attempt takes the next.
         adapt: returns the fault for a program and the number of an attempt.
+        by_service: returns the fault for each service, if the case is tried on each in turn.
+        hold_s: returns the hold, if it depends on the program.
         until: the hold begins once this is true, or after a time limit.
         missed: returns what the attempt lacks at the end of its hold, or "".
         remedy: injected if the program does not continue by itself, which it need not.
@@ -53,6 +55,8 @@ class Case:
     inapplicable: Callable[[AppSpec, AppProfile], str] = lambda *_: ""
     candidates: Callable[[Application, Cluster], list[Broker]] = lambda *_: [THE_APP]
     adapt: Callable[[Fault, Application, int], Fault] = lambda fault, *_: fault
+    by_service: Callable[[Fault, Application], Mapping[str, Fault]] = lambda fault, _: {"": fault}
+    hold_s: Callable[[Application], float] | None = None
     until: Callable[[Attempt], bool] = lambda _: True
     missed: Callable[[Attempt], str] = lambda _: ""
     remedy: Fault | None = None

@@ -4,8 +4,8 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 
 from harness.core.errors import UsageError
 
-DUMP = "(dump)"
-"""The history has this in place of a topic. Kafka allows no parentheses in a topic's name."""
+DUMP, ENDPOINT = "(dump)", "(endpoint)"
+"""The history has these in place of a topic. Kafka allows no parentheses in a topic's name."""
 
 OutputRule = tuple[tuple[str, ...], ...]
 """Requirements that must all be met. An input meets one if any of its outputs has the input."""
@@ -25,7 +25,9 @@ def names_of(bits: int, outputs: Sequence[str]) -> tuple[str, ...]:
 
 def output_text(names: Iterable[str]) -> str:
     """Return alternative outputs for display: 'invoices' or the dump."""
-    return " or ".join("the dump" if name == DUMP else f"'{name}'" for name in names)
+    return " or ".join(
+        f"the {name[1:-1]}" if name in (DUMP, ENDPOINT) else f"'{name}'" for name in names
+    )
 
 
 def rule_text(rule: Sequence[Sequence[str]]) -> str:
@@ -43,7 +45,7 @@ def parse_rule(text: str, outputs: Sequence[str]) -> OutputRule:
         return keywords[text]
 
     def output(word: str) -> str:
-        name = DUMP if word == "dump" and word not in outputs else word
+        name = word if word in outputs else f"({word})"
         if name not in outputs:
             known = ", ".join(each.strip("()") for each in outputs)
             raise UsageError(

@@ -120,6 +120,9 @@ class ClusterSpec:
         compose_egress: services that may connect to addresses outside the run's networks.
         app_service, app_instances: a service of `compose` that is the application under test, and
             its number of instances. The workload sets them.
+        app_hosts, app_endpoint: the hosts that the run calls for the application, and the host name
+            of its recording endpoint. The workload sets them too.
+        replaces_kafka: a built-in cluster takes the place of the brokers in `compose`.
         bootstrap: `host:port,…` of running brokers outside Docker. Nothing is started, `kafka` is
             taken on trust, and `brokers` is set after connecting.
         log_dirs: the number of log directories of each broker.
@@ -168,6 +171,9 @@ class ClusterSpec:
     app_service: str | None = None
     app_instances: int = 0
     compose_egress: tuple[str, ...] = ()
+    replaces_kafka: bool = False
+    app_hosts: tuple[str, ...] = ()
+    app_endpoint: str | None = None
 
     def __post_init__(self) -> None:
         if isinstance(self.compose, list | tuple):
@@ -350,8 +356,12 @@ class ClusterSpec:
 
     @property
     def is_ours(self) -> bool:
-        """Whether the cluster is built in: neither a custom Compose file nor outside Docker."""
-        return self.compose is None and self.bootstrap is None
+        """Whether the brokers are built in: neither those of a Compose file nor outside Docker."""
+        return not self.has_compose_brokers and self.bootstrap is None
+
+    @property
+    def has_compose_brokers(self) -> bool:
+        return self.compose is not None and not self.replaces_kafka
 
     @property
     def mode(self) -> Metadata:

@@ -2,6 +2,7 @@
 
 from collections.abc import Mapping
 from dataclasses import replace
+from urllib.parse import urlsplit
 
 from harness.core.cluster import ClusterSpec
 from harness.core.fault import fault_traits
@@ -15,7 +16,13 @@ def cluster_to_start(scenario: Scenario) -> ClusterSpec:
     """Return the scenario's cluster after `adapt_cluster` of its workload and of each fault."""
     cluster, app = scenario.cluster, workload_hooks(scenario.workload).application
     if app is not None and app.service:
-        cluster = replace(cluster, app_service=app.service, app_instances=app.instances)
+        endpoint = app.endpoint and app.endpoint.partition(":")[0]
+        cluster = replace(
+            cluster, app_service=app.service, app_instances=app.instances, app_endpoint=endpoint
+        )
+    if app and cluster.compose and (setup := workload_hooks(scenario.workload).app_setup_plan):
+        hosts = (app.registry_host, urlsplit(setup.feed_url or "").hostname)
+        cluster = replace(cluster, app_hosts=tuple(filter(None, hosts)))
     if not cluster.is_ours:
         return cluster
     of_faults = (fault_hooks(fault).adapt_cluster for fault in scheduled_faults(scenario.schedule))

@@ -4,6 +4,7 @@ from collections.abc import Callable, Sequence
 from typing import Protocol
 
 from harness.core.app import AppSpec
+from harness.core.app_formats import AppSetup
 from harness.core.client_library import ClientLibrary
 from harness.core.cluster import ClusterSpec
 from harness.core.contract import Contract
@@ -52,6 +53,9 @@ class WorkloadHooks:
 
     application: AppSpec | None = None
     """The user's program that the run starts, for the workload `app`."""
+
+    app_setup_plan: AppSetup | None = None
+    """What the run prepares for that program."""
 
     # The harness also reads these settings of a workload that has them.
     topic: str | None = None

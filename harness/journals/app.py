@@ -66,12 +66,16 @@ class AppProgress:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AppCommits:
-    """A group's committed offsets in the input topic by partition, written when they change."""
+    """A group's committed offsets by partition, written when they change.
+
+    `topic` is None for the first input.
+    """
 
     event: Literal["committed"] = "committed"
     time_ns: int
     group: str
     offsets: Mapping[int, int]
+    topic: str | None = optional()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -157,6 +161,16 @@ class OutputsRead:
     problems: tuple[str, ...]
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Unreplicated:
+    """The `topics` with one replica, and those that had one until the run `replaced` them."""
+
+    event: Literal["unreplicated"] = "unreplicated"
+    time_ns: int
+    topics: tuple[str, ...]
+    replaced: tuple[str, ...]
+
+
 AppEvent = (
     InstanceChange
     | AppReady
@@ -170,6 +184,7 @@ AppEvent = (
     | MembersRemoved
     | BadInputs
     | OutputsRead
+    | Unreplicated
 )
 
 APP_EVENTS = LinesFile[AppEvent](

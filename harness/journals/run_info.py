@@ -71,6 +71,11 @@ class ClusterInfo:
     bootstrap: str | None = None
     log_dirs: int = 1
     tiered: bool = False
+    replaces_kafka: bool = False
+
+    @property
+    def has_compose_brokers(self) -> bool:
+        return bool(self.compose) and not self.replaces_kafka
 
     @property
     def uses_zookeeper(self) -> bool:
@@ -183,7 +188,7 @@ class RunInfo:
 
     def is_loaded(self, topic: str) -> bool:
         """Return whether the harness's clients write a topic under test, and read it at the end."""
-        return self.app is None or topic == self.app.input
+        return self.app is None or topic in self.app.inputs
 
     @property
     def finished_phases(self) -> list[tuple[str, int, int]]:

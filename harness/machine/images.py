@@ -273,7 +273,7 @@ def ensure_image(
             timeout_s=_BUILD_S,
             what=what,
             say=say,
-            environment=_builder_environment(),
+            environment=builder_environment(),
         )
     return tag
 
@@ -294,7 +294,7 @@ def _write_certificates(folder: Path) -> None:
         (folder / f"{name}.crt").write_text(block)
 
 
-def _builder_environment() -> dict[str, str]:
+def builder_environment() -> dict[str, str]:
     """Choose the classic builder where the CLI lacks the plug-in that BuildKit needs."""
     if _docker(["buildx", "version"]).returncode == 0:
         return {}

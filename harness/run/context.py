@@ -68,6 +68,7 @@ class RunContext:
         reasons: why the run cannot be VALID.
         left_down: node ids of brokers that are deliberately not restored or waited for.
         spoils_cluster: the run leaves topics and groups that must not reach another run.
+        replaced_unreplicated: topics that a Compose file had created with a single replica.
         deadline_s: when the run must have ended, on the monotonic clock.
         wait_limit_s: see `Scenario`.
         restart_broker: called with the id of a broker that exited unexpectedly; returns whether
@@ -94,6 +95,7 @@ class RunContext:
     clients: list[ClientProcess] = field(default_factory=list)
     left_down: set[int] = field(default_factory=set)
     spoils_cluster: bool = False
+    replaced_unreplicated: tuple[str, ...] = ()
     deadline_s: float = math.inf
     wait_limit_s: float = math.inf
     restart_broker: Callable[[int], bool] = lambda _: False

@@ -39,6 +39,7 @@ from harness.machine.versions import reject_unknown_versions
 from harness.operations.change_checks import HEALTHY_BOUND_S, check_at_end
 from harness.run.broker_exits import BrokerExits
 from harness.run.context import Phases, Run, RunContext
+from harness.run.existing_topics import create_topics
 from harness.run.machine_watch import MachineWatch
 from harness.run.monitor import Monitor
 from harness.run.sampler import Sampler
@@ -168,8 +169,7 @@ class Runner:
             # The machine is watched until the brokers' files have been copied.
             until_disposed = stack.enter_context(ExitStack())
             stack.callback(self._dispose, cluster, phase)
-            for topic in topics:
-                cluster.create_topic(topic)
+            unreplicated = create_topics(cluster, topics, self.progress.say)
             cluster.await_full_isr(names, timeout_s=_STEADY_S)
             # With a custom Compose file, the Kafka version is known only after start-up.
             run_dir.update(cluster_timing_s=cluster.timing_s, **_cluster_fields(cluster.spec))
@@ -192,6 +192,7 @@ class Runner:
             cluster=cluster, run_dir=run_dir, run_id=self._run_id, seed=self.seed,
             topics=tuple(names), phase=phase, progress=self.progress, stop=self.stop,
             reasons=self._reasons, client=client, runtime=runtime, deadline_s=self.deadline_s,
+            replaced_unreplicated=tuple(unreplicated),
         )  # fmt: skip
         # Clients are stopped before the cluster is released, even after an error.
         stack.callback(context.abandon_clients)

@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Any
 
 from harness.core.app import AppSpec
+from harness.core.app_formats import AppSetup
 from harness.core.client_library import ClientLibrary, known_defaults
 from harness.core.cluster import ClusterSpec, TopicSpec
 from harness.core.cluster_needs import cluster_to_start, doctor_checks
@@ -248,7 +249,8 @@ class ScenarioRun:
 
     def _test_app(self, spec: AppSpec, context: RunContext) -> None:
         scenario, steps = self.scenario, plan(self.scenario, context.seed)
-        app = AppSession(spec, context, scenario.duration_s)
+        setup = workload_hooks(scenario.workload).app_setup_plan or AppSetup()
+        app = AppSession(spec, setup, context, scenario.duration_s)
         context.start_clock()
         if isinstance(schedule_of(steps), Checklist):
             run_checklist(scenario, steps, app, context)

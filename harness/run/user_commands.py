@@ -3,7 +3,7 @@
 from harness.core.scenario import Scenario
 from harness.core.schedule import scheduled_faults
 
-_OF_WORKLOAD = ("app", "app_feed", "app_dump")
+_OF_WORKLOAD = ("app", "app_feed", "app_dump", "app_setup", "app_registry")
 _OF_FAULT = ("breaks", "heals", "sees")
 
 

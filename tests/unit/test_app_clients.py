@@ -6,7 +6,10 @@ from types import SimpleNamespace
 
 import pytest
 
+from harness.app_records.render import Renderer
+from harness.app_records.templates import stored_record
 from harness.core.app import DUMP, FEED, AppSpec, id_of, values_of_ids
+from harness.core.app_formats import DEFAULT_RECORD, AppFormats, InputFormat
 from harness.core.errors import UsageError
 from harness.core.op import OpType, value_of
 from harness.core.wait import wait_until
@@ -15,7 +18,6 @@ from harness.history.sends import SendRecorder
 from harness.run.app.ledger import Ledger
 from workloads.clients.app_feeder import Feeder, FeederSettings
 from workloads.clients.app_observer import Dump, ObserverSettings, OutputRecorder
-from workloads.clients.app_records import DEFAULT_RECORD, input_decoder, renderer, stored_record
 from workloads.clients.control import Control
 
 RUN = "0123456789abcdef"
@@ -30,10 +32,14 @@ def token(sequence):
     return id_of(RUN, value(sequence))
 
 
+def renderer(record):
+    return Renderer(AppFormats(inputs={"in": InputFormat(record=record)}), "in", RUN)
+
+
 def feeder_settings(folder, command=""):
     return FeederSettings(
         **CLIENT, process=1, history=str(folder / "feeder"), topic=FEED, partitions=2,
-        record_size_bytes=100, app_record=DEFAULT_RECORD, command=command, cwd=str(folder),
+        record_size_bytes=100, app_formats={"inputs": {FEED: {}}}, command=command, cwd=str(folder),
     )  # fmt: skip
 
 
@@ -64,29 +70,28 @@ def test_an_id_is_found_anywhere_but_only_in_its_own_run(content, expected):
 
 
 def test_a_template_keeps_all_other_braces():
-    record = renderer(stored_record('{"o": {"id": "{id}"}, "k": {key}}', is_line=False), RUN)
+    record = renderer(stored_record('{"o": {"id": "{id}"}, "k": {key}}', is_line=False))
 
-    assert json.loads(record(value(9))) == {"o": {"id": token(9)}, "k": 2}
+    assert json.loads(record(value(9)).value) == {"o": {"id": token(9)}, "k": 2}
 
 
 def test_a_function_is_stored_as_text_and_encodes_the_records():
     stored = stored_record(lambda id_, key: b"\0" + f"{key}:{id_}".encode(), is_line=False)
 
     assert stored_record(stored, is_line=False) == stored
-    assert renderer(stored, RUN)(value(9)) == f"\x002:{token(9)}".encode()
+    assert renderer(stored)(value(9)).value == f"\x002:{token(9)}".encode()
 
 
 @pytest.mark.parametrize(
     ("record", "message"),
     [
-        ("{key}", "must contain {id}"),
         ("@/no/such/file", "cannot be read|There is no"),
         ("{id}\n{key}", "must be one line"),
         ("{id}" + "x" * 900_000, "more than 900,000 bytes"),
         (lambda id_, key: key.encode(), "contain the id unchanged"),
         (lambda id_, key: id_, "must return bytes"),
     ],
-    ids=range(6),
+    ids=range(5),
 )
 def test_an_unusable_record_is_rejected(record, message):
     with pytest.raises(UsageError, match=message):
@@ -94,7 +99,7 @@ def test_an_unusable_record_is_rejected(record, message):
 
 
 def test_a_changed_input_is_a_damaged_record():
-    record, decode = renderer(DEFAULT_RECORD, RUN)(value(3)), input_decoder(DEFAULT_RECORD, RUN)
+    record, decode = renderer(DEFAULT_RECORD)(value(3)).value, renderer(DEFAULT_RECORD).decode
 
     assert decode(record, "in") == (value(3), None)
     assert decode(record + b" ", "in") == (value(3), "checksum")

@@ -48,7 +48,9 @@ def test_plan_prints_a_long_fault_whole(invoke):
     assert fault in invoke("plan", "--faults", fault)[1]
 
 
-@pytest.mark.parametrize("more", ["--app-input=other", "--app ./b", "--app-dump a --app-dump b"])
+@pytest.mark.parametrize(
+    "more", ["--app-key=a --app-key=b", "--app ./b", "--app-dump a --app-dump b"]
+)
 def test_a_second_value_is_refused_by_the_name_of_its_flag(invoke, more):
     code, _, err = invoke("plan", *FLAGS, *more.split())
 
@@ -59,7 +61,10 @@ def test_a_second_value_is_refused_by_the_name_of_its_flag(invoke, more):
 @pytest.mark.parametrize(
     ("template", "message"),
     [
-        ('{"a": "{uuid}", "id": "{id}", "t": {now}}', "placeholder {uuid}, {now}:"),
+        ('{"a": "{guid}", "id": "{id}", "t": {time}}', "placeholder {guid}, {time}:"),
+        ("{key}", "must contain {id}"),
+        ("order{number}", "inside a word"),
+        ("{number},1234567890", "could be taken for a {number}"),
         ("{id},{{ random.int(1, 5) }}", "placeholder { random.int(1, 5) }"),
         ("{id} ${KEY} {key:03d}", "placeholder {KEY}, {key:03d}"),
         ('{"id": {id}}', "not valid JSON"),
@@ -85,7 +90,7 @@ def test_other_templates_are_unchanged(template):
 
 def test_a_stored_run_with_an_unknown_placeholder_opens(tmp_path):
     scenario = scenario_of(APP)
-    workload = replace(scenario.workload, app_record='{"a": {uuid}, "id": {id}}')
+    workload = replace(scenario.workload, app_record='{"a": {guid}, "id": {id}}')
     run_dir = RunDir.create(tmp_path, scenario="app", seed=1)
     run_dir.update(seed=1, **ScenarioRun(replace(scenario, workload=workload)).described())
 

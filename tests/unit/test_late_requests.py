@@ -27,10 +27,10 @@ def rows(fault, entry):
     return list(late_requests(parse_faults(lines), [1, 200]))
 
 
-@pytest.mark.parametrize("app_record", [None, "{id}"])
-def test_a_delivered_request_belongs_to_the_process_in_its_client_id(app_record):
+@pytest.mark.parametrize("app_formats", [None, {"producers": 1}])
+def test_a_delivered_request_belongs_to_the_process_in_its_client_id(app_formats):
     settings = type("Settings", (), {"bootstrap": "", "properties": None, "cwd": "."})
-    settings.config, settings.process, settings.app_record = {}, 200, app_record
+    settings.config, settings.process, settings.app_formats = {}, 200, app_formats
     client_id = ClientSettings.kafka_config(settings, "member")["client.id"]
 
     assert rows(RequestHold(), ENTRY | {"client_id": client_id, "answered_ns": 6}) == [

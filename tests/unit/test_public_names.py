@@ -20,7 +20,8 @@ NAMES = """
     Cluster ClusterBroken ClusterMetadata ClusterSpec CommitsRest CommitsResume Compacted Condition
     ConfigChange ConnectionReset ConsumerGroup Contract ContractRule Controller ControllerElected
     CoordinatorElected CoordinatorOf CorruptBatch CpuLimit CrashAt Deck DiskError DiskFull DiskSlow
-    DiskStall DiskWipe Disks Divided EachRole EnvironmentBroken Event Evidence EvidenceLabel
+    DiskStall DiskWipe Disks Divided EachRole EndpointError
+    EnvironmentBroken Event Evidence EvidenceLabel
     Expectation Fault FaultHit FaultTraits FetchStall FollowerOf GarbageCollections GcPause
     GroupRebalances HealFailed Healed HistoryUnreadable HistoryVerdict Hit HostVanish IoErrorAt
     IsrButOneFollower IsrDownTo IsrGrew IsrShrank KafkaChaosError LATE_PRODUCE LATE_REQUEST Lab
@@ -30,7 +31,8 @@ NAMES = """
     PauseAt PowerLoss PreconditionUnmet Processes Rack RandomBroker Read Reason Reassign Receivers
     Recorder Recovering Relapse Report RequestHold ResponseDelay ResponseDrop Retention Returned
     RollingRestart RuleSet RunResult SERVES_BELOW_MIN_ISR SHARES_TXN_EPOCHS Scenario Script SendPoll
-    Sent Severity ShareCoordinatorElected ShareCoordinatorOf ShareGroup StaleLeader StaleReplica
+    Sent ServiceCut ServiceKill ServicePause
+    Severity ShareCoordinatorElected ShareCoordinatorOf ShareGroup StaleLeader StaleReplica
     Step Successor Target TargetTraits TheApp TopicSpec TransactionCoordinatorElected
     TransactionCoordinatorOf TransactionPrepared Transactional Tripwire TwoFollowers UNCLEAN
     UNCOUNTED_RETRY_REORDERS UNCOUNTED_RETRY_REPEATS Upgrade UsageError Verdict Versions View

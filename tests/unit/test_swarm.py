@@ -67,6 +67,10 @@ def test_every_built_in_fault_can_be_chosen_except_three():
         "upgrade",
         "own_command",
         "app_wipe",
+        "endpoint_error",
+        "service_cut",
+        "service_kill",
+        "service_pause",
         "app_bad_input",
         "app_write_error",
     }

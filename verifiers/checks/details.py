@@ -41,9 +41,9 @@ def pair_span() -> Column:
     return written(now_ns - client_ns, now_ns + client_ns)
 
 
-def input_span() -> Column:
-    """Return the span of an application's input, which any event since its send may affect."""
-    return written("invoke_ns", None)
+def input_span(until_ns: Column | None = None) -> Column:
+    """Return the span of a program's input: from its send until the program was done with it."""
+    return written("invoke_ns", until_ns)
 
 
 def difference_details() -> dict[str, Column]:

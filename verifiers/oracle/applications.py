@@ -16,6 +16,11 @@ _MAY_BE_KAFKA = undecided(
     "the program. Repeat the run without unclean elections and faults that destroy data.",
     source="as lost-write",
 ).only_after(Cause.KAFKA_LOSS)
+_MAY_BE_STORE = undecided(
+    "A killed service may have lost the program's data, so this cannot be attributed to the "
+    "program. The case dependency-reset shows the same outage without that doubt.",
+    source="service_kill in docs/faults.md",
+)
 _UNFINISHED = undecided(
     "The run ended while the program was still working, the cluster was unhealthy, or the output "
     "was not read to its end. If the program is slow, lower --rate.",
@@ -40,6 +45,12 @@ APPLICATIONS = (
             source="Kafka's documentation, Replication",
         ),
         permitted(
+            "The dump had the output, and the store lost it when it was killed.",
+            "vanished",
+            source="service_kill in docs/faults.md",
+            by="the store's settings",
+        ).only_after(Cause.SERVICE_KILL),
+        permitted(
             "At-most-once processing may lose inputs.",
             source=_SEMANTICS,
             by="at-most-once",
@@ -53,6 +64,7 @@ APPLICATIONS = (
             source=_JOURNAL,
         ),
         _MAY_BE_KAFKA,
+        _MAY_BE_STORE.only_after(Cause.SERVICE_KILL),
         forbidden(
             "The program had these inputs, and must not commit or drop one before its output is "
             "durable. If it only delays them, raise --app-stuck-after.",
@@ -65,6 +77,7 @@ APPLICATIONS = (
         "The program did not reach an input after the last fault was healed.",
         _UNFINISHED,
         _MAY_BE_KAFKA,
+        _MAY_BE_STORE.only_after(Cause.SERVICE_RESTART),
         busy_machine("stalled"),
         forbidden(
             "The program made no progress for --app-stuck-after, although the cluster was healthy "
@@ -83,6 +96,7 @@ APPLICATIONS = (
             given=_AT_LEAST_ONCE,
         ),
         _MAY_BE_KAFKA,
+        _MAY_BE_STORE.only_after(Cause.SERVICE_KILL),
         forbidden(
             "The guarantee allows one output per input, even after a crash or a retry.",
             source=_SEMANTICS,

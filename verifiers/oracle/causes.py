@@ -71,6 +71,8 @@ class Cause(StrEnum):
         "kafka-loss",
         "an unclean election or the destruction of a last copy, in any topic",
     )
+    SERVICE_KILL = "service-kill", "the kill of a service that may have held the input"
+    SERVICE_RESTART = "service-restart", "an earlier kill of a service that the program depends on"
 
     MACHINE_STALL = "machine-stall", "a stall of the machine"
     CPU_PRESSURE = "cpu-pressure", "CPU pressure"

@@ -20,6 +20,10 @@ _KILLS = tuple(
     for when in ("before", "after")
     for request in ("produce", "commit", "txn-commit", "end-txn")
 )
+_OUTAGES = (
+    "endpoint-fails", "endpoint-times-out", "dependency-reset", "dependency-cut",
+    "dependency-paused", "dependency-killed",
+)  # fmt: skip
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -86,6 +90,26 @@ ADVICE = (
         cases=("kill-with-backlog",), anomaly="app-missing", given=_commits, source=_SEMANTICS,
         cause="An offset was committed while earlier inputs were still in progress.",
         fix="Commit only up to the oldest input that no worker has finished.",
+    ),
+    Advice(
+        cases=_KILLS, anomaly="app-missing", source=_SEMANTICS,
+        given=lambda seen: not seen.isolation,
+        cause="The program confirmed an input before Kafka had acknowledged its record.",
+        fix="Wait for the delivery report before responding, or store the input in an outbox.",
+    ),
+    Advice(
+        cases=_OUTAGES, anomaly="app-missing", source=_SEMANTICS,
+        cause="The program stopped retrying a failed call, and continued past its input.",
+        fix="Retry without a limit, stop without committing, or use a dead-letter topic.",
+        by_library={
+            "Java": "Retry without a limit, or use a dead-letter topic. Spring's "
+            "DefaultErrorHandler skips a record after ten attempts unless it has another BackOff.",
+        },
+    ),
+    Advice(
+        cases=_OUTAGES, anomaly="app-stuck", source="docs/services.md",
+        cause="The program does not recover after a call has failed.",
+        fix="Give each call a timeout, and reconnect or exit after an error.",
     ),
     Advice(
         cases=("writes-refused",), anomaly="app-missing", source=_SEMANTICS,

@@ -72,7 +72,10 @@ def _uncommitted(record: RunRecord, app: AppRecord) -> Iterator[tuple[float, int
         for samples in by_broker.values()
         for sample in samples
     ]
-    changes += [(record.at_s(c.time_ns) or 0.0, False, dict(c.offsets)) for c in app.commits]
+    changes += [
+        (record.at_s(c.time_ns) or 0.0, False, dict(c.offsets))
+        for c in app.commits_of(app.spec.input)
+    ]
     ends, committed, last_s = dict[int, int](), dict[int, int](), float("-inf")
     for at_s, is_end, offsets in sorted(changes, key=lambda change: change[0]):
         if at_s >= last_s + 1:

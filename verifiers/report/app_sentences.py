@@ -53,7 +53,7 @@ def valid_lead(record: RunRecord, faults: str) -> str:
 
 def _inputs(spec: AppSpec, count: int) -> str:
     """A topic whose name is a plural names its records: 11,840 orders."""
-    if spec.input == FEED:
+    if spec.input == FEED or spec.more_inputs:
         return units.counted(count, "record")
     is_plural = spec.input.isalpha() and spec.input.endswith("s") and count != 1
     records = f"{units.counted(count, 'record')} of {output_text([spec.input])}"
@@ -80,7 +80,23 @@ def _causes_of(record: RunRecord, name: str, finding: AnomalyFinding) -> list[Ap
     return [cause for cause in every if cause["anomaly"] == name and cause["kind"] in finding.kinds]
 
 
-def output_rule(record: RunRecord) -> list[str]:
+def notes(record: RunRecord) -> list[str]:
+    """Return what a reader must know about the program's outputs and topics."""
+    lines = _output_rule(record)
+    if record.app and (single := record.app.unreplicated):
+        kinds = {
+            "Kafka can lose their records": single.topics,
+            "the run created them again with its own settings": single.replaced,
+        }
+        lines += [
+            units.visible(f"Topics with replication factor 1 ({why}): {', '.join(names)}.", 600)
+            for why, names in kinds.items()
+            if names
+        ]
+    return lines
+
+
+def _output_rule(record: RunRecord) -> list[str]:
     """Return the rule for the outputs and the count of each, if the program has several."""
     section = record.report.app
     if record.app is None or len(section.get("by_output", ())) < 2:

@@ -69,7 +69,7 @@ def render(record: RunRecord) -> str:
         fault_summary=sentences.fault_summary(record),
         app_causes=app_sentences.causes(record)[:_MAX_CAUSES],
         cases=[(case, app_checklist.detail(case)) for case in app_checklist.cases(record)],
-        output_rule=app_sentences.output_rule(record),
+        app_notes=app_sentences.notes(record),
         reasons=sentences.reasons(record),
         contract=sentences.contract(record),
         counts=sentences.counts(record),

@@ -93,7 +93,7 @@ def _entries(record: RunRecord, example: ViolationExample) -> Iterator[tuple[int
 def _of_app(record: RunRecord, example: ViolationExample) -> Iterator[tuple[int, str, str]]:
     """Yield what became of an input in the user's program."""
     app, value = record.app, example.value
-    if app is None or value is None or example.topic != app.spec.input:
+    if app is None or value is None or example.topic not in app.spec.inputs:
         return
     name = f"{_name({'value': value})} (id {id_of(record.run_id, value)})"
     files = sorted((record.folder / "history" / "output").glob("*.parquet"))
@@ -115,7 +115,7 @@ def _of_app(record: RunRecord, example: ViolationExample) -> Iterator[tuple[int,
     if (
         partition is not None
         and offset is not None
-        and (commit := app.commit_past(partition, offset))
+        and (commit := app.commit_past(str(example.topic), partition, offset))
     ):
         place = f"{example.topic}/{partition} @{commit.offsets[partition]}"
         yield commit.time_ns, "program", f"group {commit.group} is seen to have committed {place}"

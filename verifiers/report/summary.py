@@ -31,7 +31,7 @@ def console_lines(record: RunRecord) -> list[str]:
         ),
         *_truncated([f"  {line}" for line in app_sentences.causes(record)], 5, "causes"),
         *(f"  {line}" for line in app_checklist.by_state(record)),
-        *(f"  {line}" for line in (*app_sentences.output_rule(record), *_about(record))),
+        *(f"  {line}" for line in (*app_sentences.notes(record), *_about(record))),
     ]
     # For UNKNOWN, the reasons cover nearly the same as `missing_evidence`, which is omitted.
     if report.verdict is not Verdict.VALID:
@@ -105,7 +105,7 @@ def markdown(record: RunRecord) -> str:
     rest = f"{sentences.headline(record).removeprefix(lead)} {sentences.fault_summary(record)}"
     items[:0] = [
         *filter(None, [" ".join(app_sentences.causes(record)[:3])]),
-        " ".join([*app_sentences.output_rule(record), rest.strip()]),
+        " ".join([*app_sentences.notes(record), rest.strip()]),
     ]
     if report.verdict is not Verdict.VALID:
         items += _truncated(list(sentences.reasons(record)), 3, "reasons", "")

@@ -21,6 +21,7 @@ from harness.journals.app import (
     BadInputs,
     InstanceChange,
     OutputsRead,
+    Unreplicated,
 )
 from harness.journals.faults import RecordedFault
 
@@ -48,6 +49,7 @@ class AppRecord:
     bad_inputs: Sequence[BadInputs] = ()
     awaited: AppAwaited | None = None
     read: OutputsRead | None = None
+    unreplicated: Unreplicated | None = None
 
     @classmethod
     def of(cls, spec: AppSpec, events: Sequence[AppEvent]) -> "AppRecord":
@@ -67,6 +69,7 @@ class AppRecord:
             bad_inputs=every(BadInputs),
             awaited=next(iter(every(AppAwaited)), None),
             read=next(iter(every(OutputsRead)), None),
+            unreplicated=next(iter(every(Unreplicated)), None),
         )
 
     @property
@@ -79,19 +82,24 @@ class AppRecord:
         committed = (each.partitions for each in self.bad_inputs if each.kind != "aborted")
         return sum(each.count(partition) for each in committed) if topic == self.spec.input else 0
 
-    def committed(self) -> dict[int, tuple[int, str]]:
+    def commits_of(self, topic: str) -> list[AppCommits]:
+        return [line for line in self.commits if (line.topic or self.spec.input) == topic]
+
+    def committed(self, topic: str) -> dict[int, tuple[int, str]]:
         """Return by partition the highest final offset of any group, and that group."""
         last = {
             (line.group, partition): offset
-            for line in self.commits
+            for line in self.commits_of(topic)
             for partition, offset in line.offsets.items()
         }
         by_offset = sorted(last.items(), key=lambda entry: entry[1])
         return {partition: (offset, group) for (group, partition), offset in by_offset}
 
-    def commit_past(self, partition: int, offset: int) -> AppCommits | None:
+    def commit_past(self, topic: str, partition: int, offset: int) -> AppCommits | None:
         """Return the first sample in which a group has committed past an offset."""
-        return next((c for c in self.commits if c.offsets.get(partition, -1) > offset), None)
+        return next(
+            (c for c in self.commits_of(topic) if c.offsets.get(partition, -1) > offset), None
+        )
 
     def first_change(self, fault: RecordedFault) -> InstanceChange | None:
         """Return what the injection of a fault on the program first did to an instance."""

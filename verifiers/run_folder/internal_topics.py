@@ -42,4 +42,4 @@ def _configs(run: RunInput) -> Sequence[Mapping[str, str]]:
     if files := effective_config_files(run.path):
         return [read_effective_config(file) for file in files]
     cluster = run.info.cluster
-    return [] if cluster.compose else [dict(cluster.config)]
+    return [] if cluster.has_compose_brokers else [dict(cluster.config)]

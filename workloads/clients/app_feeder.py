@@ -8,22 +8,15 @@ import select
 import subprocess
 import sys
 import time
-from collections import deque
 from contextlib import suppress
 from dataclasses import dataclass, field
 
-from harness.core.app import key_of, values_of_ids
-from harness.core.op import OpType, sequence_of
-from harness.history.sends import SendRecorder
 from harness.processes.command import ShellCommand
-from workloads.clients.app_records import renderer
+from workloads.clients.app_feed import DRAIN_S, POLL_S, Feed
 from workloads.clients.control import Control, main
-from workloads.clients.producer import Pace
 from workloads.clients.settings import SendingSettings
 
-_POLL_S = 0.05
 _RESTART_DELAY_S = 1.0
-_DRAIN_S = 10.0
 _MAX_UNCONFIRMED = 5000
 _MAX_LINE_BYTES = 1 << 20
 
@@ -36,16 +29,12 @@ class FeederSettings(SendingSettings):
     variables: dict[str, str] = field(default_factory=dict)
 
 
-class Feeder:
+class Feeder(Feed):
     """Runs the command, and starts it again if it exits."""
 
     def __init__(self, settings: FeederSettings) -> None:
-        self._settings = settings
-        self.recorder = settings.begin_sends(SendRecorder)
-        self.used = 0
-        self._render = renderer(settings.app_record or "", settings.run_id)
-        self._reserved: deque[int] = deque()
-        self._unconfirmed: set[int] = set()
+        super().__init__(settings)
+        self._settings, self._finder = settings, settings.id_finder()
         self._start()
 
     def _start(self) -> None:
@@ -61,17 +50,10 @@ class Feeder:
         self.has_ended = False
 
     def send(self, count: int) -> int:
-        """Queue up to `count` inputs, none while the command is behind; return how many."""
         if self._unwritten or len(self._unconfirmed) >= _MAX_UNCONFIRMED:
             return 0
         for _ in range(count):
-            if not self._reserved:
-                self._reserved += self.recorder.reserve()
-            value = self._reserved.popleft()
-            self.recorder.pending.add(range(value, value + 1), time.monotonic_ns())
-            self._unconfirmed.add(value)
-            self._unwritten += self._render(value) + b"\n"
-            self.used = sequence_of(value) + 1
+            self._unwritten += self._invoke()[1].value + b"\n"
         return count
 
     def poll(self, wait_s: float) -> None:
@@ -87,14 +69,13 @@ class Feeder:
             self.has_ended = not chunk
             lines, _, rest = (self._partial_line + (chunk or b"\n")).rpartition(b"\n")
             self._partial_line = rest[-_MAX_LINE_BYTES:]
-            for value in values_of_ids(lines, self._settings.run_id):
-                self._confirm(value)
+            for value in self._finder.in_text(lines):
+                self._complete(value)
 
-    def _confirm(self, value: int) -> None:
-        if value in self._unconfirmed:
-            self._unconfirmed.remove(value)
-            partition = key_of(value) % self._settings.partitions
-            self.recorder.completed(value, OpType.OK, partition=partition)
+    def serve(self, wait_s: float, control: Control) -> None:
+        self.poll(wait_s)
+        if self.has_ended:
+            self.restart(control)
 
     def restart(self, control: Control) -> None:
         self._end("the feed command exited")
@@ -104,11 +85,11 @@ class Feeder:
 
     def finish(self, control: Control) -> None:
         """Close the command's input, wait for its last confirmations, and close the history."""
-        end_s = time.monotonic() + _DRAIN_S
+        end_s = time.monotonic() + DRAIN_S
         while not (self.has_ended or control.orphaned.is_set()) and time.monotonic() < end_s:
             if not self._unwritten:
                 self._stdin.close()
-            self.poll(_POLL_S)
+            self.poll(POLL_S)
         self._end("the feed command did not confirm it")
         self.recorder.close(used=self.used)
 
@@ -121,21 +102,7 @@ class Feeder:
 
 
 def run(settings: FeederSettings, control: Control) -> None:
-    """Feed until stopped."""
-    feeder, pace = Feeder(settings), Pace(settings.first_rate_per_s)
-    while not control.stop.is_set():
-        for order in control.taken_orders():
-            pace = Pace(settings.first_rate_per_s if order["is_slow"] else settings.rate_per_s)
-        due, wait_s = pace.due()
-        sent = feeder.send(due)
-        pace.sent(sent)
-        feeder.poll(_POLL_S if sent < due else min(wait_s, _POLL_S))
-        if feeder.has_ended:
-            feeder.restart(control)
-        feeder.recorder.flush_if_due()
-        control.report(feeder.recorder)
-    feeder.finish(control)
-    control.report(feeder.recorder, force=True)
+    Feeder(settings).run(control)
 
 
 if __name__ == "__main__":

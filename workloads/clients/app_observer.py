@@ -18,7 +18,6 @@ from typing import IO, Any
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaException, TopicPartition
 
-from harness.core.app import DUMP, values_of_ids, values_of_record
 from harness.core.command_secrets import with_passwords
 from harness.history.format import read_frames
 from harness.history.recorder import Delivered, RawRecorder
@@ -45,7 +44,7 @@ class ObserverSettings(ClientSettings):
     """An observer's settings.
 
     Attributes:
-        outputs: the topics, or only DUMP with a shell `command` and its environment `variables`.
+        outputs: the topics, or only DUMP or ENDPOINT with a shell `command` and its `variables`.
         stall_s, log_ends: as for a reader; the latter is by topic.
         earlier_history: for the final read, the history of the observer.
         usual_error_lines: how many lines a successful dump writes to stderr.
@@ -65,7 +64,7 @@ class OutputRecorder(RawRecorder):
     """Records the table `output`. Until the final read, it keeps content only without ids."""
 
     def __init__(self, settings: ObserverSettings) -> None:
-        self._is_final = settings.is_final
+        self._is_final, self.finder = settings.is_final, settings.id_finder()
         role = settings.identity("reader" if settings.is_final else "observer")
         super().__init__(Path(settings.history), role, flush_s=settings.interval_s / 4)
 
@@ -73,7 +72,7 @@ class OutputRecorder(RawRecorder):
         del op
         for each in messages:
             message: Any = each
-            ids = values_of_record(message, self.identity.run_id)
+            ids = self.finder.in_record(message)
             place = message.topic(), message.partition(), message.offset()
             self.output(place, ids, message.key(), message.value())
 
@@ -84,6 +83,9 @@ class OutputRecorder(RawRecorder):
         content = (key, payload) if self._is_final or not ids else (None, None)
         self._add("output", self._is_final, *place, ids, *content, time.monotonic_ns())
         self.polled_count += 1
+
+    def progress(self) -> dict[str, Any]:
+        return super().progress() | {"doubt": self.finder.doubt}
 
     def _gathered(self) -> int:
         return len(self._rows["output"])
@@ -195,7 +197,7 @@ class Dump:
 
     def _count_lacking(self, lines: IO[bytes]) -> int:
         lines.seek(0)
-        printed = (value for line in lines for value in values_of_ids(line, self._settings.run_id))
+        printed = (value for line in lines for value in self._recorder.finder.in_text(line))
         return len(self._seen.keys() - printed)
 
     def _hidden_failure(self, errors: bytes, control: Control) -> str:
@@ -214,15 +216,16 @@ class Dump:
 
     def _take(self, number: int, line: bytes, printed: Counter[int]) -> None:
         """`printed` counts the lines of this dump by id, so that a repeat is recorded too."""
-        ids = values_of_ids(line, self._settings.run_id)
+        ids = self._recorder.finder.in_text(line)
         printed.update(ids)
+        place = self._settings.outputs[0], 0, number
         if self._settings.is_final:
-            self._recorder.output((DUMP, 0, number), ids, None, line)
+            self._recorder.output(place, ids, None, line)
         elif new := [value for value in ids if printed[value] > self._seen[value]]:
             self._seen.update(new)
-            self._recorder.output((DUMP, 0, number), new, None, line)
+            self._recorder.output(place, new, None, line)
         elif line and not self._seen and number >= self._recorder.polled_count:
-            self._recorder.output((DUMP, 0, number), [], None, line)
+            self._recorder.output(place, [], None, line)
         self._recorder.flush_if_due()
 
 
@@ -236,8 +239,9 @@ def _follow_dump(dump: Dump, recorder: OutputRecorder, control: Control) -> None
     while not control.stop.is_set():
         begin_s = time.monotonic()
         problem = dump.record(control)
-        control.answer({"problem": problem, "usual_error_lines": dump.usual_error_lines or 0})
         recorder.flush()
+        usual = dump.usual_error_lines or 0
+        control.answer({"problem": problem, "usual_error_lines": usual, "dump_began_s": begin_s})
         control.report(recorder)
         control.stop.wait(max(_DUMP_EVERY_S, _DUMP_PAUSES * (time.monotonic() - begin_s)))
 
@@ -263,7 +267,7 @@ def run(settings: ObserverSettings, control: Control) -> None:
     else:
         _follow_topics(settings, recorder, control)
     recorder.close()
-    control.answer({"problem": " ".join(filter(None, problems))})
+    control.answer({"problem": " ".join(filter(None, [*problems, recorder.finder.doubt]))})
 
 
 if __name__ == "__main__":

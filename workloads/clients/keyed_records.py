@@ -1,4 +1,4 @@
-"""Records with keys: those of a compacted topic, and the inputs of a user's application.
+"""The records of a compacted topic, which have keys.
 
 A tombstone has no value, so it carries its payload in a header. The history records it like any
 other record.
@@ -7,7 +7,6 @@ other record.
 from collections.abc import Callable, Sequence
 from typing import Any
 
-from harness.core.app import key_of
 from harness.core.keys import KeySpace, key_bytes
 from harness.history.recorder import Delivered, RawRecorder
 from workloads.clients.record import HEADER_BYTES, value_in
@@ -51,20 +50,6 @@ def with_keys(produce: Produce, keys: KeySpace) -> Produce:
             produce(topic, None, key, partition, report, headers=[(TOMBSTONE_HEADER, payload)])
         else:
             produce(topic, payload, key, partition, report)
-
-    return send
-
-
-def as_app_inputs(produce: Produce, render: Callable[[int], bytes], partitions: int) -> Produce:
-    """Wrap `Producer.produce` to send each record as an input, to the partition of its key."""
-
-    def send(topic: str, payload: bytes, _key: None, _partition: int, delivered: Produce) -> None:
-        def report(error: object, message: Delivered) -> None:
-            delivered(error, WithPayload(message, payload))
-
-        value = value_in(payload)
-        key = key_of(value)
-        produce(topic, render(value), str(key).encode(), key % partitions, report)
 
     return send
 

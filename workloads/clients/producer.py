@@ -11,11 +11,11 @@ from confluent_kafka import KafkaError, KafkaException, Message, Producer
 
 from harness.core.op import sequence_of
 from harness.history.sends import SendRecorder
-from workloads.clients.app_records import renderer
+from workloads.clients.app_inputs import AppInputs
 from workloads.clients.client_config import PRODUCER_NICENESS
 from workloads.clients.control import Control, library_name, main
 from workloads.clients.errors import error_text, underlying_error
-from workloads.clients.keyed_records import as_app_inputs, with_keys
+from workloads.clients.keyed_records import with_keys
 from workloads.clients.new_partitions import NewPartitions
 from workloads.clients.outcome import REFUSED, outcome_of
 from workloads.clients.record import block_encoder, values_of
@@ -105,7 +105,7 @@ class SendingProducer:
         self._encode = block_encoder(
             run_id=settings.run_id, topic=settings.topic, size_bytes=settings.record_size_bytes
         )
-        self._render = settings.app_record and renderer(settings.app_record, settings.run_id)
+        self._app_inputs = AppInputs(settings) if settings.app_formats else None
         self._block = range(0)
         self._chunk = range(0)
         self._encoded_from = 0
@@ -181,8 +181,8 @@ class SendingProducer:
             produce = partial(produce, headers=self._headers)
         if keys := settings.key_space:
             produce = with_keys(produce, keys)
-        elif self._render:
-            produce = as_app_inputs(produce, self._render, partitions)
+        elif self._app_inputs:
+            produce = self._app_inputs.wrap(produce)
         for value, payload in zip(values, self._payloads[skip : skip + len(values)], strict=True):
             place = lowest + value % partitions
             if place == quiet:
@@ -232,6 +232,8 @@ class SendingProducer:
             return stopped + bound_s - time.monotonic()
 
         self.drain(left_s)
+        if self._app_inputs:
+            self._app_inputs.flush(max(0.0, left_s()))
         if self._fatal is not None:
             self._record_fatal(self._fatal)
         self.recorder.close(used=self.used)

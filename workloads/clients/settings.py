@@ -7,16 +7,18 @@ from pathlib import Path
 from types import UnionType
 from typing import Any, Literal, TypeVar, get_args, get_origin, get_type_hints
 
-from harness.core.app import BAD_INPUT_HEADER
+from harness.app_records.finder import IdFinder
+from harness.app_records.render import Renderer
+from harness.core.app import BAD_INPUT_HEADER, INPUT_HEADER
+from harness.core.app_formats import AppFormats
 from harness.core.errors import UsageError
 from harness.core.keys import KeySpace
 from harness.core.workload import Role
 from harness.history.recorder import Identity, RawRecorder
 from harness.history.sends import SendRecorder
 from harness.security.access import Access
-from workloads.clients.app_records import input_decoder
 from workloads.clients.client_config import Config
-from workloads.clients.keyed_records import KeyedRecorder
+from workloads.clients.keyed_records import KeyedRecorder, WithPayload
 from workloads.clients.record import decoder, values_of
 
 T = TypeVar("T")
@@ -27,7 +29,12 @@ class _InputRecorder(RawRecorder):
     """Skips the records of `app_bad_input`, which no client of the history has sent."""
 
     def polled(self, op: int, messages: Sequence[Any]) -> None:
-        super().polled(op, [m for m in messages if BAD_INPUT_HEADER not in dict(m.headers() or ())])
+        inputs = [
+            WithPayload(message, headers.get(INPUT_HEADER) or message.value())
+            for message in messages
+            if BAD_INPUT_HEADER not in (headers := dict(message.headers() or ()))
+        ]
+        super().polled(op, inputs)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -42,7 +49,7 @@ class ClientSettings:
         interval_s: time between progress lines. The history is flushed twice as often.
         config: librdkafka settings (`workloads.clients.client_config`).
         keys: the fields of `KeySpace`, if the topic is compacted.
-        app_record: the template of the records, if they are the input of a user's application.
+        app_formats: the fields of `AppFormats`, if the run has a user's application.
     """
 
     run_id: str
@@ -56,7 +63,17 @@ class ClientSettings:
     interval_s: float = 1.0
     config: Config = field(default_factory=dict)
     keys: dict[str, int] | None = None
-    app_record: str | None = None
+    app_formats: dict[str, Any] | None = None
+
+    @property
+    def formats(self) -> AppFormats:
+        return AppFormats.of(self.app_formats or {})
+
+    def renderer(self) -> Renderer:
+        return Renderer(self.formats, self.topic, self.run_id)
+
+    def id_finder(self) -> IdFinder:
+        return IdFinder(self.formats, self.run_id)
 
     @property
     def key_space(self) -> KeySpace | None:
@@ -70,14 +87,12 @@ class ClientSettings:
     def begin_polls(self, role: Role) -> RawRecorder:
         """Open the history of a consumer or reader."""
         keys = self.key_space
-        plain = _InputRecorder if self.app_record else RawRecorder
+        plain = _InputRecorder if self.app_formats else RawRecorder
         kind = plain if keys is None else partial(KeyedRecorder, keys)
         return kind(
             Path(self.history),
             self.identity(role),
-            decode=input_decoder(self.app_record, self.run_id)
-            if self.app_record
-            else decoder(run_id=self.run_id),
+            decode=self.renderer().decode if self.app_formats else decoder(run_id=self.run_id),
             flush_s=self.interval_s / 2,
         )
 
@@ -85,7 +100,7 @@ class ClientSettings:
         """Return the complete librdkafka settings, with a `client.id` that starts with `name`."""
         access: Config = {**Access(self.bootstrap, self.properties, self.cwd).config()}
         # By this prefix the request proxy tells the run's clients from those of a user's program.
-        prefix = "kafka-chaos-" if self.app_record else ""
+        prefix = "kafka-chaos-" if self.app_formats else ""
         return self.config | access | {"client.id": f"{prefix}{name}-{self.process}"}
 
     def consumer_config(self, name: str) -> Config:

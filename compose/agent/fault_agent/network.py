@@ -26,7 +26,7 @@ _UNUSED_ADDRESS = "192.0.2.1"
 """Reserved for documentation (RFC 5737)."""
 _HOOKS = {"both": ("INPUT", "OUTPUT"), "in": ("INPUT",), "out": ("OUTPUT",)}
 _SIDES = {"INPUT": "-s", "OUTPUT": "-d"}
-_COUNTED = re.compile(r"\[(\d+):\d+\] -A (\S+) .*-j DROP")
+_COUNTED = re.compile(r"\[(\d+):\d+\] -A (\S+) .*-j (?:DROP|REJECT)")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -40,6 +40,7 @@ class DropRule:
         direction: "in" from the peers, "out" to them, or "both".
         longer_than: only IP packets of more bytes. One packet may hold many merged segments.
         api_key: only incoming packets that start a request of this Kafka API.
+        reset: respond to TCP packets with a reset, and close the existing connections.
     """
 
     container_pid: int
@@ -50,6 +51,7 @@ class DropRule:
     longer_than: int = 0
     api_key: int | None = None
     everything: bool = False
+    reset: bool = False
 
     def __post_init__(self) -> None:
         for peer in (*(self.peers or ()), *self.spared):
@@ -64,6 +66,8 @@ class DropRule:
             raise AgentError(f"The direction {self.direction!r} is not one of {', '.join(_HOOKS)}.")
         if self.api_key is not None and (self.ports is None or self.direction != "in"):
             raise AgentError("api_key needs ports and the direction 'in'.")
+        if self.reset and (self.peers is None or self.ports is not None or self.direction != "in"):
+            raise AgentError("reset needs peers, no ports and the direction 'in'.")
         if not 0 <= self.longer_than < _MAX_PACKET_BYTES:
             raise AgentError(f"No packet is longer than {self.longer_than} bytes.")
 
@@ -165,12 +169,13 @@ def drop_rules(chain: str, rule: DropRule, comment: str) -> str:
                 matches += [f"{address}-p tcp {end}" for end in ends]
     request = "" if rule.api_key is None else f" -m u32 --u32 {_begins_request(rule.api_key)}"
     label = re.sub(r"[^\w.:-]", "-", comment)[:200]
+    target = "-p tcp -j REJECT --reject-with tcp-reset" if rule.reset else "-j DROP"
     return "\n".join(
         [
             "*filter",
             f":{chain} - [0:0]",
             *(f"-A {chain} {match} -j RETURN" for match in passing),
-            *(f"-A {chain} {match}{length}{request} -m comment --comment {label} -j DROP"
+            *(f"-A {chain} {match}{length}{request} -m comment --comment {label} {target}"
               for match in dict.fromkeys(matches)),
             *(f"-I {hook} 1 -j {chain}" for hook in rule.hooks),
             "COMMIT",
@@ -188,6 +193,17 @@ def _begins_request(api_key: int) -> str:
 def add_chain(chain: str, rule: DropRule, comment: str) -> None:
     run_in_network(rule.container_pid, ["iptables-restore", "--noflush", "-w", "3"],
             drop_rules(chain, rule, comment))  # fmt: skip
+    if rule.reset:
+        _close_connections(rule)
+
+
+def _close_connections(rule: DropRule) -> None:
+    """Otherwise a server would keep the session of a client that is gone, and its locks."""
+    peers = " or ".join(f"dst {peer}" for peer in rule.peers or ())
+    selected = ["--tcp", "--numeric", "--no-header", "state", "established", f"( {peers} )"]
+    run_in_network(rule.container_pid, ["ss", "--kill", *selected])
+    if run_in_network(rule.container_pid, ["ss", *selected]).strip():
+        raise AgentError("The kernel cannot close connections: it lacks CONFIG_INET_DIAG_DESTROY.")
 
 
 def dropped_packets(container_pid: int, chain: str) -> int:

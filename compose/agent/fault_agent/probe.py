@@ -20,7 +20,7 @@ _API_VERSIONS = 18
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ListenerProbe:
-    """A probe from the network of `container_pid` to an IP address, in "kafka" or "zookeeper"."""
+    """A probe from the network of `container_pid` to an IP address: "kafka", "zookeeper", "tcp"."""
 
     container_pid: int
     host: str
@@ -62,6 +62,8 @@ def probe_listener(host: str, port: int, deadline: float, *, protocol: str = "ka
     except OSError:
         return "unreachable"
     with connection:
+        if protocol == "tcp":
+            return "answered"
         try:
             connection.settimeout(_remaining_s(deadline))
             connection.sendall(message)

@@ -16,7 +16,7 @@ from typing import Any
 import yaml
 
 from harness.cluster.agent import Jvm
-from harness.cluster.compose_files.app_service import add_instances
+from harness.cluster.compose_files.app_service import DEPENDENCY_LABEL, add_endpoint, add_instances
 from harness.cluster.compose_files.broker_addresses import redirect_to_brokers
 from harness.cluster.compose_files.broker_config import write_properties
 from harness.cluster.compose_files.client_listener import inside_port
@@ -33,8 +33,10 @@ from harness.cluster.compose_files.properties import (
 )
 from harness.cluster.compose_files.read import ComposeFile, compose_command
 from harness.cluster.compose_files.redaction import private_variables, without_secrets
+from harness.cluster.compose_files.replacement import insert_brokers
 from harness.cluster.compose_files.roles import chroot_of, looks_like_zookeeper
-from harness.cluster.compose_files.services import Service
+from harness.cluster.compose_files.services import AGENT_SERVICE, Service
+from harness.cluster.compose_files.stages import DEPENDENCIES, JOBS, add_stages
 from harness.cluster.topology import Node, Topology, free_ports
 from harness.core.cache import cache_folder
 from harness.core.errors import EnvironmentBroken
@@ -46,7 +48,6 @@ from harness.machine.templates import agent_service
 
 ADDED_GC_LOG = "/tmp/kafka-chaos-gc-%p.log"  # noqa: S108  # writable by every image's user
 
-_AGENT = "kafka-chaos-agent"
 _SUPERVISOR = "/opt/kafka-chaos/supervisor"
 _RUN_FOLDER = "/run/kafka-chaos"
 _INSPECT_S = 60.0
@@ -105,14 +106,7 @@ def adapt_compose_file(
     document = copy.deepcopy(file.document)
     project = f"kc-{uuid.uuid4().hex[:8]}"
     say(_describe_additions(file.nodes))
-    if file.skipped:
-        say(f"Not started: {', '.join(file.skipped)}. --compose-service NAME starts one.")
-    for warning in file.warnings:
-        say(warning)
-    for variable in file.unset_variables:
-        say(f"The variable {variable} is not set, so Compose substitutes an empty string.")
-    for scaled in sorted(set(file.origins.values())):
-        say(f"Each replica of {scaled} becomes a service of its own.")
+    _report_selection(file, say)
     ports = free_ports(len(file.nodes))
     connected = [
         _connect(node, document, port, say) for node, port in zip(file.nodes, ports, strict=True)
@@ -139,37 +133,85 @@ def adapt_compose_file(
         nodes.append(_node(node, service, properties))
         if node.kind == "broker":
             chroot = chroot_of(properties)
-    for service in document["services"].values():
-        service["labels"] = {**(service.get("labels") or {}), **labels}
-        service.pop("profiles", None)
     document["name"] = project
-    confined = _connect_services(file, document, connected, say)
-    gates = add_gates(document, confined, image=agent_image, labels=labels)
+    gates = _add_services(file, document, connected, labels=labels, image=agent_image, say=say)
     agent = f"{project}-agent"
-    document["services"][_AGENT] = agent_service(agent, image=agent_image, labels=labels)
+    document["services"][AGENT_SERVICE] = agent_service(agent, image=agent_image, labels=labels)
+    topology = Topology(
+        project=project, compose="", nodes=tuple(nodes), agent=agent, chroot=chroot, gates=gates
+    )
+    return _with_document(topology, file, document)
+
+
+def adapt_services(
+    file: ComposeFile,
+    built_in: Topology,
+    *,
+    labels: Mapping[str, str],
+    agent_image: str,
+    make_copies: MakeCopies,
+    say: Say,
+) -> Topology:
+    """Return a built-in cluster together with the other services of a file that it replaces."""
+    assert file.replaced is not None  # noqa: S101 (the caller has asked for that)
+    document = copy.deepcopy(file.document)
+    say(str(file.replaced))
+    _report_selection(file, say)
+    isolate_networks(document, nodes=(), unverified=(), labels=labels, say=say)
+    isolate_storage(document, make_copies=make_copies, labels=labels, say=say)
+    document["name"] = built_in.project
+    gates = _add_services(file, document, file.nodes, labels=labels, image=agent_image, say=say)
+    insert_brokers(document, file.replaced, built_in)
+    return _with_document(replace(built_in, gates=gates), file, document)
+
+
+def _report_selection(file: ComposeFile, say: Say) -> None:
+    if file.skipped:
+        say(f"Not started: {', '.join(file.skipped)}. --compose-service NAME starts one.")
+    for warning in file.warnings:
+        say(warning)
+    for variable in file.unset_variables:
+        say(f"The variable {variable} is not set, so Compose substitutes an empty string.")
+    for scaled in sorted(set(file.origins.values())):
+        say(f"Each replica of {scaled} becomes a service of its own.")
+
+
+def _with_document(topology: Topology, file: ComposeFile, document: Mapping[str, Any]) -> Topology:
     files = " + ".join(path.name for path in file.paths)
     header = f"# {files}, as kafka-chaos changed and started it.\n"
 
     def to_yaml(document: Mapping[str, Any]) -> str:
         return header + yaml.safe_dump(document, sort_keys=False, allow_unicode=True, width=100)
 
-    shown = without_secrets(document, [*names, _AGENT])
-    return Topology(
-        project=project,
+    shown = without_secrets(document, [*(node.service for node in topology.nodes), AGENT_SERVICE])
+    for node in (node for node in topology.nodes if node.properties):
+        # A built-in node has none of the user's secrets.
+        for kind in ("services", "configs"):
+            shown[kind][node.service] = document[kind][node.service]
+    return replace(
+        topology,
         compose=to_yaml(document),
-        nodes=tuple(nodes),
-        agent=agent,
-        chroot=chroot,
-        gates=gates,
         shown=to_yaml(shown) if shown != document else None,
+        stages=tuple(stage for stage in (JOBS, DEPENDENCIES) if stage in document["services"]),
     )
 
 
-def _connect_services(
-    file: ComposeFile, document: dict[str, Any], nodes: Sequence[ServiceNode], say: Say
-) -> list[str]:
-    """Give the other services the run's brokers, and return those that need a gate."""
-    services, names = document["services"], [node.service for node in nodes]
+def _add_services(
+    file: ComposeFile,
+    document: dict[str, Any],
+    nodes: Sequence[ServiceNode],
+    *,
+    labels: Mapping[str, str],
+    image: str,
+    say: Say,
+) -> dict[str, str]:
+    """Give the other services the run's brokers, labels and stages, and return their gates."""
+    services, names, app = document["services"], [node.service for node in nodes], file.app
+    for name, service in services.items():
+        service["labels"] = {**(service.get("labels") or {}), **labels}
+        service.pop("profiles", None)
+        if name not in (*names, app and app.name):
+            service["labels"][DEPENDENCY_LABEL] = name
     brokers = [
         f"{node.service}:{inside_port(node.service, services, node.properties)}"
         for node in nodes
@@ -180,12 +222,15 @@ def _connect_services(
     restrict_lookups(services, confined, say)
     for name in (name for name in file.egress if name in services):
         say(f"{name} can connect to everything that this machine can (--compose-egress).")
-    if (app := file.app) is not None:
-        services[app.name].setdefault("image", f"{file.document['name']}-{app.name}")
+    later = file.other_services if file.replaced else app.later if app else ()
+    add_stages(document, later, app.name if app else None, image=image, labels=labels)
+    if app is not None:
+        if app.endpoint:
+            add_endpoint(document, app, image=image)
         instances = add_instances(document, app, bootstrap=brokers)
         if app.name in confined:
             confined = [*(name for name in confined if name != app.name), *instances]
-    return confined
+    return add_gates(document, confined, image=image, labels=labels)
 
 
 def _describe_additions(nodes: Sequence[ServiceNode]) -> str:
@@ -250,7 +295,7 @@ def _connect(node: ServiceNode, document: dict[str, Any], free_port: int, say: S
     """Apply a node's property changes, and publish `free_port` if clients cannot reach it yet."""
     listener = node.listener
     changes = {**node.changes, **(listener.changes if listener else {})}
-    for key in ("broker.id", "zookeeper.connect", "advertised.listeners"):
+    for key in ("broker.id", "node.id", "zookeeper.connect", "advertised.listeners"):
         # Spelling out the default advertised address, which has no host, changes nothing.
         is_default = key not in node.properties and "://:" in changes.get(key, "")
         if key in changes and changes[key] != node.properties.get(key) and not is_default:

@@ -9,20 +9,24 @@ from harness.cluster.compose_files.mounts import Document
 from harness.cluster.compose_files.services import Services, with_dependencies
 from harness.core.errors import UsageError
 
-PROFILE = "kafka-chaos-app"
-"""The profile of the services that start only after the run has created its topics."""
 INSTANCE_LABEL = "kafka-chaos.app-instance"
+DEPENDENCY_LABEL = "kafka-chaos.dependency"
+ENDPOINT_SERVICE = "kafka-chaos-endpoint"
 
 _STATE_DIR = "/var/lib/kafka-chaos-app"
 
 
 @dataclass(frozen=True, slots=True)
 class AppService:
-    """The program's service. `later` has it, and the services that only it depends on."""
+    """The program's service. `later` has it, and the services that only it depends on.
+
+    `endpoint` is the host name of the recording endpoint.
+    """
 
     name: str
     instances: int
     later: frozenset[str] = frozenset()
+    endpoint: str | None = None
 
     def with_later(self, services: Services, *, needed: set[str], started: set[str]) -> Self:
         """Find `later`, given the services that the cluster needs and all that start with it."""
@@ -54,8 +58,6 @@ def add_instances(document: Document, app: AppService, *, bootstrap: Sequence[st
     The document must have its final name, labels and networks.
     """
     services, name = document["services"], app.name
-    for other in app.later:
-        services[other]["profiles"] = [PROFILE]
     service = services.pop(name)
     for other in services.values():
         (other.get("depends_on") or {}).pop(name, None)
@@ -83,6 +85,21 @@ def add_instances(document: Document, app: AppService, *, bootstrap: Sequence[st
             instance["networks"] = dict.fromkeys(instance["networks"])
         services[own] = instance
     return [instance_service(name, number) for number in range(app.instances + 1)]
+
+
+def add_endpoint(document: Document, app: AppService, *, image: str) -> None:
+    """Add an idle container on the program's networks, in which the run starts the endpoint."""
+    service = document["services"][app.name]
+    networks = service.get("networks") or ["default"]
+    document["services"][ENDPOINT_SERVICE] = {
+        "image": image, "entrypoint": ["sleep", "infinity"], "stop_signal": "SIGKILL",
+        "container_name": container_name(document["name"], ENDPOINT_SERVICE),
+        "labels": dict(service["labels"]),
+        "networks": {name: {"aliases": [app.endpoint]} for name in networks},
+    }  # fmt: skip
+    if app.endpoint == ENDPOINT_SERVICE:
+        url = f"http://{ENDPOINT_SERVICE}:8080"
+        service["environment"] = {"APP_ENDPOINT_URL": url, **(service.get("environment") or {})}
 
 
 def _connect(instance: Document, name: str, *, is_first: bool) -> None:

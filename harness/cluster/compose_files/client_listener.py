@@ -94,6 +94,12 @@ def choose_listeners(
     return chosen
 
 
+def client_protocols(properties: Mapping[str, str]) -> dict[int, str]:
+    """Return the protocol of each container port for clients; 9092 if the file shows none."""
+    listeners = _for_clients(_listeners(properties, has_defaults=True), properties)
+    return {each.bind_port: each.protocol for each in listeners}
+
+
 def inside_port(name: str, services: Services, properties: Mapping[str, str]) -> int:
     """Return a broker's port for other containers: without security if possible."""
     listeners = _for_clients(_listeners(properties, has_defaults=False), properties)

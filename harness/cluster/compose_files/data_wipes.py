@@ -44,7 +44,7 @@ def check_data_wipes(document: Document, nodes: Sequence[ServiceNode]) -> Iterat
                 problem = (
                     f"command of {node.service} deletes {path}, and each restart after a fault "
                     "runs it again, so the node would lose its data. Remove the deletion: a run "
-                    "starts with empty volumes."
+                    "starts with empty volumes. For a program, --brokers 3 replaces the node."
                 )
                 if not (is_conditional or is_unknown or path.endswith("meta.properties")):
                     raise UsageError(f"the {problem}")

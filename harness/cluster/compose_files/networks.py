@@ -74,10 +74,11 @@ def isolate_networks(
             networks[name]["driver_opts"] = {MASQUERADE: "false"}
     for name in nodes:
         resolve_only_services(name, services, say, keeps_extra_hosts=name not in unverified)
-    say(
-        "The nodes resolve only the names of the file's services and of their extra_hosts, so "
-        "that they cannot find a real cluster."
-    )
+    if nodes:
+        say(
+            "The nodes resolve only the names of the file's services and of their extra_hosts, so "
+            "that they cannot find a real cluster."
+        )
     if unverified:
         say(
             "The run's networks have no route to other machines, because the file does not show "

@@ -87,7 +87,7 @@ def find_nodes(
     # Nodes in one namespace all name localhost, so they would be mistaken for several clusters.
     for name in (name for name in everything if cluster in (None, name)):
         reject_shared_namespace(name, services[name], is_node=True)
-    kafka = _choose_cluster(everything, services, cluster)
+    kafka = choose_cluster(everything, services, cluster)
     brokers = [name for name in kafka if kafka[name].kind == "broker"]
     if len(brokers) > MAX_BROKERS:
         raise UsageError(f"it has {len(brokers)} brokers, but the limit is {MAX_BROKERS}.")
@@ -102,7 +102,8 @@ def find_nodes(
     )  # fmt: skip
     for name, (node_id, is_assigned) in node_ids.items():
         properties, listener = kafka[name].properties, listeners.get(name)
-        changes = {"broker.id": str(node_id)} if is_assigned else {}
+        id_key = "node.id" if "process.roles" in properties else "broker.id"
+        changes = {id_key: str(node_id)} if is_assigned else {}
         hosts = zookeeper_addresses(properties)
         if hosts and not named_zookeepers(properties, services):
             servers = ",".join(f"{node.service}:{node.inner_port}" for node in zookeepers)
@@ -118,7 +119,7 @@ def find_nodes(
     return tuple(sorted(nodes, key=lambda node: (_ORDER.index(node.kind), node.node_id)))
 
 
-def _choose_cluster(
+def choose_cluster(
     kafka: Mapping[str, KafkaService], services: Services, chosen: str | None
 ) -> dict[str, KafkaService]:
     clusters = clusters_of(kafka, services)
@@ -194,7 +195,7 @@ def _reject_unsupported_service(name: str, service: Service) -> None:
 
 
 def _node_ids(kafka: Mapping[str, KafkaService], services: Services) -> dict[str, tuple[int, bool]]:
-    """Return each node's id, and whether the run sets it because ZooKeeper would generate one."""
+    """Return each node's id, and whether the run sets it because the file does not."""
     stated = {name: _stated_id(name, kafka, services) for name in kafka}
     ids = {name: (node_id, False) for name, node_id in stated.items() if node_id is not None}
     for name in (name for name in kafka if stated[name] is None):
@@ -207,6 +208,9 @@ def _node_ids(kafka: Mapping[str, KafkaService], services: Services) -> dict[str
             )
         elif number:
             ids[name] = int(number[0]), False
+        elif len(kafka) == 1:
+            voters = filter(str.isdecimal, quorum_hosts(kafka[name].properties).values())
+            ids[name] = int(next(voters, 1)), True
         else:
             raise UsageError(
                 f"the node id of {name} is not known; set KAFKA_NODE_ID, or label it "

@@ -2,19 +2,25 @@
 
 import os
 from collections.abc import Sequence
+from functools import partial
 
-from harness.cluster.compose_files.adapt import adapt_compose_file
+from harness.cluster.compose_files.adapt import adapt_compose_file, adapt_services
 from harness.cluster.compose_files.mounts import Copy, UserStorage
 from harness.cluster.compose_files.read import ComposeFile
-from harness.cluster.topology import labels
+from harness.cluster.topology import labels, render
+from harness.core.cluster import ClusterSpec
 
 
 def planned_changes(file: ComposeFile) -> list[str]:
     """Return the messages that a run prints while it adapts the file."""
     changes: list[str] = []
-    adapt_compose_file(
-        file,
-        {node.service: {} for node in file.nodes},
+    adapt = partial(adapt_compose_file, file, {node.service: {} for node in file.nodes})
+    if file.replaced:
+        built_in = render(
+            ClusterSpec(), run="preview", owner="preview", image="broker", agent_image="agent"
+        )
+        adapt = partial(adapt_services, file, built_in)
+    adapt(
         labels=labels("preview", "preview"),
         agent_image="agent",
         make_copies=_planned_copies,

@@ -21,14 +21,17 @@ from harness.cluster.compose_files.metadata_addresses import (
 from harness.cluster.compose_files.mounts import Document
 from harness.cluster.compose_files.networks import drop_outside_addresses, reject_shared_namespace
 from harness.cluster.compose_files.nodes import ServiceNode, find_nodes
+from harness.cluster.compose_files.replacement import Replaced, stub_brokers
 from harness.cluster.compose_files.roles import kafka_services
 from harness.cluster.compose_files.selection import (
     expand_replicas,
     keep_services,
     needed_services,
+    remove_services,
     undeclared_dependencies,
 )
 from harness.cluster.compose_files.services import (
+    Services,
     image_name,
     services_at,
     with_dependencies,
@@ -59,6 +62,8 @@ class ComposeFile:
         origins: the scaled service behind each service that stands for one of its replicas.
         unset_variables: those that the files use without a value or a default.
         egress: the services that may connect to addresses outside the run.
+        replaced: the old cluster, if built-in brokers take its place. `nodes` are then its stubs.
+        undeclared: services that are not started, although a started one names them.
     """
 
     paths: tuple[Path, ...]
@@ -70,6 +75,14 @@ class ComposeFile:
     app: AppService | None = None
     egress: tuple[str, ...] = ()
     warnings: tuple[str, ...] = ()
+    replaced: Replaced | None = None
+    undeclared: tuple[str, ...] = ()
+
+    @property
+    def other_services(self) -> Services:
+        """The services to start besides the nodes."""
+        nodes = {node.service for node in self.nodes}
+        return {name: each for name, each in self.document["services"].items() if name not in nodes}
 
     @property
     def brokers(self) -> int:
@@ -109,37 +122,54 @@ def read_compose_cluster(spec: ClusterSpec) -> ComposeFile:
         extra_services=spec.compose_services,
         client=client,
         egress=spec.compose_egress,
-        app=AppService(spec.app_service, spec.app_instances) if spec.app_service else None,
+        app=AppService(spec.app_service, spec.app_instances, endpoint=spec.app_endpoint)
+        if spec.app_service
+        else None,
+        hosts=spec.app_hosts,
+        replaces_kafka=spec.replaces_kafka,
     )
 
 
-def read_compose_file(
+def read_compose_file(  # noqa: PLR0913 (keywords)
     *paths: Path,
     cluster: str | None = None,
     extra_services: Sequence[str] = (),
     client: ClientSecurity | None = None,
     app: AppService | None = None,
     egress: Sequence[str] = (),
+    hosts: Sequence[str] = (),
+    replaces_kafka: bool = False,
 ) -> ComposeFile:
-    """Merge files as `docker compose -f a -f b` does. Raises UsageError if they are unusable."""
+    """Merge files as `docker compose -f a -f b` does. Raises UsageError if they are unusable.
+
+    The services that have one of the names in `hosts` are started too.
+    """
     where = " + ".join(map(str, paths))
     named = [*([cluster] if cluster else []), *([app.name] if app else [])]
     document, unset = _load(paths, where, [*extra_services, *named])
     drop_outside_addresses(document)
-    services = document.get("services") or {}
+    services = document["services"] = document.get("services") or {}
     try:
         origins = expand_replicas(document)
         replica = next((name for name in origins if origins[name] == cluster), None)
-        nodes = find_nodes(document, cluster=replica or cluster, client=client, has_app=bool(app))
+        replaced = stub_brokers(document, replica or cluster) if replaces_kafka else None
+        nodes = (
+            replaced.stubs
+            if replaced
+            else find_nodes(document, cluster=replica or cluster, client=client, has_app=bool(app))
+        )
         needed = needed_services(services, nodes)
-        started = needed | with_dependencies(extra_services, services)
+        warnings = _replace_by_endpoint(document, app, needed)
+        called = {name for host in hosts for name in services_at(host, services)}
+        of_app = with_dependencies([app.name] if app else [], services)
+        started = needed | with_dependencies([*extra_services, *(called - of_app)], services)
         if app is not None:
             app = app.with_later(services, needed=needed, started=started)
             started |= app.later
         keep_services(document, started)
         _reject_incomplete_images(document)
         _reject_outside_access(document, nodes, egress)
-        warnings = list(check_data_wipes(document, nodes))
+        warnings += check_data_wipes(document, nodes)
     except UsageError as error:
         reason = _behind_profiles(error, paths, where, services) or error
         raise UsageError(f"{where}: {reason}{_unset_hint(unset)}") from error
@@ -150,8 +180,10 @@ def read_compose_file(
             f"{', '.join(skipped) or 'nothing else'}."
         )
     _reject_unknown_storage(document, where)
+    undeclared: list[tuple[str, str]] = []
     if app or egress or extra_services:
-        known = _in_any_profile(paths, where) | services
+        inactive = {n: s for n, s in _in_any_profile(paths, where).items() if s.get("profiles")}
+        known = inactive | services
         others = set(known) - {node.service for node in nodes} - set(origins.values())
         if unknown := sorted(set(egress) - others):
             raise UsageError(
@@ -159,11 +191,23 @@ def read_compose_file(
                 f"({', '.join(sorted(others)) or 'it has none'})."
             )
         absent = {name: known[name] for name in sorted(others - started)}
-        warnings += undeclared_dependencies(document, sorted(started & others), absent)
+        undeclared += undeclared_dependencies(document, sorted(started & others), absent)
     return ComposeFile(
         paths=paths, document=document, nodes=nodes, skipped=skipped, origins=origins,
-        unset_variables=unset, app=app, egress=tuple(egress), warnings=tuple(warnings),
+        unset_variables=unset, app=app, egress=tuple(egress), replaced=replaced,
+        warnings=(*warnings, *(text for _, text in undeclared)), undeclared=tuple(dict(undeclared)),
     )  # fmt: skip
+
+
+def _replace_by_endpoint(document: Document, app: AppService | None, needed: set[str]) -> list[str]:
+    """Remove the service whose host name the recording endpoint takes, and return a message."""
+    if app is None or app.endpoint is None:
+        return []
+    names = services_at(app.endpoint, document["services"])
+    if {app.name, *needed} & set(names):
+        raise UsageError(f"--app-endpoint cannot replace {names[0]}: name a host that it calls.")
+    remove_services(document, names)
+    return [f"The recording endpoint replaces {name}." for name in names]
 
 
 def _in_any_profile(paths: Sequence[Path], where: str) -> dict[str, Any]:

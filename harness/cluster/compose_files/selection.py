@@ -71,8 +71,8 @@ def _servers_in(text: str, services: Services) -> set[str]:
 
 def undeclared_dependencies(
     document: Document, names: Sequence[str], absent: Services
-) -> Iterator[str]:
-    """Yield a line for each `absent` service whose host name is in the settings of `names`."""
+) -> Iterator[tuple[str, str]]:
+    """Yield each `absent` service that the settings of `names` refer to, with a warning."""
     started = document["services"]
     for name in names:
         texts = {
@@ -89,8 +89,11 @@ def undeclared_dependencies(
         }
         for other, place in sorted(places.items()):
             yield (
-                f"{name} names {other} in {place}, but does not depend on it, so {other} is not "
-                f"started: add it to depends_on, or pass --compose-service {other}."
+                other,
+                (
+                    f"{name} names {other} in {place}, but does not depend on it, so {other} is "
+                    f"not started: add it to depends_on, or pass --compose-service {other}."
+                ),
             )
 
 
@@ -124,3 +127,15 @@ def keep_services(document: Document, names: Collection[str]) -> None:
         used = {entry["source"] for part in users for entry in part.get(kind) or []}
         if kind in document:
             document[kind] = {name: each for name, each in document[kind].items() if name in used}
+
+
+def remove_services(document: Document, names: Collection[str]) -> None:
+    """Remove services in place, together with the references to them."""
+    services = document["services"]
+    for name in names:
+        del services[name]
+    for service in services.values():
+        for name in names:
+            (service.get("depends_on") or {}).pop(name, None)
+        if links := service.get("links"):
+            service["links"] = [link for link in links if link.partition(":")[0] not in names]

@@ -6,6 +6,7 @@ from typing import Any
 Service = dict[str, Any]
 Services = Mapping[str, Service]
 
+AGENT_SERVICE = "kafka-chaos-agent"
 LOOPBACK = ("localhost", "127.0.0.1")
 
 
@@ -33,10 +34,10 @@ def services_at(host: str, services: Services, *, seen_from: str | None = None) 
     linking = [services[seen_from]] if seen_from else services.values()
     links = [link.partition(":") for service in linking for link in service.get("links") or []]
     linked = {target for target, _, alias in links if alias and alias.lower() == host.lower()}
-    return [n for n in services if n in linked or host.lower() in _host_names(n, services[n])]
+    return [n for n in services if n in linked or host.lower() in host_names(n, services[n])]
 
 
-def _host_names(name: str, service: Service) -> set[str]:
+def host_names(name: str, service: Service) -> set[str]:
     names = [name, service.get("hostname"), service.get("container_name")]
     if service.get("hostname") and service.get("domainname"):
         names.append(f"{service['hostname']}.{service['domainname']}")

@@ -1,29 +1,31 @@
 """Writes the records of the fault `app_bad_input`, each modelled on a recent input."""
 
 from typing import Any
+from uuid import uuid4
 
 from confluent_kafka import OFFSET_END, Consumer, KafkaException, Message, Producer, TopicPartition
 
+from harness.app_records.numbers import UNUSED_PRODUCER, UNUSED_VALUES
+from harness.app_records.render import Renderer
 from harness.cluster.admin import CLIENT_CONFIG
-from harness.core.app import BAD_INPUT_HEADER, AppSpec, BadInput, id_of, values_of_ids
+from harness.core.app import BAD_INPUT_HEADER, INPUT_HEADER, AppSpec, BadInput
 from harness.core.errors import ClusterBroken
 from harness.core.op import sequence_of, value_of
 from harness.core.wait import wait_until
 from harness.security.access import Access
 
 _REQUEST_S = 30.0
-_UNUSED_PRODUCER = 99
 _MALFORMED = b"\xff\xfe{ malformed"
 
 
-def send_bad_inputs(kind: BadInput, spec: AppSpec, access: Access, run_id: str) -> list[int]:
+def send_bad_inputs(kind: BadInput, spec: AppSpec, access: Access, render: Renderer) -> list[int]:
     """Return the partitions that have acknowledged a record."""
     config: dict[str, Any] = {
         "client.id": CLIENT_CONFIG["client.id"],
         "log_level": 0,
         **access.config(),
     }
-    own = {"transactional.id": f"kafka-chaos-{run_id}"} if kind == "aborted" else {}
+    own = {"transactional.id": f"kafka-chaos-{uuid4().hex}"} if kind == "aborted" else {}
     producer, written = Producer({**config, "enable.idempotence": True, **own}), list[int]()
 
     def on_delivery(error: object, record: Message) -> None:
@@ -36,9 +38,14 @@ def send_bad_inputs(kind: BadInput, spec: AppSpec, access: Access, run_id: str) 
             producer.init_transactions(_REQUEST_S)
             producer.begin_transaction()
         for partition, model in models.items():
+            content, key, headers = model.value(), model.key(), dict(model.headers() or ())
+            if kind == "aborted":
+                value, _ = render.decode(headers.get(INPUT_HEADER) or content, spec.input)
+                unsent = render(value_of(UNUSED_PRODUCER, sequence_of(value or 0) % UNUSED_VALUES))
+                content, key, headers = unsent.value, unsent.key, dict(unsent.headers)
             producer.produce(
-                spec.input, _content(kind, model.value(), run_id), model.key(), partition,
-                headers=[*(model.headers() or ()), (BAD_INPUT_HEADER, kind.encode())],
+                spec.input, _MALFORMED if kind == "malformed" else content, key, partition,
+                headers=[*headers.items(), (BAD_INPUT_HEADER, kind.encode())],
                 on_delivery=on_delivery,
             )  # fmt: skip
         producer.flush(_REQUEST_S)
@@ -47,14 +54,6 @@ def send_bad_inputs(kind: BadInput, spec: AppSpec, access: Access, run_id: str) 
     except KafkaException as error:
         raise ClusterBroken(f"The {kind} inputs could not be written: {error}") from error
     return written
-
-
-def _content(kind: BadInput, model: bytes, run_id: str) -> bytes:
-    if kind == "aborted":
-        for value in values_of_ids(model, run_id):
-            unsent = value_of(_UNUSED_PRODUCER, sequence_of(value))
-            model = model.replace(id_of(run_id, value).encode(), id_of(run_id, unsent).encode())
-    return _MALFORMED if kind == "malformed" else model
 
 
 def _next_inputs(spec: AppSpec, config: dict[str, Any]) -> dict[int, Any]:

@@ -3,12 +3,10 @@
 import threading
 import time
 from collections import Counter
-from contextlib import suppress
 
 from harness.core.app import AppSpec
 from harness.core.app_outputs import bits_of, infer_rule
-from harness.core.errors import WaitTimeout
-from harness.core.wait import pause, wait_until
+from harness.core.wait import occurs, pause
 from harness.journals.app import AppBaseline
 from harness.run.app.ledger import Ledger
 
@@ -41,9 +39,8 @@ def _settled_routes(
             return any(ledger.processed_since(until_ns))
         return not ledger.unreached(until_ns) and time.monotonic() > changed_s + _SETTLE_S
 
-    with suppress(WaitTimeout):
-        wait_until(
-            is_settled, timeout_s=spec.ready_within_s, stop=stop,
-            what="the first inputs to reach all of their outputs",
-        )  # fmt: skip
+    occurs(
+        is_settled, timeout_s=spec.ready_within_s, stop=stop,
+        what="the first inputs to reach all of their outputs",
+    )  # fmt: skip
     return routes

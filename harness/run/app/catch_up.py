@@ -6,7 +6,7 @@ from contextlib import suppress
 
 from harness.core.app import AppSpec
 from harness.core.errors import WaitTimeout
-from harness.core.wait import pause, wait_until
+from harness.core.wait import occurs, pause, wait_until
 from harness.journals.app import AppAwaited, Outcome
 from harness.run.app.ledger import Ledger
 from harness.run.app.throttle import Throttle
@@ -58,10 +58,7 @@ class CatchUp:
             return not self._ledger.unreached()
 
         if self._outcome in ("caught-up", "quiet"):
-            with suppress(WaitTimeout):
-                wait_until(
-                    is_done, timeout_s=_TAIL_S, stop=self._context.stop, what="the last outputs"
-                )
+            occurs(is_done, timeout_s=_TAIL_S, stop=self._context.stop, what="the last outputs")
         return AppAwaited(
             time_ns=time.monotonic_ns(),
             due_ns=self._due_ns or time.monotonic_ns(),

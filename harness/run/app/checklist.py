@@ -44,6 +44,7 @@ class _Tried:
     step: Step
     case: Case
     faults: list[str] = field(default_factory=list)
+    services: list[str] = field(default_factory=list)
 
 
 def run_checklist(
@@ -172,6 +173,8 @@ class ChecklistRun:
             profile = replace(profile, apis=tuple(set(profile.apis) - {"Produce"}))
         if reason := case.inapplicable(app.spec, profile):
             return "not applicable", reason
+        if not case.by_service(tried.step.fault, app):
+            return "not applicable", "the program has connected to no other service"
         if case.api and profile.unseen:
             return self._unseen(profile)
         if case.api and case.api not in profile.apis and not may_commit_later:
@@ -181,6 +184,7 @@ class ChecklistRun:
         if self._obstacle or app.stop.is_set():
             return "not reached", self._obstacle or "the run was stopped"
         needed_s = profile.takeover_s if case.waits_for_timeout else 0
+        needed_s += case.hold_s(app) if case.hold_s else 0
         is_late = time.monotonic() + needed_s > end_s
         return ("not tried", "the run's duration was over") if is_late else None
 
@@ -195,8 +199,9 @@ class ChecklistRun:
         if cluster.spec.bootstrap is not None:
             return "the brokers are outside Docker"
         is_replicated = self._scenario.contract.replication_factor > 1
-        has_failover = is_replicated and len(cluster.brokers) >= _FAILOVER_BROKERS
-        return "" if has_failover else "a failover needs three brokers and replicated topics"
+        if len(cluster.brokers) < _FAILOVER_BROKERS:
+            return "a failover needs three brokers: use --brokers 3"
+        return "" if is_replicated else "a failover needs replicated topics"
 
     def _await_commit(self, end_s: float) -> bool:
         """Give a member of a group time for its first commit; return False if none was left."""
@@ -213,6 +218,18 @@ class ChecklistRun:
 
     def _try(self, tried: _Tried) -> tuple[CaseOutcome, str]:
         app, case = self._app, tried.case
+        hold_s = case.hold_s(app) if case.hold_s else tried.step.hold_s
+        for service, fault in case.by_service(tried.step.fault, app).items():
+            tried.step = replace(tried.step, fault=fault, hold_s=hold_s)
+            tried.services += [service] if service else []
+            stopped = "the run was stopped" if app.stop.is_set() else ""
+            if missed := self._obstacle or stopped or self._reach(tried):
+                return "not reached", missed
+        return "reached", ""
+
+    def _reach(self, tried: _Tried) -> str:
+        """Repeat the attempt until it does not miss; return why the last one did, or ""."""
+        app, case = self._app, tried.case
         for attempt in range(_ATTEMPTS):
             missed = self._attempt(tried, attempt)
             if case.remedy and not app.await_caught_up(app.startup_s + _RESUME_S):
@@ -224,7 +241,7 @@ class ChecklistRun:
             if not missed or self._obstacle or app.stop.is_set():
                 break
             self._context.progress.say(f"case {case.name} missed: {missed}")
-        return "not reached" if missed else "reached", missed
+        return missed
 
     def _attempt(self, tried: _Tried, number: int) -> str:
         """Inject, hold and heal the fault; return why the case was missed, or ""."""
@@ -257,7 +274,9 @@ class ChecklistRun:
         fault_id = str(self._last_id if tried.faults else tried.number)
         tried.faults.append(fault_id)
         name, hold_s = tried.case.name, tried.step.hold_s
-        self._context.progress.say(f"case {tried.number} of {len(self._cases)}: {name}")
+        subject = " ".join([name, *tried.services[-1:]])
+        length = f", for {hold_s:g} s (--app-outage)" if tried.case.hold_s else ""
+        self._context.progress.say(f"case {tried.number} of {len(self._cases)}: {subject}{length}")
         header = Header(fault_id=fault_id, fault=fault, target=name, at_s=0, hold_s=hold_s)
         return self._injector.inject(header, victims)
 
@@ -303,9 +322,10 @@ class ChecklistRun:
 
     def _record(self, tried: _Tried, outcome: CaseOutcome, reason: str, from_ns: int) -> None:
         app, case = self._app, tried.case
+        what = f"{case.what} ({', '.join(tried.services)})" if tried.services else case.what
         app.record(
             AppCase(
-                time_ns=time.monotonic_ns(), name=case.name, what=case.what, outcome=outcome,
+                time_ns=time.monotonic_ns(), name=case.name, what=what, outcome=outcome,
                 reason=reason, faults=tuple(tried.faults), from_ns=from_ns,
             )
         )  # fmt: skip

@@ -3,6 +3,7 @@
 import time
 from collections.abc import Callable
 from contextlib import suppress
+from itertools import product
 
 from harness.cluster.admin import Admin
 from harness.cluster.kafka_python import group_ids
@@ -26,7 +27,7 @@ class CommitWatch:
         self.groups: list[str] = []
         self._access, self._spec, self._record = access, spec, record
         self._admin = admin
-        self._offsets: dict[str, dict[int, int]] = {}
+        self._offsets: dict[tuple[str, str], dict[int, int]] = {}
         self._listed_s = 0.0
         self._others: set[str] = set()
         with suppress(KafkaChaosError):
@@ -38,13 +39,14 @@ class CommitWatch:
             self.list_groups()
         if self._spec.input == FEED:
             return
-        for group in self.groups[:MAX_GROUPS]:
+        for group, topic in product(self.groups[:MAX_GROUPS], self._spec.inputs):
             offsets = self._admin.group_offsets(
-                group, self._spec.input, range(self._spec.partitions), timeout_s=_REQUEST_S
+                group, topic, range(self._spec.partitions), timeout_s=_REQUEST_S
             )
-            if offsets and offsets != self._offsets.get(group):
-                self._offsets[group] = offsets
-                self._record(AppCommits(time_ns=time.monotonic_ns(), group=group, offsets=offsets))
+            if offsets and offsets != self._offsets.get((group, topic)):
+                self._offsets[group, topic] = offsets
+                now_ns, other = time.monotonic_ns(), None if topic == self._spec.input else topic
+                self._record(AppCommits(time_ns=now_ns, group=group, offsets=offsets, topic=other))
 
     def list_groups(self) -> None:
         self._listed_s = time.monotonic()
@@ -55,4 +57,4 @@ class CommitWatch:
     @property
     def committing(self) -> list[str]:
         """The groups that have committed an offset of the input topic."""
-        return list(self._offsets)
+        return [group for group, topic in self._offsets if topic == self._spec.input]

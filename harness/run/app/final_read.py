@@ -2,7 +2,8 @@
 
 from collections.abc import Sequence
 
-from harness.core.app import DUMP, AppSpec
+from harness.core.app import AppSpec
+from harness.core.app_outputs import output_text
 from harness.core.workload import ClientSpec
 from harness.run.client_process import ClientProcess
 from harness.run.context import RunContext
@@ -37,8 +38,8 @@ def read_outputs(
     for reader in readers:
         if not reader.await_end(timeout_s=_READ_S):
             reader.kill()
-        what = "dump" if DUMP in reader.spec.settings["outputs"] else "output topics"
-        unfinished = f"The final read of the {what} did not finish."
+        what = output_text(reader.spec.settings["outputs"])
+        unfinished = f"The final read of {what} did not finish."
         problems.append(reader.counts.get("problem", unfinished))
     return list(filter(None, problems))
 

@@ -3,13 +3,11 @@
 import threading
 import time
 from collections.abc import Callable
-from contextlib import suppress
 from dataclasses import dataclass
 from typing import Protocol
 
 from harness.core.app import InstanceState, Signal
-from harness.core.errors import WaitTimeout
-from harness.core.wait import wait_until
+from harness.core.wait import occurs
 from harness.journals.app import AppEvent, InstanceChange
 from harness.run.watcher import Watcher
 
@@ -132,12 +130,11 @@ class InstanceSet:
             for number in self._slots:
                 self.hold_down(number)
                 self.signal(number, "SIGTERM")
-            with suppress(WaitTimeout):
-                wait_until(
-                    lambda: all([self.state(number) == "exited" for number in self._slots]),
-                    timeout_s=_SHUTDOWN_S,
-                    what="the program to shut down",
-                )
+            occurs(
+                lambda: all([self.state(number) == "exited" for number in self._slots]),
+                timeout_s=_SHUTDOWN_S,
+                what="the program to shut down",
+            )
         finally:
             self._runtime.close()
 

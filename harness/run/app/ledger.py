@@ -51,7 +51,7 @@ class Ledger:
         self.without_id = b""
         self.progress_ns = self.late_ns = 0
         self.latency_s = 0.0
-        self._outputs = spec.outputs
+        self._spec, self._outputs = spec, spec.outputs
         self._bits = {name: bits_of([name], spec.outputs) for name in spec.outputs}
         self._rule = [bits_of(spec.outputs, spec.outputs)]
         self._positions = dict.fromkeys(files, 0)
@@ -64,8 +64,9 @@ class Ledger:
         self._first: dict[int, _Input] = {}
         self._copies = Counter[tuple[int, int]]()
         self._ready_ns = self._acknowledged_ns = 0
-        self._arrival_ns = [0] * spec.partitions
-        self._newest_sent_ns = [0] * spec.partitions
+        # By partition, for one input after another.
+        self._arrival_ns = [0] * spec.partitions * len(spec.inputs)
+        self._newest_sent_ns = list(self._arrival_ns)
         self._newest_of_key: dict[tuple[int, int], int] = {}
         self._last_acknowledged: dict[int, int] = {}
         self._awaited: dict[int, int] = {}
@@ -143,6 +144,13 @@ class Ledger:
         """Return for each partition whether one of its inputs has first arrived since a time."""
         return [arrival_ns > time_ns for arrival_ns in self._arrival_ns]
 
+    def silent_inputs(self) -> list[str]:
+        """Return the input topics of which no record has arrived."""
+        count, inputs = self._spec.partitions, enumerate(self._spec.inputs)
+        return [
+            name for n, name in inputs if not any(self._arrival_ns[n * count : (n + 1) * count])
+        ]
+
     def processed_since(self, time_ns: int) -> list[bool]:
         """Return for each partition whether an input that was sent after a time has arrived."""
         return [sent_ns > time_ns for sent_ns in self._newest_sent_ns]
@@ -201,7 +209,8 @@ class Ledger:
         if value not in self._waiting or not self._meets_rule(self._waiting[value]):
             return
         sent_ns, now_ns = self._waiting.pop(value).sent_ns, time.monotonic_ns()
-        key, partition = _key(value), key_of(value) % len(self._arrival_ns)
+        key, count = _key(value), self._spec.partitions
+        partition = self._spec.input_number(value) * count + key_of(value) % count
         self.arrived += 1
         if self._newest_of_key.get(key, -1) > value:
             self.late_ns = now_ns

@@ -5,12 +5,13 @@ from collections.abc import Iterator, Sequence
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, TopicPartition
 
+from harness.app_records.finder import IdFinder
 from harness.cluster.admin import CLIENT_CONFIG, Admin
-from harness.core.app import AppSpec, values_of_record
+from harness.core.app import AppSpec
 from harness.core.errors import ClusterBroken
 from harness.core.grouping import by_key
 from harness.core.wait import wait_until
-from harness.journals.app import AppPending
+from harness.journals.app import AppPending, Unreplicated
 from harness.run.context import RunContext
 
 _READ_S = 120.0
@@ -23,11 +24,13 @@ class OtherTopics:
 
     def __init__(self, spec: AppSpec, context: RunContext, admin: Admin) -> None:
         self._context, self._admin = context, admin
-        self._excluded = {spec.input, *spec.outputs}
+        self._excluded = {*spec.inputs, *spec.side_inputs, *spec.outputs}
         if context.cluster.spec.bootstrap is not None:
             self._excluded |= {topic for topic, _ in self._partitions()}
 
-    def pending(self, groups: Sequence[str], arrived: int) -> Iterator[AppPending]:
+    def pending(
+        self, groups: Sequence[str], arrived: int, finder: IdFinder
+    ) -> Iterator[AppPending]:
         """Yield the ids in each topic that none of the groups has committed past.
 
         A compacted topic holds state. One that has most of the `arrived` inputs is a copy, or a
@@ -49,7 +52,7 @@ class OtherTopics:
             for topic, numbers in topics.items()
         }
         for topic, numbers in topics.items():
-            records = self._read(topic, numbers)
+            records = self._read(topic, numbers, finder)
             unconsumed = {
                 value
                 for partition, offset, value in records
@@ -60,12 +63,27 @@ class OtherTopics:
                     time_ns=time.monotonic_ns(), topic=topic, values=tuple(sorted(unconsumed))
                 )
 
+    def unreplicated(self) -> Unreplicated:
+        """Return the topics with one replica, which on a single broker would be all of them."""
+        context = self._context
+        states = (
+            self._admin.partitions(timeout_s=_METADATA_S) if context.cluster.brokers[1:] else {}
+        )
+        topics = {topic for (topic, _), state in states.items() if len(state.replicas) == 1}
+        return Unreplicated(
+            time_ns=time.monotonic_ns(),
+            topics=tuple(sorted(topics - self._excluded)),
+            replaced=context.replaced_unreplicated,
+        )
+
     def _partitions(self) -> list[tuple[str, int]]:
         if not (partitions := self._admin.partitions(timeout_s=_METADATA_S)):
             raise ClusterBroken("No broker listed the topics.")
         return list(partitions)
 
-    def _read(self, topic: str, numbers: Sequence[int]) -> list[tuple[int, int, int]]:
+    def _read(
+        self, topic: str, numbers: Sequence[int], finder: IdFinder
+    ) -> list[tuple[int, int, int]]:
         """Return the partition, offset and value of each id in a topic."""
         context, unread, records = self._context, set(numbers), list[tuple[int, int, int]]()
         own = {"group.id": "kafka-chaos", "enable.auto.commit": False, "enable.partition.eof": True}
@@ -75,7 +93,7 @@ class OtherTopics:
             for message in consumer.consume(_POLL_RECORDS, _POLL_S):
                 partition, offset = message.partition() or 0, message.offset() or 0
                 if (error := message.error()) is None:
-                    values = values_of_record(message, context.run_id)
+                    values = finder.in_record(message)
                     records.extend((partition, offset, value) for value in values)
                 elif error.code() == KafkaError._PARTITION_EOF:
                     unread.discard(partition)

@@ -30,15 +30,16 @@ def observations(
         yield _groups(spec, commits)
     elif not ledger.acknowledged:
         yield (
-            "The feed command confirmed no record. It must print each id as soon as the record is "
-            "stored, and flush its output."
+            "The feed confirmed no record. A URL must respond with 2xx. A command must print each "
+            "id as soon as the record is stored, and flush its output."
         )
     if not ledger.outputs:
         yield f"Nothing was written to {spec.output_names}."
     elif not ledger.with_ids:
         yield (
             f"The output has {ledger.outputs:,} records, but without ids. An output must contain "
-            "its input's id, unencoded, in its key, value or a header. The last one was: "
+            "its input's id, unencoded, in its key, value or a header. A number in Avro or "
+            "Protobuf needs --app-registry or --app-topic-schema. The last one was: "
             f"{_printable(ledger.without_id)}"
         )
 

@@ -13,7 +13,7 @@ from harness.cluster.compose_files.app_service import (
     instance_service,
     state_volume,
 )
-from harness.cluster.containers import PROJECT_LABEL, ComposeProject
+from harness.cluster.containers import PROJECT_LABEL, ComposeProject, NodeContainer
 from harness.core.app import Signal
 from harness.core.errors import ClusterBroken
 from harness.core.input_limits import MAX_RUN_S
@@ -44,7 +44,7 @@ class ServiceRuntime:
 
     def start(self, number: int) -> None:
         if not self._started:
-            # Compose first starts the services that it depends on, and awaits their conditions.
+            # Compose awaits its conditions on the services that started with the cluster.
             self._project.start_service(self._services[number])
         self._started.add(number)
         with self._container(number, "start") as container:
@@ -58,12 +58,12 @@ class ServiceRuntime:
 
     def addresses(self) -> list[str]:
         """Return those of the instances' gates. Without a gate, an address changes at a restart."""
-        modes = (each.attrs["HostConfig"]["NetworkMode"] for each in self._containers)
-        gates = (self._project.find(mode.partition(":")[2]) for mode in modes if ":" in mode)
-        attached = (gate.attrs["NetworkSettings"]["Networks"].values() for gate in gates)
-        return [
-            each["IPAddress"] for networks in attached for each in networks if each["IPAddress"]
-        ]
+        is_gated = ":" in self._containers[0].attrs["HostConfig"]["NetworkMode"]
+        return [a for each in self.networks() for a in each.addresses.values() if is_gated and a]
+
+    def networks(self) -> list[NodeContainer]:
+        """Return the gate of each instance or, without gates, the running instances."""
+        return [each for each in map(self._project.network_of, self._containers) if each.pid]
 
     def is_paused(self, number: int) -> bool:
         with self._container(number, "inspect") as container:

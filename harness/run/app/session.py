@@ -5,19 +5,21 @@ import threading
 import time
 from collections import Counter
 from collections.abc import Callable, Sequence
-from contextlib import suppress
-from dataclasses import replace
+from dataclasses import asdict, replace
 
+from harness.app_records.finder import IdFinder
+from harness.app_records.render import Renderer
 from harness.cluster.admin import Admin
-from harness.cluster.docker_cluster import DockerCluster
-from harness.core.app import FEED, AppSpec, BadInput
+from harness.core.app import DUMP, FEED, AppSpec, BadInput
+from harness.core.app_dependencies import Dependency
+from harness.core.app_formats import AppSetup
 from harness.core.app_outputs import rule_text
 from harness.core.app_traffic import Traffic
 from harness.core.errors import KafkaChaosError, UsageError, WaitTimeout
-from harness.core.wait import StopOf, pause, wait_until
+from harness.core.wait import StopOf, occurs, pause, wait_until
 from harness.core.workload import ClientSpec
 from harness.journals.app import APP_EVENTS, AppProgress, AppReady, AppSeen, BadInputs, OutputsRead
-from harness.run.app import probes, readiness
+from harness.run.app import preparation, probes, readiness
 from harness.run.app.bad_inputs import send_bad_inputs
 from harness.run.app.baseline import observe_baseline
 from harness.run.app.catch_up import CatchUp
@@ -25,10 +27,10 @@ from harness.run.app.command_runtime import CommandRuntime, log_file
 from harness.run.app.commits import MAX_GROUPS, CommitWatch
 from harness.run.app.connections import ConnectionWatch
 from harness.run.app.final_read import read_outputs
-from harness.run.app.instances import InstanceSet, Runtime
+from harness.run.app.instances import InstanceSet
 from harness.run.app.ledger import Ledger
 from harness.run.app.other_topics import OtherTopics
-from harness.run.app.service_runtime import ServiceRuntime
+from harness.run.app.surroundings import Surroundings
 from harness.run.app.throttle import Throttle
 from harness.run.app.traffic import TrafficWatch
 from harness.run.client_process import ClientProcess
@@ -44,6 +46,7 @@ _ALL_PARTITIONS_S = 30.0
 _LATE_INSTANCE_S = 15.0
 _REBALANCE_S, _LONGEST_JOIN_S = 3.0, 30.0
 """The other members learn of a new one within the default heartbeat interval."""
+_DUMP_S = 20.0
 _SLOW_CATCH_UP_S = 300.0
 _OVERRUN, _OVERRUN_S = 20, 3600.0
 """Each fault waits for the program, so the proxy must stay for far longer than the plan."""
@@ -57,17 +60,21 @@ gets its input at the full rate."""
 class AppSession:
     """Implements `harness.core.app.Application`."""
 
-    def __init__(self, spec: AppSpec, context: RunContext, duration_s: float) -> None:
-        self.spec, self._context = spec, context
+    def __init__(
+        self, spec: AppSpec, setup: AppSetup, context: RunContext, duration_s: float
+    ) -> None:
+        self.spec, self._setup, self._context = spec, setup, context
         self.startup_s = 0.0
         self.stop: threading.Event = StopOf(context.stop)
         self.tally = Counter[str]()
         self._folder = context.run_dir.path / "app"
         (self._folder / "state").mkdir(parents=True)
+        context.spoils_cluster = True
+        around = self._around = Surroundings(spec, setup, context, self._folder)
+        self.endpoint, self._formats = around.endpoint, setup.formats
         self._journal = APP_EVENTS.open(context.run_dir.path)
         self.record = self._journal.append
-        self._variables = self._environment()
-        admin, runtime = Admin(context.cluster.access), self._runtime()
+        admin, runtime = Admin(context.cluster.access), around.runtime
         self._commits = CommitWatch(context.cluster.access, admin, spec, self.record)
         self._other_topics = OtherTopics(spec, context, admin)
         self.instances = InstanceSet(runtime, self.record, context.progress.say)
@@ -85,7 +92,19 @@ class AppSession:
         self._reported_s = 0.0
         self._has_been_idle = self._lacks_partition = self._is_ready = False
         context.at_end.append(self._close)
-        context.spoils_cluster = True
+        self._prepare()
+
+    def _prepare(self) -> None:
+        context, url = self._context, self._around.registry_url
+        if url:
+            preparation.await_registry(url, self.spec, context)
+        if command := self._setup.command:
+            preparation.run_setup(
+                command, self._around.variables, self._folder / "setup.log", context
+            )
+        if url:
+            self._formats = preparation.register_schemas(self._formats, url, context.run_id)
+        preparation.write_reference_data(self.spec, self._formats, context)
 
     def launch(self, clients: Sequence[ClientSpec]) -> None:
         """Start the program and the clients. `await_first_output` and `finish_start` follow."""
@@ -93,9 +112,13 @@ class AppSession:
         context.progress.say(f"Starting {spec.instances} × {spec.command or spec.service}")
         for number in range(spec.instances):
             self.instances.start(number)
-        started = context.start_clients(
-            [client.with_settings(variables=self._variables, cwd=os.getcwd()) for client in clients]
-        )
+        shared = {
+            "variables": self._around.variables,
+            "cwd": os.getcwd(),
+            "app_formats": asdict(self._formats),
+            "urls": self._setup.feed_url and self._around.urls(self._setup.feed_url),
+        }
+        started = context.start_clients([client.with_settings(**shared) for client in clients])
         self._observers = [client for client in started if client.spec.role == "observer"]
         producers = [client for client in started if client.spec.role == "producer"]
         self.ledger = Ledger([client.history for client in (*producers, *self._observers)], spec)
@@ -115,15 +138,21 @@ class AppSession:
             UsageError: faults on the program would prove nothing.
         """
         context = self._context
-        with suppress(WaitTimeout):
-            wait_until(
-                lambda: all(self.ledger.active_since(0)), timeout_s=_ALL_PARTITIONS_S,
-                stop=context.stop, what="the program to process every partition",
-            )  # fmt: skip
+        occurs(
+            lambda: all(self.ledger.active_since(0)), timeout_s=_ALL_PARTITIONS_S,
+            stop=context.stop, what="the program to process every partition",
+        )  # fmt: skip
+        if (silent := self.ledger.silent_inputs()) and not context.stop.is_set():
+            raise UsageError(
+                f"No id of {', '.join(silent)} reached {self.spec.output_names}. For reference "
+                "data, give the topic a template without an id. For a join by id, use --app-joined."
+            )
         self.mark_ready()
         self._examine(is_hit=is_hit)
         self.record(seen := AppSeen(time_ns=time.monotonic_ns(), profile=self.traffic().profile))
         context.progress.say(f"The program: {seen.profile}")
+        # A program that fails later may no longer have its connections.
+        self.dependencies()
         self._plan_end()
 
     def mark_ready(self) -> None:
@@ -149,9 +178,24 @@ class AppSession:
 
     def send_bad_inputs(self, kind: BadInput) -> int:
         context = self._context
-        written = tuple(send_bad_inputs(kind, self.spec, context.cluster.access, context.run_id))
+        render = Renderer(self._formats, self.spec.input, context.run_id)
+        written = tuple(send_bad_inputs(kind, self.spec, context.cluster.access, render))
         self.record(BadInputs(time_ns=time.monotonic_ns(), kind=kind, partitions=written))
         return len(written)
+
+    def dependencies(self) -> list[str]:
+        return self._around.used_services()
+
+    def dependency(self, service: str) -> Dependency:
+        return self._around.dependency(service)
+
+    def await_dump(self) -> bool:
+        dump = next((o for o in self._observers if DUMP in o.spec.settings["outputs"]), None)
+        since_s = time.monotonic()
+        return dump is not None and occurs(
+            lambda: dump.counts.get("dump_began_s", 0) > since_s and not dump.counts["problem"],
+            timeout_s=_DUMP_S, stop=self.stop, what="another dump",
+        )  # fmt: skip
 
     def await_members(self) -> None:
         join_s = min(self.startup_s + _REBALANCE_S, _LONGEST_JOIN_S)
@@ -166,11 +210,10 @@ class AppSession:
             is_still = earlier_ns > since_ns and not all(ledger.active_since(earlier_ns))
             return is_still or self.has_processed_since(since_ns)
 
-        with suppress(WaitTimeout):
-            wait_until(
-                is_decided, timeout_s=still_s + _SLOW_CATCH_UP_S, stop=self.stop,
-                what="the program to catch up in every partition",
-            )  # fmt: skip
+        occurs(
+            is_decided, timeout_s=still_s + _SLOW_CATCH_UP_S, stop=self.stop,
+            what="the program to catch up in every partition",
+        )  # fmt: skip
         return self.has_processed_since(since_ns)
 
     def processed_since(self, time_ns: int) -> list[bool]:
@@ -205,26 +248,6 @@ class AppSession:
             self._lacks_partition = True
         self._has_been_idle = not is_active()
 
-    def _environment(self) -> dict[str, str]:
-        """Return the variables of the program and of the feed and dump commands."""
-        cluster = self._context.cluster
-        variables = {
-            "KAFKA_BOOTSTRAP_SERVERS": cluster.bootstrap,
-            "APP_STATE_ROOT": str(self._folder / "state"),
-        }
-        if cluster.access.properties:
-            variables["KAFKA_CLIENT_PROPERTIES"] = cluster.access.properties
-        if isinstance(cluster, DockerCluster) and cluster.spec.compose:
-            variables["COMPOSE_PROJECT_NAME"] = cluster.topology.project
-        return variables
-
-    def _runtime(self) -> Runtime:
-        cluster, spec = self._context.cluster, self.spec
-        if spec.service and isinstance(cluster, DockerCluster):
-            return ServiceRuntime(cluster.project, spec.service, spec.instances, self._folder)
-        command = (spec.command or "").replace("{bootstrap}", cluster.bootstrap)
-        return CommandRuntime(command, self._variables, self._folder)
-
     def _follow(self) -> None:
         ledger = self.ledger
         ledger.refresh()
@@ -241,6 +264,8 @@ class AppSession:
             pause(min(_LATE_INSTANCE_S, 1 + self.startup_s / 2), context.stop)
         baseline = observe_baseline(self.spec, ledger, context.stop)
         self.record(baseline)
+        for doubt in filter(None, (each.counts.get("doubt") for each in self._observers)):
+            raise UsageError(doubt)
         is_repeated = probes.repeats_inputs(ledger)
         ledger.require(baseline.rule)
         if len(self.spec.outputs) > 1:
@@ -276,11 +301,10 @@ class AppSession:
             has_failed = cannot_run or ignores_brokers() or context.note_failures()
             return bool(self.ledger.arrived) or has_failed or unless()
 
-        with suppress(WaitTimeout):
-            wait_until(
-                is_decided, timeout_s=self.spec.ready_within_s, stop=context.stop,
-                interval_s=_POLL_S, what="the first input to reach the program's output",
-            )  # fmt: skip
+        occurs(
+            is_decided, timeout_s=self.spec.ready_within_s, stop=context.stop,
+            interval_s=_POLL_S, what="the first input to reach the program's output",
+        )  # fmt: skip
         waited_s = time.monotonic() - begin_s
         self.startup_s = max(self.startup_s, waited_s)
         if self.ledger.arrived or context.stop.is_set() or unless():
@@ -320,6 +344,8 @@ class AppSession:
             self.record(awaited := catch_up.await_rest())
             problems = self._find_pending() if awaited.outcome in ("quiet", "stalled") else []
             self.record(AppSeen(time_ns=time.monotonic_ns(), profile=self.traffic().profile))
+            self.record(self._other_topics.unreplicated())
+            problems += self.endpoint.problems() if self.endpoint else []
             # The program still runs: a dump may query it, and it must end its transactions.
             problems += read_outputs(self.spec, self._observers, context)
             self.record(OutputsRead(time_ns=time.monotonic_ns(), problems=tuple(problems)))
@@ -332,8 +358,9 @@ class AppSession:
     def _find_pending(self) -> list[str]:
         """Journal the inputs that wait in other topics; return the problem if that fails."""
         groups = self._commits.groups[:MAX_GROUPS]
+        finder = IdFinder(self._formats, self._context.run_id)
         try:
-            for pending in self._other_topics.pending(groups, self.ledger.arrived):
+            for pending in self._other_topics.pending(groups, self.ledger.arrived, finder):
                 self.record(pending)
         except KafkaChaosError as error:
             return [f"Its other topics could not be searched for the missing inputs: {error}"]

@@ -14,7 +14,7 @@ from tests.spark.app_runs import (
     pending,
     spec,
 )
-from tests.spark.ops import Rec, fail, final, info, ok
+from tests.spark.ops import TOPIC, Rec, fail, final, info, ok
 from tests.spark.removal_runs import at
 from tests.spark.run_events import FULL, Fault, journals, ns, unclean, under
 from tests.spark.story import Story, row
@@ -296,7 +296,65 @@ def losses_of_kafka():
             )  # fmt: skip
 
 
+def killed_stores():
+    """A kill explains only what the store can have held, and a pause or a cut explains nothing."""
+
+    def hit(name, at_s):
+        details = {"killed_service": "db"} if name == "service_kill" else {}
+        return journals(Fault(name, at_s, at_s + 20, (), {"hits_app": True}, details=details))
+
+    def dump(*records, **more):
+        return outputs(*records, topic=DUMP, **more)
+
+    meta, doubt = spec("exactly-once", outputs=(DUMP,)), [("unknown", "service-kill")]
+    vanished, gap = [*FOUR, dump(2, seen_s=203), dump(0, 1, 3)], [*FOUR, dump(0, 1, 3)]
+    twice = [*FOUR, dump(1, seen_s=202), dump(1, seen_s=230), dump(0, 1, 1, 2, 3)]
+    for name, ops, anomaly, kind, soon, late in (
+        (
+            "a vanished row",
+            vanished,
+            "app-missing",
+            "vanished",
+            *[[("permitted", "service-kill")]] * 2,
+        ),
+        ("a gap", gap, "app-missing", "dropped", doubt, FORBIDDEN),
+        ("a repeat", twice, "app-duplicate", None, doubt, FORBIDDEN),
+    ):
+        for event, files, ruling in (
+            ("a kill just after the send", hit("service_kill", 205), soon),
+            ("a kill long after the send", hit("service_kill", 260), late),
+            ("a store that was already dead", hit("service_kill", 190), FORBIDDEN),
+            ("a pause of the store", hit("service_pause", 205), FORBIDDEN),
+        ):
+            yield case(f"{name} and {event}", ops, (anomaly, kind, ruling), meta=meta, files=files)
+    for name, ruling in (
+        ("service_kill", [("unknown", "service-restart")]),
+        ("service_cut", FORBIDDEN),
+    ):
+        yield case(
+            f"it stalls after {name}", [*FOUR, dump(0, 1, 2)], ("app-stuck", "stalled", ruling),
+            meta=meta, files=hit(name, 150), outcome="stalled",
+        )  # fmt: skip
+
+
+def several_inputs():
+    """Producer 1 sends the second input, so the offsets of the first do not apply to it."""
+    meta, gap = spec(source="first", more_inputs=[TOPIC]), [*FOUR, outputs(0, 1, 3)]
+    commit = {"event": "committed", "time_ns": ns(290), "group": "g", "offsets": {"0": 4}}
+    yield case("a second input arrives", [*FOUR, outputs(0, 1, 2, 3)], meta=meta, finds=[])
+    for kind, line in (("dropped", commit), ("skipped", commit | {"topic": TOPIC})):
+        yield case(
+            f"a second input is {kind}",
+            gap,
+            ("app-missing", kind, FORBIDDEN),
+            meta=meta,
+            more=[line],
+        )
+
+
 STORIES = (
+    *killed_stores(),
+    *several_inputs(),
     *missing(),
     *several_outputs(),
     *held_inputs(),

@@ -22,6 +22,6 @@ def app_duplicate(app_repeats: DataFrame) -> DataFrame:
     """
     return offences(
         app_repeats,
-        span=input_span(),
+        span=input_span(app_repeats["last_ns"]),
         detail=columns("key", "output_topic", "fault_id", nearest_fault="fault", times="repeats"),
     )

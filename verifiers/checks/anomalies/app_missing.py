@@ -5,6 +5,7 @@ from pyspark.sql import functions as F
 
 from verifiers.checks.checker import Severity, checker, offences
 from verifiers.checks.details import columns, input_span
+from verifiers.facts.app.suspects import NEAR_NS
 
 
 @checker(
@@ -37,9 +38,11 @@ def app_missing(app_absent: DataFrame) -> DataFrame:
 
     Source: Kafka's documentation, Message Delivery Semantics.
     """
+    # A store can lose a row at any time, but a write only until the next ones have come out.
+    passed_ns = F.greatest("reached_ns", "complete_ns") + NEAR_NS
     return offences(
         app_absent.where(F.col("kind").isNotNull()),
-        span=input_span(),
+        span=input_span(F.when(F.col("kind") != "vanished", passed_ns)),
         detail=columns(
             "key",
             "group",

@@ -4,17 +4,24 @@ from collections.abc import Mapping, Sequence
 
 from pyspark.sql import Column, DataFrame, SparkSession
 from pyspark.sql import functions as F
+from pyspark.sql.types import ArrayType
 
-from harness.core.app import DUMP, FEED, KEY_BURST, KEYS, AppSpec
+from harness.core.app import FEED, KEY_BURST, KEYS, AppSpec
 from harness.core.app_outputs import bits_of
 from verifiers.facts.causes.window import END_NS
-from verifiers.facts.history.recorded import History, readable, sequence_of
+from verifiers.facts.history.recorded import History, producer_of, readable, sequence_of
 from verifiers.run_folder.shared_job import JobRun
 from verifiers.spark.arrow import frame_of
 from verifiers.spark.columns import BOOL, INT, LONG, TEXT, in_columns, struct
 
 _OUTPUTS_SCHEMA = struct(
-    topic=TEXT, input_topic=TEXT, output=INT, is_dump=BOOL, bit=LONG, awaited_ns=LONG
+    topic=TEXT,
+    input_topic=TEXT,
+    output=INT,
+    is_dump=BOOL,
+    bit=LONG,
+    awaited_ns=LONG,
+    input_topics=ArrayType(TEXT),
 )
 _EVIDENCE_SCHEMA = struct(
     topic=TEXT, value=LONG, output=INT, outcome=INT, partition=INT, invoke_ns=LONG,
@@ -30,15 +37,17 @@ def recorded_outputs(spark: SparkSession, history: History, members: Sequence[Jo
     """Return the dataset `output` with `input_topic`, `is_dump` and `output`, an index from 0.
 
     `bit` is the output as a bit set, and `awaited_ns` the end of the wait for the program.
+    `input_topic` is the first input, and `input_topics` has that of each producer.
     """
     rows = [
         (
             member.named(name),
             member.named(app.spec.input),
             number,
-            name == DUMP,
+            name not in app.spec.output_topics,
             bits_of([name], app.spec.outputs),
             app.awaited.time_ns if app.awaited else END_NS,
+            [member.named(topic) for topic in app.spec.inputs for _ in range(app.spec.producers)],
         )
         for member in members
         if (app := member.run.app)
@@ -46,6 +55,11 @@ def recorded_outputs(spark: SparkSession, history: History, members: Sequence[Jo
     ]
     assert history.outputs is not None  # noqa: S101 (the history of a run folder has it)
     return history.outputs.join(F.broadcast(frame_of(spark, rows, _OUTPUTS_SCHEMA)), "topic")
+
+
+def topic_of_id() -> Column:
+    """Return the input topic of `value`, one of the ids in a row of `recorded_outputs`."""
+    return F.coalesce(F.get("input_topics", producer_of(F.col("value")).cast("int")), "input_topic")
 
 
 def joined(
@@ -80,7 +94,7 @@ def joined(
         (
             outputs.withColumn("value", F.explode("ids")),
             {
-                "topic": F.col("input_topic"), "value": F.col("value"), "output": F.col("output"),
+                "topic": topic_of_id(), "value": F.col("value"), "output": F.col("output"),
                 "is_final": F.col("is_final"), "seen_ns": live_ns,
                 "in_topic_ns": F.when(~F.col("is_dump"), live_ns),
                 "final_in": F.when(F.col("is_final"), F.col("bit")),

@@ -24,9 +24,10 @@ def output_rules(
     The run inferred a rule too, in order to wait. This one also knows of outputs that came later.
     """
     baselines = [
-        (member.named(app.spec.input), *_baseline_ns(member, app))
+        (member.named(topic), *_baseline_ns(member, app))
         for member, app in apps
         if app.spec.stated_rule is None
+        for topic in app.spec.inputs
     ]
     routes: dict[int, list[int]] = {}
     if baselines:
@@ -36,7 +37,8 @@ def output_rules(
             .groupBy("topic")
             .agg(F.collect_set(F.col("final_in").bitwiseOR(F.col("seen_in"))).alias("routes"))
         )
-        routes = {number_of(row["topic"]): row["routes"] for row in rows.collect()}
+        for row in rows.collect():
+            routes.setdefault(number_of(row["topic"]), []).extend(row["routes"])
     return {
         member.number: app.spec.stated_rule
         or infer_rule(routes.get(member.number, ()), app.spec.outputs)

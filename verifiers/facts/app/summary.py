@@ -53,8 +53,10 @@ def count(ids: DataFrame, runs: DataFrame, members: Sequence[JobRun]) -> dict[in
         for bit in {bit for own in bits.values() for bit in own.values()}
     ]
     rows = (
-        ids.join(runs.select("topic", "ready_ns", "rule"), "topic")
-        .groupBy("topic", F.floor(F.col("first_ns") / bin_ns).alias("bin"))
+        ids.join(runs.select("topic", "ready_ns", "rule", "first_input"), "topic")
+        .groupBy(
+            F.col("first_input").alias("topic"), F.floor(F.col("first_ns") / bin_ns).alias("bin")
+        )
         .agg(
             F.count_if(is_tested()).alias("tested"),
             F.count_if(is_tested() & has_arrived()).alias("arrived"),
@@ -96,6 +98,7 @@ def group_violations(frames: Mapping[str, DataFrame]) -> dict[int, list[Row]]:
 
 
 def section(
+    member: JobRun,
     app: AppRecord,
     rule: OutputRule,
     counted: Counted,
@@ -107,7 +110,7 @@ def section(
     missing = sum(row["count"] for row in groups if row["anomaly"] == "app-missing")
     by_id = {suspect.fault_id: suspect for suspect in suspects}
     causes = [
-        _cause(app, rows, by_id.get(rows[0]["fault_id"]))
+        _cause(member, app, rows, by_id.get(rows[0]["fault_id"]))
         for rows in by_key(groups, itemgetter("anomaly", *_TRAITS, "fault_id")).values()
     ]
     return {
@@ -126,9 +129,15 @@ def section(
     }
 
 
-def _cause(app: AppRecord, rows: Sequence[Row], suspect: Suspect | None) -> AppCause:
+def _cause(
+    member: JobRun, app: AppRecord, rows: Sequence[Row], suspect: Suspect | None
+) -> AppCause:
     is_skipped = rows[0]["kind"] == "skipped"
-    commits = [app.commit_past(row["partition"], row["last"]) for row in rows if is_skipped]
+    commits = [
+        app.commit_past(member.own(row["topic"]), row["partition"], row["last"])
+        for row in rows
+        if is_skipped
+    ]
     last = max(filter(None, commits), key=lambda commit: commit.time_ns, default=None)
     # While its victim is down, nothing commits the victim's partitions.
     is_earlier = last and suspect and last.time_ns <= suspect.at_ns + _SAMPLE_NS

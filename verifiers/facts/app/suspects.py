@@ -10,8 +10,8 @@ from pyspark.sql import Column, DataFrame, SparkSession, Window
 from pyspark.sql import functions as F
 from pyspark.sql.types import ArrayType, MapType
 
-from harness.core.app import DUMP
 from harness.core.app_outputs import OutputRule, bits_of, output_text
+from verifiers.facts.app.join import topic_of_id
 from verifiers.facts.causes.app import Suspect
 from verifiers.facts.causes.window import END_NS, S
 from verifiers.run_folder.app import AppRecord
@@ -31,7 +31,7 @@ _RUNS_SCHEMA = struct(
     topic=TEXT, ready_ns=LONG, due_ns=LONG, awaited_ns=LONG, wait=TEXT, still_s=TEXT, is_read=BOOL,
     is_ordered=BOOL, output_names=ArrayType(TEXT), suspects=ArrayType(_SUSPECT),
     commits=MapType(INT, struct(offset=LONG, group=TEXT)), rule=ArrayType(_REQUIREMENT),
-    kept_load=BOOL,
+    kept_load=BOOL, first_input=TEXT,
 )  # fmt: skip
 _OFFSET_BITS = 48
 _BLOCK_BITS = 8
@@ -40,10 +40,10 @@ _BLOCK_BITS = 8
 def runs_frame(
     spark: SparkSession, runs: Iterable[tuple[JobRun, AppRecord, Sequence[Suspect], OutputRule]]
 ) -> DataFrame:
-    """Return one row per run, keyed by its input topic, for a broadcast join."""
+    """Return one row per input topic of each run, for a broadcast join."""
     rows = [
         (
-            member.named(app.spec.input),
+            member.named(topic),
             app.ready.time_ns if app.ready else END_NS,
             app.awaited.due_ns if app.awaited else END_NS,
             app.awaited.time_ns if app.awaited else END_NS,
@@ -55,12 +55,14 @@ def runs_frame(
             list(map(asdict, suspects)),
             [
                 (partition, {"offset": offset, "group": member.named(group)})
-                for partition, (offset, group) in app.committed().items()
+                for partition, (offset, group) in app.committed(topic).items()
             ],
             [_requirement(app, names) for names in rule],
             app.baseline is not None,
+            member.named(app.spec.input),
         )
         for member, app, suspects, rule in runs
+        for topic in app.spec.inputs
     ]
     return F.broadcast(frame_of(spark, rows, _RUNS_SCHEMA))
 
@@ -70,7 +72,7 @@ def _requirement(app: AppRecord, names: Sequence[str]) -> dict[str, object]:
     awaited = app.baseline.rule if app.baseline else (outputs,)
     return {
         "bits": bits_of(names, outputs),
-        "topic_bits": bits_of(set(names) - {DUMP}, outputs),
+        "topic_bits": bits_of(set(names) & set(app.spec.output_topics), outputs),
         "text": output_text(names) if set(names) != set(outputs) else None,
         "is_awaited": any(set(each) <= set(names) for each in awaited),
     }
@@ -79,7 +81,7 @@ def _requirement(app: AppRecord, names: Sequence[str]) -> dict[str, object]:
 def pending_frame(spark: SparkSession, apps: Iterable[tuple[JobRun, AppRecord]]) -> DataFrame:
     """Return the inputs that wait in another topic, with its name as `pending_in`."""
     topics = {
-        (member.named(app.spec.input), value): pending.topic
+        (member.named(app.spec.inputs[app.spec.input_number(value)]), value): pending.topic
         for member, app in apps
         for pending in app.pending
         for value in pending.values
@@ -222,8 +224,8 @@ def disorder(ids: DataFrame, outputs: DataFrame, runs: DataFrame) -> DataFrame:
     place = F.shiftleft(F.col("partition").cast("long"), _OFFSET_BITS) + F.col("offset")
     firsts = (
         outputs.where("is_final")
-        .select(F.col("input_topic").alias("topic"), "output", place.alias("place"), "ids")
         .withColumn("value", F.explode("ids"))
+        .select(topic_of_id().alias("topic"), "output", place.alias("place"), "value")
         .groupBy("topic", "value", "output")
         .agg(F.min("place").alias("place"))
         .withColumn("output_partition", F.shiftright("place", _OFFSET_BITS))
@@ -289,6 +291,7 @@ def _with_fault(
             }
         )
         .drop("nearest", "suspects", "commits", "output_names", "before", "rule", "kept_load")
+        .drop("first_input")
     )
 
 

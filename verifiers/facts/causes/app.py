@@ -3,6 +3,7 @@
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 
+from harness.core.app_dependencies import KILLED_SERVICE
 from harness.journals.app import InstanceChange
 from harness.journals.faults import RecordedFault
 from harness.journals.reasons import fault_text
@@ -104,3 +105,17 @@ def kafka_losses(events: RunEvents, windows: Sequence[CauseWindow]) -> Iterator[
             yield window(text, change.at_ns)
     for row in destroyed_copies(events, {topic for topic, _ in events.timeline.states}):
         yield window(row["words"], row["at_ns"])
+
+
+def killed_services(events: RunEvents) -> Iterator[CauseWindow]:
+    """Yield each kill of a dependency, and the time after it, in which it may lack its data."""
+    for fault in events.run.decided_faults:
+        if fault.injected_ns and (service := fault.details("inject").get(KILLED_SERVICE)):
+            kill = CauseWindow(
+                cause=Cause.SERVICE_KILL,
+                text=f"{service} was killed at {at(events, fault.injected_ns)} (fault {fault.id})",
+                at_ns=fault.decided_ns,
+                from_ns=fault.decided_ns,
+                to_ns=fault.injected_ns,
+            )
+            yield from (kill, replace(kill, cause=Cause.SERVICE_RESTART, to_ns=END_NS))

@@ -302,6 +302,9 @@ def destroyed_copies(events: RunEvents, topics: Iterable[str]) -> Iterator[dict[
 def _settings(events: RunEvents, topic: str) -> ReplicationSettings | None:
     if topic in INTERNAL_TOPICS:
         return internal_settings(events.run, topic)
+    single = events.run.app and events.run.app.unreplicated
+    if single and topic in single.topics:
+        return ReplicationSettings(replication_factor=1, min_isr=1, unclean_election=False)
     contract = events.run.contract
     return ReplicationSettings(
         replication_factor=contract.replication_factor,

@@ -3,7 +3,7 @@
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from verifiers.facts.causes.app import kafka_losses
+from verifiers.facts.causes.app import kafka_losses, killed_services
 from verifiers.facts.causes.groups import coordinator_faults, member_changes, session_ns
 from verifiers.facts.causes.leaders import elections, isr_changes, long_absences
 from verifiers.facts.causes.lost_records import lost_records, lost_state
@@ -32,5 +32,6 @@ def cause_windows(
         *coordinator_faults(events),
         *member_changes(events),
         *machine_windows(events),
+        *killed_services(events),
     )
     return tuple(dict.fromkeys((*windows, *kafka_losses(events, windows))))

@@ -25,7 +25,7 @@ def application(inputs: FeatureInputs) -> FeatureFrames:
     spark, members = inputs.spark, inputs.members
     apps = [(member, app) for member in members if (app := member.run.app)]
     outputs = recorded_outputs(spark, inputs.history, members)
-    specs = {member.named(app.spec.input): app.spec for member, app in apps}
+    specs = {member.named(topic): app.spec for member, app in apps for topic in app.spec.inputs}
     ids = keep(joined(inputs.history, outputs, specs, rows=inputs.rows))
     rules, ambiguous = output_rules(spark, ids, apps), ambiguous_lines(outputs, apps)
     described = [
@@ -74,7 +74,7 @@ def application(inputs: FeatureInputs) -> FeatureFrames:
         },
         app={
             member.number: summary.section(
-                app, rule, counted[member.number], groups.get(member.number, ()), faults
+                member, app, rule, counted[member.number], groups.get(member.number, ()), faults
             )
             for member, app, faults, rule in described
         },

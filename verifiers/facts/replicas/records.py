@@ -3,8 +3,7 @@
 import zlib
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
-from dataclasses import dataclass
-from operator import attrgetter
+from dataclasses import dataclass, field
 from pathlib import Path
 from struct import Struct
 from struct import error as StructError
@@ -12,7 +11,7 @@ from typing import Any
 
 import pyarrow as pa
 
-from harness.core.app import values_of_ids
+from harness.core.app import INPUT_HEADER, value_of_mark, values_of_ids
 from verifiers.facts.replicas.segments import (
     COMPRESSION,
     LEADING,
@@ -44,6 +43,8 @@ class LogRecord:
     timestamp_ms: int
     key: bytes | None
     value: bytes | None
+    headers: bytes = field(default=b"", compare=False)
+    """As they are in the log."""
 
 
 def read_batch(segment: str, position: int, size: int) -> bytes:
@@ -138,10 +139,12 @@ def values_in(batch: bytes) -> list[tuple[int, int | None]]:
     values: list[tuple[int, int | None]] = []
     with suppress(*PARSE_ERRORS):
         is_old = batch[16] != 2
-        offset_and_value = attrgetter("offset", "value")
-        records = _messages(batch) if is_old else map(offset_and_value, records_in(batch))
-        for offset, content in records:
+        for offset, content in _messages(batch) if is_old else ():
             values.append((offset, _value(content)))
+        for record in () if is_old else records_in(batch):
+            # The run adds this header last, and one byte has the length of its value.
+            marked = value_of_mark(record.headers.partition(INPUT_HEADER.encode())[2][1:])
+            values.append((record.offset, _value(record.value) if marked is None else marked))
     return values
 
 
@@ -167,7 +170,13 @@ def records_in(batch: bytes) -> Iterator[LogRecord]:
         since_ms, delta = fields.signed_varint(), fields.signed_varint()
         key = fields.nullable(fields.signed_varint())
         value = fields.nullable(fields.signed_varint())
-        yield LogRecord(offset=base + delta, timestamp_ms=begin_ms + since_ms, key=key, value=value)
+        yield LogRecord(
+            offset=base + delta,
+            timestamp_ms=begin_ms + since_ms,
+            key=key,
+            value=value,
+            headers=body[fields.at : end],
+        )
         if length <= 0:
             raise ValueError("record of non-positive length")
         fields.at = end

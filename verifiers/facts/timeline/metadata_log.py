@@ -154,6 +154,9 @@ def _add(
     _, kind, version = fields.varint(), fields.varint(), fields.varint()
     if kind == _TOPIC:
         name = fields.text()
+        if name in topics.values():
+            # The run has replaced a topic that a Compose file created.
+            log.changes = [change for change in log.changes if change.topic != name]
         topics[fields.take(_UUID_BYTES)] = name
     elif kind in (_PARTITION, _CHANGE):
         number, topic = fields.integer(), fields.take(_UUID_BYTES)

@@ -26,7 +26,7 @@ def read_voter_logs(run: RunInput, clock: BrokerClock) -> list[_Row]:
     if quorum is None or len(quorum.voters) < 2:
         return []
     # A custom image may lack a JVM that can be queried.
-    is_required = not (run.info.cluster.compose or run.info.cluster.image)
+    is_required = not (run.info.cluster.has_compose_brokers or run.info.cluster.image)
     rows = [
         row
         for voter in quorum.voters

@@ -47,7 +47,7 @@ def app_missing(copy: RunCopy) -> InjectedChange:
     """Remove the output of an input."""
     chosen = _followed_input(copy.contents)
     copy.drop("output", _outputs_of(copy.contents, [chosen.value]))
-    committed, _ = _app(copy.contents).committed().get(chosen.partition, (0, ""))
+    committed, _ = _app(copy.contents).committed(chosen.topic).get(chosen.partition, (0, ""))
     is_skipped = chosen.offset is not None and chosen.offset < committed
     return injected(
         f"no output has input {chosen.value}",

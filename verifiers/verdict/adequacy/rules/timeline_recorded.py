@@ -30,7 +30,7 @@ def timeline_witnessed(evidence: RunEvidence) -> RuleResult:
     ]
     cluster = evidence.run.info.cluster
     # A user's Compose file may store the metadata where the harness cannot find it.
-    if timeline.source == "polled" and not cluster.compose:
+    if timeline.source == "polled" and not cluster.has_compose_brokers:
         reasons.append(
             "The committed leaders and ISRs are not known: the metadata log was not copied, or its "
             "times could not be mapped to the run's clock. See cluster/*/metadata."

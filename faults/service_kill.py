@@ -1,0 +1,48 @@
+"""Kill a service that the user's application depends on."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import ClassVar
+
+from faults.support.app_instances import app_traits, application_of
+from faults.support.dependencies import ServiceFault, observe, recover, stop
+from harness.core.app_dependencies import KILLED_SERVICE
+from harness.core.cluster import Answer, Broker, Links
+from harness.core.fault import Evidence, FaultTraits, fault
+
+
+@fault("service_kill")
+@dataclass(frozen=True, slots=True)
+class ServiceKill(ServiceFault):
+    """Kill a service of the program's Compose file; heal by starting it again.
+
+    The program is first cut off until `--app-dump` has run once more. That dump shows what the
+    store had, so that its own losses are not attributed to the program.
+
+    Evidence: the container has exited, and a connection fails. After healing, it is healthy and
+    accepts connections.
+
+    Limits: its files survive, including those that it has not flushed. `--app-setup` does not run
+    again.
+
+    Attributes:
+        service: by default, each service that the program has connected to in turn.
+    """
+
+    traits: ClassVar[FaultTraits] = app_traits("the container must exit, and then be healthy again")
+
+    def inject(self, cluster: Links, victims: Sequence[Broker]) -> Evidence:
+        del victims
+        dependency = self.choose(cluster)
+        dependency.cut(cluster.lease, resets=False)
+        is_dumped = application_of(cluster).await_dump()
+        stop(cluster, "kill", undo="start", state="exited")
+        cluster.mend()
+        details = observe(dependency) | {"dumped": is_dumped, KILLED_SERVICE: dependency.name}
+        is_dead = details["container"] == "exited" and details["connection"] is not Answer.ANSWERED
+        return Evidence("inject", observed=is_dead, details=details)
+
+    def heal(self, cluster: Links, victims: Sequence[Broker]) -> Evidence:
+        del victims
+        cluster.mend()
+        return recover(cluster)

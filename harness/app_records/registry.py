@@ -1,0 +1,100 @@
+"""Registers the schemas of inputs, and decodes outputs, through a registry with Confluent's API."""
+
+import json
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from http import HTTPStatus
+from typing import Any
+
+from harness.app_records.schema import Schema, schema_module
+from harness.core.command_secrets import with_passwords
+from harness.core.errors import ClusterBroken, UsageError
+
+PREFIX_BYTES = 5
+"""A zero and the schema's id. For Protobuf, the message's position in its file follows."""
+SERIALIZER_CONFIG: dict[str, Any] = {"subject.name.strategy.type": "TOPIC"}
+
+_REQUEST_S = 10
+_RETRY_S = 60.0
+
+
+def is_framed(content: bytes) -> bool:
+    """Return whether a value may name a schema, and is long enough to hold an id."""
+    return len(content) >= 2 * PREFIX_BYTES and content[0] == 0
+
+
+class Registry:
+    """Methods raise ClusterBroken if the registry is down, and UsageError if it refuses."""
+
+    def __init__(self, url: str) -> None:
+        self._avro = schema_module("avro")
+        from confluent_kafka.schema_registry import SchemaRegistryClient
+
+        config = {"url": with_passwords(url), "timeout": _REQUEST_S, "max.retries": 0}
+        self._client: Any = SchemaRegistryClient(config)
+        self._decoders: dict[int, Callable[[bytes], bytes]] = {}
+
+    def close(self) -> None:
+        self._client.__exit__()
+
+    def check(self) -> None:
+        with _request("list its subjects"):
+            self._client.get_subjects()
+
+    def register(self, topic: str, schema: Schema, sample: bytes) -> bytes:
+        """Register the schema of a topic's values, and return their prefix."""
+        from confluent_kafka.serialization import MessageField, SerializationContext
+
+        with _request(f"register the schema of {topic}"):
+            context = SerializationContext(topic, MessageField.VALUE)
+            return schema.register(sample, self._client, context)
+
+    def decode(self, content: bytes) -> bytes:
+        """Return the fields of a record as text; empty if it has no registered schema."""
+        if not is_framed(content):
+            return b""
+        schema_id = int.from_bytes(content[1:PREFIX_BYTES])
+        if schema_id not in self._decoders:
+            import tenacity
+
+            self._decoders[schema_id] = tenacity.Retrying(
+                retry=tenacity.retry_if_exception_type(ClusterBroken), wait=tenacity.wait_fixed(1),
+                stop=tenacity.stop_after_delay(_RETRY_S), reraise=True,
+            )(self._decoder, schema_id)  # fmt: skip
+        return self._decoders[schema_id](content[PREFIX_BYTES:])
+
+    def _decoder(self, schema_id: int) -> Callable[[bytes], bytes]:
+        with _request(f"return the schema {schema_id} of an output"):
+            schema = self._client.get_schema(schema_id)
+            references = dict(self._references(schema))
+        # Apicurio omits the type of a schema.
+        if not schema.schema_str.lstrip().startswith(("{", "[", '"')):
+            return lambda content: schema_module("protobuf").fields_of(
+                content[1 + content[0] // 2 :]
+            )
+        document = json.loads(schema.schema_str)
+        if schema.schema_type == "JSON" or "$schema" in document:
+            return bytes
+        defined = list(map(json.loads, references.values()))
+        avro: Schema = self._avro.AvroSchema(document, references=defined)
+        return avro.decode
+
+    def _references(self, schema: Any) -> Iterator[tuple[str, str]]:  # noqa: ANN401 (confluent-kafka's)
+        for reference in schema.references or ():
+            referenced = self._client.get_version(reference.subject, reference.version).schema
+            yield from self._references(referenced)
+            yield reference.name, referenced.schema_str
+
+
+@contextmanager
+def _request(action: str) -> Iterator[None]:
+    # It uses httpx or httpx2, whichever is installed.
+    from confluent_kafka.schema_registry._sync.schema_registry_client import httpx
+    from confluent_kafka.schema_registry.error import SchemaRegistryError
+
+    try:
+        yield
+    except (httpx.HTTPError, SchemaRegistryError, json.JSONDecodeError) as error:
+        status = getattr(error, "http_status_code", HTTPStatus.INTERNAL_SERVER_ERROR)
+        kind = UsageError if status < HTTPStatus.INTERNAL_SERVER_ERROR else ClusterBroken
+        raise kind(f"The schema registry did not {action}: {str(error)[:300]}") from error

@@ -1,0 +1,124 @@
+"""The templates of a program's inputs: their placeholders, and how runs store them."""
+
+import base64
+import codecs
+import pickle
+import re
+import sys
+from collections.abc import Callable, Mapping
+from pathlib import Path
+
+from harness.app_records.numbers import NUMBER_FORMS
+from harness.core.app import id_of, values_of_ids
+from harness.core.errors import UsageError
+from harness.core.input_limits import read_limited
+
+SAMPLE_RUN = "0123456789abcdef"
+ID_FORMS = ("id", "uuid", *NUMBER_FORMS)
+TIMES = ("now", "now_ms")
+PLACEHOLDERS = (*ID_FORMS, "key", *TIMES)
+LIKE_JSON = re.compile(r"""[\s\[]*(?:\{+\s*(?:\\?["'“]|\w+\s*:|/[/*])|\[\s*")""")
+
+_MAX_BYTES = 900_000
+"""Below Kafka's default max.message.bytes."""
+_PICKLED = "pickled function:"
+_NAMES = "|".join(PLACEHOLDERS)
+_KNOWN = re.compile(rf"\{{\{{ *({_NAMES}) *\}}\}}|\{{({_NAMES})\}}")
+_ANY = re.compile(r"""\{ *[A-Za-z_$][\w.$-]*(?:\([^(){}]*\)|[:!|][^{}"\n]*)? *\}""")
+
+Encode = Callable[[str, str], bytes]
+"""Takes an input's id and its key."""
+
+
+def placeholders_in(*templates: str) -> set[str]:
+    """Return the known placeholders that are used. A function gets the id and the key."""
+    names = {double or single for text in templates for double, single in _KNOWN.findall(text)}
+    return names | ({"id", "key"} if any(map(is_function, templates)) else set())
+
+
+def has_id(*templates: str) -> bool:
+    return not placeholders_in(*templates).isdisjoint(ID_FORMS)
+
+
+def unknown_placeholders(template: str) -> list[str]:
+    return list(dict.fromkeys(_ANY.findall(_KNOWN.sub('""', template))))
+
+
+def fill(template: str, texts: Mapping[str, object]) -> str:
+    return _KNOWN.sub(lambda match: str(texts[match[1] or match[2]]), template)
+
+
+def stored_record(given: str | Encode, *, is_line: bool) -> str:
+    """Return `--app-record` as text that needs no file and no Python object; raise UsageError.
+
+    A stored function is not loaded here, because loading it runs code.
+    """
+    if callable(given):
+        sample: object = given(id_of(SAMPLE_RUN, 0), "0")
+        if not isinstance(sample, bytes) or not values_of_ids(sample, SAMPLE_RUN):
+            raise UsageError(
+                "An app_record function must return bytes that contain the id unchanged."
+            )
+        _check_size(sample, is_line=is_line)
+        return _pickled(given)
+    if is_function(given):
+        return given
+    template = read_text(given[1:], f"--app-record {given}") if given.startswith("@") else given
+    if is_line and "\n" in template:
+        template = _without_layout(template)
+    if template.startswith("@"):
+        raise UsageError(f"The template in {given[1:]} may not begin with @.")
+    _check_size(template.encode(), is_line=is_line)
+    return template
+
+
+def read_text(path: str, subject: str) -> str:
+    """Return a template or schema without its last line break, or raise UsageError."""
+    try:
+        content = read_limited(Path(path), what="template or schema")
+        is_utf16 = content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
+        text = content.decode("utf-16" if is_utf16 else "utf-8-sig")
+    except (OSError, UnicodeDecodeError) as error:
+        raise UsageError(f"{subject} cannot be read as text: {error}") from error
+    return text.removesuffix("\n").removesuffix("\r")
+
+
+def _without_layout(template: str) -> str:
+    """Remove blank lines around a template, and the line breaks in JSON and between XML tags."""
+    if LIKE_JSON.match(template):
+        return " ".join(filter(None, map(str.strip, template.split("\n"))))
+    if template.lstrip().startswith("<"):
+        return re.sub(r">\s*\n\s*<", "><", template.strip())
+    return "\n".join(line.rstrip("\r") for line in template.split("\n") if line.strip())
+
+
+def _check_size(record: bytes, *, is_line: bool) -> None:
+    if len(record) > _MAX_BYTES:
+        raise UsageError(f"--app-record makes records of more than {_MAX_BYTES:,} bytes.")
+    if is_line and b"\n" in record:
+        raise UsageError("--app-feed gets one record per line: --app-record must be one line.")
+
+
+def is_function(record: str) -> bool:
+    return record.startswith(_PICKLED) and "{" not in record
+
+
+def _pickled(encode: Encode) -> str:
+    # Unlike pickle, it can store a lambda or a function of the main script.
+    from pyspark import cloudpickle
+
+    try:
+        function = cloudpickle.dumps(encode)  # type: ignore[no-untyped-call]  # it has no types
+    except (pickle.PicklingError, TypeError) as error:
+        raise UsageError(
+            f"The app_record function cannot be passed to the producer's process ({error}): define "
+            "it at the top level of a module."
+        ) from error
+    return _PICKLED + base64.b64encode(pickle.dumps((sys.path, function))).decode()
+
+
+def load_function(record: str) -> Encode:
+    path, function = pickle.loads(base64.b64decode(record.removeprefix(_PICKLED)))  # noqa: S301 (the user's own function)
+    sys.path += [entry for entry in path if entry not in sys.path]
+    encode: Encode = pickle.loads(function)  # noqa: S301 (as above)
+    return encode

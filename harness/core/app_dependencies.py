@@ -1,0 +1,51 @@
+"""What a user's application calls, as faults see it: other services, and the recording endpoint."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Literal, Protocol
+
+from harness.core.cluster import Answer, Lease
+
+EndpointMode = Literal["accept", "error", "timeout"]
+ServiceAction = Literal["kill", "start", "pause", "unpause"]
+
+KILLED_SERVICE = "killed_service"
+"""The key, in a fault's evidence, of a service that may have lost data."""
+
+
+class Dependency(Protocol):
+    """A service of the program's Compose file. Methods raise ClusterBroken."""
+
+    name: str
+
+    def state(self) -> str:
+        """Return the container's status, or its health while that is starting or unhealthy."""
+
+    def probe(self) -> Answer:
+        """Connect to its port from the program's network."""
+
+    def cut(self, lease: Lease, *, resets: bool) -> None:
+        """Drop or reset the program's packets to it, until the lease's rules are removed."""
+
+    def command(self, action: ServiceAction) -> Sequence[str]:
+        """Return the command for an action, which also works without the harness."""
+
+    def apply(self, action: ServiceAction) -> None: ...
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class EndpointState:
+    """`accepted` and `refused` count the requests since its start."""
+
+    mode: EndpointMode
+    accepted: int
+    refused: int
+
+
+class Endpoint(Protocol):
+    """The recording endpoint. Methods raise ClusterBroken if it has exited."""
+
+    def state(self) -> EndpointState: ...
+
+    def switch(self, mode: EndpointMode, limit_s: float) -> EndpointState:
+        """Treat requests in another way. After `limit_s` it accepts them again by itself."""

@@ -1,0 +1,62 @@
+"""The formats of the records of a user's application, and what it needs before it starts."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import Any, Self
+
+DEFAULT_RECORD = '{"id": "{id}", "key": "{key}"}'
+DEFAULT_KEY = "{key}"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class InputFormat:
+    """The templates of one topic or feed. A `is_joined` topic gets the ids of the first input."""
+
+    record: str = DEFAULT_RECORD
+    key: str = DEFAULT_KEY
+    headers: Mapping[str, str] = field(default_factory=dict)
+    is_joined: bool = False
+
+    @property
+    def templates(self) -> tuple[str, ...]:
+        return (self.record, self.key, *self.headers.values())
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class AppFormats:
+    """All mappings are by topic.
+
+    Attributes:
+        schemas: the path of an input's or an output's schema, optionally with `#Message`.
+        producers: the number of producers of all inputs.
+        registry: the schema registry's URL for this machine, once the run knows it.
+        prefixes: in hexadecimal, the bytes before each value that name its registered schema.
+    """
+
+    inputs: Mapping[str, InputFormat] = field(default_factory=dict)
+    schemas: Mapping[str, str] = field(default_factory=dict)
+    producers: int = 1
+    registry: str | None = None
+    prefixes: Mapping[str, str] = field(default_factory=dict)
+
+    @classmethod
+    def of(cls, document: Mapping[str, Any]) -> Self:
+        """Undo `asdict`."""
+        inputs = {topic: InputFormat(**each) for topic, each in document.get("inputs", {}).items()}
+        return cls(**{**document, "inputs": inputs})
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class AppSetup:
+    """What a run needs to prepare a program, and the verifier does not.
+
+    Attributes:
+        command: that of `--app-setup`.
+        feed_url: where the inputs are posted.
+        endpoint_response: the body of the recording endpoint's responses.
+    """
+
+    formats: AppFormats = field(default_factory=AppFormats)
+    command: str | None = None
+    feed_url: str | None = None
+    endpoint_response: str = "{}"

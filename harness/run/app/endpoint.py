@@ -1,0 +1,85 @@
+"""Starts and controls the recording endpoint, on this machine or in a container of the run."""
+
+import json
+import select
+import subprocess
+import sys
+from contextlib import suppress
+from pathlib import Path
+
+from harness.core.app_dependencies import EndpointMode, EndpointState
+from harness.core.errors import ClusterBroken
+from harness.core.wait import occurs
+
+_RESPONSE_S = 30.0
+
+
+class RecordingEndpoint:
+    """Implements `harness.core.app_dependencies.Endpoint`. `log` gets the accepted requests."""
+
+    def __init__(
+        self, address: str, response: str, log: Path, container: str | None = None
+    ) -> None:
+        self._host, _, self._port = address.partition(":")
+        self.log = log
+        python = (
+            ["docker", "exec", "--interactive", container, "python3"]
+            if container
+            else [sys.executable]
+        )
+        source = Path(__file__).with_name("endpoint_server.py").read_text(encoding="utf-8")
+        bound = "" if container else "127.0.0.1"
+        with log.open("wb") as file:
+            self._process = subprocess.Popen(  # noqa: S603 (the module beside this one)
+                [*python, "-I", "-c", source, bound, self._port, response],
+                stdin=subprocess.PIPE, stdout=file, stderr=subprocess.PIPE, bufsize=0,
+                start_new_session=True,
+            )  # fmt: skip
+        try:
+            self.state()
+        except ClusterBroken:
+            self.close()
+            raise
+
+    @property
+    def url(self) -> str:
+        return f"http://{self._host}:{self._port}"
+
+    def state(self) -> EndpointState:
+        return self._ask({})
+
+    def switch(self, mode: EndpointMode, limit_s: float) -> EndpointState:
+        return self._ask({"mode": mode, "limit_s": limit_s})
+
+    def problems(self) -> list[str]:
+        """Return why the log may lack an accepted request."""
+        try:
+            accepted = self.state().accepted
+        except ClusterBroken as error:
+            return [str(error)]
+        is_complete = occurs(
+            lambda: self.log.read_bytes().count(b"\n") >= accepted,
+            timeout_s=_RESPONSE_S,
+            what="the endpoint's log",
+        )
+        return [] if is_complete else ["The log of the recording endpoint is incomplete."]
+
+    def close(self) -> None:
+        try:
+            self._process.communicate(timeout=_RESPONSE_S)
+        except subprocess.TimeoutExpired:
+            self._process.kill()
+            self._process.wait()
+
+    def _ask(self, request: dict[str, object]) -> EndpointState:
+        requests, responses = self._process.stdin, self._process.stderr
+        assert requests and responses  # noqa: S101, PT018 (follows from PIPE)
+        with suppress(BrokenPipeError):
+            requests.write(json.dumps(request).encode() + b"\n")
+        line = responses.readline() if select.select([responses], [], [], _RESPONSE_S)[0] else b""
+        if not line.startswith(b"{"):
+            reason = line.decode(errors="replace").strip() or "it does not respond"
+            raise ClusterBroken(f"The recording endpoint has failed: {reason}.")
+        state = json.loads(line)
+        self._port = str(state.pop("port"))
+        return EndpointState(**state)

@@ -1,0 +1,105 @@
+"""What must exist before the program starts: its setup command, schemas and reference data."""
+
+import subprocess
+from collections.abc import Mapping
+from contextlib import closing
+from dataclasses import replace
+from pathlib import Path
+
+from confluent_kafka import Producer
+
+from harness.app_records.registry import Registry
+from harness.app_records.render import Renderer
+from harness.app_records.schema import load_schema
+from harness.cluster.admin import CLIENT_CONFIG
+from harness.core.app import FEED, KEY_BURST, KEYS, AppSpec
+from harness.core.app_formats import AppFormats
+from harness.core.errors import ClusterBroken, UsageError
+from harness.core.wait import occurs
+from harness.processes.command import ShellCommand
+from harness.processes.masked_log import MaskedLog
+from harness.run.app.readiness import log_tail
+from harness.run.context import RunContext
+
+_SETUP_S = 600.0
+_WRITE_S = 60.0
+
+
+def run_setup(text: str, variables: Mapping[str, str], file: Path, context: RunContext) -> None:
+    """Run the command of `--app-setup` once, or raise UsageError."""
+    log, text = MaskedLog(file), text.replace("{bootstrap}", context.cluster.bootstrap)
+    with log.stream as stream:
+        command = ShellCommand(text, variables, stdout=stream, stderr=subprocess.STDOUT)
+    with closing(command):
+        has_ended = occurs(
+            lambda: command.process.poll() is not None, timeout_s=_SETUP_S, stop=context.stop,
+            what="the setup command",
+        )  # fmt: skip
+    log.drain()
+    if (status := command.process.returncode) and not context.stop.is_set():
+        problem = f"exited with {status}" if has_ended else f"did not end within {_SETUP_S:g} s"
+        message = (
+            f"--app-setup {problem}, so the program was not started. It runs once the conditions "
+            "in depends_on are met, so a database needs service_healthy there."
+        )
+        raise UsageError("\n".join([message, *log_tail(file)]))
+
+
+def await_registry(url: str, spec: AppSpec, context: RunContext) -> None:
+    """Raise UsageError unless the registry responds within --app-ready-within."""
+    errors: list[Exception] = []
+
+    def responds() -> bool:
+        try:
+            registry.check()
+        except ClusterBroken as error:
+            errors.append(error)
+            return False
+        return True
+
+    with closing(Registry(url)) as registry:
+        if not occurs(
+            responds,
+            timeout_s=spec.ready_within_s,
+            interval_s=0.5,
+            stop=context.stop,
+            what="the schema registry",
+        ):
+            raise UsageError(f"{errors[-1]}. Check --app-registry, which leads to {url}.")
+
+
+def register_schemas(formats: AppFormats, url: str, run_id: str) -> AppFormats:
+    """Return the formats with the prefix of each input topic that has a schema."""
+    with closing(Registry(url)) as registry:
+        prefixes = {
+            topic: registry.register(
+                topic, load_schema(path), Renderer(formats, topic, run_id)(0).text
+            ).hex()
+            for topic, path in formats.schemas.items()
+            if topic in formats.inputs and topic != FEED
+        }
+    return replace(formats, registry=url, prefixes=prefixes)
+
+
+def write_reference_data(spec: AppSpec, formats: AppFormats, context: RunContext) -> None:
+    """Write one record for each key to the input topics whose templates have no id."""
+    topics = [topic for topic in spec.side_inputs if not formats.inputs[topic].is_joined]
+    if not topics:
+        return
+    own = {"client.id": CLIENT_CONFIG["client.id"], "enable.idempotence": True, "log_level": 0}
+    producer, errors = Producer({**own, **context.cluster.access.config()}), list[object]()
+    for topic in topics:
+        render = Renderer(formats, topic, context.run_id)
+        for key in range(KEYS):
+            record = render(key * KEY_BURST)
+            producer.produce(
+                topic,
+                record.value,
+                record.key,
+                key % spec.partitions,
+                headers=[*record.headers.items()],
+                on_delivery=lambda error, _: errors.append(error),
+            )
+    if producer.flush(_WRITE_S) or any(errors):
+        reason = next(filter(None, errors), "no acknowledgement")
+        raise ClusterBroken(f"The reference data of {', '.join(topics)} was not written: {reason}")

@@ -1,0 +1,135 @@
+"""What runs around the program: the other services of its Compose file, and the endpoint."""
+
+from collections.abc import Sequence
+from contextlib import suppress
+from pathlib import Path
+from urllib.parse import urlsplit
+
+from harness.cluster.compose_files.app_service import ENDPOINT_SERVICE, container_name
+from harness.cluster.compose_files.read import read_compose_cluster
+from harness.cluster.compose_files.service_urls import is_registry, registry_url
+from harness.cluster.compose_files.services import services_at
+from harness.cluster.compose_files.stages import DEPENDENCIES
+from harness.cluster.containers import NodeContainer
+from harness.cluster.docker_cluster import DockerCluster
+from harness.core.app import AppSpec
+from harness.core.app_formats import AppSetup
+from harness.core.errors import ClusterBroken, NotInjected, UsageError
+from harness.core.masking import MASKS
+from harness.machine.engine import ENGINE_ERRORS
+from harness.run.app.command_runtime import CommandRuntime
+from harness.run.app.dependency import ServiceDependency
+from harness.run.app.endpoint import RecordingEndpoint
+from harness.run.app.service_runtime import ServiceRuntime
+from harness.run.context import RunContext
+
+_LOG_LINES = 20_000
+
+
+class Surroundings:
+    """Starts them, and creates the `runtime` of the program.
+
+    Attributes:
+        variables: the environment of the program and of the setup, feed and dump commands.
+    """
+
+    def __init__(self, spec: AppSpec, setup: AppSetup, context: RunContext, folder: Path) -> None:
+        self._spec, self._folder, cluster = spec, folder, context.cluster
+        self._compose = (
+            cluster if isinstance(cluster, DockerCluster) and cluster.spec.compose else None
+        )
+        self._services = read_compose_cluster(cluster.spec).other_services if self._compose else {}
+        self._dependencies: dict[str, ServiceDependency] = {}
+        self.variables = {
+            "KAFKA_BOOTSTRAP_SERVERS": cluster.bootstrap,
+            "APP_STATE_ROOT": str(folder / "state"),
+        }
+        if cluster.access.properties:
+            self.variables["KAFKA_CLIENT_PROPERTIES"] = cluster.access.properties
+        self.endpoint = (
+            self._start_endpoint(spec.endpoint, setup, context) if spec.endpoint else None
+        )
+        if self._compose:
+            context.at_end.append(self._save_logs)
+            self._start_services(self._compose)
+        self.registry_url = spec.registry and self._registry_url(spec.registry)
+        # Variables are stored, so they cannot have a password.
+        if self.registry_url and "@" not in self.registry_url:
+            self.variables["SCHEMA_REGISTRY_URL"] = self.registry_url
+        self.runtime: CommandRuntime | ServiceRuntime
+        if spec.service and self._compose:
+            self.runtime = ServiceRuntime(
+                self._compose.project, spec.service, spec.instances, folder
+            )
+        else:
+            command = (spec.command or "").replace("{bootstrap}", cluster.bootstrap)
+            self.runtime = CommandRuntime(command, self.variables, folder)
+
+    def urls(self, url: str) -> list[str]:
+        """Return the addresses of a URL for this machine: one per container or `{instance}`."""
+        parts, numbers = urlsplit(url), range(self._spec.instances)
+        names = services_at(parts.hostname or "", self._services)
+        if not names or self._compose is None:
+            return list(dict.fromkeys(url.replace("{instance}", str(n)) for n in numbers))
+        project = self._compose.project
+        if names[0] == self._spec.service:
+            networks = self._program()[: len(numbers)]
+        else:
+            networks = [project.network_of(project.dependencies()[names[0]])]
+        addresses = [next(iter(each.addresses.values()), "") for each in networks]
+        if not addresses or not all(addresses):
+            raise UsageError(f"{url} cannot be reached, because {names[0]} is not running.")
+        login, port = "".join(parts.netloc.rpartition("@")[:2]), parts.port
+        hosts = (f"{login}{each}:{port}" if port else f"{login}{each}" for each in addresses)
+        return [parts._replace(netloc=host).geturl() for host in hosts]
+
+    def used_services(self) -> list[str]:
+        """A registry is left out: clients cache its schemas, and it may not store them."""
+        registries = services_at(self._spec.registry_host or "", self._services)
+        return [
+            name
+            for name, dependency in sorted(self._dependencies.items())
+            if name not in registries
+            and not is_registry(name, self._services[name])
+            and dependency.is_used()
+        ]
+
+    def dependency(self, service: str) -> ServiceDependency:
+        if service not in self._dependencies:
+            raise NotInjected(f"The run has not started a service {service}.")
+        # This finds the port to probe.
+        self._dependencies[service].is_used()
+        return self._dependencies[service]
+
+    def _program(self) -> Sequence[NodeContainer]:
+        return self.runtime.networks() if isinstance(self.runtime, ServiceRuntime) else []
+
+    def _start_endpoint(
+        self, address: str, setup: AppSetup, context: RunContext
+    ) -> RecordingEndpoint:
+        container = None
+        if self._spec.service and self._compose:
+            container = container_name(self._compose.project.name, ENDPOINT_SERVICE)
+        log = self._folder.resolve() / "endpoint.log"
+        endpoint = RecordingEndpoint(address, setup.endpoint_response, log, container)
+        context.at_end.append(endpoint.close)
+        self.variables |= {"APP_ENDPOINT_URL": endpoint.url, "APP_ENDPOINT_LOG": str(log)}
+        return endpoint
+
+    def _start_services(self, cluster: DockerCluster) -> None:
+        self.variables["COMPOSE_PROJECT_NAME"] = cluster.project.name
+        cluster.project.start_stage(DEPENDENCIES)
+        self._dependencies = {
+            name: ServiceDependency(name, container, cluster, self._program)
+            for name, container in cluster.project.dependencies().items()
+        }
+
+    def _registry_url(self, given: str) -> str:
+        return self.urls(given if "://" in given else registry_url(given, self._services))[0]
+
+    def _save_logs(self) -> None:
+        with suppress(ClusterBroken, *ENGINE_ERRORS):
+            containers = self._compose.project.dependencies() if self._compose else {}
+            for name, container in containers.items():
+                log = MASKS.apply_to_bytes(container.logs(tail=_LOG_LINES))
+                (self._folder / f"service-{name}.log").write_bytes(log)

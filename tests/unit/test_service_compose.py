@@ -1,0 +1,139 @@
+"""A service's Compose file: the replacement of its Kafka, the order of starts, and `init`."""
+
+import pytest
+import yaml
+
+from harness.cli.settings import scenario_of
+from harness.cluster.compose_files.adapt import adapt_services
+from harness.cluster.compose_files.read import read_compose_cluster
+from harness.cluster.compose_files.stages import DEPENDENCIES, JOBS
+from harness.cluster.topology import render
+from harness.configuration.overrides import repeated
+from harness.core.cluster_needs import cluster_to_start
+from harness.core.errors import UsageError
+from harness.journals.run_dir import RunDir
+from harness.run.scenario_run import ScenarioRun
+
+FILE = """
+services:
+  zookeeper: {image: zookeeper}
+  kafka:
+    image: confluentinc/cp-kafka
+    container_name: shop-kafka
+    command: [sh, -c, "rm -rf /var/lib/kafka/data/*; /etc/confluent/docker/run"]
+    ports: ["39094:9094"]
+    environment:
+      KAFKA_ZOOKEEPER_CONNECT: zookeeper:2181
+      KAFKA_ADVERTISED_LISTENERS: PLAINTEXT://kafka:9092,HOST://localhost:9094
+      KAFKA_DEFAULT_REPLICATION_FACTOR: 1
+  db: {image: postgres, environment: {POSTGRES_USER: shop, POSTGRES_PASSWORD: hunter2hunter2}}
+  migrate: {image: flyway, depends_on: {db: {condition: service_healthy}}}
+  schema-registry: {image: confluentinc/cp-schema-registry, depends_on: [zookeeper, kafka]}
+  worker:
+    build: .
+    links: ["kafka:queue"]
+    environment:
+      BROKERS: shop-kafka:9092
+      INPUT_TOPIC: orders
+      OUTPUT_TOPIC: invoices
+      REGISTRY: http://schema-registry:8085
+    depends_on:
+      kafka: {condition: service_healthy}
+      migrate: {condition: service_completed_successfully}
+"""
+
+
+def scenario(folder, text=FILE, **flags):
+    (folder / "shop.yaml").write_text(text)
+    app = {"app_service": "worker", "app_input": "in", "app_output": "out"}
+    return scenario_of({"compose": str(folder / "shop.yaml"), "brokers": 3, **app, **flags})
+
+
+def adapted(scenario):
+    file = read_compose_cluster(spec := cluster_to_start(scenario))
+    own = render(
+        spec, run="r", owner="o", image="b", agent_image="a", service_ports=file.replaced.ports
+    )
+    topology = adapt_services(file, own, labels={}, agent_image="a", make_copies=dict, say=print)
+    return topology, yaml.safe_load(topology.compose)["services"]
+
+
+def test_three_brokers_have_the_old_names_and_ports(tmp_path):
+    topology, services = adapted(own := scenario(tmp_path))
+
+    assert own.contract.replication_factor == 3
+    assert not {"kafka", "zookeeper"} & set(services)
+    assert "127.0.0.1:39094:9194" in services["broker-1"]["ports"]
+    assert "hunter2" not in topology.shown
+    for node in topology.nodes:
+        assert services[node.service]["networks"]["default"]["aliases"] == [
+            "kafka",
+            "queue",
+            "shop-kafka",
+        ]
+        assert f"SERVICES9092://{node.service}:9092" in node.properties
+        assert "listeners=REPLICATION://:9192,CLIENT://:9194," in node.properties
+
+
+def test_a_file_without_kafka_gets_brokers(tmp_path):
+    _, services = adapted(scenario(tmp_path, "services: {worker: {image: w}}"))
+
+    assert services["worker-instance-0"]["environment"]["KAFKA_BOOTSTRAP_SERVERS"] == "kafka:9092"
+
+
+def test_a_job_runs_once_and_before_the_other_services(tmp_path):
+    _, services = adapted(scenario(tmp_path, app_registry="schema-registry"))
+
+    assert services[JOBS]["depends_on"] == {
+        "db": {"condition": "service_healthy"},
+        "migrate": {"condition": "service_completed_successfully"},
+    }
+    assert list(services[DEPENDENCIES]["depends_on"]) == ["schema-registry"]
+    assert list(services["worker-instance-0"]["depends_on"]) == ["worker-instance-0-network"]
+
+
+def test_a_stored_run_replaces_the_brokers_again(tmp_path):
+    own, run_dir = (
+        scenario(tmp_path, kafka="3.9.1"),
+        RunDir.create(tmp_path, scenario="app", seed=1),
+    )
+    run_dir.update(seed=1, **ScenarioRun(own).described())
+
+    again, _ = repeated(run_dir)
+
+    assert (again.cluster, again.schedule) == (own.cluster, own.schedule)
+
+
+@pytest.mark.parametrize(
+    ("text", "flags", "message"),
+    [
+        (FILE, {"brokers": None}, "--brokers 3 replaces the node"),
+        (FILE.replace("PLAINTEXT://", "SASL_SSL://"), {}, "use TLS or SASL"),
+        (FILE, {"faults": "service_kill(database)"}, "the run starts db, migrate"),
+        (FILE, {"app_endpoint": "kafka:80"}, "cannot replace kafka"),
+    ],
+    ids=["wipe", "security", "fault", "endpoint"],
+)
+def test_what_cannot_work_is_rejected(tmp_path, text, flags, message):
+    with pytest.raises(UsageError, match=message):
+        scenario(tmp_path, text, **flags)
+
+
+def test_init_writes_a_file_that_is_valid_once_it_is_filled_in(tmp_path, invoke):
+    (tmp_path / "shop.yaml").write_text(FILE)
+    path = tmp_path / "scenario.yaml"
+    words = ("init", str(path), "--compose", str(tmp_path / "shop.yaml"), "--app-service", "worker")
+
+    assert invoke(*words)[0] == 0
+
+    text = path.read_text()
+    assert yaml.safe_load(text) == {
+        "compose": "shop.yaml", "app-service": "worker", "brokers": 3, "app-input": "orders",
+        "compose-service": ["schema-registry"], "app-record": "FILL_IN", "app-output": "invoices",
+        "app-registry": "schema-registry", "guarantee": "at-least-once",
+    }  # fmt: skip
+    assert "hunter2" not in text
+    assert "Replace FILL_IN by the value of app-record" in invoke("run", str(path))[2]
+    path.write_text(text.replace(": FILL_IN", ": '{id}'").replace("# app-", "app-"))
+    assert invoke("validate", str(path))[0] == 0
+    assert "already exists" in invoke(*words)[2]

@@ -1,0 +1,74 @@
+"""What the two kinds of `--app-feed` share. An unconfirmed input has an unknown outcome."""
+
+import time
+from abc import ABC, abstractmethod
+from collections import deque
+
+from harness.app_records.render import InputRecord
+from harness.core.app import key_of
+from harness.core.op import OpType, sequence_of
+from harness.history.sends import SendRecorder
+from workloads.clients.control import Control
+from workloads.clients.producer import Pace
+from workloads.clients.settings import SendingSettings
+
+POLL_S = 0.05
+DRAIN_S = 10.0
+
+
+class Feed(ABC):
+    """Numbers the inputs, and records their outcomes."""
+
+    def __init__(self, settings: SendingSettings) -> None:
+        self._load = settings
+        self.recorder = settings.begin_sends(SendRecorder)
+        self.used = 0
+        self._render = settings.renderer()
+        self._reserved: deque[int] = deque()
+        self._unconfirmed: set[int] = set()
+
+    @abstractmethod
+    def send(self, count: int) -> int:
+        """Queue up to `count` inputs, none while the receiver is behind; return how many."""
+
+    @abstractmethod
+    def serve(self, wait_s: float, control: Control) -> None:
+        """Record the confirmations that arrive within a time."""
+
+    @abstractmethod
+    def finish(self, control: Control) -> None:
+        """Wait for the last confirmations, and close the history."""
+
+    def run(self, control: Control) -> None:
+        """Feed until stopped."""
+        load = self._load
+        pace = Pace(load.first_rate_per_s)
+        while not control.stop.is_set():
+            for order in control.taken_orders():
+                pace = Pace(load.first_rate_per_s if order["is_slow"] else load.rate_per_s)
+            due, wait_s = pace.due()
+            sent = self.send(due)
+            pace.sent(sent)
+            self.serve(POLL_S if sent < due else min(wait_s, POLL_S), control)
+            self.recorder.flush_if_due()
+            control.report(self.recorder)
+        self.finish(control)
+        control.report(self.recorder, force=True)
+
+    def _invoke(self) -> tuple[int, InputRecord]:
+        if not self._reserved:
+            self._reserved += self.recorder.reserve()
+        value = self._reserved.popleft()
+        self.recorder.pending.add(range(value, value + 1), time.monotonic_ns())
+        self._unconfirmed.add(value)
+        self.used = sequence_of(value) + 1
+        return value, self._render(value)
+
+    def _complete(self, value: int, error: str | None = None) -> None:
+        if value in self._unconfirmed:
+            self._unconfirmed.remove(value)
+            outcome, partition = (
+                OpType.INFO if error else OpType.OK,
+                key_of(value) % self._load.partitions,
+            )
+            self.recorder.completed(value, outcome, partition=partition, error=error)

@@ -1,0 +1,284 @@
+"""The fields of the workload `app`, and the program and the records that they describe."""
+
+import os
+import re
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+from typing import get_args
+from urllib.parse import urlsplit
+
+from harness.app_records.numbers import UNUSED_PRODUCER
+from harness.app_records.templates import has_id, is_function, placeholders_in, stored_record
+from harness.core.app import DUMP, ENDPOINT, FEED, KEYS, AppSpec, Guarantee
+from harness.core.app_formats import DEFAULT_KEY, DEFAULT_RECORD, AppFormats, AppSetup, InputFormat
+from harness.core.app_outputs import parse_rule
+from harness.core.command_secrets import hide_passwords
+from harness.core.errors import UsageError
+from harness.processes.launchers import launcher_in
+from workloads.support.load import Load
+
+Names = str | tuple[str, ...] | None
+Pairs = tuple[tuple[str, str], ...] | Mapping[str, str]
+
+_MAX_INSTANCES = 16
+_MAX_INPUTS = 8
+_TOPIC = re.compile(r"(?!\.\.?$|__)[A-Za-z0-9._-]{1,249}")
+_URL = re.compile(r"https?://\S+")
+_NO_TOPIC = "kafka-chaos-app"
+"""The topic that faults aim at if the run names none of the program's."""
+_ENDPOINT_HOST = "kafka-chaos-endpoint"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class AppSettings(Load):
+    """`workloads.support.app_flags` describes the fields."""
+
+    producers: int = 1
+    consumers: int = 0
+    subscribers: int = 0
+    rate_per_s: float = 200
+    app: str | None = None
+    app_service: str | None = None
+    app_instances: int = 2
+    app_input: Names = None
+    app_feed: str | None = None
+    app_record: str | Callable[[str, str], bytes] = DEFAULT_RECORD
+    app_output: Names = None
+    app_dump: str | None = None
+    app_require: Names = None
+    guarantee: Guarantee = "at-least-once"
+    app_cases: Names = None
+    app_ordered: bool = False
+    app_ready_within_s: float = 90.0
+    app_stuck_after_s: float = 90.0
+    app_key: str = DEFAULT_KEY
+    app_header: Pairs = ()
+    app_schema: str | None = None
+    app_registry: str | None = None
+    app_topic_record: Pairs = ()
+    app_topic_key: Pairs = ()
+    app_topic_header: Pairs = ()
+    app_topic_schema: Pairs = ()
+    app_joined: Names = None
+    app_setup: str | None = None
+    app_endpoint: str | None = None
+    app_endpoint_response: str | None = None
+    app_outage_s: float | None = None
+
+    def __post_init__(self) -> None:
+        self.reject_beyond(app_instances=(1, _MAX_INSTANCES), partitions=(1, KEYS))
+        self.reject_unlisted(guarantee=get_args(Guarantee))
+        if self.rate_per_s <= 0:
+            raise UsageError("An application needs a --rate above 0 records/s.")
+        if min(self.app_ready_within_s, self.app_stuck_after_s) <= 0:
+            raise UsageError("--app-ready-within and --app-stuck-after must be above 0 s.")
+        if self.app_outage_s is not None and self.app_outage_s <= 0:
+            raise UsageError("--app-outage must be above 0 s.")
+        if self.record_size_bytes != Load().record_size_bytes:
+            raise UsageError("--app-record determines the size of an input: omit --record-size.")
+        for name in (*self.output_topics, *self.input_topics):
+            if not _TOPIC.fullmatch(name):
+                raise UsageError(f"{name!r} is not a name that a run can give to a topic.")
+        for name, value in self._plain_values().items():
+            object.__setattr__(self, name, value)
+        if self.app_input or self.app_feed:
+            first = (*_names(self.app_input), *self.output_topics, _NO_TOPIC)[0]
+            object.__setattr__(self, "topic", first)
+
+    def _plain_values(self) -> dict[str, object]:
+        """Return the fields in a form from which a stored run can be repeated."""
+        is_line = bool(self.app_feed) and not self.feed_url
+        commands = ("app", "app_feed", "app_dump", "app_setup", "app_registry")
+        lists = ("app_input", "app_output", "app_joined", "app_require")
+        pairs: dict[str, Callable[[str], str]] = {
+            "app_header": str, "app_topic_header": str, "app_topic_key": str,
+            "app_topic_record": lambda text: stored_record(text, is_line=False),
+            "app_topic_schema": os.path.abspath,
+        }  # fmt: skip
+        return {
+            **{name: hide_passwords(text) for name in commands if (text := getattr(self, name))},
+            **{name: ",".join(_names(getattr(self, name))) or None for name in lists},
+            **{
+                name: tuple((key, plain(text)) for key, text in dict(getattr(self, name)).items())
+                for name, plain in pairs.items()
+            },
+            "app_record": stored_record(self.app_record, is_line=is_line),
+            "app_schema": self.app_schema and os.path.abspath(self.app_schema),
+        }
+
+    @property
+    def input_topics(self) -> tuple[str, ...]:
+        return tuple(dict.fromkeys((*_names(self.app_input), *_names(self.app_joined))))
+
+    @property
+    def output_topics(self) -> tuple[str, ...]:
+        return _names(self.app_output)
+
+    @property
+    def feed_url(self) -> str | None:
+        text = (self.app_feed or "").strip()
+        return text if _URL.fullmatch(text) else None
+
+    @property
+    def formats(self) -> AppFormats:
+        inputs = {topic: self._format_of(topic) for topic in self.input_topics or (FEED,)}
+        schemas = dict.fromkeys(inputs, self.app_schema) if self.app_schema else {}
+        return AppFormats(
+            inputs=inputs,
+            schemas=schemas | dict(self.app_topic_schema),
+            producers=self.producers * len(self._numbered_inputs()),
+        )
+
+    def _format_of(self, topic: str) -> InputFormat:
+        headers = {
+            name.removeprefix(f"{topic}/"): template
+            for name, template in dict(self.app_topic_header).items()
+            if name.startswith(f"{topic}/")
+        }
+        return InputFormat(
+            record=dict(self.app_topic_record).get(topic, str(self.app_record)),
+            key=dict(self.app_topic_key).get(topic, self.app_key),
+            headers=dict(self.app_header) | headers,
+            is_joined=topic in _names(self.app_joined),
+        )
+
+    def _numbered_inputs(self) -> tuple[str, ...]:
+        """Return the inputs with ids of their own, which must come out."""
+        first, *others = self.input_topics or (FEED,)
+        formats = {topic: self._format_of(topic) for topic in others}
+        return first, *(
+            t for t, own in formats.items() if has_id(*own.templates) and not own.is_joined
+        )
+
+    @property
+    def application(self) -> AppSpec:
+        others = {DUMP: (self.app_dump or "").strip(), ENDPOINT: self.app_endpoint}
+        outputs = (*self.output_topics, *(name for name in others if others[name]))
+        is_stated, inputs = outputs and self.app_require, self._numbered_inputs()
+        return AppSpec(
+            command=self.app,
+            service=self.app_service,
+            instances=self.app_instances,
+            input=inputs[0],
+            more_inputs=inputs[1:],
+            side_inputs=tuple(topic for topic in self.input_topics if topic not in inputs),
+            producers=self.producers,
+            outputs=outputs,
+            required=parse_rule(str(self.app_require), outputs) if is_stated else None,
+            partitions=self.partitions,
+            guarantee=self.guarantee,
+            ordered=self.app_ordered,
+            ready_within_s=self.app_ready_within_s,
+            stuck_after_s=self.app_stuck_after_s,
+            endpoint=self.app_endpoint and self._endpoint_address(self.app_endpoint),
+            registry=self.app_registry,
+            outage_s=self.app_outage_s,
+        )
+
+    @property
+    def app_setup_plan(self) -> AppSetup:
+        return AppSetup(
+            formats=self.formats,
+            command=self.app_setup,
+            feed_url=self.feed_url,
+            endpoint_response=self.app_endpoint_response or "{}",
+        )
+
+    def _endpoint_address(self, given: str) -> str:
+        if given in ("auto", "on"):
+            return f"{_ENDPOINT_HOST}:8080" if self.app_service else "127.0.0.1:0"
+        match = re.fullmatch(r"(?:http://)?(?!\d+$)([\w.-]+)(?::([1-9]\d{0,4}))?(?:/.*)?", given)
+        if not match or int(match[2] or 0) >= 1 << 16:
+            raise UsageError(f"--app-endpoint {given}: write HOST:PORT or auto. It has no TLS.")
+        if (match[1] in ("localhost", "127.0.0.1")) == bool(self.app_service):
+            raise UsageError(
+                f"--app-endpoint {given}: a command calls the endpoint at localhost, and a service "
+                "by any other host name."
+            )
+        return f"{match[1].lower()}:{match[2] or 80}"
+
+    def check_program(self) -> None:
+        """Raise UsageError unless the settings name one program, its input and an output."""
+        for flags, given in (
+            ("--app COMMAND or --app-service NAME", (self.app, self.app_service)),
+            ("--app-input TOPIC or --app-feed COMMAND", (self.app_input, self.app_feed)),
+        ):
+            if sum(bool(value and str(value).strip()) for value in given) != 1:
+                raise UsageError(f"To test an application, give either {flags}.")
+        if not self.application.outputs:
+            raise UsageError(
+                "To test an application, give --app-output TOPIC or --app-dump COMMAND, or "
+                "--app-endpoint HOST:PORT."
+            )
+        if launcher := launcher_in(self.app or ""):
+            raise UsageError(
+                f"--app ends in `{launcher}`, so faults would hit only that launcher, and the "
+                "program would outlive the run. Start it directly or, for a container, use "
+                "--compose FILE --app-service NAME."
+            )
+        for topic in set(self.input_topics) & set(self.output_topics):
+            raise UsageError(f"{topic} cannot be both the input and an output.")
+        if self.app_feed and (self.producers, self.consumers, self.subscribers) != (1, 0, 0):
+            raise UsageError(
+                "--app-feed replaces the run's producers and consumers: leave out --producers, "
+                "--consumers and --subscribers."
+            )
+        for flag, url in (("--app-feed", self.feed_url), ("--app-registry", self.app_registry)):
+            if url and not _is_address(url):
+                raise UsageError(f"{flag} {url} is not a URL such as http://host:8080/path.")
+
+    def check_records(self) -> None:
+        """Raise UsageError unless the settings of the records fit the inputs and each other."""
+        formats = self.formats
+        first = next(iter(formats.inputs.values()))
+        if not has_id(*first.templates):
+            raise UsageError(
+                "--app-record must contain {id}, {uuid} or {number}, unless --app-key or "
+                f"--app-header does: write a template such as '{DEFAULT_RECORD}'. With several "
+                "inputs, that applies to the first."
+            )
+        if first.is_joined:
+            raise UsageError("--app-joined names topics besides the first one of --app-input.")
+        if len(formats.inputs) > _MAX_INPUTS or formats.producers > UNUSED_PRODUCER:
+            raise UsageError(
+                f"A run has at most {_MAX_INPUTS} inputs and {UNUSED_PRODUCER} producers."
+            )
+        if self.app_feed and self.app_key != DEFAULT_KEY:
+            raise UsageError("The inputs of --app-feed have no key: leave out --app-key.")
+        if self.app_feed and not self.feed_url and (first.headers or self.app_schema):
+            raise UsageError("A feed command gets lines: leave out --app-header and --app-schema.")
+        for topic, own in formats.inputs.items():
+            if topic in formats.schemas and is_function(own.record):
+                raise UsageError("An app_record function encodes its records: omit app_schema.")
+            if self.app_ordered and placeholders_in(own.key) != {"key"}:
+                raise UsageError("--app-ordered needs keys that repeat: use {key} in --app-key.")
+        self._check_topic_names()
+
+    def _check_topic_names(self) -> None:
+        for part in ("record", "key", "header", "schema"):
+            known = (*self.input_topics, *(self.output_topics if part == "schema" else ()))
+            for name in dict(getattr(self, f"app_topic_{part}")):
+                topic, _, header = name.partition("/")
+                if topic not in known or bool(header) != (part == "header"):
+                    form = "TOPIC/NAME" if part == "header" else "TOPIC"
+                    raise UsageError(
+                        f"--app-topic-{part} names {name!r}: write {form}=… with one of the topics "
+                        f"({', '.join(known) or 'there are none'})."
+                    )
+
+
+def _names(given: Names) -> tuple[str, ...]:
+    names = (name.strip() for name in (given.split(",") if isinstance(given, str) else given or ()))
+    return tuple(dict.fromkeys(filter(None, names)))
+
+
+def _is_address(text: str) -> bool:
+    """Return whether it is the name of a service, or a URL with a host and a valid port."""
+    try:
+        url = urlsplit(text.replace("{instance}", "1"))
+        return bool(
+            re.fullmatch(r"[\w.-]+", text)
+            or (_URL.fullmatch(text) and url.hostname and url.port != 0)
+        )
+    except ValueError:
+        return False
