@@ -455,8 +455,8 @@ def scenario_of(flags: Flags, topic: str | None = None) -> Scenario:
     parts: dict[type, dict[str, Any]] = {ClusterSpec: {}, Contract: {}, Workload: {}, Overrides: {}}
     for setting in SETTINGS:
         value = flags.get(setting.name)
-        # The parser gives an empty sequence for a list of files or names that was not passed.
-        if value is not None and (value or setting.syntax not in ("files", "names")):
+        # The parser gives an empty sequence for a repeatable flag that was not passed.
+        if value is not None and (value or not setting.is_repeatable):
             part = parts.get(setting.owner, parts[Workload])
             part[setting.field] = setting.parse(value)
     if topic is not None:

@@ -5,9 +5,9 @@ import shutil
 import subprocess
 import sys
 from contextlib import closing, suppress
+from importlib.util import find_spec
 from pathlib import Path
 
-import kafka
 import pytest
 import yaml
 from confluent_kafka.schema_registry import SchemaRegistryClient
@@ -39,7 +39,7 @@ def states(report):
 
 def relay_run(folder, *flags, abandons="", broker_image="apache/kafka:4.1.0"):
     """Write the relay's files, and return the command. Its listener has our controller's port."""
-    shutil.copytree(Path(kafka.__file__).parent, folder / "relay" / "kafka")
+    shutil.copytree(Path(find_spec("kafka").origin).parent, folder / "relay" / "kafka")
     shutil.copy(PROGRAMS / "relay.py", folder / "relay")
     (folder / "relay" / "Dockerfile").write_text(
         f"FROM {ensure_agent_image(say=print)}\nCOPY . /app\n"

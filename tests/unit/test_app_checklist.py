@@ -28,6 +28,7 @@ from verifiers.verdict.app_cases import counted_faults
 
 FLAGS = {"app": "./billing", "app_input": "orders", "app_output": "invoices"}
 PLAIN = AppProfile(acks=("all",), groups=("g",), apis=("JoinGroup", "OffsetCommit", "Produce"))
+FOR_COMMANDS = {name for name in CHECKLIST if not name.startswith(("dependency-", "endpoint-"))}
 ON_REQUEST = {"duplicate-input", "aborted-input", "malformed-input"}
 
 
@@ -38,9 +39,9 @@ def names(scenario):
 @pytest.mark.parametrize(
     ("settings", "expected"),
     [
-        ({}, set(CHECKLIST) - ON_REQUEST),
-        ({"duration": "5s", "security": "ssl"}, set(CHECKLIST) - ON_REQUEST),
-        ({"app_cases": "all"}, set(CHECKLIST)),
+        ({}, FOR_COMMANDS - ON_REQUEST),
+        ({"duration": "5s", "security": "ssl"}, FOR_COMMANDS - ON_REQUEST),
+        ({"app_cases": "all"}, FOR_COMMANDS),
         ({"app_cases": "frozen, aborted_input"}, {"frozen", "aborted-input"}),
         ({"faults": "app_kill"}, {None}),
         ({"hold": "2s-3s"}, {None}),

@@ -157,7 +157,7 @@ def test_a_number_is_found_in_an_encoded_record(schemas, kind, more):
         ("avro", '{"id": {number}, "lines": [{"price": 1.555}]}', r"field lines\[0\].price"),
         ("avro", "{id}", "not valid JSON"),
         ("json", '{"id": "{uuid}"}', "in the field id"),
-        ("proto", '{"id": "{uuid}"}', "Order.id"),
+        ("proto", '{"id": "{uuid}"}', "id field"),
         ("proto", '{"order": {number}}', 'no field named "order"'),
     ],
 )

@@ -10,6 +10,7 @@ from harness.cluster.compose_files.app_service import AppService
 from harness.cluster.compose_files.egress import filter_script
 from harness.cluster.compose_files.preview import planned_changes
 from harness.cluster.compose_files.redaction import without_variables
+from harness.cluster.compose_files.stages import DEPENDENCIES
 from harness.core.errors import UsageError
 from tests.unit.test_compose_files import ZOOKEEPER, adapted, broker, read, topology_of
 
@@ -86,7 +87,7 @@ def test_every_service_is_behind_a_gate_unless_it_is_allowed_out(tmp_path):
     gate = services["db-network"]
     assert gate["networks"]["default"]["aliases"] == ["db", "shop", "sql"]
     assert (gate["ports"][0]["published"], gate["dns"]) == ("5432", ["127.0.0.1"])
-    assert "cache-replica-2" in services["app-instance-0"]["depends_on"]
+    assert "cache-replica-2" in services[DEPENDENCIES]["depends_on"]
 
 
 def test_a_gate_rejects_the_host_although_it_is_in_the_subnet():

@@ -83,9 +83,9 @@ def test_help_groups_every_command_by_task():
     assert list(groups.items()) == [
         ("Run one experiment", ["run", "plan", "validate", "up"]),
         ("Analyse results", ["verify", "report", "compare", "shrink", "bisect"]),
-        ("Run many experiments", ["matrix", "search", "nightly", "init", "claims"]),
+        ("Run many experiments", ["matrix", "search", "nightly", "claims"]),
         ("Manage stored runs", ["index", "prune", "archive"]),
-        ("Set up and clean up", ["doctor", "heal", "clean"]),
+        ("Set up and clean up", ["init", "doctor", "heal", "clean"]),
         ("Explore the tool", ["list", "bench"]),
     ]
     assert {name for names in groups.values() for name in names} == set(get_command(app).commands)

@@ -94,6 +94,10 @@ def test_the_traits_of_the_faults_are_these() -> None:
         "app_wipe",
         "app_bad_input",
         "app_write_error",
+        "endpoint_error",
+        "service_cut",
+        "service_kill",
+        "service_pause",
     }
     assert PLAIN - those("needs_container") - those("hits_app") == {
         "add_partitions", "config_change", "leader_election", "reassign",

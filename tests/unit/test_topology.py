@@ -264,7 +264,10 @@ def test_of_several_ports_the_one_that_is_advertised_here_is_for_clients() -> No
         (document(kafka_1=service(1), kafka_2=service(1)), "both have the node id 1"),
         (document(kafka_1=service(1, network_mode="host")), "shares a network namespace"),
         (document(kafka_1=service(1, scale=3)), "scaled to 3"),
-        (document(kafka={"ports": [{"target": 1, "published": "1"}]}), "is not known"),
+        (
+            document(**{name: {"ports": service(1)["ports"]} for name in ("kafka", "kafka_2")}),
+            "is not known",
+        ),
         (document(k=service(1, labels={"kafka-chaos.broker": "one"})), "is not a number"),
         (
             document(kafka_1=service(1, labels={"kafka-chaos.client-port": "1234"})),

@@ -6,6 +6,7 @@ other services are treated as they are beside the user's own brokers.
 
 import re
 from dataclasses import dataclass
+from typing import TYPE_CHECKING
 
 import yaml
 
@@ -23,8 +24,10 @@ from harness.cluster.compose_files.services import (
     image_name,
     services_at,
 )
-from harness.cluster.topology import Topology
 from harness.core.errors import UsageError
+
+if TYPE_CHECKING:
+    from harness.cluster.topology import Topology
 
 _DEFAULT_NAME = "kafka"
 _NAMES = ("hostname", "domainname", "container_name", "networks")
@@ -102,7 +105,7 @@ def _called_ports(brokers: list[str], services: Services) -> list[int]:
     ]
 
 
-def insert_brokers(document: Document, replaced: Replaced, built_in: Topology) -> None:
+def insert_brokers(document: Document, replaced: Replaced, built_in: "Topology") -> None:
     """Put the built-in nodes in place of the stubs, in an isolated document."""
     own = yaml.safe_load(built_in.compose)
     networks: dict[str, set[str]] = {}
