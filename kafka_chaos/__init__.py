@@ -121,6 +121,7 @@ if TYPE_CHECKING:
     from faults.scheduling.targets import RandomBroker as RandomBroker
     from faults.scheduling.targets import Receivers as Receivers
     from faults.scheduling.targets import ShareCoordinatorOf as ShareCoordinatorOf
+    from faults.scheduling.targets import StandbyController as StandbyController
     from faults.scheduling.targets import TheApp as TheApp
     from faults.scheduling.targets import TransactionCoordinatorOf as TransactionCoordinatorOf
     from faults.scheduling.targets import TwoFollowers as TwoFollowers

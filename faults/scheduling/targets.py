@@ -13,7 +13,7 @@ from faults.scheduling.events import (
     TransactionCoordinatorElected,
 )
 from harness.core.app import THE_APP
-from harness.core.cluster import FIRST_ZOOKEEPER, Broker, ClusterMetadata, Nodes, Processes
+from harness.core.cluster import FIRST_ZOOKEEPER, Broker, Cluster, ClusterMetadata, Nodes, Processes
 from harness.core.coordinators import (
     OFFSETS_TOPIC,
     SHARE_TOPIC,
@@ -131,6 +131,19 @@ class Controller:
 
     def election(self) -> Event:
         return ControllerElected()
+
+
+@target("standby_controller")
+@dataclass(frozen=True, slots=True)
+class StandbyController:
+    """A random voter of the KRaft quorum other than the active controller."""
+
+    traits: ClassVar[TargetTraits] = Controller.traits
+
+    def choose(self, cluster: Cluster, random: Random) -> tuple[Broker, ...]:
+        active = cluster.controller()
+        others = [n for n in cluster.nodes if n.node_id in cluster.spec.voter_ids and n != active]
+        return (_draw(others, random),) if active and others else ()
 
 
 @target("coordinator_of")

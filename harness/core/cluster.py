@@ -132,6 +132,7 @@ class ClusterSpec:
             `client.rack` fetch from the replica in it (KIP-392). 0 means no racks.
         spare_brokers: further brokers whose JVMs start only when they join, for `broker_replace`.
         fake_clock: preload libfaketime into the JVMs, as `clock_jump` needs.
+        samples_replicas: record each replica's offsets inside its JVM, as most invariants need.
         cgroup_access: has no effect; the fault agent can always mount the cgroups.
         internal_tls: which of `replication` and `controller` use TLS; read from a Compose file.
         native: a node runs Kafka's native image, which has no JVM; read from a Compose file.
@@ -174,6 +175,7 @@ class ClusterSpec:
     replaces_kafka: bool = False
     app_hosts: tuple[str, ...] = ()
     app_endpoint: str | None = None
+    samples_replicas: bool = True
 
     def __post_init__(self) -> None:
         if isinstance(self.compose, list | tuple):
@@ -362,6 +364,12 @@ class ClusterSpec:
     @property
     def has_compose_brokers(self) -> bool:
         return self.compose is not None and not self.replaces_kafka
+
+    @property
+    def voter_ids(self) -> tuple[int, ...]:
+        """The voters of the KRaft quorum; none under ZooKeeper."""
+        ids = voters(brokers=self.brokers, controllers=self.controllers)
+        return tuple(ids) if self.mode == "kraft" else ()
 
     @property
     def mode(self) -> Metadata:

@@ -29,6 +29,10 @@ FIRST_OFFLINE_LOG_DIRS = (1, 0)
 """KIP-112: a broker survives the failure of one of several log directories."""
 FIRST_FOLLOWER_FETCH = (2, 4)
 """KIP-392."""
+FIRST_SAMPLED_REPLICAS = (2, 8)
+"""The fault agent's sampler knows the classes of a partition and its log from this version on."""
+FIRST_STRICT_MIN_ISR = (3, 7)
+"""The high watermark does not rise below min.insync.replicas (KIP-966, KAFKA-15583)."""
 FIRST_KRAFT = (3, 3)
 """KRaft is declared production-ready (KIP-833)."""
 FIRST_FEATURE_FLAGS = (3, 9)

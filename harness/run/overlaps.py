@@ -2,7 +2,7 @@
 
 from collections.abc import Collection
 
-from harness.core.cluster import Broker, Cluster, voters
+from harness.core.cluster import Broker, Cluster
 from harness.core.fault import FaultTraits
 
 
@@ -38,7 +38,7 @@ def keeps_quorum(
     spec = cluster.spec
     if spec.mode != "kraft" or set(stopping).isdisjoint(cluster.brokers):
         return True
-    quorum = set(voters(brokers=spec.brokers, controllers=spec.controllers))
+    quorum = set(spec.voter_ids)
     impaired = {node.node_id for victims in (stopping, *others) for node in victims}
     return 2 * len(quorum - impaired) > len(quorum)
 

@@ -21,8 +21,14 @@ __all__ = ["any_version", "machine"]
 pytestmark = pytest.mark.usefixtures("any_version")
 
 RELEASE = json.loads(Path(__file__).with_name("release_campaigns.json").read_text("utf-8"))
-# A run lists a flag only if it has a value, and the first runs of a search leave --quiet unset.
-UNSET = {"search": {"runs.flags.quiet", "found.flags.quiet", "settings.flags.quiet"}}
+# A run lists a flag only if it has a value, and the first runs of a search leave these unset.
+UNSET = {
+    "search": {
+        f"{place}.flags.{name}"
+        for place in ("runs", "found", "settings")
+        for name in ("quiet", "producer_life")
+    }
+}
 
 
 @pytest.mark.parametrize("name", COMMANDS)

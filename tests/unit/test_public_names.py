@@ -33,6 +33,7 @@ NAMES = """
     RollingRestart RuleSet RunResult SERVES_BELOW_MIN_ISR SHARES_TXN_EPOCHS Scenario Script SendPoll
     Sent ServiceCut ServiceKill ServicePause
     Severity ShareCoordinatorElected ShareCoordinatorOf ShareGroup StaleLeader StaleReplica
+    StandbyController
     Step Successor Target TargetTraits TheApp TopicSpec TransactionCoordinatorElected
     TransactionCoordinatorOf TransactionPrepared Transactional Tripwire TwoFollowers UNCLEAN
     UNCOUNTED_RETRY_REORDERS UNCOUNTED_RETRY_REPEATS Upgrade UsageError Verdict Versions View

@@ -161,8 +161,8 @@ def chosen_after(result, runs, **flags):
 def test_a_search_stops_choosing_a_fault_unless_some_run_has_injected_it():
     names = {"broker_pause", "request_hold"}
 
-    assert names <= chosen_after(skipping(*names, proven=1), 3)
-    assert names.isdisjoint(chosen_after(skipping(*names), 3))
+    assert names <= chosen_after(skipping(*names, proven=1), 6)
+    assert names.isdisjoint(chosen_after(skipping(*names), 6))
 
 
 @pytest.mark.parametrize(

@@ -33,6 +33,7 @@ from verifiers.verdict.fingerprint import Fingerprint
 
 __all__ = ["any_version", "machine"]
 OPENING_RUNS = len(OPENINGS)
+TOURS = [name for name, recipe in OPENINGS.items() if recipe.tour]
 
 
 def search(kafka="4.4.0", failed_checks=(), **flags):
@@ -90,7 +91,8 @@ def test_a_run_has_few_faults_and_one_in_three_destroys_data():
 
 
 def test_dense_faults_cover_every_pair_before_one_is_used_a_third_time():
-    uses = Counter(f for cell in first_cells()[:6] for f in cell.run.scenario.schedule.dense_faults)
+    openings = first_cells()[len(TOURS) : OPENING_RUNS]
+    uses = Counter(f for cell in openings for f in cell.run.scenario.schedule.dense_faults)
     cell = next(cell for cell in default_cells() if cell.run.scenario.schedule.dense_faults)
     steps = plan(cell.run.scenario, cell.seed)
 
@@ -293,15 +295,18 @@ def test_a_sampled_contract_tolerates_one_outage():
 
 
 def openings_of(cells):
-    by_patterns = {",".join(recipe.patterns): name for name, recipe in OPENINGS.items()}
-    return [by_patterns.get(cell.settings["flags"]["patterns"]) for cell in cells]
+    return [
+        next((name for name, each in OPENINGS.items() if each.produced(flags)), None)
+        for flags in (cell.settings["flags"] for cell in cells)
+    ]
 
 
 def test_each_opening_gets_one_of_the_first_runs_to_itself():
     cells = first_cells()[:OPENING_RUNS]
 
-    assert openings_of(cells) == [*list(OPENINGS)[1:], "unclean elections"]
-    for name, cell in zip(openings_of(cells), cells, strict=True):
+    unclean, *others = OPENINGS
+    assert openings_of(cells) == [*others[:5], unclean, *others[5:]]
+    for name, cell in list(zip(openings_of(cells), cells, strict=True))[len(TOURS) :]:
         slow = [f for f in cell.run.scenario.schedule.faults if not fault_traits(f).hits_requests]
         assert names(slow) <= set(OPENINGS[name].faults)
         patterns = {step.pattern for step in plan(cell.run.scenario, cell.seed) if not step.dense}
@@ -310,9 +315,30 @@ def test_each_opening_gets_one_of_the_first_runs_to_itself():
 
 @pytest.mark.parametrize("workload", ["transactional", "compacted", "share_group"])
 def test_every_workload_has_openings(workload):
-    cells = islice(search(workload=workload).cells(), 4)
+    tours = ["stalled replication"] * (workload == "compacted")
 
-    assert openings_of(cells) == ["failovers", "failpoints", "requests", None]
+    cells = islice(search(workload=workload).cells(), 4 + len(tours))
+
+    assert openings_of(cells) == [*tours, "failovers", "failpoints", "requests", None]
+
+
+@pytest.mark.parametrize(
+    ("given", "left_out"),
+    [
+        ({}, set()),
+        ({"kafka": "2.8.2"}, {"stale_voter"}),
+        ({"failed_checks": ("request proxy",)}, {"stale_voter", "lost_responses"}),
+    ],
+)
+def test_a_tour_leaves_out_the_stops_that_are_impossible(given, left_out):
+    (scenario,) = scenarios(search(**given), 1)
+
+    assert OPENINGS[TOURS[0]].tour.keys() - {step.pattern for step in plan(scenario, 1)} == left_out
+
+
+@pytest.mark.parametrize("flags", [{"duration": "20s"}, {"hold": "2s-3s"}])
+def test_the_users_timing_turns_the_tours_off(flags):
+    assert openings_of(islice(search(**flags).cells(), 1)) == ["failovers"]
 
 
 def test_an_opening_keeps_the_users_settings_and_needs_no_kraft():
@@ -337,7 +363,7 @@ def test_several_workloads_share_the_later_runs_between_openings_and_the_swarm()
 
     openings = openings_of(islice(campaign.cells(), 8))
 
-    assert openings[:2] == ["failovers"] * 2
+    assert set(openings[:2]) == {TOURS[0], "failovers"}
     assert 2 <= openings[2:].count(None) <= 4
 
 
@@ -364,12 +390,11 @@ def test_every_workload_of_a_rotation_gets_its_turn_of_unclean_election(count):
     assert {number % count for number in numbers} == set(range(count))
 
 
-def test_half_of_the_runs_cut_a_broker_off_from_its_peers():
+def test_half_of_the_runs_can_cut_a_broker_off_from_its_peers():
     isolations = set(map(parse_fault, ISOLATIONS))
 
     cut_off = [
-        not isolations.isdisjoint(step.fault for step in plan(cell.run.scenario, cell.seed))
-        for cell in default_cells()
+        not isolations.isdisjoint(cell.run.scenario.schedule.faults) for cell in default_cells()
     ]
 
     assert sum(cut_off) >= len(cut_off) / 2

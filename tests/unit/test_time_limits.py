@@ -127,7 +127,7 @@ def test_a_shortened_run_can_use_the_rest_of_the_budget(instant_time, shortest_r
     assert budget.fits_another_run(waiting=0) is fits
 
 
-@pytest.mark.parametrize(("steady_s", "fits"), [(5, True), (40, False)])
+@pytest.mark.parametrize(("steady_s", "fits"), [(40, True), (50, False)])
 def test_no_shortened_run_starts_without_time_for_faults(instant_time, steady_s, fits):
     ends_s = {"start": (0, 24), "steady": (24, 24 + steady_s), "faults": (70, 160)}
     phases = [{"name": n, "from_ns": a * 10**9, "to_ns": b * 10**9} for n, (a, b) in ends_s.items()]

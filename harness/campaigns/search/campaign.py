@@ -39,7 +39,7 @@ from harness.journals.run_dir import SCHEMA
 from verifiers.catalogue.matching import DEFECTS
 
 SCENARIO = "search"
-_SHORTEST_RUN_S = 100.0
+_SHORTEST_RUN_S = 60.0
 """The last run of a search is shortened to use the rest of the budget, if that is this long."""
 
 

@@ -14,6 +14,7 @@ from harness.campaigns.search.sampled_settings import Flags, pair_probabilities,
 from harness.campaigns.search.skipped_faults import fault_names
 from harness.campaigns.search.steering import APP, FULL_SPEED, OPENINGS, RECIPES, Recipe
 from harness.campaigns.search.swarm import ON_REQUEST, OUTAGES, Swarm
+from harness.campaigns.search.tour import tour_flags
 from harness.campaigns.shared.campaign import RUNS_PER_CLUSTER
 from harness.campaigns.shared.rarity import rarity_weights
 from harness.campaigns.shared.repetitions import topic_of
@@ -22,6 +23,7 @@ from harness.core.errors import UsageError
 from harness.core.fault import describe
 from harness.core.fault_hooks import fault_hooks
 from harness.core.scenario import Scenario
+from harness.core.version import FIRST_SAMPLED_REPLICAS, numbers
 from harness.run.nemesis import plan
 
 _CANDIDATES = 12
@@ -35,6 +37,7 @@ _DESTRUCTIVE_TURNS, _STEERED_TURNS, _FULL_SPEED_TURN, _TURN_WITHOUT_DENSE = (0, 
 """Runs take six turns in rotation, so that even a short search has each kind of run."""
 _UNCLEAN = "unclean_election"
 _OPENING_TRIGGERS = 4
+_EXCLUDE_TOURS = ("duration", "max_at_once", "image", "compose", "bootstrap")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -69,9 +72,7 @@ class SearchSpace:
         """Return the choice that a stored run was made with, possibly by an earlier release."""
         flags, seed = settings["flags"], int(settings["seed"])
         openings = [
-            _opening_key(name, flags)
-            for name, recipe in OPENINGS.items()
-            if recipe.fits(flags) and flags.get("patterns") == ",".join(recipe.patterns)
+            _opening_key(name, flags) for name, recipe in OPENINGS.items() if recipe.produced(flags)
         ]
         kinds = frozenset([*self.kinds(flags, seed, self.flags), *openings])
         return Choice(flags=flags, seed=seed, kinds=kinds)
@@ -180,7 +181,8 @@ class NextRun:
         is_possible = fault_names(choice.flags).isdisjoint(self.space.impossible)
         # Its patterns may need unclean election, which only one run in six may have.
         is_unclean = choice.flags.get(_UNCLEAN) != self._fixed.get(_UNCLEAN)
-        return choice if is_possible and not is_unclean else None
+        is_tour = "steps" in choice.flags and self.space.swarms
+        return choice if is_possible and not (is_unclean or is_tour) else None
 
     @cached_property
     def _fixed(self) -> Flags:
@@ -191,6 +193,14 @@ class NextRun:
             place = (space.seed + space.shard.index + self.number) % len(space.workloads)
             flags["workload"] = space.workloads[place]
         return flags
+
+    @property
+    def _can_tour(self) -> bool:
+        """Whether the invariants are checked, and the user has left the timing to the search."""
+        is_open = not any(map(self._fixed.get, _EXCLUDE_TOURS))
+        # Several shards would make the same tours.
+        is_first = self.space.shard.index == 1
+        return is_open and is_first and numbers(self.space.kafka) >= FIRST_SAMPLED_REPLICAS
 
     def _recipes(self) -> Iterator[tuple[str, Recipe]]:
         """Yield the recipes to try in order, with a key for each; last, an empty one."""
@@ -221,6 +231,8 @@ class NextRun:
         for key, recipe in keys.items():
             has_turn = recipe.settings.get(_UNCLEAN) == self._unclean_election
             is_allowed = has_turn or _UNCLEAN in self._fixed
+            if recipe.tour and not self._can_tour:
+                continue
             if is_allowed and recipe.fits(self._fixed) and not self._uses[key]:
                 yield key, recipe
 
@@ -262,6 +274,8 @@ class NextRun:
             impossible=self.space.impossible,
             avoided={*self.avoided, *(self.avoided_in_openings if recipe.is_complete else ())},
         )
+        if recipe.tour:
+            return tour_flags(recipe.tour, swarm)
         if not all(map(swarm.can_inject, (*recipe.faults, *recipe.dense_faults))):
             raise UsageError("This cluster or machine lacks a fault that the situation needs.")
         faults, patterns = list(recipe.faults), list(recipe.patterns)

@@ -6,6 +6,12 @@ from typing import Any
 
 from harness.campaigns.search.sampled_settings import FETCH_BYTES, Flags
 from harness.campaigns.search.swarm import DESTRUCTIVE, ON_REQUEST
+from harness.campaigns.search.tour import (
+    DISKS_AND_OPERATIONS,
+    NETWORK_AND_QUORUM,
+    STALLED_REPLICATION,
+    Tour,
+)
 from harness.core.app import APP_WORKLOAD
 from harness.core.version import SMALLEST_SEGMENT
 
@@ -20,6 +26,7 @@ class Recipe:
         preferred: values for sampled settings. Unlike `settings`, the recipe also applies where
             the user has set another value, or the cluster has no such setting.
         is_complete: the swarm adds no slow faults and no patterns.
+        tour: fixed steps in place of the swarm.
     """
 
     faults: tuple[str, ...] = ()
@@ -29,6 +36,7 @@ class Recipe:
     preferred: Mapping[str, Any] = field(default_factory=dict)
     workloads: tuple[str, ...] = ()
     is_complete: bool = False
+    tour: Tour = field(default_factory=dict)
 
     @property
     def is_destructive(self) -> bool:
@@ -42,6 +50,13 @@ class Recipe:
         )
         workload = flags.get("workload") or "send_poll"
         return is_open and (not self.workloads or workload in self.workloads)
+
+    def produced(self, flags: Flags) -> bool:
+        """Return whether a stored run with these flags followed this opening."""
+        if self.tour:
+            stops = {step.get("pattern") for step in flags.get("steps") or ()}
+            return self.fits(flags) and bool(stops) and stops <= self.tour.keys()
+        return self.fits(flags) and flags.get("patterns") == ",".join(self.patterns)
 
     def added_to(self, flags: Flags) -> dict[str, Any]:
         """Return the flags with its settings. Of two `KEY=VALUE` pairs, the user's is kept."""
@@ -87,6 +102,10 @@ _ONE_DOWN = {
 }  # fmt: skip
 # An isolated controller still elects leaders while most brokers are down.
 _TWO_DOWN = {**_BUSY, "controllers": 1, _LAG: "10000", FETCH_BYTES.name: FETCH_BYTES.values[-1]}
+_TOURED = {
+    **_ONE_DOWN, _LAG: "3000", "replica.fetch.wait.max.ms": "500", "compression.type": "producer",
+    "log.segment.bytes": str(SMALLEST_SEGMENT), "producer_life": None,
+}  # fmt: skip
 _UNCLEAN_ELECTIONS = Recipe(
     faults=(*_KILL, "broker_pause"), patterns=("stale_leader", "brief_leader"), is_complete=True,
     settings={"unclean_election": "on", "min_isr": 1, "hold": "6s-9s"},
@@ -95,6 +114,29 @@ _UNCLEAN_ELECTIONS = Recipe(
 
 OPENINGS: Mapping[str, Recipe] = {
     "unclean elections": replace(_UNCLEAN_ELECTIONS, workloads=("send_poll",)),
+    "network and quorum": Recipe(
+        tour=NETWORK_AND_QUORUM, workloads=("send_poll",),
+        settings={"racks": 3, "consumer_config": ["client.rack=a"]},
+        preferred={
+            **_TOURED, "controllers": 0, "record_size": 2000, "compression": "none",
+            FETCH_BYTES.name: FETCH_BYTES.values[-1],
+        },
+    ),
+    "disks and operations": Recipe(
+        tour=DISKS_AND_OPERATIONS, workloads=("send_poll",),
+        settings=_SPARE_BROKER,
+        preferred={**_TOURED, "controllers": 1},
+    ),
+    # With acks=1, a leader's log keeps growing while its high watermark must stay. Sends expire
+    # only here, because an idempotent librdkafka producer can then write duplicates.
+    "stalled replication": Recipe(
+        tour=STALLED_REPLICATION, workloads=("send_poll", "compacted", "retention"),
+        settings={"acks": "1", "delivery_timeout": "3s", "request_timeout": "2s"},
+        preferred={
+            **_TOURED, "controllers": 1, "transactors": 0, "tiered": None,
+            "delete_records_every": "1s",
+        },
+    ),
     "failovers": Recipe(
         faults=_KILL_OR_ISOLATE, patterns=("each_role",), preferred=_ONE_DOWN, is_complete=True
     ),
@@ -119,7 +161,8 @@ OPENINGS: Mapping[str, Recipe] = {
 }  # fmt: skip
 """The first runs of each workload, in this order.
 
-Each repeats one kind of failover under a steady load. A swarm would take an hour to try them all.
+After the tours, each repeats one kind of failover under a steady load. A swarm would take an hour
+to try them all.
 """
 
 RECIPES: Mapping[str, Recipe] = {

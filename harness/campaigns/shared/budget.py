@@ -15,7 +15,7 @@ _COLD_FACTOR = 4
 """The first verification starts Spark beside a run. Assume it takes this many times as long."""
 _SHORTEST_DEADLINE_S = 90.0
 """Leaves the first run time for a cluster and one fault, however small the budget is."""
-_SHORTEST_FAULTS_S = 30.0
+_SHORTEST_FAULTS_S = 15.0
 """A shortened run has at least this long for its faults."""
 
 
