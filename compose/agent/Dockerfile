@@ -19,8 +19,9 @@ WORKDIR /build
 COPY gcstorm/ gcstorm/
 COPY mbeans/ mbeans/
 COPY scratch/ scratch/
+COPY replicas/ replicas/
 # For Java 8, so that they can be loaded into any broker's JVM.
-RUN for agent in gcstorm mbeans scratch; do \
+RUN for agent in gcstorm mbeans scratch replicas; do \
         javac -Xlint:-options --release 8 -d $agent/classes $agent/*.java \
      && jar --create --file $agent.jar --manifest $agent/manifest.txt -C $agent/classes . || exit 1; \
     done
@@ -37,6 +38,7 @@ RUN apt-get update -q && apt-get install -y -q --no-install-recommends libfaketi
  && install -D -t /opt/kafka-chaos/faketime /usr/lib/*/faketime/libfaketimeMT.so.1
 COPY faketime/java /opt/kafka-chaos/faketime/
 COPY --from=storm /build/gcstorm.jar /build/mbeans.jar /build/scratch.jar /build/failpoints.jar /build/byteman.jar /opt/kafka-chaos/
+COPY --from=storm /build/replicas.jar /opt/kafka-chaos/replicas/
 COPY agent.py /opt/kafka-chaos/
 COPY fault_agent/ /opt/kafka-chaos/fault_agent/
 RUN python3 -m compileall -q /opt/kafka-chaos/fault_agent \

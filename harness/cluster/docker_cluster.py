@@ -398,6 +398,7 @@ class DockerCluster(KafkaCluster):
             self.keep_settings(broker, self._settings[broker.node_id])
         self._fault_states.clear()  # the next run's fault ids start again
         self.agent.forget_changes()
+        self.logs.begin_run()
         self.timing_s = {}
 
     def save_logs(self) -> None:

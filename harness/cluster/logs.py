@@ -7,7 +7,8 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from harness.cluster.agent import Agent
-from harness.cluster.topology import Node
+from harness.cluster.topology import REPLICA_STATES_PATH, Node
+from harness.journals.replica_states import REPLICA_STATES
 
 log = logging.getLogger(__name__)
 
@@ -32,6 +33,8 @@ class ClusterLogs:
     def __init__(self, agent: Agent, pids: Mapping[int, int]) -> None:
         self._agent = agent
         self._pids = pids
+        self._saved_bytes = dict.fromkeys(pids, 0)
+        self._earlier_bytes = dict(self._saved_bytes)
 
     def server_log(self, node: Node) -> bytes:
         if node.server_log is None:
@@ -44,15 +47,23 @@ class ClusterLogs:
         return [json.loads(line) for line in lines.splitlines()]
 
     def save(self, node: Node, folder: Path) -> None:
-        """Copy a node's server log and the GC logs of all its JVMs into a folder."""
+        """Copy a node's server log, its replica states and all its GC logs into a folder."""
         if node.server_log is not None:
             (folder / "server.log").write_bytes(self.server_log(node))
         pid = self._pids[node.node_id]
+        earlier = self._earlier_bytes[node.node_id]
+        states = self._agent.read(pid, REPLICA_STATES_PATH, offset=earlier)
+        (folder / REPLICA_STATES).write_bytes(states)
+        self._saved_bytes[node.node_id] = earlier + len(states)
         for name, path in self._gc_logs(node).items():
             content = self._agent.read(pid, path)
             # A JVM that never logged a collection has no file.
             if content:
                 (folder / name).write_bytes(content)
+
+    def begin_run(self) -> None:
+        """Leave the replica states of the earlier runs out of the next `save`."""
+        self._earlier_bytes = dict(self._saved_bytes)
 
     def _gc_logs(self, node: Node) -> dict[str, str]:
         """Return GC log paths by saved name: `gc.log` is current, `gc-1.log` the first JVM's."""

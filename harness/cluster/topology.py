@@ -22,7 +22,13 @@ from harness.core.cluster import (
     voters,
 )
 from harness.core.errors import ClusterBroken
-from harness.core.version import FIRST_FOLLOWER_FETCH, FIRST_IDEMPOTENCE, numbers
+from harness.core.version import (
+    FIRST_FOLLOWER_FETCH,
+    FIRST_IDEMPOTENCE,
+    FIRST_SAMPLED_REPLICAS,
+    numbers,
+)
+from harness.journals.replica_states import REPLICA_STATES
 from harness.machine.templates import read_yaml, rendered
 from harness.security.access import Access
 
@@ -33,6 +39,8 @@ CLIENT_PORT = 9094
 
 REMOTE_STORAGE = "/var/lib/kafka/remote"
 """With tiered storage, the volume that all brokers share."""
+
+REPLICA_STATES_PATH = f"/var/log/kafka/{REPLICA_STATES}"
 
 OFFSETS_PARTITIONS = 6
 TRANSACTIONS_PARTITIONS = 6
@@ -193,7 +201,7 @@ def render(  # noqa: PLR0913 (keywords)
         "cluster.yaml.j2", project=project, image=image, agent=agent, agent_image=agent_image,
         nodes=nodes, has_zookeeper=spec.mode == "zookeeper", has_disks=bool(spec.disk_mib),
         labels=labels(run, owner) | disk_labels(spec, agent_image),
-        fake_clock=spec.fake_clock,
+        shared_folders=_shared_folders(spec), replica_states=REPLICA_STATES_PATH,
         remote_storage=REMOTE_STORAGE if spec.tiered else None,
         tuned=spec.tuned, cluster_id=_cluster_id(),
         features=" ".join(f"{name}={level}" for name, level in spec.features),
@@ -209,6 +217,12 @@ def render(  # noqa: PLR0913 (keywords)
         admin_properties=str(security.admin_properties),
         secrets={_variable(name): secret for name, secret in security.broker.items()},
     )
+
+
+def _shared_folders(spec: ClusterSpec) -> list[str]:
+    """Return the folders of the agent's image that the nodes mount."""
+    can_sample = not spec.image and numbers(spec.kafka) >= FIRST_SAMPLED_REPLICAS
+    return ["faketime"] * spec.fake_clock + ["replicas"] * (spec.samples_replicas and can_sample)
 
 
 def _variable(secret: str) -> str:

@@ -40,7 +40,7 @@ def agent_service(
     """Return the fault agent's Compose service definition."""
     text = rendered(
         "agent.yaml.j2", agent=container, agent_image=image, labels=dict(labels),
-        has_disks=has_disks, fake_clock=False,
+        has_disks=has_disks, shared_folders=(),
     )  # fmt: skip
     service: dict[str, Any] = read_yaml(text)
     return service

@@ -22,6 +22,9 @@ _INTRODUCTION = """\
 ([campaigns.md](campaigns.md)) finds without a script for them, and how quickly. It has
 [bugs seeded into Kafka 4.4.0](#seeded-bugs) and known bugs of earlier releases.
 
+**Release 1.0.0 found 2 of 5 seeded bugs that the search's author had not seen**, in one search of
+nine minutes each. That is the only figure for new bugs: all bugs below were known to the author.
+
 """
 
 _SEEDED_METHOD = """\
@@ -29,9 +32,9 @@ _SEEDED_METHOD = """\
 
 Each seeded bug is an [edit of a few lines](../tests/patches/README.md) that breaks a documented
 guarantee, and runs as a [patch](upgrades.md#patches). A seeded draw within each area split them
-into two sets before any search. The search may be improved with the `tuning` set. The `held-out`
-set estimates what it finds in new code, so each of those bugs gets one trial per store. The
-[known weaknesses](#known-weaknesses) limit that estimate.
+into two sets before any search. **The `held-out` set is no longer held out:** the invariants and
+the tours were developed with those bugs in view, so neither set estimates what the search finds in
+new code. Each bug of that set still gets one trial per store.
 
 A trial is `search --known builtin` with the bug's workload. `--stop-at` ends it at a new finding of
 one of the bug's anomalies, and turns off the repetitions of other findings. That run is then

@@ -41,6 +41,8 @@ def _bug(name: str, bug_set: BugSet) -> Bug:
     )
 
 
+_NAMES = sorted(path.stem for path in (_PATCHES / "seeded").glob("*.toml"))
 SEEDED: Mapping[str, Bug] = {
-    name: _bug(name, bug_set) for bug_set in SEEDED_SETS for name in SPLIT[bug_set]
+    **{name: _bug(name, "tuning") for name in _NAMES if name not in SPLIT["held-out"]},
+    **{name: _bug(name, "held-out") for name in SPLIT["held-out"]},
 }

@@ -111,10 +111,7 @@ def _chosen_bugs(ids: Sequence[str], bug_set: BugSet | None) -> list[Bug]:
         if bug.bug_set != expected:
             raise UsageError(f"{bug.id} is in the set {bug.bug_set}, not {expected}.")
     if expected == "held-out" and bug_set is None:
-        raise UsageError(
-            f"{bugs[0].id} is held out for one trial of the final search: to run that, add "
-            "--set held-out."
-        )
+        raise UsageError(f"{bugs[0].id} gets one trial per store: to run that, add --set held-out.")
     return bugs
 
 

@@ -19,6 +19,7 @@ from verifiers.checks.checker import CHECKERS, checkers_of_runs
 from verifiers.checks.execution import run_checkers
 from verifiers.checks.frame import Frame, Frames, Input
 from verifiers.checks.frame_reference import all_frames
+from verifiers.facts.invariants.findings import Invariant
 from verifiers.run_folder.shared_job import JobRun, number_by_process, number_column
 from verifiers.spark.plans import union
 from verifiers.verdict import job, verification
@@ -120,7 +121,7 @@ def verified(selected: Sequence[Story], folder: Path, *, exact: bool) -> dict[st
 
 
 def plain(row: dict[str, Any]) -> Row:
-    naming = ("cause", "cause_code", "absence")
+    naming = ("cause", "cause_code", "absence", *["steps"] * (row["anomaly"] in set(Invariant)))
     return {**row, "detail": {name: fact for name, fact in row["detail"] if name not in naming}}
 
 

@@ -74,6 +74,8 @@ def test_the_checklist_names_the_failed_case_and_its_fix(tmp_path):
 
     report = verdict_of(done, tmp_path, "app-missing")
     assert [case["state"] for case in report.app["cases"]] == ["failed", "not applicable", "passed"]
+    checked = report.adequacy["invariants-checked"]["figures"]
+    assert checked["unsafe-high-watermark"] > 0, "the replicas were not sampled"
     console = " ".join(done.stderr.split())
     for text in (
         "Cases: 1 failed, 1 passed.", "Set enable.auto.commit=false", "session timeout 6 s",

@@ -339,6 +339,17 @@ BROKEN: dict[str, list[tuple[str, Change, str]]] = {
     "one-value-one-fate": [
         ("sent twice", lambda g: g.fates(twice=3), "3 values have more than one outcome"),
     ],
+    "invariants-checked": [
+        (
+            "a node without states",
+            lambda g: (
+                g.figures.update(invariants={}),
+                (g.path / "cluster/broker-1").mkdir(parents=True, exist_ok=True),
+                (g.path / "cluster/broker-1/server.log").touch(),
+            ),
+            "The states of the replicas on broker-1 are missing",
+        ),
+    ],
     "one-clock": [
         (
             "another machine",
@@ -365,6 +376,7 @@ def test_complete_evidence_breaks_no_rule(given: Given) -> None:
         "app-cases-reached": RuleState.NOT_APPLICABLE,
         "app-output-read": RuleState.NOT_APPLICABLE,
         "app-processing": RuleState.NOT_APPLICABLE,
+        "invariants-checked": RuleState.NOT_APPLICABLE,
         "losses-explained": RuleState.NOT_APPLICABLE,
         "membership-exercised": RuleState.NOT_APPLICABLE,
         "share-redelivered": RuleState.NOT_APPLICABLE,

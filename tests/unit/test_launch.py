@@ -131,6 +131,7 @@ def test_the_gc_logs_of_all_jvms_are_kept(tmp_path: Path) -> None:
     ClusterLogs(cast("Any", agent), {1: 1}).save(NODE, tmp_path)
 
     assert {path.name: path.read_bytes() for path in tmp_path.iterdir()} == {
+        "replica-states.log": b"",
         "server.log": b"server", "gc.log": b"third", "gc-1.log": b"first", "gc-2.log": b"second",
     }  # fmt: skip
 
@@ -151,6 +152,7 @@ def test_gc_logs_that_are_named_after_pids_are_kept_in_the_order_of_the_jvms(
     ClusterLogs(cast("Any", agent), {1: 1}).save(node, tmp_path)
 
     assert {path.name: path.read_bytes() for path in tmp_path.iterdir()} == {
+        "replica-states.log": b"",
         "gc-1.log": b"first", "gc.log": b"present",
     }  # fmt: skip
 

@@ -34,9 +34,8 @@ BUG = SEEDED["follower-forgets-sequences"]
 HELD_OUT = SPLIT["held-out"][0]
 
 
-def test_the_recorded_split_is_the_seeded_draw_of_all_files():
-    files = Path(build.__file__).with_name("seeded").glob("*.toml")
-    areas = {path.stem: read_edits(path).bug["area"] for path in files}
+def test_the_recorded_split_is_the_seeded_draw():
+    areas = {name: SEEDED[name].area for name in (*SPLIT["tuning"], *SPLIT["held-out"])}
 
     split = draw_split(areas, SPLIT["seed"])
 
@@ -101,7 +100,7 @@ def test_a_trial_gives_the_search_only_the_workload():
     assert (jar.is_absolute(), jar.name) == (True, BUG.affected.patch)
     assert " ".join(words[3:]) == (
         f"search --kafka 4.4.0 --kafka-patch {jar} --workload send_poll --known builtin "
-        "--stop-at duplicate --budget 600s --seed 1 --json --store /store"
+        "--stop-at derived-state-divergence,duplicate --budget 600s --seed 1 --json --store /store"
     )
 
 

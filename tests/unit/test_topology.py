@@ -62,7 +62,7 @@ def test_every_size_has_its_nodes_ports_and_labels(brokers: int, controllers: in
     assert len(topology.nodes) == brokers + controllers
     assert len(set(ports)) == brokers
     assert set(services) == {node.service for node in topology.nodes} | {"agent"}
-    assert set(document["volumes"]) == {node.service for node in topology.nodes}
+    assert set(document["volumes"]) == {"replicas", *(node.service for node in topology.nodes)}
     for made in (*services.values(), *document["networks"].values(), *document["volumes"].values()):
         assert made["labels"]["kafka-chaos.run"] == "r"
     assert all(service["restart"] == "no" for service in services.values())

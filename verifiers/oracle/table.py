@@ -7,6 +7,7 @@ from verifiers.oracle.cluster import CLUSTER
 from verifiers.oracle.disks import DISKS
 from verifiers.oracle.groups import GROUPS
 from verifiers.oracle.integrity import INTEGRITY
+from verifiers.oracle.invariants import INVARIANTS
 from verifiers.oracle.losses import LOSSES
 from verifiers.oracle.operations import OPERATIONS
 from verifiers.oracle.order import ORDER
@@ -26,6 +27,7 @@ TABLE: tuple[RuleSet, ...] = (
     *INTEGRITY,
     *CLUSTER,
     *OPERATIONS,
+    *INVARIANTS,
     *REMOVALS,
     *APPLICATIONS,
 )

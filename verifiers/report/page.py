@@ -26,6 +26,7 @@ from verifiers.report import (
 from verifiers.report.app_lanes import app_lanes
 from verifiers.report.cleanup import cleanup_lane
 from verifiers.report.hits import hits_lane
+from verifiers.report.invariants import invariants_line
 from verifiers.report.model import Partition, RunRecord
 from verifiers.report.record_history import MAX_ROWS, record_history
 from verifiers.report.svg import LEFT, RIGHT, TimeAxis
@@ -94,6 +95,7 @@ def render(record: RunRecord) -> str:
         causes=sentences.unknown_causes(record),
         situations=[] if record.app else _situations(record),
         rules=_rules(record),
+        invariants=invariants_line(record),
         brokers=record.node_ids,
         style=Markup((_HERE / "page.css").read_text(encoding="utf-8")),  # noqa: S704 - ours
         timing=sentences.timing(record),

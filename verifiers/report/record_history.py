@@ -1,5 +1,6 @@
 """Everything that the clients recorded about the record of one violation, in time order."""
 
+import json
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from operator import itemgetter
@@ -15,6 +16,7 @@ from harness.core.app_outputs import output_text
 from harness.core.op import producer_of, sequence_of
 from harness.history.seal import SCHEMAS, Dataset
 from harness.journals.verdict import ViolationExample
+from verifiers.report.invariants import is_history
 from verifiers.report.key_history import key_records
 from verifiers.report.model import RunRecord
 from verifiers.report.units import visible
@@ -47,6 +49,8 @@ def record_history(record: RunRecord, example: ViolationExample) -> list[History
 
     It is empty if the example names neither, or the history is pruned, remote, damaged or large.
     """
+    if is_history("steps", example.detail.get("steps", "")):
+        return _history_rows(record, json.loads(example.detail["steps"]))
     files = (record.folder / "history").glob("*/*.parquet")
     if example.topic is None or sum(file.stat().st_size for file in files) > _MAX_HISTORY_BYTES:
         return []
@@ -55,6 +59,10 @@ def record_history(record: RunRecord, example: ViolationExample) -> list[History
         entries += _of_app(record, example)
     except (OSError, pa.ArrowException):
         return []
+    return _history_rows(record, entries)
+
+
+def _history_rows(record: RunRecord, entries: list[tuple[int, int | str, str]]) -> list[HistoryRow]:
     return [
         HistoryRow(at_s=record.at_s(time_ns) or 0.0, process=process, what=visible(what, 200))
         for time_ns, process, what in sorted(entries, key=itemgetter(0))

@@ -14,6 +14,7 @@ from harness.journals.verdict_sections import UnknownCause
 from verifiers.facts.situations.situation import situations_summary
 from verifiers.report import app_checklist, app_sentences, units
 from verifiers.report.hits import preceding_hit
+from verifiers.report.invariants import is_history
 from verifiers.report.model import FaultRecord, Gap, RunRecord
 from verifiers.verdict.fault_evidence import evidence_sources, evidence_summary
 
@@ -361,7 +362,7 @@ def facts(record: RunRecord, example: ViolationExample) -> str:
         "; ".join(
             f"{_detail_label(name)}: {_detail_value(record, name, value)}"
             for name, value in example.detail.items()
-            if value
+            if value and not is_history(name, value)
         ),
         _MAX_DETAIL_CHARS,
     )

@@ -9,6 +9,7 @@ from harness.core.verdict import Verdict
 from harness.journals.verdict import AnomalyFinding, ViolationExample
 from verifiers.report import app_checklist, app_sentences, sentences, units
 from verifiers.report.hits import preceding_hit
+from verifiers.report.invariants import invariants_line
 from verifiers.report.model import FaultRecord, RunRecord
 from verifiers.report.recovery_times import machine_line
 from verifiers.run_folder.large_files import LargeFiles
@@ -42,6 +43,8 @@ def console_lines(record: RunRecord) -> list[str]:
     anomalies = [_anomaly_line(record, *named) for named in report.anomalies.items()]
     lines += _truncated(anomalies or [_nothing_found(record)], 4, "anomalies")
     lines += _truncated([f"    {cause}" for cause in sentences.loss_causes(record)], 2, "causes")
+    if report.verdict is Verdict.VALID and not record.app and (checks := invariants_line(record)):
+        lines.append(f"  {checks}")
     timing = "; ".join(filter(None, (_timing(record), machine_line(record))))
     lines += [f"  {line}" for line in (_unavailable(record), timing) if line]
     home = LargeFiles.of(record.folder).home

@@ -1,4 +1,4 @@
-"""Encodes the v2 record batches that injections append to a compacted replica."""
+"""Encodes the v2 record batches that injections append to a log."""
 
 import struct
 
@@ -26,13 +26,17 @@ def marker_batch(offset: int, epoch: int, *, commits: bool) -> bytes:
     return _batch(offset, epoch, TRANSACTIONAL | CONTROL, fields)
 
 
-def _batch(offset: int, epoch: int, attributes: int, fields: bytes) -> bytes:
+def metadata_batch(offset: int, epoch: int, value: bytes, *, at_ms: int) -> bytes:
+    return _batch(offset, epoch, 0, _varint(-1) + _sized(value) + b"\0", at_ms)
+
+
+def _batch(offset: int, epoch: int, attributes: int, fields: bytes, at_ms: int = 0) -> bytes:
     """Return a batch of one record, given that record's fields from its key on."""
     record = _sized(bytes(3) + fields)
     size = V2_HEADER.size - LEADING_BYTES + len(record)
 
     def batch(crc: int) -> bytes:
-        header = (offset, size, epoch, 2, crc, attributes, 0, 0, 0, _PRODUCER_ID, 0, 0, 1)
+        header = (offset, size, epoch, 2, crc, attributes, 0, at_ms, at_ms, _PRODUCER_ID, 0, 0, 1)
         return V2_HEADER.pack(*header) + record
 
     return batch(crc32c(batch(0)[_CHECKED_FROM:]))

@@ -4,7 +4,14 @@ from pyspark.sql.types import ArrayType, BinaryType
 
 from verifiers.checks.frame import declare
 from verifiers.facts.app import join
-from verifiers.facts.features import delete_records, operations, ownership, share_groups, tables
+from verifiers.facts.features import (
+    delete_records,
+    invariants,
+    operations,
+    ownership,
+    share_groups,
+    tables,
+)
 from verifiers.facts.features.app import APPLICATION
 from verifiers.facts.features.remote_tier import NOT_UPLOADED_SCHEMA
 from verifiers.facts.replicas.batches import BATCH_SCHEMA
@@ -136,6 +143,13 @@ declare(
     "not_uploaded",
     "One row per in-sync replica that deleted an `offset` which remote storage lacks.",
     NOT_UPLOADED_SCHEMA, feature="retention",
+)
+
+declare(
+    "invariant_violations",
+    "One row per broken invariant, partition, broker and epoch. `steps` is a JSON list of the "
+    "time, the subject and a description of what led to it.",
+    invariants.VIOLATIONS_SCHEMA, feature=invariants.INVARIANTS,
 )
 
 declare(

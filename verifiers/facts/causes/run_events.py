@@ -150,8 +150,7 @@ class RunEvents:
             _change(partition, before, after)
             for partition, states in self.states(of=topics)
             for before, after in pairwise(states)
-            if after.leader not in (None, *before.isr, *before.elr)
-            and not _completes_reassignment(before, after)
+            if is_unclean(before, after)
         )
 
     @property
@@ -300,6 +299,12 @@ class RunEvents:
         large = LargeFiles.of(self.run.path)
         files = large.within(self.run.path / "history" / dataset, ".parquet")
         return [large.name(file) for file in files]
+
+
+def is_unclean(before: CommittedState, after: CommittedState) -> bool:
+    """Return whether the new leader was neither in the ISR nor an eligible leader replica."""
+    is_outside = after.leader not in (None, *before.isr, *before.elr)
+    return is_outside and not _completes_reassignment(before, after)
 
 
 def _completes_reassignment(before: CommittedState, after: CommittedState) -> bool:

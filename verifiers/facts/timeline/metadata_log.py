@@ -42,7 +42,7 @@ class PartitionChange:
 
     `at_ms` is when the active controller appended the record, in milliseconds since the epoch on
     its clock; it was committed later. `replicas` start with the preferred leader, and `elr` are the
-    eligible leader replicas (KIP-966).
+    eligible leader replicas (KIP-966). `fenced` has all brokers that were fenced at that record.
     """
 
     topic: str
@@ -53,6 +53,7 @@ class PartitionChange:
     replicas: tuple[int, ...]
     elr: tuple[int, ...]
     leader_epoch: int
+    fenced: frozenset[int] = field(default=frozenset(), compare=False)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -63,12 +64,14 @@ class NodeChange:
         state: "controller", or for a registration "registered" (fenced until it has caught up),
             "unfenced", "fenced", "shutting down" or `CONTROLLER_REGISTERED`.
         epoch: of the metadata quorum.
+        offset: for a new controller, the first offset of its epoch.
     """
 
     at_ms: int
     node_id: int
     state: str
     epoch: int
+    offset: int = field(default=0, compare=False)
 
 
 @dataclass(slots=True, kw_only=True)
@@ -84,6 +87,8 @@ class MetadataLog:
     registrations: list[NodeChange] = field(default_factory=list)
     times_ms: list[int] = field(default_factory=list)
     end: tuple[int, int] = (-1, -1)
+    fenced: frozenset[int] = frozenset()
+    topic_ids: dict[str, bytes] = field(default_factory=dict)
 
     @property
     def last_ms(self) -> int:
@@ -139,7 +144,11 @@ def _elected(record: LogRecord, epoch: int) -> Iterator[NodeChange]:
     if _SHORTS.unpack_from(record.key)[1] == _LEADER_CHANGE:
         _, node_id = _LEADER_ID.unpack_from(record.value)
         yield NodeChange(
-            at_ms=record.timestamp_ms, node_id=node_id, state="controller", epoch=epoch
+            at_ms=record.timestamp_ms,
+            node_id=node_id,
+            state="controller",
+            epoch=epoch,
+            offset=record.offset,
         )
 
 
@@ -154,10 +163,11 @@ def _add(
     _, kind, version = fields.varint(), fields.varint(), fields.varint()
     if kind == _TOPIC:
         name = fields.text()
-        if name in topics.values():
+        if name in log.topic_ids:
             # The run has replaced a topic that a Compose file created.
             log.changes = [change for change in log.changes if change.topic != name]
-        topics[fields.take(_UUID_BYTES)] = name
+        log.topic_ids[name] = fields.take(_UUID_BYTES)
+        topics[log.topic_ids[name]] = name
     elif kind in (_PARTITION, _CHANGE):
         number, topic = fields.integer(), fields.take(_UUID_BYTES)
         state = (
@@ -166,13 +176,18 @@ def _add(
             else _changed(states[topic, number], fields.tagged(), record.timestamp_ms)
         )
         states[topic, number] = state
-        log.changes.append(state)
+        log.changes.append(replace(state, fenced=log.fenced))
     elif kind in (*_STATES, _REGISTRATION_CHANGE):
         node_id = fields.integer()
-        log.registrations += [
-            NodeChange(at_ms=record.timestamp_ms, node_id=node_id, state=state, epoch=epoch)
-            for state in _states_of_broker(kind, fields)
-        ]
+        for new in _states_of_broker(kind, fields):
+            log.registrations.append(
+                NodeChange(at_ms=record.timestamp_ms, node_id=node_id, state=new, epoch=epoch)
+            )
+            # A broker that repeats its registration stays as it was.
+            if new == "fenced":
+                log.fenced |= {node_id}
+            elif new == "unfenced":
+                log.fenced -= {node_id}
 
 
 _STATES = {

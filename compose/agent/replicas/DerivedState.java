@@ -1,0 +1,92 @@
+package kafkachaos;
+
+import static kafkachaos.Broker.get;
+import static kafkachaos.Broker.list;
+import static kafkachaos.Broker.number;
+
+import java.util.ArrayList;
+import java.util.Arrays;
+import java.util.Collections;
+import java.util.IdentityHashMap;
+import java.util.List;
+import java.util.Map;
+
+/**
+ * Describes the state that a broker derives from a log, whenever the log is idle and wholly committed. Logs from
+ * which records can have been removed are left out, because replicas remove them independently.
+ */
+final class DerivedState {
+    private static final int SHOWN = 8;
+
+    private Map<Object, Long> ends = new IdentityHashMap<>();
+    private final Map<Object, Long> described = new IdentityHashMap<>();
+
+    void sample(List<Object> partitions, StringBuilder lines) throws ReflectiveOperationException {
+        Map<Object, Long> earlier = ends;
+        ends = new IdentityHashMap<>();
+        for (Object partition : partitions) {
+            Object log = Broker.optional(partition, "log");
+            if (log == null || (Boolean) get(get(log, "config"), "compact")) {
+                continue;
+            }
+            Long end = number(log, "logEndOffset");
+            ends.put(log, end);
+            if (end.equals(earlier.get(log)) && isWhole(log, end) && !end.equals(described.put(log, end))) {
+                String line = describe(log, end);
+                // A truncation or an append in between would change the second description.
+                if (line.equals(describe(log, end)) && isWhole(log, end)) {
+                    lines.append("D " + get(log, "topicPartition") + " " + System.nanoTime() + " " + line + " .\n");
+                }
+            }
+        }
+        described.keySet().retainAll(ends.keySet());
+    }
+
+    private static boolean isWhole(Object log, long end) throws ReflectiveOperationException {
+        return end > 0 && number(log, "logStartOffset") == 0 && number(log, "highWatermark") == end
+                && number(log, "logEndOffset") == end;
+    }
+
+    private static String describe(Object log, long end) throws ReflectiveOperationException {
+        List<String> producers = rows(list(get(log, "activeProducers")),
+                "producerId", "producerEpoch", "lastSequence", "currentTxnStartOffset");
+        Collections.sort(producers);
+        Object aborted = log.getClass().getMethod("collectAbortedTransactions", long.class, long.class).invoke(log, 0L, end);
+        Object cache = Broker.optional(log, "leaderEpochCache");
+        List<Object> epochs = new ArrayList<>();
+        long next = end;
+        List<Object> newestFirst = cache == null ? new ArrayList<>() : list(get(cache, "epochEntries"));
+        Collections.reverse(newestFirst);
+        for (Object entry : newestFirst) {
+            // Only its leader knows an epoch without records.
+            if (number(entry, "startOffset") < next) {
+                next = number(entry, "startOffset");
+                epochs.add(0, entry);
+            }
+        }
+        long lastEpoch = epochs.isEmpty() ? -1 : number(epochs.get(epochs.size() - 1), "epoch");
+        return String.join(" ", Arrays.asList(
+                String.valueOf(end), String.valueOf(lastEpoch), summary(producers),
+                summary(rows(list(aborted), "producerId", "firstOffset", "lastOffset")),
+                summary(rows(epochs, "epoch", "startOffset")), String.valueOf(number(log, "lastStableOffset"))));
+    }
+
+    private static List<String> rows(List<Object> entries, String... fields) throws ReflectiveOperationException {
+        List<String> rows = new ArrayList<>();
+        for (Object entry : entries) {
+            List<String> values = new ArrayList<>();
+            for (String field : fields) {
+                values.add(String.valueOf(get(entry, field)));
+            }
+            rows.add(String.join(":", values));
+        }
+        return rows;
+    }
+
+    /** Returns the last entries, after the number and the hash of the others. */
+    private static String summary(List<String> rows) {
+        int hidden = Math.max(0, rows.size() - SHOWN);
+        String others = hidden == 0 ? "" : hidden + "#" + Integer.toHexString(rows.subList(0, hidden).hashCode()) + ",";
+        return rows.isEmpty() ? "none" : others + String.join(",", rows.subList(hidden, rows.size()));
+    }
+}

@@ -1,0 +1,39 @@
+"""Compare a producer's throughput with and without the sampler of the replicas.
+
+    kafka-chaos bench sampler [--rounds 8] [--records 1000000]
+
+The load is that of `bench proxy`. The sampler starts with its JVM, so four clusters run in turn:
+without it, twice with it, and without it. The first half of a cluster's rounds is a warm-up. The
+result is the ratio of the medians.
+"""
+
+import argparse
+from statistics import median
+
+from harness.cli.console import say
+from harness.core.cluster import ClusterSpec, TopicSpec
+from kafka_chaos import launch
+from tests.bench._goals import Goal, exit_code
+from tests.bench.proxy import PARTITIONS, TOPIC, records_per_s
+
+GOAL = 0.9
+
+
+def main(arguments: list[str]) -> int:
+    parser = argparse.ArgumentParser(prog="kafka-chaos bench sampler", description=__doc__)
+    parser.add_argument("--rounds", type=int, default=8, help="rounds per cluster")
+    parser.add_argument("--records", type=int, default=1_000_000, help="records per round")
+    given = parser.parse_args(arguments)
+    rates: dict[bool, list[float]] = {False: [], True: []}
+    for is_sampled in (False, True, True, False):
+        with launch(ClusterSpec(samples_replicas=is_sampled)) as cluster:
+            cluster.create_topic(TopicSpec(name=TOPIC, partitions=PARTITIONS, replication_factor=3))
+            rounds = range(given.rounds)
+            own = [records_per_s(cluster, given.records, is_proxied=False) for _ in rounds]
+        warm = own[given.rounds // 2 :]
+        rates[is_sampled] += warm
+        say(f"{'with' if is_sampled else 'without'} the sampler: {median(warm):,.0f} records/s")
+    ratio = round(median(rates[True]) / median(rates[False]), 2)
+    goal = Goal(name="with / without the sampler", measured=ratio, at_least=GOAL)
+    say(str(goal))
+    return exit_code([goal])

@@ -1,0 +1,198 @@
+"""The invariants of the replication protocol: each violation beside its nearest correct history."""
+
+from dataclasses import replace
+
+import pytest
+
+from harness.core.errors import HistoryUnreadable
+from harness.journals.log_starts import LogStart
+from harness.journals.replica_states import DerivedState, ReplicaState, read_replica_states
+from verifiers.facts.invariants import derived_state, membership, offsets, quorum, removals
+from verifiers.facts.invariants.evidence import Logged, Vote
+from verifiers.facts.invariants.findings import Findings
+from verifiers.facts.invariants.partition import Damage, PartitionHistory
+from verifiers.facts.timeline.partition_states import CommittedState
+
+
+def ns(seconds):
+    return round(seconds * 1e9)
+
+
+def state(at_s, leader, isr, epoch=0, elr=()):
+    return CommittedState(
+        leader=leader, isr=isr, replicas=(1, 2, 3), elr=elr, leader_epoch=epoch, after_ns=ns(at_s),
+        from_ns=ns(at_s), to_ns=ns(100), joins_next=True,
+    )  # fmt: skip
+
+
+def read(broker, at_s, end, until_s=None, **more):
+    return ReplicaState(broker, ns(at_s), ns(until_s or at_s), 0, end, end, 0)._replace(**more)
+
+
+def logged(broker, at_s, offset, kind=Logged, **more):
+    return kind(broker=broker, after_ns=ns(at_s), by_ns=ns(at_s), offset=offset, **more)
+
+
+def wiped(broker, at_s):
+    return Damage(broker=broker, at_ns=ns(at_s), back_ns=ns(at_s + 1))
+
+
+def history(*facts):
+    states, readings, damage = (
+        [each for each in facts if isinstance(each, kind)]
+        for kind in (CommittedState, ReplicaState, Damage)
+    )
+    ends = [*(each.after_ns for each in states[1:]), ns(100)]
+    return PartitionHistory(
+        tp=("orders", 0), damage=damage,
+        states=[replace(each, to_ns=end) for each, end in zip(states, ends, strict=False)],
+        readings={node: [each for each in readings if each.broker == node] for node in (1, 2, 3)},
+    )  # fmt: skip
+
+
+def kinds(check, facts, *more, **options):
+    findings = Findings()
+    check(history(*facts), *more, findings, **options)
+    return " ".join(each.kind for each in findings.violations.values())
+
+
+def cases(**by_name):
+    return pytest.mark.parametrize(("facts", "expected"), by_name.values(), ids=list(by_name))
+
+
+FIVE_COMMITTED = (state(1, 1, (1, 2)), read(1, 10, 5, isr=(1, 2)))
+
+
+@cases(
+    follower_lacks_a_record=([read(2, 11, 4)], "past-isr"),
+    follower_has_all=([read(2, 11, 5)], ""),
+    order_of_readings_unknown=([read(2, 10.005, 4)], ""),
+    follower_has_left=([state(9, 1, (1,)), read(2, 11, 4)], ""),
+    shrink_is_only_pending=([state(12, 1, (1,)), read(2, 11, 4)], "past-isr"),
+    joins_too_early=([state(20, 1, (1, 2, 3)), read(3, 21, 4)], "joined"),
+    lagged_before_it_joined=([state(20, 1, (1, 2, 3)), read(3, 19, 4)], ""),
+    eligible_without_records=([state(20, 1, (1,), elr=(2,)), read(2, 21, 4)], "elr"),
+    deposed_leader_commits=([state(5, 2, (2,), 1), read(2, 11, 4)], "past-isr"),
+    unclean_election=([state(20, 3, (3,), 1), read(3, 21, 4)], ""),
+    clean_election=([state(20, 2, (2,), 1), read(2, 21, 4)], "isr"),
+    own_disk_wiped=([wiped(2, 11), read(2, 13, 0)], ""),
+    other_disk_wiped=([wiped(3, 11), read(2, 13, 0)], "past-isr"),
+    wiped_and_rejoined=(
+        [wiped(2, 11), state(13, 1, (1,)), state(20, 1, (1, 2)), read(2, 21, 4)], "joined"
+    ),
+    wiped_leader_returns=([wiped(1, 11), state(13, 1, (1, 2), 1), read(2, 21, 0)], ""),
+)  # fmt: skip
+def test_members_have_the_committed_records(facts, expected):
+    assert kinds(offsets.check_members, [*FIVE_COMMITTED, *facts]) == expected
+
+
+@cases(
+    rises=({}, "below-min-isr"),
+    stays=({"watermark": 5}, ""),
+    isr_changed_in_between=({"version": 2}, ""),
+    minimum_was_lowered=({"min_isr": 1}, ""),
+)
+def test_the_high_watermark_stays_below_min_isr(facts, expected):
+    alone = {"isr": (1,), "min_isr": 2}
+    readings = [read(1, 10, 5, **alone), read(1, 11, 6, **alone | facts)]
+
+    assert kinds(offsets.check_min_isr, [state(1, 1, (1,)), *readings]) == expected
+
+
+@cases(
+    committed=([read(2, 11, 7, watermark=3)], "truncated"),
+    left_before_the_commit=([state(9, 1, (1,)), read(2, 11, 7, watermark=3)], ""),
+    below_own_watermark=([state(9, 1, (1,)), read(2, 11, 7, watermark=5)], "truncated"),
+    after_unclean_election=([state(20, 3, (3,), 1), read(2, 11, 5)], ""),
+    before_unclean_election=([state(40, 3, (3,), 1), read(2, 11, 5)], "truncated"),
+)
+def test_no_replica_truncates_committed_records(facts, expected):
+    facts = [*FIVE_COMMITTED, *facts]
+
+    assert kinds(offsets.check_truncations, facts, [logged(2, 30, 4)]) == expected
+    assert not kinds(offsets.check_truncations, facts, [logged(2, 30, 5)])
+
+
+@cases(
+    from_the_isr=([state(5, 2, (2,), 1)], ""),
+    from_the_elr=([state(5, None, (), 1, (1, 2)), state(6, 2, (2,), 2, (1,))], ""),
+    last_known_leader=([state(5, None, (), 1), state(6, 1, (1,), 2)], ""),
+    not_the_last_leader=([state(5, None, (), 1), state(6, 2, (2,), 2)], "unclean-election"),
+    in_both=([state(5, 1, (1, 2), elr=(2,))], "in-isr-and-elr"),
+    fenced=([state(5, 1, (1, 2, 3))], "fenced-joined"),
+)
+def test_the_controller_chooses_eligible_replicas(facts, expected):
+    given = (membership.check_changes, [state(1, 1, (1, 2)), *facts], [{3}] * 3)
+
+    assert kinds(*given, since_ns=0, may_be_unclean=False) == expected
+    assert "unclean" not in kinds(*given, since_ns=0, may_be_unclean=True)
+
+
+@cases(
+    above=([read(1, 9, 5, 12)], "cleaner"),
+    at=([read(1, 9, 6, 12)], ""),
+    rose_in_between=([read(1, 9, 5), read(1, 10.5, 6)], ""),
+    restarted_with_a_lower_checkpoint=([read(1, 9, 5), read(1, 20, 2)], ""),
+)
+def test_the_cleaner_stays_below_the_high_watermark(facts, expected):
+    assert kinds(removals.check_cleaner, facts, [logged(1, 10, 6)]) == expected
+
+
+@cases(kept=((2, True), "delete-records"), deleted=((3, True), ""), fenced=((2, False), ""))
+def test_acknowledged_deletions_have_reached_the_live_replicas(facts, expected):
+    start, is_alive = facts
+    request = LogStart(
+        event="delete-confirmed", topic="orders", partition=0, offset=3, asked_ns=ns(20),
+        answered_ns=ns(21),
+    )  # fmt: skip
+    facts = [*FIVE_COMMITTED, read(2, 21.5, 5, start=start)]
+
+    assert kinds(removals.check_deletions, facts, [request], lambda *_: is_alive) == expected
+
+
+@cases(complete=(5, ""), stale=(4, "stale-leader"))
+def test_a_quorum_leader_has_the_committed_metadata(facts, expected):
+    assert kinds(quorum.check_leaders, [read(1, 10, 5)], [(1, logged(2, 20, facts))]) == expected
+
+
+@cases(majority=(5, ""), minority=(4, "minority-commit"))
+def test_a_majority_has_the_committed_metadata(facts, expected):
+    readings = [read(1, 10, 5), read(2, 11, facts), read(3, 11, 4)]
+
+    assert kinds(quorum.check_commits, readings, (1, 2, 3)) == expected
+
+
+@cases(
+    repeated=({}, ""),
+    other_candidate=({"candidate": 3}, "second-vote"),
+    pre_vote=({"candidate": 3, "is_pre_vote": True}, ""),
+    next_epoch=({"candidate": 3, "epoch": 3}, ""),
+    shorter_log=({"offset": 4}, "stale-vote"),
+    shorter_log_of_a_later_epoch=({"offset": 4, "last_epoch": 1}, ""),
+    restarted_since_the_reading=({"offset": 4, "started_ns": ns(15)}, ""),
+)
+def test_a_voter_votes_once_and_for_a_complete_log(facts, expected):
+    vote = logged(1, 20, 5, Vote, epoch=2, candidate=2, last_epoch=0)
+    votes = [vote, replace(vote, **facts)]
+
+    assert kinds(quorum.check_votes, [read(1, 10, 5)], votes, []) == expected
+
+
+@cases(same_log=({}, "producers"), longer=({"end": 6}, ""), other_epoch=({"epoch": 1}, ""))
+def test_replicas_derive_the_same_state_from_the_same_log(facts, expected):
+    first = DerivedState(1, ns(10), 5, 0, ("7:0:4:-1", "none", "0:0", "5"))
+    other = first._replace(broker=2, parts=("none", *first.parts[1:]), **facts)
+
+    assert kinds(derived_state.check_derived, [], [first, other], ()) == expected
+
+
+def test_a_line_that_a_kill_has_cut_is_ignored_and_a_damaged_one_is_an_error(tmp_path):
+    file, reading = tmp_path / "states", read(1, 10, 5, isr=(1, 2))
+    line = reading.line("orders-0")
+
+    file.write_text(f"{line}{line[:-5]}\n")
+    assert read_replica_states(file, 1).replicas == {"orders-0": [reading]}
+
+    file.write_text(line.replace(" 5 ", " x "))
+    with pytest.raises(HistoryUnreadable, match="Line 1"):
+        read_replica_states(file, 1)

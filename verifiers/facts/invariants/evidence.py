@@ -1,0 +1,116 @@
+"""Reads what the invariants need: the replicas' states, and some lines of the brokers' logs."""
+
+import re
+from collections import defaultdict
+from dataclasses import dataclass
+from operator import attrgetter
+from pathlib import Path
+
+from harness.journals.replica_states import REPLICA_STATES, NodeStates, read_replica_states
+from harness.journals.run_dir import RunDir
+from verifiers.facts.causes.run_events import RunEvents
+from verifiers.facts.invariants.findings import Step
+from verifiers.run_folder.broker_logs import broker_logs, logged_ms, utc_offset_of
+from verifiers.run_folder.folder import partition_name
+
+_SAME_CLOCK_NS = 100_000_000
+_CLEANS = re.compile(
+    r"Building offset map for log (\S+) for \d+ segments in offset range \[(\d+), (\d+)\)"
+)
+_VOTES = re.compile(
+    r"Vote request .*(?:candidate|replica)Epoch=(\d+), (?:candidate|replica)Id=(\d+),"
+    r".*lastOffsetEpoch=(\d+), lastOffset=(\d+)(, preVote=true)?.* is granted"
+)
+_STARTS = "Registered signal handlers"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Logged:
+    """A broker logged an action at an offset, between two times."""
+
+    broker: int
+    after_ns: int
+    by_ns: int
+    offset: int
+
+    def step(self, text: str) -> Step:
+        return self.by_ns, f"node {self.broker}", text
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Vote(Logged):
+    """The candidate's log ends at `offset` in `last_epoch`. `started_ns` is the voter's start."""
+
+    epoch: int
+    candidate: int
+    last_epoch: int
+    is_pre_vote: bool = False
+    started_ns: int = 0
+
+
+class Evidence:
+    """The records of one run since the start of its load.
+
+    Attributes:
+        nodes: by node id; empty if the Docker host has another monotonic clock than the harness.
+        truncations, cleanings: by partition name, in order.
+    """
+
+    def __init__(self, events: RunEvents) -> None:
+        self._events = events
+        self.nodes: dict[int, NodeStates] = {}
+        self.truncations: dict[str, list[Logged]] = defaultdict(list)
+        self.cleanings: dict[str, list[Logged]] = defaultdict(list)
+        self.votes: list[Vote] = []
+        for node, log in broker_logs(RunDir(events.run.path)):
+            self._read_log(node, log)
+            if (file := log.with_name(REPLICA_STATES)).is_file():
+                self.nodes[node] = read_replica_states(file, node)
+        if not any(
+            self._is_our_clock(node, *line)
+            for node, own in self.nodes.items()
+            for line in own.clock
+        ):
+            self.nodes = {}
+        for cut in (cut for cut in events.truncations if not cut.cause):
+            if event := self.timed(cut.broker, cut.at_ms, cut.to):
+                self.truncations[partition_name(cut.topic_partition)].append(event)
+        for own in self.truncations.values():
+            own.sort(key=attrgetter("by_ns"))
+
+    def timed(self, node: int, at_ms: int | None, offset: int = 0) -> Logged | None:
+        """Return an action at a time of a node's clock; None if that is unknown or too early."""
+        span = (
+            None if at_ms is None else self._events.timeline.clock.of_nodes([node]).span_ns(at_ms)
+        )
+        if span is None or span[1] < self._events.run.origin_ns:
+            return None
+        return Logged(broker=node, after_ns=span[0], by_ns=span[1], offset=offset)
+
+    def _is_our_clock(self, node: int, time_ns: int, wall_ms: int) -> bool:
+        line = self.timed(node, wall_ms)
+        return line is not None and abs(line.by_ns - time_ns) < _SAME_CLOCK_NS
+
+    def _read_log(self, node: int, log: Path) -> None:
+        utc_offset_ms, started_ns = utc_offset_of(log), 0
+        with log.open(encoding="utf-8", errors="replace") as lines:
+            for line in lines:
+                cleans, votes = _CLEANS.search(line), _VOTES.search(line)
+                if not (cleans or votes or _STARTS in line):
+                    continue
+                offset = int(cleans[3] if cleans else votes[4] if votes else 0)
+                if (event := self.timed(node, logged_ms(line, utc_offset_ms), offset)) is None:
+                    continue
+                if cleans:
+                    # After a restart, an empty range can lie above the checkpointed high watermark.
+                    self.cleanings[cleans[1]] += [event] * (offset > int(cleans[2]))
+                elif votes:
+                    self.votes.append(
+                        Vote(
+                            broker=node, after_ns=event.after_ns, by_ns=event.by_ns, offset=offset,
+                            epoch=int(votes[1]), candidate=int(votes[2]), last_epoch=int(votes[3]),
+                            is_pre_vote=bool(votes[5]), started_ns=started_ns,
+                        )
+                    )  # fmt: skip
+                else:
+                    started_ns = event.by_ns

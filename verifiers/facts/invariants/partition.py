@@ -1,0 +1,136 @@
+"""What was certainly committed in one partition at each time, and what each replica had.
+
+A record is committed once a leader's high watermark has passed it, even if that leader has been
+deposed. An unclean election, or a leader whose data a fault has destroyed, may discard committed
+records. It begins a new *lineage*, which owes nothing to the earlier ones.
+"""
+
+from bisect import bisect_left, bisect_right
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from functools import cached_property
+from itertools import pairwise
+from operator import attrgetter
+
+from harness.journals.faults import FOR_EVER_NS
+from harness.journals.replica_states import ReplicaState
+from verifiers.facts.causes.run_events import is_unclean
+from verifiers.facts.invariants.findings import Step, reading_step
+from verifiers.facts.timeline.partition_states import CommittedState
+from verifiers.run_folder.folder import TopicPartition
+
+_REACHED, _LAST = attrgetter("reached_ns"), attrgetter("last_ns")
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Damage:
+    """A broker may have lost records to a fault from `at_ns` on. It was down until `back_ns`."""
+
+    broker: int
+    at_ns: int
+    back_ns: int
+
+
+@dataclass(frozen=True, kw_only=True)
+class PartitionHistory:
+    """`readings` are by broker, and like `states` in the order of time."""
+
+    tp: TopicPartition
+    readings: Mapping[int, Sequence[ReplicaState]]
+    states: Sequence[CommittedState] = ()
+    damage: Sequence[Damage] = ()
+
+    def before(self, broker: int, time_ns: int) -> ReplicaState | None:
+        """Return the last values that a replica had certainly reached by a time."""
+        own = self.readings.get(broker, ())
+        place = bisect_right(own, time_ns, key=_REACHED)
+        return own[place - 1] if place else None
+
+    def since(self, broker: int, time_ns: int) -> Iterator[ReplicaState]:
+        """Yield the values that a replica certainly had at or after a time."""
+        own = self.readings.get(broker, ())
+        return (own[n] for n in range(bisect_left(own, time_ns, key=_LAST), len(own)))
+
+    def snapshot(self, time_ns: int, *shown: ReplicaState) -> Iterator[Step]:
+        """Yield the latest reading of each replica besides those that are shown."""
+        for broker in sorted(self.readings.keys() - {each.broker for each in shown}):
+            if reading := self.before(broker, time_ns):
+                yield reading_step(reading, min(reading.last_ns, time_ns))
+
+    def committed(self, epoch: int, time_ns: int) -> ReplicaState | None:
+        """Return the highest high watermark until a time that a leader epoch must preserve."""
+        rises = self._rises.get(self.lineage(epoch), [])
+        place = bisect_right(rises, time_ns, key=_REACHED)
+        return rises[place - 1] if place else None
+
+    def lineage(self, epoch: int) -> int:
+        return bisect_right(self._first_epochs, epoch)
+
+    def is_damaged(self, broker: int, time_ns: int) -> bool:
+        """Return whether a fault has hit a replica's data since it last joined the ISR."""
+        return any(
+            d.broker == broker and d.at_ns <= time_ns < end_ns for d, end_ns in self._damaged
+        )
+
+    @cached_property
+    def _damaged(self) -> list[tuple[Damage, int]]:
+        def repaired_ns(damage: Damage) -> int:
+            joins = (
+                after.from_ns
+                for before, after in pairwise(self.states)
+                if after.after_ns >= damage.back_ns
+                and damage.broker in after.isr
+                and damage.broker not in (*before.isr, after.leader)
+            )
+            return next(joins, FOR_EVER_NS)
+
+        return [(each, repaired_ns(each)) for each in self.damage]
+
+    @cached_property
+    def _damaged_leads(self) -> list[tuple[Damage, CommittedState]]:
+        """The first state in which each damaged replica can have led without a repair."""
+        ends_ns = [*(state.from_ns for state in self.states[1:]), FOR_EVER_NS]
+        leads = []
+        for damage, repaired_ns in self._damaged:
+            own = (
+                s
+                for s, end_ns in zip(self.states, ends_ns, strict=False)
+                if s.leader == damage.broker
+                and end_ns > damage.back_ns
+                and s.after_ns < repaired_ns
+            )
+            # It may lose the leadership again before it has finished starting.
+            leads += [(damage, state) for state in self._until_seen_leading(own, damage)]
+        return leads
+
+    def _until_seen_leading(
+        self, states: Iterator[CommittedState], damage: Damage
+    ) -> Iterator[CommittedState]:
+        seen = next((each for each in self.since(damage.broker, damage.back_ns) if each.isr), None)
+        return (state for state in states if seen is None or state.leader_epoch <= seen.epoch)
+
+    @cached_property
+    def _first_epochs(self) -> list[int]:
+        """The epochs that begin a lineage. A change that was not recorded may have been unclean."""
+        unclean = {
+            epoch
+            for before, after in pairwise(self.states)
+            if is_unclean(before, after) or not before.joins_next
+            for epoch in range(before.leader_epoch + 1, after.leader_epoch + 1)
+        }
+        return sorted(unclean | {state.leader_epoch for _, state in self._damaged_leads})
+
+    @cached_property
+    def _rises(self) -> dict[int, list[ReplicaState]]:
+        leaders = {state.leader_epoch: state.leader for state in self.states}
+        # A leader that restarts within its epoch may have lost what it committed before.
+        valid_from_ns = {state.leader_epoch: each.back_ns for each, state in self._damaged_leads}
+        readings = (each for own in self.readings.values() for each in own if each.isr)
+        rises: dict[int, list[ReplicaState]] = {}
+        for reading in sorted(readings, key=_REACHED):
+            is_valid = reading.first_ns >= valid_from_ns.get(reading.epoch, 0)
+            if is_valid and leaders.get(reading.epoch) == reading.broker:
+                own = rises.setdefault(self.lineage(reading.epoch), [])
+                if reading.watermark > (own[-1].watermark if own else 0):
+                    own.append(reading)
+        return rises

@@ -1,0 +1,23 @@
+"""The rule `invariants-checked`."""
+
+from harness.journals.replica_states import REPLICA_STATES
+from verifiers.facts.features.invariants import INVARIANTS, NOT_RECORDED
+from verifiers.verdict.adequacy.evidence import RunEvidence
+from verifiers.verdict.adequacy.rule import RuleResult, not_applicable, rule, rule_result
+
+
+@rule("invariants-checked")
+def invariants_checked(evidence: RunEvidence) -> RuleResult:
+    """If a run recorded the states of its replicas, it has those of every node.
+
+    The figures count the transitions on which each invariant was checked. An invariant with a count
+    of 0 is not checked, and the other checkers still find the consequences of a violation.
+    """
+    if INVARIANTS not in evidence.figures:
+        return not_applicable(f"{NOT_RECORDED.capitalize()}.")
+    reasons = [
+        f"The states of the replicas on {log.parent.name} are missing ({REPLICA_STATES})."
+        for log in sorted(evidence.run.path.glob("cluster/*/server.log"))
+        if not log.with_name(REPLICA_STATES).is_file()
+    ]
+    return rule_result(reasons, **evidence.figures[INVARIANTS])
