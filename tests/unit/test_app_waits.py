@@ -123,6 +123,22 @@ def test_a_program_is_stalled_only_after_the_whole_limit_at_the_full_rate(monkey
     assert run.sent - before >= 20 * 200
 
 
+@pytest.mark.parametrize(
+    ("is_dropped", "outcome"),
+    [(lambda v: v == value_of(1, 20), "quiet"), (lambda v: key_of(v) == 5, "stalled")],
+    ids=["one input", "a whole key"],
+)
+def test_a_loss_at_a_low_rate_is_not_a_stall(monkeypatch, is_dropped, outcome):
+    def program(values, _):
+        run.rate = 10
+        return [(value, FIRST) for value in values if not is_dropped(value)]
+
+    run = Simulation(monkeypatch, program, stuck_after_s=12)
+    run.wait(5)
+
+    assert run.finish().outcome == outcome
+
+
 @pytest.mark.parametrize(("loses_at_s", "outcome"), [(math.inf, "caught-up"), (15, "quiet")])
 def test_the_run_waits_for_an_output_that_lags_behind_another(monkeypatch, loses_at_s, outcome):
     run = Simulation(monkeypatch, outbox(5, loses_at_s), outputs=("a", "b"), stuck_after_s=20)

@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pyarrow as pa
 
-from harness.core.app import AppSpec, key_of
+from harness.core.app import KEY_BURST, KEYS, AppSpec, key_of
 from harness.core.app_outputs import OutputRule, bits_of
 from harness.core.op import OpType, producer_of
 from harness.history.format import SEND_TYPES, read_frames
@@ -139,6 +139,17 @@ class Ledger:
     def unreached(self, due_ns: float = math.inf) -> int:
         """Count the waiting inputs that were acknowledged by a time, and are not overtaken."""
         return len(self._acknowledgements(due_ns, is_overtaken=False))
+
+    def awaits_key(self, due_ns: float) -> bool:
+        """Return whether the program has yet to get to the next use of an unreached input's key."""
+        with self._lock:
+            newest = {producer_of(value): value for value in sorted(self._newest_of_key.values())}
+            return any(
+                value < newest.get(producer_of(value), -1) < value + 2 * KEYS * KEY_BURST
+                for value, each in self._waiting.items()
+                if each.acknowledged_ns <= due_ns
+                and self._newest_of_key.get(_key(value), -1) < value
+            )
 
     def active_since(self, time_ns: int) -> list[bool]:
         """Return for each partition whether one of its inputs has first arrived since a time."""
