@@ -8,14 +8,11 @@ from functools import cached_property
 from typing import Literal
 
 from harness.app_records import templates
-from harness.app_records.numbers import NUMBER_FORMS
 from harness.app_records.schema import load_schema
 from harness.core.app import (
     INPUT_HEADER,
-    id_of,
     input_mark,
     key_of,
-    uuid_of,
     value_of_mark,
     values_of_ids,
 )
@@ -42,7 +39,7 @@ class Renderer:
     def __init__(self, formats: AppFormats, topic: str, run_id: str) -> None:
         self._formats, self._topic, self._run_id = formats, topic, run_id
         self._format = formats.inputs[topic]
-        self._numbers = templates.placeholders_in(*self._format.templates) & set(NUMBER_FORMS)
+        self._forms = templates.placeholders_in(*self._format.templates) & set(templates.ID_FORMS)
         record = self._format.record
         in_record = templates.placeholders_in(record)
         self._is_marked = in_record.isdisjoint(("id", "uuid"))
@@ -84,12 +81,10 @@ class Renderer:
     def _texts(self, value: int) -> dict[str, object]:
         run_id, producers, now = self._run_id, self._formats.producers, datetime.now(UTC)
         return {
-            "id": id_of(run_id, value),
-            "uuid": uuid_of(run_id, value),
             "key": key_of(value),
             "now": now.isoformat(timespec="milliseconds").replace("+00:00", "Z"),
             "now_ms": int(now.timestamp() * 1000),
-            **{n: NUMBER_FORMS[n].number_of(value, run_id, producers) for n in self._numbers},
+            **{n: templates.id_as(n, run_id, value, producers) for n in self._forms},
         }
 
 

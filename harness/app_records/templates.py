@@ -9,7 +9,7 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 
 from harness.app_records.numbers import NUMBER_FORMS
-from harness.core.app import id_of, values_of_ids
+from harness.core.app import id_of, uuid_of, values_of_ids
 from harness.core.errors import UsageError
 from harness.core.input_limits import read_limited
 
@@ -34,6 +34,13 @@ def placeholders_in(*templates: str) -> set[str]:
     """Return the known placeholders that are used. A function gets the id and the key."""
     names = {double or single for text in templates for double, single in _KNOWN.findall(text)}
     return names | ({"id", "key"} if any(map(is_function, templates)) else set())
+
+
+def id_as(form: str, run_id: str, value: int, producers: int) -> str:
+    """Return an input's id in one of the ID_FORMS. `producers` counts those of all inputs."""
+    if form in NUMBER_FORMS:
+        return str(NUMBER_FORMS[form].number_of(value, run_id, producers))
+    return (uuid_of if form == "uuid" else id_of)(run_id, value)
 
 
 def has_id(*templates: str) -> bool:

@@ -100,6 +100,7 @@ def test_a_service_fails_only_the_outage_that_it_does_not_retry(tmp_path):
         "settings): orders.",
     ):
         assert text in console
+    assert "-6b63-4c05-" in (tmp_path / "latest" / "report.html").read_text(), "no id is a UUID"
     assert left_behind((tmp_path / "latest").resolve()) == []
 
 

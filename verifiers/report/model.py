@@ -249,6 +249,7 @@ class RunRecord:
     cleanup: Mapping[Partition, list[CleanupSample]] = field(default_factory=dict)
     app: AppRecord | None = None
     run_id: str = ""
+    id_forms: tuple[str, ...] = ("id",)
 
     @property
     def what(self) -> str:

@@ -10,8 +10,8 @@ import pyarrow as pa
 import pyarrow.compute as pc
 import pyarrow.dataset as ds
 
+from harness.app_records.templates import id_as
 from harness.core import share
-from harness.core.app import id_of
 from harness.core.app_outputs import output_text
 from harness.core.op import producer_of, sequence_of
 from harness.history.seal import SCHEMAS, Dataset
@@ -103,7 +103,9 @@ def _of_app(record: RunRecord, example: ViolationExample) -> Iterator[tuple[int,
     app, value = record.app, example.value
     if app is None or value is None or example.topic not in app.spec.inputs:
         return
-    name = f"{_name({'value': value})} (id {id_of(record.run_id, value)})"
+    producers = app.spec.producers * len(app.spec.inputs)
+    ids = " or ".join(id_as(form, record.run_id, value, producers) for form in record.id_forms)
+    name = f"{_name({'value': value})} (id {ids})"
     files = sorted((record.folder / "history" / "output").glob("*.parquet"))
     columns = ["is_final", "topic", "partition", "offset", "ids", "time_ns"]
     outputs = ds.dataset(files, SCHEMAS["output"]).to_table(columns)

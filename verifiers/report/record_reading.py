@@ -7,6 +7,7 @@ from itertools import pairwise
 from operator import attrgetter, itemgetter
 from pathlib import Path
 
+from harness.app_records.templates import ID_FORMS, placeholders_in
 from harness.core.errors import HistoryUnreadable, UsageError
 from harness.core.fault import recorded_traits
 from harness.core.verdict import Verdict
@@ -107,6 +108,7 @@ def read_record(run_dir: Path, *, report: Report | None = None) -> RunRecord:
         claim=_claim(run_dir),
         app=app,
         run_id=_shown(run.run_id or ""),
+        id_forms=_id_forms(document.get("settings")),
         missing=tuple(missing),
         client=_shown(run.client or ""),
         broker_origin_ns=None if clock_offset_ns is None else origin_ns + clock_offset_ns,
@@ -286,3 +288,9 @@ def _plan(run_dir: Path, missing: list[str]) -> object:
         problem = f" cannot be read ({error.__cause__})" if (run_dir / PLAN).is_file() else ""
         missing.append(f"{PLAN}{problem}: the schedule is not shown.")
         return None
+
+
+def _id_forms(settings: object) -> tuple[str, ...]:
+    """Return the forms in which a program's templates have the id."""
+    used = placeholders_in(str(settings))
+    return tuple(form for form in ID_FORMS if form in used) or ("id",)
