@@ -1,9 +1,9 @@
 """Helpers to declare DataFrame schemas and convert rows to them."""
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from functools import cache
 
-from pyspark.sql import Column, DataFrame
+from pyspark.sql import Column, DataFrame, Window
 from pyspark.sql import functions as F
 from pyspark.sql.types import (
     BooleanType,
@@ -53,3 +53,13 @@ def converted(given: Column | str | None, field: StructField) -> Column:
 
 
 _expression = cache(F.expr)
+
+
+def next_value(value: Column, *, within: Sequence[str], order: str) -> Column:
+    """Return the first value that is not null in the later rows of a group.
+
+    Spark computes a frame that reaches to the end of its group again for every row, which takes
+    quadratic time. A frame that grows from the start is linear, so the order is reversed.
+    """
+    later = Window.partitionBy(*within).orderBy(F.desc(order))
+    return F.last(value, ignorenulls=True).over(later.rowsBetween(Window.unboundedPreceding, -1))

@@ -6,7 +6,7 @@ not record when they began to leave.
 
 from collections.abc import Iterator, Sequence
 
-from pyspark.sql import DataFrame, Window
+from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from harness.core.client_library import ClientLibrary
@@ -22,7 +22,7 @@ from verifiers.run_folder.folder import RunInput
 from verifiers.run_folder.group import GroupRecord
 from verifiers.run_folder.shared_job import JobRun, number_of
 from verifiers.spark.arrow import frame_of
-from verifiers.spark.columns import BOOL, INT, LONG, TEXT, struct
+from verifiers.spark.columns import BOOL, INT, LONG, TEXT, next_value, struct
 from verifiers.spark.plans import keep
 
 OWNERSHIP = "ownership"
@@ -144,13 +144,11 @@ def _tenures(events: DataFrame, owner_groups: DataFrame) -> DataFrame:
     """
     own = events.join(F.broadcast(group_members(events, owner_groups)), "process")
     place = ["group", "process", "topic", "partition"]
-    order = Window.partitionBy(*place).orderBy("time_ns")
     is_assigned = F.col("change") == "assigned"
-    later = order.rowsBetween(1, Window.unboundedFollowing)
     end = F.when(~is_assigned, F.struct(F.col("time_ns").alias("ns"), F.col("change").alias("by")))
     assignments = (
         decoded(own.where(F.col("f") == "rebalance"), "change")
-        .withColumn("end", F.first(end, ignorenulls=True).over(later))
+        .withColumn("end", next_value(end, within=place, order="time_ns"))
         .where(is_assigned)
     )
     exits = own.groupBy("process").agg(

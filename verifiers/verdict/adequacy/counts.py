@@ -5,13 +5,14 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, fields
 from functools import reduce
 
-from pyspark.sql import DataFrame, Row, Window
+from pyspark.sql import DataFrame, Row
 from pyspark.sql import functions as F
 
 from verifiers.facts.history.recorded import History
 from verifiers.facts.scanning import offsets
 from verifiers.run_folder.folder import TopicPartition
 from verifiers.run_folder.shared_job import JobRun, number_of
+from verifiers.spark.columns import next_value
 
 _POSITION_BITS = 20
 """A poll returns fewer than 2**20 records."""
@@ -130,12 +131,8 @@ def _gaps(batches: DataFrame, ends: DataFrame) -> DataFrame:
 
     Only the range of the final read counts, because coordinators may end transactions after it.
     """
-    later = (
-        Window.partitionBy("broker", "topic", "partition", "producer_id")
-        .orderBy("base_offset")
-        .rowsBetween(1, Window.unboundedFollowing)
-    )
-    marker = F.first("marker", ignorenulls=True).over(later)
+    producer = ("broker", "topic", "partition", "producer_id")
+    marker = next_value(F.col("marker"), within=producer, order="base_offset")
     size = F.col("last_offset") - F.col("base_offset") + 1
     aborted = F.col("is_transactional") & ~F.col("is_control") & (F.col("ends_by") == "abort")
     covered = F.broadcast(ends.select("topic", "partition", "low", "reached"))
