@@ -20,6 +20,8 @@ from harness.machine.programs import last_error_line, run, run_checked
 _FIRST_JAVA = 17
 _CLI_S = 30
 _SPARK_S = 180
+_ARCHIVE_S = 900
+_NO_ARCHIVE = "none, so each verification takes a few seconds longer"
 
 _SPARK_SCRIPT = """
 import os
@@ -265,11 +267,11 @@ def _try_archive(say: Say) -> str:
     try:
         description = run_checked(
             [sys.executable, "-m", "verifiers.verdict.warm_up"],
-            timeout_s=_SPARK_S,
+            timeout_s=_ARCHIVE_S,
             purpose="make a class archive for Spark",
         )
     except EnvironmentBroken as error:
-        return f"none, so each verification takes a few seconds longer ({error})"
+        return f"{_NO_ARCHIVE} ({error})"
     return description
 
 
@@ -291,7 +293,8 @@ def _fingerprint() -> str:
 def _load_passed() -> dict[str, str]:
     try:
         stamp = json.loads(_stamp().read_text(encoding="utf-8"))
-        return dict(stamp["details"]) if stamp["fingerprint"] == _fingerprint() else {}
+        details = dict(stamp["details"]) if stamp["fingerprint"] == _fingerprint() else {}
+        return {name: text for name, text in details.items() if _NO_ARCHIVE not in text}
     except (OSError, ValueError, KeyError, TypeError, EnvironmentBroken):
         # The stamp is missing or corrupt, or the engine is down: run every check.
         return {}

@@ -8,7 +8,7 @@ import pytest
 from harness.core.errors import EnvironmentBroken, WaitTimeout
 from harness.core.progress import Say
 from harness.core.version import DEFAULT_KAFKA
-from harness.machine import images
+from harness.machine import doctor, images
 from harness.machine.doctor import Check, checks, examine
 
 
@@ -168,3 +168,18 @@ def test_the_images_of_the_versions_that_are_named_are_built_as_well(
 
     assert built == [DEFAULT_KAFKA, "0.10.2.2"]
     assert detail == f"broker:{DEFAULT_KAFKA}, broker:0.10.2.2, agent"
+
+
+def test_a_class_archive_that_could_not_be_built_is_tried_again(monkeypatch, tmp_path):
+    machine, archive = Machine(works=False), checks()[-1]
+    monkeypatch.setattr(doctor, "checks", lambda _: [archive])
+    monkeypatch.setattr(doctor, "run_checked", lambda *_, **__: machine.attempt(print))
+    monkeypatch.setattr(doctor, "_fingerprint", lambda: "unchanged")
+    monkeypatch.setattr(doctor, "cache_folder", lambda: tmp_path)
+
+    for works in (False, True, True):
+        machine.works = works
+        (result,) = doctor.diagnose(fix=False, quick=True, say=machine.say)
+        assert result.ok
+
+    assert (machine.tries, result.cached) == (2, True)
