@@ -56,7 +56,6 @@ from harness.core.registry import Registry, first_sentence
 from harness.core.scenario import Scenario
 from harness.core.schedule import Checklist
 from harness.core.workload_hooks import workload_hooks
-from harness.journals.replicas import REPLICA_LIMIT_BYTES
 from harness.journals.run_dir import RunDir, canonical_json
 
 app = typer.Typer(
@@ -101,7 +100,7 @@ def run(
     store: Store = DEFAULT_STORE,
     master: Master = None,
     keep_cluster: Keep = "never",
-    replica_limit_mib: ReplicaLimit = REPLICA_LIMIT_BYTES // 1024**2,
+    replica_limit_mib: ReplicaLimit = None,
     as_json: Json = False,
 ) -> None:
     """Start a cluster, inject faults under load, verify the history and write a report."""

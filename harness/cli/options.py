@@ -102,8 +102,12 @@ Keep = Annotated[
     option("--keep-cluster", help="When to keep the containers after the run."),
 ]
 ReplicaLimit = Annotated[
-    int,
-    option("--replica-limit-mib", help="Maximum MiB of replica logs to copy, in total.", min=0),
+    int | None,
+    option(
+        "--replica-limit-mib",
+        help="Maximum MiB of replica logs to copy, in total. Default: a third of the free disk.",
+        min=0,
+    ),
 ]
 Json = Annotated[bool, typer.Option("--json", help="Print one JSON document to stdout.")]
 Verified = Annotated[

@@ -110,7 +110,8 @@ def copy_replicas(
     if total_bytes > limit_bytes:
         reasons.append(
             f"The replicas were not copied: they take {total_bytes / 1024**2:,.0f} MiB, and the "
-            f"limit is {limit_bytes / 1024**2:,.0f} MiB; raise --replica-limit-mib."
+            f"limit is {limit_bytes / 1024**2:,.0f} MiB; free some disk space, or "
+            "raise --replica-limit-mib."
         )
     brokers = {}
     for source in sources:

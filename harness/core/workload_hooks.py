@@ -60,6 +60,7 @@ class WorkloadHooks:
     # The harness also reads these settings of a workload that has them.
     topic: str | None = None
     rate_per_s: float | None = None
+    record_size_bytes: int = 0
     producer_config: tuple[tuple[str, str], ...] = ()
     consumer_config: tuple[tuple[str, str], ...] = ()
     subscribers: int = 0

@@ -28,7 +28,6 @@ from harness.journals.clock import clock_name
 from harness.journals.machine import MACHINE
 from harness.journals.operations import OPERATIONS_JOURNAL
 from harness.journals.plan import PLAN
-from harness.journals.replicas import REPLICA_LIMIT_BYTES
 from harness.journals.run_dir import FOLDER_SCHEMA, RunDir, write_atomically
 from harness.journals.run_info import RecoveryInfo, TopicInfo, UnrecoveredPartition
 from harness.journals.samples import SAMPLES
@@ -42,6 +41,7 @@ from harness.run.context import Phases, Run, RunContext
 from harness.run.existing_topics import create_topics
 from harness.run.machine_watch import MachineWatch
 from harness.run.monitor import Monitor
+from harness.run.replica_limit import limit_warning, replica_limit_bytes
 from harness.run.sampler import Sampler
 from harness.run.watcher import Watcher
 
@@ -67,7 +67,8 @@ class Runner:
 
     Attributes:
         store: the parent folder of the run folders.
-        replica_limit_mib: the replica logs are not copied if their total size exceeds this.
+        replica_limit_mib: the replica logs are not copied if their total size exceeds this. By
+            default it depends on the free disk space.
         stop: set to end early: the load stops, faults are healed and the history is sealed.
         deadline_s: when the run must have ended, on the monotonic clock. Steps that no longer fit
             are skipped. If it is still not over soon afterwards, it is stopped.
@@ -77,11 +78,12 @@ class Runner:
     seed: int
     store: Path
     keep_cluster: KeepCluster = "never"
-    replica_limit_mib: int = REPLICA_LIMIT_BYTES // 1024**2
+    replica_limit_mib: int | None = None
     progress: Progress = field(default_factory=Progress)
     stop: threading.Event = field(default_factory=threading.Event)
     pool: ClusterPool = field(default_factory=ClusterPool)
     deadline_s: float = math.inf
+    _limit_bytes: int = field(default=0, init=False)
     _is_overdue: bool = False
     _is_reusable: bool = True
     _ended_early: bool = False
@@ -104,6 +106,9 @@ class Runner:
         run_dir = RunDir.create(self.store, scenario=self.run.name, seed=self.seed)
         write_atomically(run_dir.path / PLAN, plan)
         self._write_metadata(run_dir)
+        self._limit_bytes = replica_limit_bytes(self.replica_limit_mib, run_dir.path)
+        if warning := limit_warning(getattr(self.run, "replica_bytes", 0), self._limit_bytes):
+            self.progress.say(warning)
         try:
             with ExitStack() as stack:
                 self._stop_when_overdue(stack)
@@ -374,7 +379,7 @@ class Runner:
                 cluster.save_processes()
                 cluster.save_refusals()
                 topics = self._partition_counts(cluster)
-                cluster.copy_replicas(topics, limit_bytes=self.replica_limit_mib * 1024**2)
+                cluster.copy_replicas(topics, limit_bytes=self._limit_bytes)
                 cluster.save_logs()
             except Exception as error:
                 # A failed copy must not prevent the verdict or the removal of the cluster.

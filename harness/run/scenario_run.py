@@ -48,6 +48,7 @@ from harness.run.injector import Injector
 from harness.run.nemesis import Nemesis, never_heard, plan, plan_json, step_json
 from harness.run.operation_hosting import host_operations
 from harness.run.preparation import prepare_faults
+from harness.run.replica_limit import expected_replica_bytes
 from harness.run.share_progress import ShareProgress, configure_share_group
 from harness.run.step_limits import WIND_DOWN_S, StepLimits
 from harness.run.user_commands import commands_of
@@ -149,6 +150,11 @@ class ScenarioRun:
     def doctor_checks(self) -> set[str]:
         """The fault agent's optional checks that the machine must pass."""
         return doctor_checks(self.scenario)
+
+    @property
+    def replica_bytes(self) -> int:
+        """The expected size of all replicas; 0 if it is unknown."""
+        return expected_replica_bytes(self.scenario)
 
     @property
     def client(self) -> ClientLibrary | None:
