@@ -158,3 +158,22 @@ def test_offsets_are_found_by_topic_and_partition() -> None:
 def test_a_damaged_checkpoint_says_nothing(text: str) -> None:
     assert epochs_in(text) == ()
     assert offsets_in(text) == {}
+
+
+@pytest.mark.parametrize(
+    ("watermark", "asked", "expected"),
+    [(50, 80, [50]), (80, 80, []), (50, 85, [])],
+    ids=["uncommitted tail", "nothing uncommitted", "has fetched since"],
+)
+def test_a_restart_at_the_log_start_drops_a_deposed_leaders_tail(
+    tmp_path, watermark, asked, expected
+):
+    log = tmp_path / "server.log"
+    log.write_text(
+        "Follower orders-0 starts at leader epoch 1 from offset 80 with partition epoch 6 and "
+        f"high watermark {watermark}. Current leader is 1.\n"
+        f"Current offset {asked} for partition orders-0 is out of range, which typically implies "
+        "a leader change. Reset fetch offset to 90\n"
+    )
+
+    assert [cut.to for cut in read_truncations(log, 2)] == expected

@@ -96,6 +96,7 @@ RUNS = {"running": True}
 TAKEN = (
     "[2026-11-22 12:00:34,000] ERROR Error while creating ephemeral at /brokers/ids/1 (kafka.A)\n"
     "KeeperErrorCode = NodeExists\n"
+    "[2026-11-22 12:00:34,500] ERROR Exiting Kafka. (kafka.Kafka$)\n"
 )
 
 

@@ -72,7 +72,7 @@ class Evidence:
             for line in own.clock
         ):
             self.nodes = {}
-        for cut in (cut for cut in events.truncations if not cut.cause):
+        for cut in (cut for cut in events.truncations if not (cut.cause or cut.is_emptied)):
             if event := self.timed(cut.broker, cut.at_ms, cut.to):
                 self.truncations[partition_name(cut.topic_partition)].append(event)
         for own in self.truncations.values():

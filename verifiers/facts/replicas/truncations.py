@@ -10,7 +10,8 @@ anything to remove, and then followed by "has no effect".
 
 Kafka logs "Truncate and start at offset" at DEBUG only, and it is not read. A truncation below the
 first segment has logged "Truncating to offset" before. A follower that restarts at its leader's log
-start offset drops only records that the leader has already deleted, which explains no loss.
+start offset drops offsets that the leader has already deleted. That explains a loss only if it had
+an uncommitted tail when it became a follower, and has fetched nothing since: a deposed leader.
 
 A follower that fetches beyond its leader's log end offset truncates to that offset without an epoch
 request, and logs it afterwards:
@@ -53,6 +54,10 @@ _NO_EFFECT = re.compile(rf"Truncating {_PARTITION} to {_TO} has no effect")
 _UNKNOWN_OFFSET = re.compile(
     rf"replied with an unknown offset in {_PARTITION}\. .*? {_TO} will be used"
 )
+_FOLLOWS = re.compile(
+    rf"Follower {_PARTITION} starts at leader epoch \d+ from offset (?P<end>\d+) .*?watermark {_TO}"
+)
+_MENTIONS = re.compile(rb"runcat|out of range|starts at leader epoch")
 _RESET = re.compile(
     r"Current offset (?P<asked>\d+) for partition \[?(?P<topic>\S+?)[-,](?P<partition>\d+)\]? "
     rf"(?:is )?out of range.*? [Rr]eset (?:fetch )?offset to {_TO}"
@@ -70,6 +75,8 @@ class Truncation:
         at_ns: the time on the harness clock; only known if a fault truncated the log.
         cause: the fault, such as "power_loss"; empty if the broker truncated its own log.
         is_reset: the follower adopted its leader's log end offset without an epoch request.
+        is_emptied: the follower restarted at its leader's log start offset. `to` is then where its
+            uncommitted tail began.
     """
 
     broker: int
@@ -81,6 +88,7 @@ class Truncation:
     at_ns: int | None = None
     cause: str = ""
     is_reset: bool = False
+    is_emptied: bool = False
 
     @property
     def topic_partition(self) -> TopicPartition:
@@ -131,11 +139,10 @@ def read_truncations(path: Path, broker: int) -> list[Truncation]:
     """Return the truncations in a broker's server log, in order."""
     truncations: list[Truncation] = []
     kept: dict[TopicPartition, int] = {}
+    tails: dict[TopicPartition, range] = {}
     utc_offset_ms = utc_offset_of(path)
     with path.open("rb") as file:
-        for content in file:
-            if b"runcat" not in content and b"out of range" not in content:
-                continue
+        for content in filter(_MENTIONS.search, file):
             line = content.decode("utf-8", errors="replace")
             if no_effect := _NO_EFFECT.search(line):
                 if truncations and _target(truncations[-1]) == _matched_target(no_effect):
@@ -143,9 +150,20 @@ def read_truncations(path: Path, broker: int) -> list[Truncation]:
             elif unknown_offset := _UNKNOWN_OFFSET.search(line):
                 topic, partition, offset = _matched_target(unknown_offset)
                 kept[topic, partition] = offset
+            elif follows := _FOLLOWS.search(line):
+                topic, partition, watermark = _matched_target(follows)
+                tails[topic, partition] = range(watermark, int(follows["end"]))
             elif reset := _RESET.search(line):
-                topic, partition, _ = target = _matched_target(reset)
-                if kept.get((topic, partition)) != int(reset["asked"]):
+                topic, partition, offset = target = _matched_target(reset)
+                tail = tails.pop((topic, partition), None)
+                if tail and tail.stop == int(reset["asked"]) < offset:
+                    truncations.append(
+                        Truncation(
+                            broker=broker, topic=topic, partition=partition, to=tail.start,
+                            at_ms=logged_ms(line, utc_offset_ms), is_emptied=True,
+                        )
+                    )  # fmt: skip
+                elif kept.get((topic, partition)) != int(reset["asked"]):
                     _mark_as_reset(truncations, target)
             elif (truncation := _parse_truncation(line, broker, utc_offset_ms)) is not None:
                 truncations.append(truncation)

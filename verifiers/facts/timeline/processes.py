@@ -58,7 +58,9 @@ def read_processes(run: RunInput, clock: BrokerClock) -> list[_Row]:
                 continue
             last_error = _worst(errors)
             is_planned = _failed_dirs(failed_disks, number, span) > 0
-            if status == 1 and _is_early_restart(restarts, number, last_error, **span):
+            # Kafka 2.8 logs this error after the one that has the reason.
+            reason = _worst([each for each in errors if not each[1].startswith("Exiting Kafka. ")])
+            if status == 1 and _is_early_restart(restarts, number, reason or last_error, **span):
                 continue
             # A search kills a broker that hangs while it exits (KAFKA-4039).
             was_exiting = status == _KILL and any(level == "FATAL" for level, _ in errors)
