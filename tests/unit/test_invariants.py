@@ -80,6 +80,13 @@ FIVE_COMMITTED = (state(1, 1, (1, 2)), read(1, 10, 5, isr=(1, 2)))
     wiped_and_rejoined=(
         [wiped(2, 11), state(13, 1, (1,)), state(20, 1, (1, 2)), read(2, 21, 4)], "joined"
     ),
+    wiped_leader_replays_its_old_epoch=(
+        [
+            wiped(1, 11), state(11.5, None, (1,), 1), read(1, 12.5, 0, isr=(1, 2)),
+            state(13, 1, (1, 2), 2), read(2, 21, 0),
+        ],
+        "",
+    ),
     wiped_leader_returns=([wiped(1, 11), state(13, 1, (1, 2), 1), read(2, 21, 0)], ""),
 )  # fmt: skip
 def test_members_have_the_committed_records(facts, expected):
@@ -102,7 +109,8 @@ def test_the_high_watermark_stays_below_min_isr(facts, expected):
 @cases(
     committed=([read(2, 11, 7, watermark=3)], "truncated"),
     left_before_the_commit=([state(9, 1, (1,)), read(2, 11, 7, watermark=3)], ""),
-    below_own_watermark=([state(9, 1, (1,)), read(2, 11, 7, watermark=5)], "truncated"),
+    adopted_the_watermark=([state(9, 1, (1,)), read(2, 11, 7, watermark=5)], ""),
+    left_after_the_commit=([state(12, 1, (1,)), read(2, 11, 7, watermark=3)], "truncated"),
     after_unclean_election=([state(20, 3, (3,), 1), read(2, 11, 5)], ""),
     before_unclean_election=([state(40, 3, (3,), 1), read(2, 11, 5)], "truncated"),
 )

@@ -103,8 +103,9 @@ def check_min_isr(history: PartitionHistory, findings: Findings) -> None:
 def check_truncations(history: PartitionHistory, cuts: list[Logged], findings: Findings) -> None:
     """Check that a broker's own truncations keep the committed records that it had.
 
-    Above its own high watermark, only a member of the ISR or the ELR is known to have those. Any
-    other replica may have different records at the same offsets.
+    It is known to have those that were committed while it was in the ISR or the ELR. Above them it
+    may have other records. Its own high watermark proves nothing: a follower of Kafka 2.8 adopts
+    its leader's before it truncates a diverged log.
     """
     previous_ns: dict[int, int] = {}
     for cut in cuts:
@@ -121,8 +122,8 @@ def check_truncations(history: PartitionHistory, cuts: list[Logged], findings: F
             continue
         findings.checked[Invariant.TRUNCATION] += 1
         as_member = history.committed(epoch, min(member.to_ns, cut.after_ns))
-        had = max(reading.watermark, min(reading.end, as_member.watermark if as_member else 0))
-        if max(cut.offset, reading.start) < min(had, commit.watermark):
+        had = min(reading.end, as_member.watermark if as_member else 0)
+        if max(cut.offset, reading.start) < had:
             steps = (
                 change_step(member), change_step(states[-1]), reading_step(commit),
                 reading_step(reading), cut.step(f"truncates its log to {cut.offset:,}"),

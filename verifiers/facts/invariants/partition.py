@@ -92,21 +92,23 @@ class PartitionHistory:
         ends_ns = [*(state.from_ns for state in self.states[1:]), FOR_EVER_NS]
         leads = []
         for damage, repaired_ns in self._damaged:
-            own = (
+            own = [
                 s
                 for s, end_ns in zip(self.states, ends_ns, strict=False)
                 if s.leader == damage.broker
                 and end_ns > damage.back_ns
                 and s.after_ns < repaired_ns
-            )
+            ]
             # It may lose the leadership again before it has finished starting.
             leads += [(damage, state) for state in self._until_seen_leading(own, damage)]
         return leads
 
     def _until_seen_leading(
-        self, states: Iterator[CommittedState], damage: Damage
+        self, states: list[CommittedState], damage: Damage
     ) -> Iterator[CommittedState]:
-        seen = next((each for each in self.since(damage.broker, damage.back_ns) if each.isr), None)
+        # While it catches up with the metadata, it may act as the leader of an older epoch.
+        epochs, later = {s.leader_epoch for s in states}, self.since(damage.broker, damage.back_ns)
+        seen = next((each for each in later if each.isr and each.epoch in epochs), None)
         return (state for state in states if seen is None or state.leader_epoch <= seen.epoch)
 
     @cached_property
