@@ -100,6 +100,7 @@ def test_a_run_in_order_with_a_proven_fault_is_valid(judged: Mapping[str, Judged
         "app-cases-reached",
         "app-output-read",
         "app-processing",
+        "invariants-checked",
         "losses-explained",
         "records-removed",
         "share-redelivered",

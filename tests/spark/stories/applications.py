@@ -332,7 +332,7 @@ def killed_stores():
         ("service_cut", FORBIDDEN),
     ):
         yield case(
-            f"it stalls after {name}", [*FOUR, dump(0, 1, 2)], ("app-stuck", "stalled", ruling),
+            f"it hangs after {name}", [*FOUR, dump(0, 1, 2)], ("app-stuck", "stalled", ruling),
             meta=meta, files=hit(name, 150), outcome="stalled",
         )  # fmt: skip
 
