@@ -14,7 +14,7 @@ from faults.operations.assignments import (
     subject_broker,
 )
 from faults.operations.broker_removal import BrokerRemoval, departure
-from harness.core.cluster import Broker, ClusterSpec, voters
+from harness.core.cluster import Broker, ClusterSpec
 from harness.core.errors import ClusterBroken
 from harness.core.evidence import EvidenceLabel, EvidenceLabels
 from harness.core.fault import FaultTraits, fault
@@ -57,7 +57,7 @@ class BrokerReplace(Operation):
     def unmet_requirement(self, cluster: ClusterSpec) -> str | None:
         if not cluster.is_ours:
             return "broker_replace starts and removes brokers, so it needs a built-in cluster."
-        if _voters(cluster) >= set(range(1, cluster.brokers + 1)):
+        if set(cluster.voter_ids) >= set(range(1, cluster.brokers + 1)):
             return (
                 "broker_replace needs a broker that is not a KRaft voter: use --controllers 1, or "
                 "more --brokers."
@@ -73,7 +73,7 @@ class BrokerReplace(Operation):
             if not cluster.spares:
                 raise ClusterBroken("No spare broker is left: raise the cluster's spare_brokers.")
             by_id = {broker.node_id: broker for broker in cluster.brokers}
-            old = by_id[subject_broker(run, by_id.keys() - _voters(cluster.spec))]
+            old = by_id[subject_broker(run, by_id.keys() - set(cluster.spec.voter_ids))]
             new = cluster.spares[0]
             _join(run, new)
             run.begun(old_broker=old.node_id, new_broker=new.node_id)
@@ -82,12 +82,6 @@ class BrokerReplace(Operation):
             run.undo_with([departure(old)])
             has_left = run.inject(BrokerRemoval(run), [old], alone=True)
         run.finished(observed=has_left, old_broker=old.node_id, moved=moved)
-
-
-def _voters(cluster: ClusterSpec) -> set[int]:
-    if cluster.mode != "kraft":
-        return set()
-    return set(voters(brokers=cluster.brokers, controllers=cluster.controllers))
 
 
 def _join(run: OperationRun, new: Broker) -> None:

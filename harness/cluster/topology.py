@@ -19,7 +19,6 @@ from harness.core.cluster import (
     ClusterSpec,
     Listener,
     NodeKind,
-    voters,
 )
 from harness.core.errors import ClusterBroken
 from harness.core.version import (
@@ -256,7 +255,7 @@ def _nodes(spec: ClusterSpec, project: str, service_ports: tuple[int, ...]) -> l
         }
         start_after = tuple(f"{_service(node_id)}:{replication_port}" for node_id in extra)
     else:
-        controller_ports = dict.fromkeys(_voters(spec), _beside(CONTROLLER_PORT, service_ports))
+        controller_ports = dict.fromkeys(spec.voter_ids, _beside(CONTROLLER_PORT, service_ports))
         start_after = ()
     return [
         Node(
@@ -319,10 +318,6 @@ def _service(node_id: int) -> str:
         return "zookeeper"
     kind = "broker" if node_id < FIRST_CONTROLLER else "controller"
     return f"{kind}-{node_id}"
-
-
-def _voters(spec: ClusterSpec) -> range:
-    return voters(brokers=spec.brokers, controllers=spec.controllers)
 
 
 def free_ports(count: int) -> list[int]:

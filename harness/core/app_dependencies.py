@@ -9,6 +9,10 @@ from harness.core.cluster import Answer, Lease
 EndpointMode = Literal["accept", "error", "timeout"]
 ServiceAction = Literal["kill", "start", "pause", "unpause"]
 
+ENDPOINT_SERVICE = "kafka-chaos-endpoint"
+AUTO_ENDPOINT = f"{ENDPOINT_SERVICE}:8080"
+"""Where a service calls the recording endpoint with `--app-endpoint auto`."""
+
 KILLED_SERVICE = "killed_service"
 """The key, in a fault's evidence, of a service that may have lost data."""
 

@@ -10,6 +10,7 @@ from urllib.parse import urlsplit
 from harness.app_records.numbers import UNUSED_PRODUCER
 from harness.app_records.templates import has_id, is_function, placeholders_in, stored_record
 from harness.core.app import DUMP, ENDPOINT, FEED, KEYS, AppSpec, Guarantee
+from harness.core.app_dependencies import AUTO_ENDPOINT
 from harness.core.app_formats import DEFAULT_KEY, DEFAULT_RECORD, AppFormats, AppSetup, InputFormat
 from harness.core.app_outputs import parse_rule
 from harness.core.command_secrets import hide_passwords
@@ -26,7 +27,6 @@ _TOPIC = re.compile(r"(?!\.\.?$|__)[A-Za-z0-9._-]{1,249}")
 _URL = re.compile(r"https?://\S+")
 _NO_TOPIC = "kafka-chaos-app"
 """The topic that faults aim at if the run names none of the program's."""
-_ENDPOINT_HOST = "kafka-chaos-endpoint"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -186,7 +186,7 @@ class AppSettings(Load):
 
     def _endpoint_address(self, given: str) -> str:
         if given in ("auto", "on"):
-            return f"{_ENDPOINT_HOST}:8080" if self.app_service else "127.0.0.1:0"
+            return AUTO_ENDPOINT if self.app_service else "127.0.0.1:0"
         match = re.fullmatch(r"(?:http://)?(?!\d+$)([\w.-]+)(?::([1-9]\d{0,4}))?(?:/.*)?", given)
         if not match or int(match[2] or 0) >= 1 << 16:
             raise UsageError(f"--app-endpoint {given}: write HOST:PORT or auto. It has no TLS.")

@@ -7,11 +7,11 @@ from typing import Self
 
 from harness.cluster.compose_files.mounts import Document
 from harness.cluster.compose_files.services import Services, with_dependencies
+from harness.core.app_dependencies import AUTO_ENDPOINT, ENDPOINT_SERVICE
 from harness.core.errors import UsageError
 
 INSTANCE_LABEL = "kafka-chaos.app-instance"
 DEPENDENCY_LABEL = "kafka-chaos.dependency"
-ENDPOINT_SERVICE = "kafka-chaos-endpoint"
 
 _STATE_DIR = "/var/lib/kafka-chaos-app"
 
@@ -98,7 +98,7 @@ def add_endpoint(document: Document, app: AppService, *, image: str) -> None:
         "networks": {name: {"aliases": [app.endpoint]} for name in networks},
     }  # fmt: skip
     if app.endpoint == ENDPOINT_SERVICE:
-        url = f"http://{ENDPOINT_SERVICE}:8080"
+        url = f"http://{AUTO_ENDPOINT}"
         service["environment"] = {"APP_ENDPOINT_URL": url, **(service.get("environment") or {})}
 
 

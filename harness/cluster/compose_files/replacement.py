@@ -59,11 +59,12 @@ def stub_brokers(document: Document, cluster: str | None) -> Replaced:
     kafka = choose_cluster(kafka, services, cluster) if kafka else {}
     others = [name for name in services if image_name(services[name]).endswith(_OTHER_BROKERS)]
     brokers = [n for n in kafka if kafka[n].kind == "broker"] or others or [_DEFAULT_NAME]
-    protocols = dict.fromkeys(_called_ports(brokers, services), "PLAINTEXT")
+    called = _called_ports(brokers, services)
+    protocols = dict.fromkeys(called, "PLAINTEXT")
     for name in brokers:
         protocols |= client_protocols(kafka[name].properties if name in kafka else {})
     ports = tuple(port for port in protocols if protocols[port] == "PLAINTEXT")
-    if not ports or not set(_called_ports(brokers, services)) <= set(ports):
+    if not ports or not set(called) <= set(ports):
         raise UsageError(
             "its services use TLS or SASL, which the brokers of --brokers do not offer them; let "
             "them use a PLAINTEXT listener, or leave out --brokers."

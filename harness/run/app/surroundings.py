@@ -5,7 +5,7 @@ from contextlib import suppress
 from pathlib import Path
 from urllib.parse import urlsplit
 
-from harness.cluster.compose_files.app_service import ENDPOINT_SERVICE, container_name
+from harness.cluster.compose_files.app_service import container_name
 from harness.cluster.compose_files.read import read_compose_cluster
 from harness.cluster.compose_files.service_urls import is_registry, registry_url
 from harness.cluster.compose_files.services import services_at
@@ -13,6 +13,7 @@ from harness.cluster.compose_files.stages import DEPENDENCIES
 from harness.cluster.containers import NodeContainer
 from harness.cluster.docker_cluster import DockerCluster
 from harness.core.app import AppSpec
+from harness.core.app_dependencies import ENDPOINT_SERVICE
 from harness.core.app_formats import AppSetup
 from harness.core.errors import ClusterBroken, NotInjected, UsageError
 from harness.core.masking import MASKS
