@@ -215,6 +215,7 @@ FINDING_1 = Case(
     "lost-write(last-known)", one(at_s=41, **EARLY), faults=(power_loss(50, 1),), states=LAST_KNOWN
 )
 KIP_966 = replace(FINDING_1, anomaly="lost-write(partly-destroyed)", states=ALONE, kafka="3.9.1")
+ISR_REJECTED = line(50, "[Controller id=3] Failed to update ISR for partition orders-1 (k)", 3)
 OTHER_LOSSES = [
     {"faults": ()}, {"faults": (power_loss(50, 2),)}, {"states": HEALTHY},
     {"faults": (power_loss(50, 1, log="orders-0"),)}, {"faults": (power_loss(50, 1, to=11),)},
@@ -248,6 +249,13 @@ REPLICA_CASES = [
       {"violations": one(3, was=15)}]),
     ("KIP-966", KIP_966,
      [*OTHER_LOSSES, {"kafka": "4.1.0"}, {"upgrade": ("4.4.0", 10)}, {"kafka": ""}]),
+    ("KIP-966", replace(KIP_966, violations=one(None, invoke_ns=ns(49), complete_ns=ns(60))),
+     [{"violations": one(None, invoke_ns=ns(55), complete_ns=ns(60))}, {"violations": one(None)},
+      {"violations": one(None, invoke_ns=ns(49), complete_ns=ns(60), last_read_offset=900)}]),
+    ("KAFKA-12686",
+     Case("isr-not-whole(caught-up)", one(at_s=90, leader=1), kafka="2.8.2", logged=ISR_REJECTED),
+     [{"logged": (*ISR_REJECTED, *line(60, "[Partition orders-1 broker=1] ISR updated to 1,2"))},
+      {"kafka": "3.0.0"}]),
     # The record was acknowledged under the old version, which decides nothing.
     ("KIP-966", replace(KIP_966, violations=one(at_s=5, invoke_ns=ns(4)), upgrade=("4.4.0", 70)),
      [{"upgrade": ("4.4.0", 10)}]),

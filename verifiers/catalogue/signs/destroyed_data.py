@@ -77,11 +77,14 @@ def of_last_isr_member(evidence: RunEvidence, place: Place) -> list[Cut]:
 
 def removing(cuts: list[Cut], violation: ViolationExample) -> Event | None:
     """Return a truncation that removed a violation's offset after its record was sent."""
-    low = number(violation, "expected") or violation.offset
-    high = number(violation, "last_offset") or violation.offset
-    if low is None or high is None:
-        return None
+    offset = number(violation, "last_read_offset") if violation.offset is None else violation.offset
+    low = number(violation, "expected") or offset
+    high = number(violation, "last_offset") or offset
     sent_ns = number(violation, "invoke_ns") or 0
+    if low is None or high is None:
+        # The acknowledgement of a retry can lack the offset.
+        acked_ns = number(violation, "complete_ns") or 0
+        return first(Event(at_ns=at_ns) for at_ns, _ in cuts if 0 < sent_ns <= at_ns <= acked_ns)
     for at_ns, cut in cuts:
         if sent_ns <= at_ns and cut.to <= high and (cut.end is None or low < cut.end):
             return Event(at_ns=at_ns)

@@ -107,15 +107,21 @@ def has_unknown_epoch(evidence: RunEvidence, violation: ViolationExample) -> Eve
 
 
 def isr_update_never_completed(evidence: RunEvidence, violation: ViolationExample) -> Event | None:
-    """The leader's last log line about the partition's ISR proposes a shrink."""
+    """The leader's last ISR change has no result in its log.
+
+    It logs a shrink when it proposes it. Only a controller that rejects an expansion logs that.
+    """
     lines = logged_about(evidence, "ISR", place_of(violation))
     changes = [
         line
         for line in between(lines, 0, violation.time_ns or FOR_EVER_NS)
-        if line.node == number(violation, "leader")
-        and ("Shrinking ISR" in line.text or "ISR updated" in line.text)
+        if "Failed to update ISR for partition" in line.text
+        or (
+            line.node == number(violation, "leader")
+            and ("Shrinking ISR" in line.text or "ISR updated" in line.text)
+        )
     ]
-    return changes[-1] if changes and "Shrinking ISR" in changes[-1].text else None
+    return changes[-1] if changes and "ISR updated" not in changes[-1].text else None
 
 
 def refused_to_truncate(_: RunEvidence, violation: ViolationExample) -> Event | None:
