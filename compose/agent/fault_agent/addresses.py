@@ -1,7 +1,7 @@
 """Commands that give a container a new IP address under its old name.
 
 Docker's DNS keeps the first address, so the nodes' /etc/hosts files override it. The first address
-stays on the interface for the published client port, and is silent otherwise.
+stays on the interface for the published client port, and is silent otherwise, as later ones are.
 """
 
 import ipaddress
@@ -45,10 +45,8 @@ def move_address(
         f"address add {new}/{network.prefixlen} dev {name}",
         f"route replace {network} dev {name} src {new}",
     ]
-    if entry.get("secondary"):
-        commands.append(f"address del {address}/{network.prefixlen} dev {name}")
-    else:
-        _silence(container_pid, address, client_ports)
+    # Packets for a deleted address would be forwarded, and could be answered with a reset.
+    _silence(container_pid, address, client_ports)
     run_in_network(container_pid, ["ip", "-batch", "-"], "\n".join([*commands, ""]))
     host = path_inside(container_pid, "/etc/hostname").read_text().strip()
     for pid in node_pids:
