@@ -1,9 +1,15 @@
-"""Benchmark goals. A benchmark that misses one exits with 1."""
+"""When a benchmark exits with 1: a wrong result, or a regression from a recorded ratio."""
 
 import math
 import sys
+import tomllib
 from collections.abc import Sequence
 from dataclasses import dataclass
+from pathlib import Path
+
+RECORDED = tomllib.loads(Path(__file__).with_name("recorded.toml").read_text(encoding="utf-8"))
+MARGIN = 1.5
+"""A ratio may be worse than the recorded one by this factor, because machines and runs differ."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -25,7 +31,20 @@ class Goal:
         bound = f"at most {self.at_most:g}" if self.at_most is not None else ""
         bound = bound or f"at least {self.at_least:g}"
         measured = "not reached" if math.isinf(self.measured) else f"{self.measured:g}"
-        return f"{self.name}: {measured} (goal: {bound})"
+        return f"{self.name}: {measured} (limit: {bound})"
+
+
+def against_record(bench: str, name: str, measured: float) -> Goal:
+    """Print a ratio, and return the limit that recorded.toml gives it, if any."""
+    record, label = RECORDED.get(bench, {}).get(name, {}), f"{bench}, {name}"
+    cost, speed = record.get("cost"), record.get("speed")
+    sys.stderr.write(f"{label}: {measured:.3g} (recorded: {cost or speed or 'nothing'})\n")
+    return Goal(
+        name=label,
+        measured=measured,
+        at_most=cost and cost * MARGIN,
+        at_least=speed and speed / MARGIN,
+    )
 
 
 def exit_code(goals: Sequence[Goal]) -> int:

@@ -62,7 +62,11 @@ def run_child(program: str, *arguments: str) -> dict[str, Any]:
         SystemExit: it failed; with the end of what it said.
     """
     done = subprocess.run(
-        [sys.executable, "-c", program, *arguments], capture_output=True, text=True, check=False
+        [sys.executable, "-c", program, *arguments],
+        capture_output=True,
+        text=True,
+        check=False,
+        cwd=Path(__file__).parents[2],
     )
     if done.returncode != 0:
         raise SystemExit(f"The child process exited with {done.returncode}: {done.stderr[-2000:]}")

@@ -1,6 +1,7 @@
 """Measure how long it takes to inject and to heal a fault.
 
-Each figure times the whole call, so it is an upper bound: the effect precedes the response.
+Each figure times the whole call, so it is an upper bound: the effect precedes the response. The
+ratio is that of the slowest signal or filter to a `docker exec` that does nothing.
 """
 
 import argparse
@@ -16,15 +17,15 @@ from harness.cluster.docker_cluster import DockerCluster
 from harness.cluster.launch import launch
 from harness.core.cluster import Broker, ClusterSpec, Lease
 from harness.core.wait import wait_until
-from tests.bench._goals import Goal, exit_code
+from harness.machine.programs import run
+from tests.bench._goals import Goal, against_record, exit_code
 
-WANTED_S = 0.3
-GC_WANTED_S = 1.0
+PEER = "docker exec"
 READY = "kafka-chaos-ready"
 
 
 def main(arguments: list[str]) -> int:
-    """Print the median and maximum of each operation; return 1 if a median misses its goal."""
+    """Print the median and maximum of each operation; return 1 for a regression."""
     parser = argparse.ArgumentParser(prog="kafka-chaos bench faults")
     parser.add_argument(
         "--rounds", type=int, default=10, help="number of measurements of each operation"
@@ -50,7 +51,6 @@ def _measure(cluster: DockerCluster, rounds: int) -> list[Goal]:
         return there
 
     times: dict[str, list[float]] = {}
-    goals: list[Goal] = []
 
     def timed(name: str, call: Callable[[], object]) -> None:
         begin = time.monotonic()
@@ -58,26 +58,26 @@ def _measure(cluster: DockerCluster, rounds: int) -> list[Goal]:
         times.setdefault(name, []).append(time.monotonic() - begin)
 
     for _ in range(rounds):
+        timed(PEER, lambda: run(["docker", "exec", victim.container, "true"], timeout_s=60))
         there = leased()
         timed("pause injected", lambda there=there: there.signal(victim, "SIGSTOP"))  # type: ignore[misc]
         timed("pause healed", lambda there=there: there.signal(victim, "SIGCONT"))  # type: ignore[misc]
         there = leased()
         timed("partition injected", lambda there=there: there.cut(pairs, listener="all"))  # type: ignore[misc]
         timed("partition healed", there.mend)
-    goals += _report(times, WANTED_S)
-    times.clear()
     for _ in range(max(1, rounds // 3)):
         there = leased()
         timed("kill injected", lambda there=there: there.signal(victim, "SIGKILL"))  # type: ignore[misc]
         there.start(victim)
         await_answers(there, [victim], timeout_s=90)
-    goals += _report(times, WANTED_S)
-    times.clear()
+    slowest_s = max(statistics.median(own) for name, own in times.items() if name != PEER)
     cluster.await_full_isr([READY], timeout_s=90)
     for _ in range(max(1, rounds // 3)):
         timed("first GC pause logged", lambda: _storm(leased(), victim))
-    goals += _report(times, GC_WANTED_S)
-    return goals
+    _report(times)
+    return [
+        against_record("faults", f"slowest / {PEER}", slowest_s / statistics.median(times[PEER]))
+    ]
 
 
 def _storm(there: DockerCluster, victim: Broker) -> None:
@@ -87,15 +87,7 @@ def _storm(there: DockerCluster, victim: Broker) -> None:
     )
 
 
-def _report(times: dict[str, list[float]], wanted_s: float) -> list[Goal]:
-    goals = []
+def _report(times: dict[str, list[float]]) -> None:
     for name, seconds in times.items():
-        median_s, worst_s = statistics.median(seconds), max(seconds)
-        goals.append(Goal(name=f"{name}, median, s", measured=median_s, at_most=wanted_s))
-        print(  # noqa: T201
-            f"{name:<22} median {median_s * 1000:4.0f} ms, worst {worst_s * 1000:4.0f} ms of "
-            f"{len(seconds)}; ratio to the goal of {wanted_s * 1000:.0f} ms: "
-            f"{median_s / wanted_s:.2f} (worst {worst_s / wanted_s:.2f})",
-            flush=True,
-        )
-    return goals
+        median_ms, worst_ms = statistics.median(seconds) * 1000, max(seconds) * 1000
+        print(f"{name:<22} median {median_ms:4.0f} ms, worst {worst_ms:4.0f} ms of {len(seconds)}")  # noqa: T201

@@ -19,10 +19,9 @@ from typing import Any
 import numpy as np
 import numpy.typing as npt
 
-from tests.bench._goals import Goal, exit_code
+from tests.bench._goals import against_record, exit_code
 from tests.bench._runs import run_child
 
-GOAL = 15.0
 """Times DuckDB, from the first task on.
 
 Twelve seconds were asked for on a machine of two cores where DuckDB answers in 0.8 s. A figure in
@@ -198,7 +197,7 @@ def write_history(path: Path, deeds: list[Deed]) -> None:
 
 
 def main(arguments: list[str]) -> int:
-    """Measure and print one JSON document; return 1 for a missed goal."""
+    """Measure and print one JSON document; return 1 for a regression."""
     parser = argparse.ArgumentParser(prog="kafka-chaos bench op-cycles", description=__doc__)
     parser.add_argument("--records", type=int, default=1_000_000)
     parser.add_argument("--transactions", action="store_true")
@@ -218,4 +217,4 @@ def main(arguments: list[str]) -> int:
     ratio = round(told["after_start_s"] / queried["seconds"], 2)
     document = {**vars(given), "keep": str(path), **told, "duckdb": queried, "ratio": ratio}
     sys.stdout.write(json.dumps(document, indent=2) + "\n")
-    return exit_code([Goal(name="ratio to DuckDB", measured=ratio, at_most=GOAL)])
+    return exit_code([against_record("op-cycles", "verifier / DuckDB", ratio)])

@@ -20,11 +20,10 @@ from harness.cli.console import say
 from harness.cluster.docker_cluster import DockerCluster
 from harness.core.cluster import ClusterSpec, Lease, TopicSpec
 from kafka_chaos import launch
-from tests.bench._goals import Goal, exit_code
+from tests.bench._goals import against_record, exit_code
 
 TOPIC = "proxy-bench"
 PARTITIONS = 3
-GOAL = 0.8
 _RECORD = bytes(100)
 _LIMIT_S = 300.0
 
@@ -64,6 +63,6 @@ def main(arguments: list[str]) -> int:
                 f"{f'round {number}' if number else 'warm-up'}: direct {rates[False]:,.0f}, "
                 f"proxied {rates[True]:,.0f} records/s, ratio {ratios[-1]:.2f}"
             )
-    goal = Goal(name="proxied / direct", measured=round(median(ratios[1:]), 2), at_least=GOAL)
-    say(f"{goal}; load average {os.getloadavg()[0]:.1f} on {os.cpu_count()} cores")
+    goal = against_record("proxy", "proxied / direct", median(ratios[1:]))
+    say(f"load average {os.getloadavg()[0]:.1f} on {os.cpu_count()} cores")
     return exit_code([goal])

@@ -28,15 +28,13 @@ from harness.core.cluster import ClusterSpec
 from harness.core.contract import Contract
 from harness.core.wait import wait_until
 from harness.history.sends import SendRecorder
-from tests.bench._goals import Goal, exit_code
+from tests.bench._goals import against_record, exit_code
 from workloads.clients.client_config import producer_config
 from workloads.clients.control import reduce_gc
 from workloads.clients.producer import ProducerProcessSettings, SendingProducer
 
 RUN_ID = "00000000000000be"
 BATCH = 500
-GOAL = 0.75
-"""Of the bare throughput, what recording has to keep."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -125,7 +123,7 @@ LOOPS = {"bare": bare, "recorded": recorded}
 
 
 def main(arguments: list[str]) -> int:
-    """Measure on a cluster of its own, or on the one that is named; return 1 below the goal."""
+    """Measure on a cluster of its own, or on the one that is named; return 1 for a regression."""
     parser = argparse.ArgumentParser(prog="kafka-chaos bench recording")
     parser.add_argument("--bootstrap", help="a running cluster; default: start three brokers")
     parser.add_argument("--seconds", type=float, default=5.0, help="duration of each loop")
@@ -134,7 +132,7 @@ def main(arguments: list[str]) -> int:
 
     def measure(bootstrap: str) -> int:
         kept = compare(bootstrap, seconds=given.seconds, rounds=given.rounds)
-        return exit_code([Goal(name="recorded / bare", measured=kept, at_least=GOAL)])
+        return exit_code([against_record("recording", "recorded / bare", kept)])
 
     if given.bootstrap:
         return measure(given.bootstrap)
@@ -192,8 +190,7 @@ def compare(
             f"ratio {ratios[-1]:.2f}, by CPU time {by_cpu[-1]:.2f}"
         )
     _print(
-        f"recording keeps {median(ratios):.2f} of the throughput (goal: at least {GOAL:g}), "
-        f"{median(by_cpu):.2f} by CPU time"
+        f"recording keeps {median(ratios):.2f} of the throughput, {median(by_cpu):.2f} by CPU time"
     )
     return median(ratios)
 

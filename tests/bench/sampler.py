@@ -13,10 +13,8 @@ from statistics import median
 from harness.cli.console import say
 from harness.core.cluster import ClusterSpec, TopicSpec
 from kafka_chaos import launch
-from tests.bench._goals import Goal, exit_code
+from tests.bench._goals import against_record, exit_code
 from tests.bench.proxy import PARTITIONS, TOPIC, records_per_s
-
-GOAL = 0.9
 
 
 def main(arguments: list[str]) -> int:
@@ -34,6 +32,4 @@ def main(arguments: list[str]) -> int:
         rates[is_sampled] += warm
         say(f"{'with' if is_sampled else 'without'} the sampler: {median(warm):,.0f} records/s")
     ratio = round(median(rates[True]) / median(rates[False]), 2)
-    goal = Goal(name="with / without the sampler", measured=ratio, at_least=GOAL)
-    say(str(goal))
-    return exit_code([goal])
+    return exit_code([against_record("sampler", "with / without the sampler", ratio)])

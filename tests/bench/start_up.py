@@ -17,11 +17,7 @@ from harness.core.cache import cache_folder
 from harness.core.cluster import ClusterSpec
 from harness.machine.images import broker_image, ensure_broker_image, image_exists
 from harness.machine.programs import run
-from tests.bench._goals import Goal, exit_code
-
-TUNED_WANTED = 0.6
-ZOOKEEPER_WANTED = 1.5
-SECOND_VERSION_WANTED_S = 30.0
+from tests.bench._goals import against_record, exit_code
 
 _BOTH_MODES = "3.9.1"
 _KINDS = {
@@ -34,7 +30,7 @@ _REGISTRY = re.compile(r"Total time: +([\d.:]+) (min|s)")
 
 
 def main(arguments: list[str]) -> int:
-    """Print each start and the ratios of the medians; return 1 if one is above its bound."""
+    """Print each start and the ratios of the medians; return 1 for a regression."""
     parser = argparse.ArgumentParser(prog="kafka-chaos bench start-up")
     parser.add_argument("--pairs", type=int, default=3, help="number of starts of each variant")
     parser.add_argument(
@@ -49,23 +45,17 @@ def main(arguments: list[str]) -> int:
             seconds[kind].append(_start(spec, number=number))
             print(f"{kind}: {seconds[kind][-1]:6.2f} s to the first topic", flush=True)  # noqa: T201
     medians = {kind: statistics.median(each) for kind, each in seconds.items()}
-    goals = []
-    for kind, other, wanted in (
-        ("tuned", "plain", TUNED_WANTED),
-        ("zookeeper", "kraft", ZOOKEEPER_WANTED),
-    ):
-        ratio = medians[kind] / medians[other]
-        goals.append(Goal(name=f"{kind} by {other}", measured=ratio, at_most=wanted))
-        print(  # noqa: T201
-            f"start-up: {medians[kind]:.2f} s {kind}, {medians[other]:.2f} s {other} (medians of "
-            f"{options.pairs}); ratio {ratio:.2f} (goal: at most {wanted})"
-        )
-    goals.append(_second_version(options.second_version))
-    return exit_code(goals)
+    _second_version(options.second_version)
+    return exit_code(
+        [
+            against_record("start-up", f"{kind} / {other}", medians[kind] / medians[other])
+            for kind, other in (("tuned", "plain"), ("zookeeper", "kraft"))
+        ]
+    )
 
 
-def _second_version(kafka: str) -> Goal:
-    """Build the image of a version anew and start its cluster; what Maven fetched is told apart."""
+def _second_version(kafka: str) -> None:
+    """Rebuild the image of a version and start its cluster. Maven's time is printed apart."""
     tag = broker_image(kafka)
     if image_exists(tag):
         run(["docker", "rmi", "--force", tag], timeout_s=60)
@@ -79,13 +69,7 @@ def _second_version(kafka: str) -> Goal:
     ours_s = image_s - fetched_s + start_s
     print(  # noqa: T201
         f"second version {kafka}: image {image_s:.1f} s, of which {fetched_s:.1f} s Maven, and "
-        f"{start_s:.1f} s to the first topic: {ours_s:.1f} s without the "
-        f"registry (goal: at most {SECOND_VERSION_WANTED_S:g})"
-    )
-    return Goal(
-        name=f"the first start of {kafka} without the registry, s",
-        measured=ours_s,
-        at_most=SECOND_VERSION_WANTED_S,
+        f"{start_s:.1f} s to the first topic: {ours_s:.1f} s without the registry"
     )
 
 

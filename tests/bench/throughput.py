@@ -35,14 +35,13 @@ from harness.core.contract import Contract
 from harness.core.errors import EnvironmentBroken
 from harness.core.niceness import lower_priority
 from harness.machine.images import broker_image
-from tests.bench._goals import Goal, exit_code
+from tests.bench._goals import against_record, exit_code
 from tests.bench.recording import BATCH, open_recorded
 from workloads.clients.client_config import PRODUCER_NICENESS
 
 TOPIC = "throughput-bench"
 PARTITIONS = 3
 RECORD_BYTES = 100
-GOAL = 1.0
 _LIMIT_S = 300.0
 _SENT = re.compile(r"^(\d+) records sent, ([\d.,]+) records/sec.*ms avg latency.*50th", re.M)
 
@@ -183,12 +182,12 @@ def compare(bench: Bench, *, rounds: int) -> dict[str, float]:
         )
     medians = {name: median(found) for name, found in ratios.items()}
     for name, ratio in medians.items():
-        _print(f"recorder / ProducerPerformance, {name}: {ratio:.2f} (goal: at least {GOAL:g})")
+        _print(f"recorder / ProducerPerformance, {name}: {ratio:.2f}")
     return medians
 
 
 def main(arguments: list[str]) -> int:
-    """Measure on a cluster of its own, or on the one that is named; return 1 below the goal."""
+    """Measure on a cluster of its own, or on the one that is named; return 1 for a regression."""
     parser = argparse.ArgumentParser(prog="kafka-chaos bench throughput")
     parser.add_argument("--bootstrap", help="a running cluster; default: start three brokers")
     parser.add_argument("--image", help="an image with Kafka's jars; default: the broker image")
@@ -207,10 +206,7 @@ def main(arguments: list[str]) -> int:
         )
         ratios = compare(bench, rounds=given.rounds)
         return exit_code(
-            [
-                Goal(name=f"recorder / ProducerPerformance, {name}", measured=ratio, at_least=GOAL)
-                for name, ratio in ratios.items()
-            ]
+            [against_record("throughput", name, ratio) for name, ratio in ratios.items()]
         )
 
     if given.bootstrap:

@@ -25,12 +25,11 @@ from pathlib import Path
 from statistics import median
 from typing import Any
 
-from tests.bench._goals import Goal, exit_code
+from tests.bench._goals import Goal, against_record, exit_code
 from tests.bench._runs import Shape, run_child, write_run
+from tests.bench._usage import MAX_MIB
 
 CASES = ("clean", "damaged", "unanswered", "polled", "tenth")
-REACH = {"clean": 1.5, "damaged": 3.0, "growth": 10.0, "start_up": 0.6, "peak_mib": 4096}
-"""What is aimed at, as ratios to DuckDB but for the last three."""
 
 PLAIN = """
 import json, sys, time
@@ -44,24 +43,7 @@ import json, os, sys, time
 from pathlib import Path
 from verifiers.verdict.job import verify, write_verdict
 from verifiers.spark.session import open_session
-def processes():
-    # This one and all below it: the JVM and Spark's workers.
-    known = {}
-    for stat in Path("/proc").glob("[0-9]*/stat"):
-        try:
-            words = stat.read_text().rsplit(")", 1)[1].split()
-            status = (stat.parent / "status").read_text()
-        except OSError:
-            continue
-        peak_kib = int(status.split("VmHWM:")[1].split()[0]) if "VmHWM:" in status else 0
-        ticks = sum(map(int, words[11:15]))
-        known[int(stat.parent.name)] = (int(words[1]), ticks / 100, peak_kib)
-    ours = {os.getpid()}
-    while more := {one for one, (parent, *_) in known.items() if parent in ours} - ours:
-        ours |= more
-    return [known[one] for one in ours]
-def spent():
-    return sum(cpu_s for _, cpu_s, _ in processes())
+from tests.bench._usage import cpu_s as spent, peak_mib
 started = float(sys.argv[2])
 open_session().range(1).count()
 first_task_s = time.monotonic() - started
@@ -69,12 +51,11 @@ begin, start_cpu_s = time.monotonic(), spent()
 report = verify(Path(sys.argv[1]), exact=sys.argv[3] == "exact")
 write_verdict(Path(sys.argv[1]), report)
 seconds = time.monotonic() - begin
-peak_kib = sum(peak_kib for *_, peak_kib in processes())
 print(json.dumps({"verdict": report.verdict.name, "timing_s": dict(report.timing_s),
     "found": {name: finding.count for name, finding in report.anomalies.items()},
     "first_task_s": round(first_task_s, 2), "seconds": round(seconds, 2),
     "start_cpu_s": round(start_cpu_s, 2), "cpu_s": round(spent() - start_cpu_s, 2),
-    "peak_mib": peak_kib // 1024}))
+    "peak_mib": peak_mib()}))
 """
 
 DUCKDB = """
@@ -114,19 +95,12 @@ def agree(verified: Mapping[str, int], queried: Mapping[str, int]) -> bool:
 
 
 def goals_of(document: Mapping[str, Any]) -> list[Goal]:
-    """Return what was measured beside what is aimed at."""
-    cases: Mapping[str, Any] = document["cases"]
-    goals = [
-        Goal(name=f"{name}, ratio to DuckDB", measured=case["ratio"], at_most=REACH[name])
-        for name, case in cases.items()
-        if name in REACH
-    ]
-    worst = max(case["verify"]["peak_mib"] for case in cases.values())
-    figures = {"peak_mib": worst, "start_up": document["start_up"]}
-    if "growth" in document:
-        figures["growth"] = document["growth"]
-    return goals + [
-        Goal(name=name, measured=figure, at_most=REACH[name]) for name, figure in figures.items()
+    ratios = {f"{name} / DuckDB": case["cpu_ratio"] for name, case in document["cases"].items()}
+    ratios |= {name: document[name] for name in ("start_up", "cpu_growth") if name in document}
+    peak_mib = max(case["verify"]["peak_mib"] for case in document["cases"].values())
+    return [
+        *(against_record("verify", name, ratio) for name, ratio in ratios.items()),
+        Goal(name="peak_mib", measured=peak_mib, at_most=MAX_MIB),
     ]
 
 
@@ -145,7 +119,7 @@ def measure(path: Path, *, exact: bool) -> dict[str, Any]:
 
 
 def main(arguments: list[str]) -> int:
-    """Measure and print one JSON document; return 1 for a missed goal, or if the two disagree."""
+    """Measure and print one JSON document; return 1 for a regression, or if the two disagree."""
     parser = argparse.ArgumentParser(prog="kafka-chaos bench verify", description=__doc__)
     parser.add_argument("--records", type=int, default=10_000_000)
     parser.add_argument("--damaged", type=int, default=1000)
@@ -173,7 +147,6 @@ def main(arguments: list[str]) -> int:
     plain_s = round(run_child(PLAIN, str(time.monotonic()))["seconds"], 2)
     document = {
         "records": given.records,
-        "reach": REACH,
         "cases": measured,
         "plain_first_task_s": plain_s,
         "start_up": round(median(starts) / plain_s, 2),

@@ -1,8 +1,9 @@
-"""Measure how the join of a program's inputs and outputs grows with the number of ids.
+"""Compare the CPU time of the join of a program's inputs and outputs with DuckDB's.
 
-Usage: `kafka-chaos bench verify-app [--ids N]`. It verifies synthetic runs of N and of N / 10 ids.
-Each id is in one output record, which is read during the run and again at its end, except that
-1,000 are missing and 1,000 repeated. Each run is verified by a process of its own.
+Usage: `kafka-chaos bench verify-app [--ids N]`. It verifies a synthetic run of N ids. Each id is in
+one output record, which is read during the run and again at its end, except that 1,000 are missing
+and 1,000 repeated. The verifier's time includes finding and attributing those. DuckDB only joins,
+counts and takes the percentiles of the latency.
 """
 
 import argparse
@@ -16,23 +17,52 @@ import pyarrow as pa
 import pyarrow.parquet as pq
 
 from harness.history.seal import SCHEMAS
-from tests.bench._goals import Goal, exit_code
+from tests.bench._goals import Goal, against_record, exit_code
 from tests.bench._runs import PARTITIONS, TOPIC, Shape, run_child, write_run
 
 WRONG = 1000
-SCALE = 10
 _END_NS = 10**15
 
 CHILD = """
 import json, sys, time
 from pathlib import Path
+from tests.bench._usage import cpu_s, peak_mib
+from verifiers.verdict import verification
 from verifiers.verdict.job import verify
+figures, build = {}, verification.build_features
+def measured(inputs):
+    before_s, built = cpu_s(), build(inputs)
+    figures["join_cpu_s"] = round(cpu_s() - before_s, 1)
+    return built
+verification.build_features = measured
 begin = time.monotonic()
 report = verify(Path(sys.argv[1]), say=lambda _: None)
 print(json.dumps({
-    "seconds": round(time.monotonic() - begin, 1),
+    **figures, "seconds": round(time.monotonic() - begin, 1), "peak_mib": peak_mib(),
     "anomalies": {name: finding.count for name, finding in report.anomalies.items()},
     "timing_s": {k: v for k, v in report.timing_s.items() if k.startswith("verify")}}))
+"""
+DUCKDB = """
+import json, sys, time
+import duckdb
+path, begin_s = sys.argv[1] + "/history", time.process_time()
+duckdb.execute("set enable_progress_bar = false")
+rows = duckdb.execute(f'''
+    with evidence as (
+        select value, partition, type, invoke_ns, complete_ns from '{path}/send/*.parquet'
+        union all by name select value, partition, "offset" from '{path}/final/*.parquet'
+        union all by name
+        select unnest(ids) as value, is_final, time_ns from '{path}/output/*.parquet'),
+    ids as (
+        select min(type) as type, min(invoke_ns) as invoke_ns, count("offset") as copies,
+            count(*) filter (is_final) as outputs, min(time_ns) filter (not is_final) as first_ns
+        from evidence group by value)
+    select count(*) filter (copies > 0 and outputs = 0), count(*) filter (outputs > copies),
+        count(*) filter (type = 'ok' and copies = 0),
+        approx_quantile(first_ns - invoke_ns, [0.5, 0.95, 0.99])
+    from ids group by first_ns // 1000000000''').fetchall()
+print(json.dumps({"cpu_s": round(time.process_time() - begin_s, 1), "anomalies": {
+    "app-missing": sum(row[0] for row in rows), "app-duplicate": sum(row[1] for row in rows)}}))
 """
 
 
@@ -81,22 +111,20 @@ def _save_outputs(path, process, sends, *, is_final):
 
 
 def main(arguments):
-    """Print one JSON document; return 1 if time grows faster than the ids, or a count is wrong."""
+    """Print one JSON document; return 1 for a regression or a wrong count."""
     parser = argparse.ArgumentParser(prog="kafka-chaos bench verify-app", description=__doc__)
-    parser.add_argument("--ids", type=int, default=10_000_000)
+    parser.add_argument("--ids", type=int, default=5_000_000)
     ids = parser.parse_args(arguments).ids
-    results = {}
-    for count in (ids // SCALE, ids):
-        with tempfile.TemporaryDirectory(prefix="kafka-chaos-bench-") as scratch:
-            write_app_run(Path(scratch), count)
-            results[count] = run_child(CHILD, scratch)
-    ratio = round(results[ids]["seconds"] / results[ids // SCALE]["seconds"], 2)
-    sys.stdout.write(json.dumps({"by_ids": results, "ratio": ratio}, indent=2) + "\n")
+    with tempfile.TemporaryDirectory(prefix="kafka-chaos-bench-") as scratch:
+        write_app_run(Path(scratch), ids)
+        results = {"verify": run_child(CHILD, scratch), "duckdb": run_child(DUCKDB, scratch)}
+    ratio = round(results["verify"]["join_cpu_s"] / results["duckdb"]["cpu_s"], 2)
+    sys.stdout.write(json.dumps({"ids": ids, **results, "ratio": ratio}, indent=2) + "\n")
     expected = {"app-missing": WRONG, "app-duplicate": WRONG}
     wrong = sum(result["anomalies"] != expected for result in results.values())
     return exit_code(
         [
-            Goal(name="ratio", measured=ratio, at_most=SCALE),
+            against_record("verify-app", "join / DuckDB", ratio),
             Goal(name="runs with wrong counts", measured=wrong, at_most=0),
         ]
     )

@@ -21,14 +21,13 @@ from crc32c import crc32c
 from harness.core.keys import COLD_WINDOW, HOT_PERCENT, MULTIPLIER, PRIME, KeySpace
 from harness.core.op import SEQUENCE_BITS
 from harness.history.seal import SCHEMAS
-from tests.bench._goals import Goal, exit_code
+from tests.bench._goals import Goal, against_record, exit_code
 from tests.bench._runs import run_child
 from tests.spark.disks import BROKERS, Disk, alike, write_disks
 from tests.spark.ops import TOPIC, Folder, end, event
 from verifiers.facts.replicas.records import PAYLOAD_MARK
 from verifiers.facts.replicas.segments import V2_HEADER
 
-MAX_RATIO = 2.5
 PARTITIONS = 6
 KEYS = KeySpace(hot_keys=10, tombstone_percent=20, stride=5 * PARTITIONS)
 SEND_NS = 20_000
@@ -174,7 +173,7 @@ def main(arguments):
     anomalies = sum(result["anomalies"] for result in results.values())
     return exit_code(
         [
-            Goal(name="ratio", measured=ratio, at_most=MAX_RATIO),
+            against_record("verify-compacted", "compacted / send_poll", ratio),
             Goal(name="anomalies", measured=anomalies, at_most=0),
         ]
     )

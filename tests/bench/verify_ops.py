@@ -16,14 +16,13 @@ import time
 from collections import defaultdict
 from pathlib import Path
 
-from tests.bench._goals import Goal, exit_code
+from tests.bench._goals import against_record, exit_code
+from tests.bench.verify_small import LOOPBACK, TRIVIAL
 
 KEYS = 6
 PROCESSES = 8
 MOST_MOPS = 4
 MOST_POLLED = 8
-LIMIT_S = {True: 90.0, False: 20.0}
-"""For many histories; for one, from the moment that Spark has started."""
 
 CHILD = """
 import json, sys
@@ -106,17 +105,16 @@ def main(arguments: list[str]) -> int:
     if done.returncode != 0:
         raise SystemExit(f"The verifier exited with {done.returncode}: {done.stderr[-2000:]}")
     told = json.loads(done.stdout.splitlines()[-1])
-    many = given.histories > 1
-    timed = seconds if many else seconds - told["timing_s"]["verify: start Spark"]
-    limit_s = LIMIT_S[many]
+    begin = time.monotonic()
+    subprocess.run([sys.executable, "-c", TRIVIAL], capture_output=True, check=True, env=LOOPBACK)
+    ratio = round(seconds / (time.monotonic() - begin), 2)
     document = {
         "histories": given.histories,
         "ops": given.ops,
         "size_mib": round(size / 1024**2, 1),
         "seconds": round(seconds, 2),
-        "limit_s": limit_s,
-        "ratio": round(timed / limit_s, 3),
+        "ratio": ratio,
         **told,
     }
     sys.stdout.write(json.dumps(document, indent=2) + "\n")
-    return exit_code([Goal(name="seconds", measured=timed, at_most=limit_s)])
+    return exit_code([against_record("verify-ops", "verifier / an empty PySpark program", ratio)])

@@ -13,12 +13,10 @@ import tempfile
 import time
 from pathlib import Path
 
-from tests.bench._goals import Goal, exit_code
+from tests.bench._goals import Goal, against_record, exit_code
 from tests.bench._runs import run_child
 from tests.spark.ops import Folder, Rec, end, final, ok, poll
 
-REACH_S = 90.0
-"""For 600 runs of 60 operations."""
 _EACH_LOSES = 10
 
 CHILD = """
@@ -59,7 +57,7 @@ def write_runs(path: Path, *, runs: int, ops: int) -> None:
 
 
 def main(arguments: list[str]) -> int:
-    """Measure and print one JSON document; return 1 if it took too long or missed a loss."""
+    """Measure and print one JSON document; return 1 for a regression or a missed loss."""
     parser = argparse.ArgumentParser(prog="kafka-chaos bench verify-runs", description=__doc__)
     parser.add_argument("--runs", type=int, default=600)
     parser.add_argument("--ops", type=int, default=60)
@@ -74,7 +72,6 @@ def main(arguments: list[str]) -> int:
     each = [one["seconds"] / one["runs"] for one in (together, alone)]
     document = {
         "ops": given.ops,
-        "reach_s": REACH_S,
         "written_s": written_s,
         "together": together,
         "alone": alone,
@@ -84,7 +81,7 @@ def main(arguments: list[str]) -> int:
     losses = -(-given.runs // _EACH_LOSES)
     return exit_code(
         [
-            Goal(name="together, s", measured=together["seconds"], at_most=REACH_S),
+            against_record("verify-runs", "together / alone", document["ratio"]),
             Goal(
                 name="runs with a loss", measured=together["lossy"], at_least=losses, at_most=losses
             ),

@@ -19,17 +19,14 @@ import time
 from pathlib import Path
 from typing import Any
 
-from tests.bench._goals import Goal, exit_code
+from tests.bench._goals import against_record, exit_code
 from tests.bench._runs import run_child
 from tests.spark.ops import Folder, Rec, final, ok, poll
 
-COLD_S = {100_000: 10.0}
-WARM_S = {200: 2.5, 10_000: 2.5, 100_000: 4.0}
-"""What is aimed at, by the number of records."""
-COLD_RATIO = {100_000: 1.3}
 _POLLED_AT_ONCE = 500
 _STEP_NS = 20_000_000
 
+LOOPBACK = {**os.environ, "SPARK_LOCAL_IP": "127.0.0.1"}
 TRIVIAL = """
 from pyspark.sql import SparkSession
 print(SparkSession.builder.master("local[*]").getOrCreate().range(10).count())
@@ -38,17 +35,7 @@ WARM = """
 import json, os, statistics, sys, time
 from pathlib import Path
 from verifiers.verdict.job import verify, write_verdict
-def spent():
-    ours, known = {os.getpid()}, {}
-    for stat in Path("/proc").glob("[0-9]*/stat"):
-        try:
-            words = stat.read_text().rsplit(")", 1)[1].split()
-        except OSError:
-            continue
-        known[int(stat.parent.name)] = (int(words[1]), sum(map(int, words[11:15])) / 100)
-    while more := {one for one, (parent, _) in known.items() if parent in ours} - ours:
-        ours |= more
-    return sum(known[one][1] for one in ours)
+from tests.bench._usage import cpu_s as spent
 first, *others = map(Path, sys.argv[1:])
 verify(first)
 seconds, cpu, phases = [], [], []
@@ -85,8 +72,7 @@ def measure(run: Path, scratch: Path, *, repeats: int) -> dict[str, Any]:
     ]
     command = [sys.executable, "-m", "kafka_chaos", "verify", str(copies[0]), "--json"]
     begin = time.monotonic()
-    loopback = {**os.environ, "SPARK_LOCAL_IP": "127.0.0.1"}
-    subprocess.run([sys.executable, "-c", TRIVIAL], capture_output=True, check=True, env=loopback)
+    subprocess.run([sys.executable, "-c", TRIVIAL], capture_output=True, check=True, env=LOOPBACK)
     trivial_s = time.monotonic() - begin
     begin = time.monotonic()
     done = subprocess.run(command, capture_output=True, text=True, check=False)
@@ -103,7 +89,7 @@ def measure(run: Path, scratch: Path, *, repeats: int) -> dict[str, Any]:
 
 
 def main(arguments: list[str]) -> int:
-    """Measure and print one JSON document; return 1 for a missed goal."""
+    """Measure and print one JSON document; return 1 for a regression."""
     parser = argparse.ArgumentParser(prog="kafka-chaos bench verify-small", description=__doc__)
     parser.add_argument(
         "--records", default="200,10000,100000", help="comma-separated record counts"
@@ -120,19 +106,8 @@ def main(arguments: list[str]) -> int:
             run = write_run(scratch / f"records-{size}", records=size)
             figures = measure(run, scratch, repeats=given.repeats)
             made[str(size)] = figures
-            for name, bounds in (
-                ("cold_s", COLD_S),
-                ("warm_s", WARM_S),
-                ("cold_ratio", COLD_RATIO),
-            ):
-                if size in bounds:
-                    goals.append(
-                        Goal(
-                            name=f"{name} of {size} records",
-                            measured=figures[name],
-                            at_most=bounds[size],
-                        )
-                    )
+            name = f"{size} records / an empty PySpark program"
+            goals.append(against_record("verify-small", name, figures["cold_ratio"]))
         recorded = {run.name: measure(run, scratch, repeats=given.repeats) for run in given.run}
     sys.stdout.write(json.dumps({"made": made, "recorded": recorded}, indent=2) + "\n")
     return exit_code(goals)

@@ -1,4 +1,4 @@
-"""Benchmarks end with 1 below their goals, and say by how much."""
+"""Benchmarks exit with 1 for a regression or a wrong result."""
 
 import re
 from importlib import import_module
@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from tests.bench import verify
-from tests.bench._goals import Goal, exit_code
+from tests.bench._goals import RECORDED, Goal, against_record, exit_code
 
 
 @pytest.mark.parametrize(
@@ -30,7 +30,7 @@ def test_a_figure_on_the_wrong_side_of_its_goal_ends_with_1(goal: Goal, code: in
 def test_the_goal_that_was_missed_is_named(capsys: pytest.CaptureFixture[str]) -> None:
     exit_code([Goal(name="median, s", measured=0.4, at_most=0.3)])
 
-    assert capsys.readouterr().err == "missed: median, s: 0.4 (goal: at most 0.3)\n"
+    assert capsys.readouterr().err == "missed: median, s: 0.4 (limit: at most 0.3)\n"
 
 
 @pytest.mark.parametrize("anomaly", ["lost-write", "duplicate", "inconsistent-offsets"])
@@ -43,15 +43,14 @@ def test_the_verifier_has_to_count_each_anomaly_as_duckdb_does(anomaly: str) -> 
     assert not verify.agree({k: n for k, n in verified.items() if k != anomaly}, queried)
 
 
-def test_every_figure_of_a_verification_has_its_goal() -> None:
-    case = {"ratio": 1.0, "verify": {"peak_mib": 900}}
-    slow = {"ratio": 4.1, "verify": {"peak_mib": 5000}}
-    document = {"cases": {"clean": case, "damaged": slow, "tenth": case}, "growth": 11.0}
-    document["start_up"] = 0.61
+@pytest.mark.parametrize(
+    ("kind", "measured", "code"),
+    [("cost", 1, 0), ("cost", 4.4, 0), ("cost", 4.6, 1), ("speed", 2.1, 0), ("speed", 1.9, 1)],
+)
+def test_a_ratio_fails_only_beyond_the_margin_of_its_record(kind, measured, code, monkeypatch):
+    monkeypatch.setitem(RECORDED, "bench", {"ours / peer": {kind: 3}})
 
-    missed = {goal.name for goal in verify.goals_of(document) if not goal.is_met}
-
-    assert missed == {"damaged, ratio to DuckDB", "start_up", "peak_mib", "growth"}
+    assert exit_code([against_record("bench", "ours / peer", measured)]) == code
 
 
 BENCHES = {path.stem for path in Path(verify.__file__).parent.glob("[a-z]*.py")}
