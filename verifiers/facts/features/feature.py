@@ -53,7 +53,7 @@ class FeatureFrames:
     `figures`, and the section `app` of the verdict, are by member number.
     """
 
-    by_name: Mapping[str, DataFrame]
+    by_name: Mapping[str, DataFrame | None]
     kept: tuple[DataFrame, ...] = ()
     figures: Mapping[int, Figures] = field(default_factory=dict)
     app: Mapping[int, AppSection] = field(default_factory=dict)

@@ -36,5 +36,5 @@ def invariants(inputs: FeatureInputs) -> FeatureFrames:
             )
             for each in findings.violations.values()
         ]  # fmt: skip
-    frame = frame_of(inputs.spark, rows, VIOLATIONS_SCHEMA)
+    frame = frame_of(inputs.spark, rows, VIOLATIONS_SCHEMA) if rows else None
     return FeatureFrames(by_name={"invariant_violations": frame}, figures=figures)

@@ -112,11 +112,12 @@ def check_truncations(history: PartitionHistory, cuts: list[Logged], findings: F
         broker, reading = cut.broker, history.before(cut.broker, cut.after_ns)
         is_current = reading is not None and reading.last_ns > previous_ns.get(broker, 0)
         previous_ns[broker] = cut.by_ns
-        states = [state for state in history.states if state.after_ns <= cut.by_ns]
-        own = [s for s in states if broker in (*s.isr, *s.elr) and s.from_ns <= cut.after_ns]
-        if not (reading and is_current and own) or history.is_damaged(broker, cut.by_ns):
+        own = (s for s in history.states_before(cut.by_ns) if broker in (*s.isr, *s.elr))
+        member = next((state for state in own if state.from_ns <= cut.after_ns), None)
+        if not (reading and is_current and member) or history.is_damaged(broker, cut.by_ns):
             continue
-        member, epoch = own[-1], states[-1].leader_epoch
+        latest = next(history.states_before(cut.by_ns))
+        epoch = latest.leader_epoch
         commit = history.committed(epoch, cut.after_ns)
         if commit is None or history.lineage(member.leader_epoch) != history.lineage(epoch):
             continue
@@ -125,7 +126,7 @@ def check_truncations(history: PartitionHistory, cuts: list[Logged], findings: F
         had = min(reading.end, as_member.watermark if as_member else 0)
         if max(cut.offset, reading.start) < had:
             steps = (
-                change_step(member), change_step(states[-1]), reading_step(commit),
+                change_step(member), change_step(latest), reading_step(commit),
                 reading_step(reading), cut.step(f"truncates its log to {cut.offset:,}"),
                 *history.snapshot(cut.after_ns, commit, reading),
             )  # fmt: skip

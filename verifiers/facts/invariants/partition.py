@@ -10,7 +10,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 from itertools import pairwise
-from operator import attrgetter
+from operator import attrgetter, itemgetter
 
 from harness.journals.faults import FOR_EVER_NS
 from harness.journals.replica_states import ReplicaState
@@ -51,6 +51,11 @@ class PartitionHistory:
         own = self.readings.get(broker, ())
         return (own[n] for n in range(bisect_left(own, time_ns, key=_LAST), len(own)))
 
+    def states_before(self, time_ns: int) -> Iterator[CommittedState]:
+        """Yield the states that may have begun by a time, the latest first."""
+        count = bisect_right(self.states, time_ns, key=attrgetter("after_ns"))
+        return (self.states[n] for n in reversed(range(count)))
+
     def snapshot(self, time_ns: int, *shown: ReplicaState) -> Iterator[Step]:
         """Yield the latest reading of each replica besides those that are shown."""
         for broker in sorted(self.readings.keys() - {each.broker for each in shown}):
@@ -68,9 +73,18 @@ class PartitionHistory:
 
     def is_damaged(self, broker: int, time_ns: int) -> bool:
         """Return whether a fault has hit a replica's data since it last joined the ISR."""
-        return any(
-            d.broker == broker and d.at_ns <= time_ns < end_ns for d, end_ns in self._damaged
-        )
+        spans = self._damaged_spans.get(broker, [])
+        place = bisect_right(spans, time_ns, key=itemgetter(0))
+        return place > 0 and time_ns < spans[place - 1][1]
+
+    @cached_property
+    def _damaged_spans(self) -> dict[int, list[tuple[int, int]]]:
+        """By broker, the time of each damage, and the latest repair of it and the earlier ones."""
+        spans: dict[int, list[tuple[int, int]]] = {}
+        for damage, end_ns in sorted(self._damaged, key=lambda each: each[0].at_ns):
+            own = spans.setdefault(damage.broker, [])
+            own.append((damage.at_ns, max(end_ns, own[-1][1] if own else end_ns)))
+        return spans
 
     @cached_property
     def _damaged(self) -> list[tuple[Damage, int]]:

@@ -1,6 +1,7 @@
 """The invariants of the cleaner and of DeleteRecords."""
 
 from collections.abc import Callable, Sequence
+from itertools import takewhile
 
 from harness.journals.log_starts import LogStart
 from harness.journals.replica_states import READING_NS
@@ -90,9 +91,7 @@ def _known_alive_ns(history: PartitionHistory, broker: int, epoch: int, by_ns: i
     latest = filter(None, (history.before(each, by_ns) for each in history.readings))
     if {reading.epoch for reading in latest if reading.isr} != {epoch}:
         return None
-    own = [
-        s
-        for s in history.states
-        if s.leader_epoch == epoch and broker in s.isr and s.from_ns <= by_ns
-    ]
-    return min(own[-1].to_ns, by_ns) - _SAME_PROCESS_NS if own else None
+    for state in takewhile(lambda s: s.leader_epoch >= epoch, history.states_before(by_ns)):
+        if state.leader_epoch == epoch and broker in state.isr and state.from_ns <= by_ns:
+            return min(state.to_ns, by_ns) - _SAME_PROCESS_NS
+    return None
