@@ -6,6 +6,7 @@ import pytest
 from pyspark.sql import functions as F
 
 from kafka_chaos import Verdict, checker, offences
+from tests.bench.verify_app import WRONG, write_app_run
 from tests.spark.ops import Folder, ok
 from tests.spark.skipping import column_types, comparable, violations
 from tests.spark.stories import STORIES
@@ -129,3 +130,16 @@ def test_a_shared_job_reports_nothing_for_a_run_that_lacks_the_frame(tmp_path):
         ("ran", True),
         ("skipped", False),
     ]
+
+
+@pytest.mark.nightly
+def test_the_join_of_a_program_in_several_tasks_gives_the_same_violations(tmp_path, monkeypatch):
+    write_app_run(tmp_path, 48_000)
+    exact, rows = verify(tmp_path, master="local[2]", exact=True), violations(tmp_path)
+    monkeypatch.setattr("verifiers.facts.app.join.ROWS_PER_TASK", 40_000)
+
+    report = verify(tmp_path, master="local[2]")
+
+    assert len(rows) == 2 * WRONG
+    assert violations(tmp_path) == rows
+    assert report.app == exact.app

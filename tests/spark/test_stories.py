@@ -202,3 +202,13 @@ def test_skipping_gives_the_same_violations(judged, tmp_path, monkeypatch) -> No
             assert lines(outcome.rows) == lines(judged[title].rows), title
             assert outcome.report.reasons == judged[title].report.reasons, title
             assert outcome.report.checked_shares == judged[title].report.checked_shares, title
+
+
+@pytest.mark.nightly
+def test_narrowing_the_ids_of_programs_gives_the_same_violations(tmp_path) -> None:
+    stories = [story for story in STORIES if "app" in story.meta]
+    exact = verified(stories, tmp_path / "exact", exact=True)
+
+    for title, outcome in verified(stories, tmp_path / "narrowed", exact=False).items():
+        assert lines(outcome.rows) == lines(exact[title].rows), title
+        assert outcome.report.app == exact[title].report.app, title

@@ -13,6 +13,7 @@ from verifiers.facts.cycles.transactions import backward_edges, cycles
 from verifiers.facts.history import consumption, order, records, transactions
 from verifiers.facts.history.recorded import History
 from verifiers.facts.scanning import block_digests, digests, offsets, presorted, removed_blocks
+from verifiers.facts.scanning.screen import Screened
 from verifiers.spark.arrow import frame_of, nothing_like
 from verifiers.spark.plans import keep, known_size, union
 
@@ -36,6 +37,7 @@ def build(
     history: History,
     *,
     digest_first: bool = False,
+    screened: Screened | None = None,
     progress: Callable[[str], None] = _LOG.debug,
 ) -> SharedFrames:
     """Build the shared frames, with one job for the large shuffles.
@@ -44,7 +46,8 @@ def build(
 
     `digest_first` gives the same frames without shuffling every record, at the cost of extra jobs.
     It reads individual values only where digests differ (scanning/digests.py), and checks the order
-    of records without sorting them (scanning/presorted.py). `progress` receives progress messages.
+    of records without sorting them (scanning/presorted.py). `screened` does the same for a short
+    history. `progress` receives progress messages.
     """
     kept: list[DataFrame] = []
 
@@ -59,11 +62,11 @@ def build(
         whole = offsets.log(history, scanned)
         log = persist(removed_blocks.with_partial_agreement(whole, scanned, history))
     else:
-        log = persist(offsets.log(history, scanned))
+        log = persist(offsets.log(history, screened.blocks if screened else scanned))
     checked = (
         _narrow_by_digests(history, log, progress, persist)
         if digest_first
-        else _SuspectRecords(history=history, values=persist(records.values(history)))
+        else _narrow_by_screen(history, screened, persist)
     )
     values = checked.values
     turns = persist(
@@ -201,6 +204,19 @@ class _SuspectRecords:
     values: DataFrame
     polls: DataFrame | None = None
     sends: DataFrame | None = None
+
+
+def _narrow_by_screen(
+    history: History, screened: Screened | None, persist: Callable[[DataFrame], DataFrame]
+) -> _SuspectRecords:
+    if screened is None:
+        return _SuspectRecords(history=history, values=persist(records.values(history)))
+    return _SuspectRecords(
+        history=screened.history,
+        values=persist(records.values(screened.history)),
+        polls=screened.polls,
+        sends=screened.sends,
+    )
 
 
 def _narrow_by_digests(

@@ -34,11 +34,12 @@ from verifiers.facts.features.feature import (
     FeatureInputs,
     build_features,
 )
-from verifiers.facts.features.topic_limits import removals_of
+from verifiers.facts.features.topic_limits import compacted_topics, expiring_topics, removals_of
 from verifiers.facts.history.recorded import ANY_PARTITION, History
 from verifiers.facts.history.transactions import aborted_reads, committed_reads
 from verifiers.facts.replicas.batches import BATCH_SCHEMA
 from verifiers.facts.replicas.comparison import Losses, ReplicaComparison, compare, located_in
+from verifiers.facts.scanning import screen
 from verifiers.facts.scanning.causes import METRIC, Unknown, causes, unknown_txns
 from verifiers.facts.scanning.sends import Sends
 from verifiers.facts.scanning.throughput import Throughput, throughputs
@@ -54,7 +55,7 @@ from verifiers.spark import storage
 from verifiers.spark.arrow import frame_of
 from verifiers.spark.errors import SPARK_ERRORS, first_line, is_unreadable
 from verifiers.spark.plans import keep
-from verifiers.spark.session import FEW_ROWS, in_service, is_short, tuned
+from verifiers.spark.session import FEW_ROWS, TINY_ROWS, in_service, is_short, tuned
 from verifiers.verdict.adequacy.counts import Counted, count
 from verifiers.verdict.adequacy.evidence import RunEvidence
 from verifiers.verdict.adequacy.rule import apply_rules
@@ -111,13 +112,28 @@ class Verification:
     batches: str
     context: JobContext
 
+    @property
+    def _rows(self) -> int:
+        return sum(loaded.history.rows for loaded in self.members.values())
+
+    @property
+    def _may_screen(self) -> bool:
+        return not self.context.exact and TINY_ROWS <= self._rows < FEW_ROWS
+
+    def _is_read_often(self, dataset: str) -> bool:
+        """Return whether many queries will read a dataset. After the screen, few read records."""
+        is_plain = not self.files["txn"] and not any(
+            m.run.group or compacted_topics(m.run) or expiring_topics(m.run) for m in self.members
+        )
+        return not (dataset in screen.DATASETS and self._may_screen and is_plain)
+
     def reports(self) -> list[Report | HistoryUnreadable]:
         """Verify all runs, write the results into their folders, and return their verdicts.
 
         A run whose results cannot be evaluated or written gets an error instead. Damaged input that
         fails the whole job raises HistoryUnreadable, and a lost Spark master EnvironmentBroken.
         """
-        rows = sum(loaded.history.rows for loaded in self.members.values())
+        rows = self._rows
         if rows >= FEW_ROWS:
             self.context.progress(f"Verifying {rows:,} rows of history.")
         with (
@@ -159,13 +175,15 @@ class Verification:
             reader = self.context.spark.read.schema(schema)
             if not paths:
                 recorded[dataset] = frame_of(self.context.spark, [], schema)
-            elif is_short(self.context.spark):
-                # A single partition is grouped, joined and sorted without a shuffle, and each
-                # scan of a file costs more than its rows do.
+            elif not is_short(self.context.spark):
+                recorded[dataset] = reader.parquet(*paths)
+            elif self._is_read_often(dataset):
+                # Each scan of a file costs more than its rows do.
                 recorded[dataset] = keep(reader.parquet(*paths))
                 cleanup.callback(recorded[dataset].unpersist)
             else:
-                recorded[dataset] = reader.parquet(*paths)
+                # A single partition is grouped, joined and sorted without a shuffle.
+                recorded[dataset] = reader.parquet(*paths).coalesce(1)
         reached = [row for member in self.members for row in _ends(member)]
         uncommitted = self._processes(lambda run: run.uncommitted)
         history = History(
@@ -187,7 +205,7 @@ class Verification:
             transactional=any(loaded.history.files["txn"] for loaded in self.members.values()),
             files={
                 dataset: tuple(self.files[dataset])
-                for dataset in ("send", "poll", "final")
+                for dataset in ("send", "poll", "final", "output")
                 # Reads of uncommitted records are left out of the polls.
                 if (dataset != "poll" or not uncommitted)
                 and all(map(storage.opens_in_tasks, self.files[dataset][:1]))
@@ -240,7 +258,13 @@ class Verification:
     ) -> "_Results":
         members = list(self.members)
         with self.context.stopwatch("verify: build frames"):
-            built = build(history, digest_first=digest_first, progress=self.context.progress)
+            screens = self._may_screen and screen.can_screen(history)
+            built = build(
+                history,
+                digest_first=digest_first,
+                screened=screen.screen(history) if screens else None,
+                progress=self.context.progress,
+            )
         kept = built.kept + history.removals.kept
         try:
             compared = comparison_future.result()
@@ -324,7 +348,7 @@ class Verification:
             windows={member.number: loaded.windows for member, loaded in self.members.items()},
             scratch=self.context.scratch,
             digest_first=digest_first,
-            rows=sum(loaded.history.rows for loaded in self.members.values()),
+            rows=self._rows,
         )
         with self.context.stopwatch("verify: build features"):
             return build_features(inputs)

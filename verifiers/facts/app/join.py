@@ -1,18 +1,25 @@
 """One row per input id, with its send, its copies in the input topic, and its outputs."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import astuple, replace
+from functools import partial
+from typing import TypeVar
 
+import pyarrow as pa
 from pyspark.sql import Column, DataFrame, SparkSession
 from pyspark.sql import functions as F
-from pyspark.sql.types import ArrayType
+from pyspark.sql.pandas.types import to_arrow_schema
+from pyspark.sql.types import ArrayType, BinaryType
 
-from harness.core.app import FEED, KEY_BURST, KEYS, AppSpec
 from harness.core.app_outputs import bits_of
+from verifiers.facts.app import arrays
 from verifiers.facts.causes.window import END_NS
-from verifiers.facts.history.recorded import History, producer_of, readable, sequence_of
+from verifiers.facts.history.recorded import History, producer_of
+from verifiers.facts.scanning.scan import Flags, scan
 from verifiers.run_folder.shared_job import JobRun
-from verifiers.spark.arrow import frame_of
-from verifiers.spark.columns import BOOL, INT, LONG, TEXT, in_columns, struct
+from verifiers.spark.arrow import collect_results, frame_of, map_in_arrow
+from verifiers.spark.columns import BOOL, INT, LONG, TEXT, struct
+from verifiers.spark.plans import union
 
 _OUTPUTS_SCHEMA = struct(
     topic=TEXT,
@@ -23,36 +30,40 @@ _OUTPUTS_SCHEMA = struct(
     awaited_ns=LONG,
     input_topics=ArrayType(TEXT),
 )
-_EVIDENCE_SCHEMA = struct(
-    topic=TEXT, value=LONG, output=INT, outcome=INT, partition=INT, invoke_ns=LONG,
-    complete_ns=LONG, offset=LONG, is_final=BOOL, seen_ns=LONG, in_topic_ns=LONG, final_in=LONG,
-    seen_in=LONG,
+_PACKED_SCHEMA = struct(task=INT, topic=TEXT, packed=BinaryType())
+_IDS_SCHEMA = struct(
+    topic=TEXT, value=LONG, partition=INT, invoke_ns=LONG, complete_ns=LONG, offset=LONG,
+    in_topic_ns=LONG, final_in=LONG, seen_in=LONG, first_ns=LONG, last_ns=LONG, copies=LONG,
+    outputs=LONG, key=INT, type=TEXT, repeats=LONG, repeated_in=INT, position=LONG,
 )  # fmt: skip
-_TYPES = ("ok", "info", "fail")
-_ROWS_PER_TASK = 500_000
-"""The aggregation of a larger part spills to disk, and takes several times as long."""
+ROWS_PER_TASK = 1_000_000
+"""A task holds its evidence in memory."""
+
+T = TypeVar("T")
 
 
-def recorded_outputs(spark: SparkSession, history: History, members: Sequence[JobRun]) -> DataFrame:
-    """Return the dataset `output` with `input_topic`, `is_dump` and `output`, an index from 0.
-
-    `bit` is the output as a bit set, and `awaited_ns` the end of the wait for the program.
-    `input_topic` is the first input, and `input_topics` has that of each producer.
-    """
-    rows = [
-        (
-            member.named(name),
-            member.named(app.spec.input),
-            number,
-            name not in app.spec.output_topics,
-            bits_of([name], app.spec.outputs),
-            app.awaited.time_ns if app.awaited else END_NS,
-            [member.named(topic) for topic in app.spec.inputs for _ in range(app.spec.producers)],
+def _outputs_of(members: Sequence[JobRun]) -> list[arrays.Output]:
+    return [
+        arrays.Output(
+            topic=member.named(name),
+            input_topic=member.named(app.spec.input),
+            output=number,
+            is_dump=name not in app.spec.output_topics,
+            bit=bits_of([name], app.spec.outputs),
+            awaited_ns=app.awaited.time_ns if app.awaited else END_NS,
+            input_topics=[
+                member.named(topic) for topic in app.spec.inputs for _ in range(app.spec.producers)
+            ],
         )
         for member in members
         if (app := member.run.app)
         for number, name in enumerate(app.spec.outputs)
     ]
+
+
+def recorded_outputs(spark: SparkSession, history: History, members: Sequence[JobRun]) -> DataFrame:
+    """Return the dataset `output` with the fields of `arrays.Output`."""
+    rows = list(map(astuple, _outputs_of(members)))
     assert history.outputs is not None  # noqa: S101 (the history of a run folder has it)
     return history.outputs.join(F.broadcast(frame_of(spark, rows, _OUTPUTS_SCHEMA)), "topic")
 
@@ -62,12 +73,47 @@ def topic_of_id() -> Column:
     return F.coalesce(F.get("input_topics", producer_of(F.col("value")).cast("int")), "input_topic")
 
 
-def joined(
-    history: History, outputs: DataFrame, specs: Mapping[str, AppSpec], *, rows: int
-) -> DataFrame:
-    """Return one row per id that was sent to a program or is in an output, with one shuffle.
+def packed_ids(history: History, members: Sequence[JobRun], *, rows: int) -> DataFrame:
+    """Join the ids of all programs with one shuffle. `rows` is the size of the history.
 
-    `specs` are by the job's name for their input, and `rows` is the size of the history.
+    `joined` and `each_part` read the result.
+    """
+    if history.fed is not None:
+        history = replace(history, sends=history.sends.unionByName(history.fed))
+    outputs = {output.topic: output for output in _outputs_of(members)}
+    topics = [m.named(topic) for m in members if m.run.app for topic in m.run.app.spec.inputs]
+    tasks, place = 1 + rows // ROWS_PER_TASK, ("topic", "value", "partition")
+    sources = {
+        "send": ((*place, "type", "invoke_ns", "complete_ns"), partial(arrays.sent, topics=topics)),
+        "final": ((*place, "offset", "problem"), partial(arrays.logged, topics=topics)),
+        "output": (
+            ("topic", "ids", "is_final", "time_ns"),
+            partial(arrays.arrived, outputs=outputs),
+        ),
+    }
+    parts = [
+        scan(history, dataset, columns, arrays.scattering(evidence, tasks), _PACKED_SCHEMA)
+        for dataset, (columns, evidence) in sources.items()
+    ]
+    return map_in_arrow(union(parts).repartitionById(tasks, "task"), arrays.join, _PACKED_SCHEMA)
+
+
+def each_part(
+    packed: DataFrame, function: Callable[[str, arrays.Columns], T]
+) -> list[tuple[str, T]]:
+    """Apply a function to each task's ids of each topic; return the results with their topics."""
+
+    def apply(row: pa.RecordBatch) -> tuple[str, T]:
+        ((topic, ids),) = arrays.unpacked(row)
+        return topic, function(topic, ids)
+
+    return collect_results(packed, apply)
+
+
+def joined(
+    packed: DataFrame, only: Callable[[str, arrays.Columns], Flags] | None = None
+) -> DataFrame:
+    """Return one row per id that was sent to a program or is in an output, or `only` some.
 
     Columns:
         topic, value, key: the input topic or feed, the id as a number, and the input's key.
@@ -82,64 +128,12 @@ def joined(
         first_ns: when it was first seen at any output during the run, and `in_topic_ns` in a topic.
         last_ns: when it was last seen. A dump shows each of its lines once.
     """
-    sends = history.sends if history.fed is None else history.sends.unionByName(history.fed)
-    own = {name: F.col(name) for name in ("topic", "value", "partition")}
-    live_ns = F.when(~F.col("is_final"), F.col("time_ns"))
-    parts = (
-        (sends.where(F.col("topic").isin(*specs)), own | _send_columns()),
-        (
-            readable(history.final).where(F.col("topic").isin(*specs)),
-            own | {"offset": F.col("offset")},
-        ),
-        (
-            outputs.withColumn("value", F.explode("ids")),
-            {
-                "topic": topic_of_id(), "value": F.col("value"), "output": F.col("output"),
-                "is_final": F.col("is_final"), "seen_ns": live_ns,
-                "in_topic_ns": F.when(~F.col("is_dump"), live_ns),
-                "final_in": F.when(F.col("is_final"), F.col("bit")),
-                "seen_in": F.when(live_ns < F.col("awaited_ns"), F.col("bit")),
-            },
-        ),
-    )  # fmt: skip
-    sent, logged, arrived = (in_columns(part, _EVIDENCE_SCHEMA, given) for part, given in parts)
-    lowest = ("outcome", "partition", "invoke_ns", "complete_ns", "offset", "in_topic_ns")
-    numbers = range(max(len(spec.outputs) for spec in specs.values()))
-    counts = {f"in_{n}": F.count_if(F.col("is_final") & (F.col("output") == n)) for n in numbers}
-    # Ids are almost unique within a file: aggregating before the shuffle would only widen the rows.
-    by_id = (
-        sent.unionByName(logged)
-        .unionByName(arrived)
-        .repartition(1 + rows // _ROWS_PER_TASK, "value")
-        .groupBy("topic", "value")
-        .agg(
-            *(F.min(name).alias(name) for name in lowest),
-            *(F.coalesce(F.bit_or(name), F.lit(0)).alias(name) for name in ("final_in", "seen_in")),
-            F.min("seen_ns").alias("first_ns"),
-            F.max("seen_ns").alias("last_ns"),
-            F.count("offset").alias("copies"),
-            F.count_if("is_final").alias("outputs"),
-            *(count.alias(name) for name, count in counts.items()),
-        )
-    )
-    repeats = F.greatest(F.lit(0), *counts)
-    is_fed = F.col("topic").endswith(FEED) & F.col("outcome").eqNullSafe(_TYPES.index("ok"))
-    derived = {
-        "key": (F.floor(sequence_of(F.col("value")) / KEY_BURST) % KEYS).cast("int"),
-        "type": F.get(F.array(*map(F.lit, _TYPES)), F.col("outcome")),
-        "copies": F.when(is_fed, 1).otherwise(F.col("copies")),
-        "repeats": repeats,
-        "repeated_in": F.coalesce(*(F.when(F.col(f"in_{n}") == repeats, n) for n in numbers)),
-        "position": F.when(is_fed, F.col("value")).otherwise(F.col("offset")),
-    }
-    return by_id.withColumns(derived).drop("outcome", *counts)
+    schema = to_arrow_schema(_IDS_SCHEMA)
 
+    def unpack(batches: Iterator[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
+        for topic, ids in (part for batch in batches for part in arrays.unpacked(batch)):
+            yield arrays.as_rows(
+                topic, arrays.taken(ids, only(topic, ids)) if only else ids, schema
+            )
 
-def _send_columns() -> dict[str, Column]:
-    outcome = F.array_position(F.array(*map(F.lit, _TYPES)), F.col("type")) - 1
-    return {
-        "outcome": outcome,
-        # The send of a killed producer may have no start.
-        "invoke_ns": F.coalesce("invoke_ns", "complete_ns"),
-        "complete_ns": F.col("complete_ns"),
-    }
+    return map_in_arrow(packed, unpack, _IDS_SCHEMA)

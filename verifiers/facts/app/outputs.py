@@ -2,43 +2,34 @@
 
 from collections.abc import Sequence
 
-from pyspark.sql import DataFrame, SparkSession
+from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from harness.core.app import DUMP, ID_PATTERN
 from harness.core.app_outputs import OutputRule, infer_rule
+from verifiers.facts.app.join import each_part
+from verifiers.facts.app.tally import routes_in
 from verifiers.facts.causes.window import END_NS
 from verifiers.run_folder.app import AppRecord
 from verifiers.run_folder.shared_job import JobRun, number_of
-from verifiers.spark.arrow import frame_of
-from verifiers.spark.columns import LONG, TEXT, struct
-
-_BASELINES_SCHEMA = struct(topic=TEXT, from_ns=LONG, until_ns=LONG)
 
 
 def output_rules(
-    spark: SparkSession, ids: DataFrame, apps: Sequence[tuple[JobRun, AppRecord]]
+    packed: DataFrame, apps: Sequence[tuple[JobRun, AppRecord]]
 ) -> dict[int, OutputRule]:
     """Return the rule of each run by member number. Runs one job if any must be inferred.
 
     The run inferred a rule too, in order to wait. This one also knows of outputs that came later.
     """
-    baselines = [
-        (member.named(topic), *_baseline_ns(member, app))
+    baselines = {
+        member.named(topic): _baseline_ns(member, app)
         for member, app in apps
-        if app.spec.stated_rule is None
         for topic in app.spec.inputs
-    ]
+    }
     routes: dict[int, list[int]] = {}
-    if baselines:
-        rows = (
-            ids.join(F.broadcast(frame_of(spark, baselines, _BASELINES_SCHEMA)), "topic")
-            .where(F.col("invoke_ns").between(F.col("from_ns"), F.col("until_ns")))
-            .groupBy("topic")
-            .agg(F.collect_set(F.col("final_in").bitwiseOR(F.col("seen_in"))).alias("routes"))
-        )
-        for row in rows.collect():
-            routes.setdefault(number_of(row["topic"]), []).extend(row["routes"])
+    if any(app.spec.stated_rule is None for _, app in apps):
+        for topic, own in each_part(packed, lambda topic, ids: routes_in(ids, *baselines[topic])):
+            routes.setdefault(number_of(topic), []).extend(own)
     return {
         member.number: app.spec.stated_rule
         or infer_rule(routes.get(member.number, ()), app.spec.outputs)

@@ -5,14 +5,16 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from operator import itemgetter
 
+import numpy as np
+import pyarrow as pa
 from pyspark.sql import DataFrame, Row
 from pyspark.sql import functions as F
 
-from harness.core.app_outputs import OutputRule, bits_of
+from harness.core.app_outputs import OutputRule
 from harness.core.grouping import by_key
 from harness.journals.records import as_json
 from harness.journals.verdict_sections import AppCause, AppSection
-from verifiers.facts.app.suspects import has_arrived, is_phantom, is_repeated, is_tested
+from verifiers.facts.app.tally import Tally
 from verifiers.facts.causes.app import Suspect
 from verifiers.facts.causes.window import S
 from verifiers.run_folder.app import AppRecord
@@ -20,9 +22,7 @@ from verifiers.run_folder.shared_job import JobRun, number_of
 from verifiers.spark.plans import union
 
 _QUANTILES = (0.5, 0.95, 0.99)
-_ACCURACY = 200
 _MAX_BINS = 500
-_COUNTS = ("tested", "arrived", "repeated", "phantoms", "lost_by_kafka")
 _TRAITS = ("kind", "missing_from", "pending_in")
 _SAMPLE_NS = 2 * S
 """A commit shows in a sample within this time."""
@@ -30,54 +30,36 @@ _SAMPLE_NS = 2 * S
 
 @dataclass(slots=True)
 class Counted:
-    """One run's `_COUNTS`, its tested inputs by output, and rows of `AppSection.latencies`."""
+    """One run's totals, its tested inputs by output, and rows of `AppSection.latencies`."""
 
     totals: Counter[str] = field(default_factory=Counter)
     by_output: Counter[str] = field(default_factory=Counter)
     latency: list[Sequence[float]] = field(default_factory=list)
 
 
-def count(ids: DataFrame, runs: DataFrame, members: Sequence[JobRun]) -> dict[int, Counted]:
-    """Return the counts by member number. Runs one job."""
+def bin_width_ns(members: Sequence[JobRun]) -> int:
     length_s = max((m.run.info.ended_ns or m.run.origin_ns) - m.run.origin_ns for m in members) // S
-    bin_ns = (1 + length_s // _MAX_BINS) * S
-    is_lost = (F.col("type") == "ok") & (F.col("copies") == 0)
-    took_ms = F.when(is_tested(), (F.col("first_ns") - F.col("invoke_ns")) / 1e6)
-    bits = {
-        member.number: {name: bits_of([name], spec.outputs) for name in spec.outputs}
-        for member in members
-        if (spec := member.run.info.app)
-    }
-    in_outputs = [
-        F.count_if(is_tested() & (F.col("final_in").bitwiseAND(bit) != 0)).alias(f"in_{bit}")
-        for bit in {bit for own in bits.values() for bit in own.values()}
-    ]
-    rows = (
-        ids.join(runs.select("topic", "ready_ns", "rule", "first_input"), "topic")
-        .groupBy(
-            F.col("first_input").alias("topic"), F.floor(F.col("first_ns") / bin_ns).alias("bin")
-        )
-        .agg(
-            F.count_if(is_tested()).alias("tested"),
-            F.count_if(is_tested() & has_arrived()).alias("arrived"),
-            *in_outputs,
-            F.count_if(is_repeated()).alias("repeated"),
-            F.count_if(is_phantom()).alias("phantoms"),
-            F.count_if(is_lost).alias("lost_by_kafka"),
-            F.percentile_approx(took_ms, _QUANTILES, _ACCURACY).alias("ms"),
-        )
-        .collect()
+    return (1 + length_s // _MAX_BINS) * S
+
+
+def count(member: JobRun, tallies: Sequence[Tally], bin_ns: int) -> Counted:
+    """Return the sum of one run's tallies."""
+    counted = Counted()
+    for each in tallies:
+        counted.totals.update(each.totals)
+        counted.by_output.update(each.by_output)
+    if not any(each.latencies.num_rows for each in tallies):
+        return counted
+    cells = pa.concat_tables(each.latencies for each in tallies).sort_by("ns")
+    bins = cells.group_by("bin", use_threads=False).aggregate(
+        [("ns", "list"), ("count_all", "list")]
     )
-    counted = {member.number: Counted() for member in members}
-    origins_ns = {member.number: member.run.origin_ns for member in members}
-    for row in sorted(rows, key=lambda row: row["bin"] or 0):
-        number = number_of(row["topic"])
-        counted[number].totals.update({name: row[name] for name in _COUNTS})
-        counted[number].by_output.update({n: row[f"in_{bit}"] for n, bit in bits[number].items()})
-        if row["ms"] is not None:
-            from_s = round((row["bin"] * bin_ns - origins_ns[number]) / 1e9, 3)
-            percentiles = (round(ms, 1) for ms in row["ms"])
-            counted[number].latency.append((from_s, bin_ns / 1e9, *percentiles))
+    for row in bins.sort_by("bin").to_struct_array():
+        ranks = np.cumsum(row["count_all_list"].values.to_numpy())
+        places = np.searchsorted(ranks, np.multiply(_QUANTILES, ranks[-1]))
+        percentiles = (round(ns / 1e6, 1) for ns in row["ns_list"].values.take(places).to_pylist())
+        from_s = round((row["bin"].as_py() * bin_ns - member.run.origin_ns) / 1e9, 3)
+        counted.latency.append((from_s, bin_ns / 1e9, *percentiles))
     return counted
 
 

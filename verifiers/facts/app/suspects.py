@@ -1,6 +1,7 @@
 """The inputs that are missing, repeated or out of order, each with the fault nearest to it.
 
 `ids` is the result of `verifiers.facts.app.join.joined`, and `runs` that of `runs_frame`.
+Except for `disorder`, the ids that `tally.suspects_in` selects give the same rows as all ids.
 """
 
 from collections.abc import Iterable, Sequence
@@ -31,10 +32,9 @@ _RUNS_SCHEMA = struct(
     topic=TEXT, ready_ns=LONG, due_ns=LONG, awaited_ns=LONG, wait=TEXT, still_s=TEXT, is_read=BOOL,
     is_ordered=BOOL, output_names=ArrayType(TEXT), suspects=ArrayType(_SUSPECT),
     commits=MapType(INT, struct(offset=LONG, group=TEXT)), rule=ArrayType(_REQUIREMENT),
-    kept_load=BOOL, first_input=TEXT,
+    kept_load=BOOL,
 )  # fmt: skip
 _OFFSET_BITS = 48
-_BLOCK_BITS = 8
 
 
 def runs_frame(
@@ -59,7 +59,6 @@ def runs_frame(
             ],
             [_requirement(app, names) for names in rule],
             app.baseline is not None,
-            member.named(app.spec.input),
         )
         for member, app, suspects, rule in runs
         for topic in app.spec.inputs
@@ -90,24 +89,19 @@ def pending_frame(spark: SparkSession, apps: Iterable[tuple[JobRun, AppRecord]])
     return F.broadcast(frame_of(spark, rows, _PENDING_SCHEMA))
 
 
-def has_arrived() -> Column:
-    """Return whether the final outputs of an input meet every requirement. Needs `rule`."""
-    return F.forall("rule", lambda requirement: _has("final_in", requirement["bits"]))
-
-
-def is_tested() -> Column:
+def _is_tested() -> Column:
     """Return whether the program had an input to process. Needs `ready_ns`."""
     return F.coalesce(
         (F.col("copies") > 0) & (F.col("invoke_ns") > F.col("ready_ns")), F.lit(False)
     )
 
 
-def is_repeated() -> Column:
+def _is_repeated() -> Column:
     """An input that a retry wrote twice may also be processed twice."""
     return F.col("repeats") > F.greatest("copies", F.lit(1))
 
 
-def is_phantom() -> Column:
+def _is_phantom() -> Column:
     """If a failed send is in the input topic after all, that is Kafka's violation."""
     was_not_sent = F.coalesce(F.col("type") == "fail", F.lit(True))
     return was_not_sent & (F.col("copies") == 0) & (F.col("outputs") > 0)
@@ -172,13 +166,13 @@ def _unmet(ids: DataFrame, runs: DataFrame) -> DataFrame:
     earlier = Window.partitionBy("topic", "partition").orderBy("position")
     commit = F.try_element_at("commits", F.col("partition"))
     return (
-        _around_gaps(ruled)
+        ruled.where(F.col("copies") > 0)
         # The program came to a missing input just after the output of the input before it.
         .withColumn("reached_ns", F.last("first_ns", ignorenulls=True).over(earlier))
         .select("*", F.inline("rule"))
         .where(~_has("final_in", bits))
         .join(runs.drop("rule"), "topic")
-        .where(is_tested())
+        .where(_is_tested())
         .join(F.broadcast(newest), ["topic", "key", "bits"], "left")
         .withColumns(
             {
@@ -190,21 +184,9 @@ def _unmet(ids: DataFrame, runs: DataFrame) -> DataFrame:
     )
 
 
-def _around_gaps(ids: DataFrame) -> DataFrame:
-    """Return the inputs that lack an output and some before each, so that not all are sorted."""
-    block = F.shiftright("position", _BLOCK_BITS)
-    kept = ids.where(F.col("copies") > 0)
-    blocks = kept.where(~has_arrived()).select(
-        "topic", "partition", F.explode(F.array(block, block - 1)).alias("block")
-    )
-    return kept.withColumn("block", block).join(
-        F.broadcast(blocks.distinct()), blocks.columns, "left_semi"
-    )
-
-
 def repeats(ids: DataFrame, runs: DataFrame) -> DataFrame:
     """Return the inputs that one output has too often, with its name as `output_topic`."""
-    rows = ids.where(is_repeated()).join(runs, "topic")
+    rows = ids.where(_is_repeated()).join(runs, "topic")
     named = rows.withColumn("output_topic", F.get("output_names", F.col("repeated_in")))
     first_ns = F.coalesce("first_ns", "complete_ns")
     return _with_fault(named, first_ns, F.coalesce("last_ns", first_ns))
@@ -212,7 +194,7 @@ def repeats(ids: DataFrame, runs: DataFrame) -> DataFrame:
 
 def phantoms(ids: DataFrame, runs: DataFrame) -> DataFrame:
     """Return the ids in the output that were never written to the input."""
-    return _with_fault(ids.where(is_phantom()).join(runs, "topic"), F.col("first_ns"))
+    return _with_fault(ids.where(_is_phantom()).join(runs, "topic"), F.col("first_ns"))
 
 
 def disorder(ids: DataFrame, outputs: DataFrame, runs: DataFrame) -> DataFrame:
@@ -291,7 +273,6 @@ def _with_fault(
             }
         )
         .drop("nearest", "suspects", "commits", "output_names", "before", "rule", "kept_load")
-        .drop("first_input")
     )
 
 

@@ -1,12 +1,22 @@
 """The frames of a run with a user's application. docs/applications.md describes the public ones."""
 
+from collections.abc import Sequence
+
+import numpy as np
 from pyspark.sql import DataFrame
 
+from harness.core.app_outputs import OutputRule, bits_of
+from harness.core.grouping import by_key
 from verifiers.facts.app import summary, suspects
-from verifiers.facts.app.join import joined, recorded_outputs
+from verifiers.facts.app.join import each_part, joined, packed_ids, recorded_outputs
 from verifiers.facts.app.outputs import ambiguous_lines, output_rules
+from verifiers.facts.app.tally import Expected, Tally, suspects_in, tally
 from verifiers.facts.causes import app as causes
+from verifiers.facts.causes.window import END_NS
 from verifiers.facts.features.feature import FeatureFrames, FeatureInputs, feature
+from verifiers.facts.scanning.scan import Numbers
+from verifiers.run_folder.app import AppRecord
+from verifiers.run_folder.shared_job import number_of
 from verifiers.spark.arrow import nothing_like
 from verifiers.spark.plans import keep
 
@@ -25,21 +35,34 @@ def application(inputs: FeatureInputs) -> FeatureFrames:
     spark, members = inputs.spark, inputs.members
     apps = [(member, app) for member in members if (app := member.run.app)]
     outputs = recorded_outputs(spark, inputs.history, members)
-    specs = {member.named(topic): app.spec for member, app in apps for topic in app.spec.inputs}
-    ids = keep(joined(inputs.history, outputs, specs, rows=inputs.rows))
-    rules, ambiguous = output_rules(spark, ids, apps), ambiguous_lines(outputs, apps)
+    packed = keep(packed_ids(inputs.history, members, rows=inputs.rows))
+    rules, ambiguous = output_rules(packed, apps), ambiguous_lines(outputs, apps)
     described = [
         (member, app, causes.suspects(inputs.events[member.number], app), rules[member.number])
         for member, app in apps
     ]
     runs = suspects.runs_frame(spark, described)
-    counted = summary.count(ids, runs, members)
+    expected = {
+        member.named(topic): _expected(app, rules[member.number])
+        for member, app in apps
+        for topic in app.spec.inputs
+    }
+    bin_ns = summary.bin_width_ns(members)
+    tallies = each_part(packed, lambda topic, ids: tally(ids, expected[topic], bin_ns))
+    by_run = by_key(tallies, lambda part: number_of(part[0]))
+    counted = {
+        m.number: summary.count(m, [each for _, each in by_run.get(m.number, ())], bin_ns)
+        for m in members
+    }
     totals = [each.totals for each in counted.values()]
+    ids, gaps = joined(packed), _gaps(tallies)
+    few = joined(packed, lambda topic, ids: suspects_in(ids, expected[topic], gaps[topic]))
+    few = keep(ids if inputs.exact else few)
     candidates = {
-        "app-missing": suspects.absent(ids, runs, suspects.pending_frame(spark, apps)),
-        "app-duplicate": suspects.repeats(ids, runs),
+        "app-missing": suspects.absent(few, runs, suspects.pending_frame(spark, apps)),
+        "app-duplicate": suspects.repeats(few, runs),
         "app-disorder": suspects.disorder(ids, outputs, runs),
-        "app-phantom": suspects.phantoms(ids, runs),
+        "app-phantom": suspects.phantoms(few, runs),
     }
     # A frame that is known to be empty is neither planned nor computed.
     may_have_rows = {
@@ -67,7 +90,7 @@ def application(inputs: FeatureInputs) -> FeatureFrames:
             "app_disorder": frame_of("app-disorder"),
             "app_phantoms": frame_of("app-phantom"),
         },
-        kept=(ids, *found.values()),
+        kept=(packed, few, *found.values()),
         figures={
             number: {**each.totals, "ambiguous_lines": ambiguous.get(number, 0)}
             for number, each in counted.items()
@@ -79,3 +102,24 @@ def application(inputs: FeatureInputs) -> FeatureFrames:
             for member, app, faults, rule in described
         },
     )
+
+
+def _expected(app: AppRecord, rule: OutputRule) -> Expected:
+    names = app.spec.outputs
+    return Expected(
+        ready_ns=app.ready.time_ns if app.ready else END_NS,
+        rule=tuple(bits_of(requirement, names) for requirement in rule),
+        outputs={name: bits_of([name], names) for name in names},
+    )
+
+
+def _gaps(tallies: Sequence[tuple[str, Tally]]) -> dict[str, dict[int, Numbers]]:
+    """Return the gaps of all tasks, by topic and partition."""
+    parts: dict[str, dict[int, list[Numbers]]] = {topic: {} for topic, _ in tallies}
+    for topic, each in tallies:
+        for partition, positions in each.gaps.items():
+            parts[topic].setdefault(partition, []).append(positions)
+    return {
+        topic: {partition: np.concatenate(positions) for partition, positions in own.items()}
+        for topic, own in parts.items()
+    }

@@ -32,8 +32,8 @@ class History:
         span: when several runs are verified together, an exclusive upper bound on each run's
             process numbers (run_folder/shared_job.py); 0 for a single run.
         transactional: False if the run is known to have no transactions.
-        files: the Parquet files behind each dataset (send, poll, final). A dataset is absent if its
-            frame differs from the files.
+        files: the Parquet files behind each dataset (send, poll, final, output). A dataset is
+            absent if its frame differs from the files.
         outputs: the dataset `output`; None for a history that is not a run's.
         fed: the sends to an application's feed, if `sends` omits them.
     """

@@ -93,6 +93,17 @@ def blocks(history: History) -> DataFrame:
     return _merged_by_spark(parts, _BLOCK_FOLDS)
 
 
+def blocks_in(
+    sends: pa.RecordBatch, polls: pa.RecordBatch, final: pa.RecordBatch
+) -> pa.RecordBatch:
+    """Return the rows of `blocks` for a history that is in memory."""
+    sources = ((sends, PRODUCERS), (polls, None), (final, FINAL_READ))
+    parts = [part for rows, source in sources for part in _blocks_of(rows, source=source)]
+    if not parts:
+        return pa.RecordBatch.from_pylist([], to_arrow_schema(BLOCK_SCHEMA))
+    return _folded(parts, BLOCK_SCHEMA, _BLOCK_FOLDS)
+
+
 def block_hashes(history: History) -> tuple[DataFrame, DataFrame]:
     """Return the hashes of the acknowledgements, and those of all reads (HASHES_SCHEMA)."""
 

@@ -44,6 +44,14 @@ _POLL_COLUMNS = [*_LANE, "op", "position", "offset", "value", "time_ns"]
 _SEND_COLUMNS = [*_LANE, "op", "offset", "value", "complete_ns", "txn"]
 
 
+def _kept_of(schema: StructType, columns: Sequence[str]) -> StructType:
+    return struct(**{name: schema[name].dataType for name in columns}, batch=LONG, place=INT)
+
+
+KEPT_POLLS = _kept_of(POLL_SCHEMA, _POLL_COLUMNS)
+KEPT_SENDS = _kept_of(SEND_SCHEMA, _SEND_COLUMNS)
+
+
 def polls(history: History) -> DataFrame:
     """Return the polled records that `turns` needs.
 
@@ -55,7 +63,7 @@ def polls(history: History) -> DataFrame:
     key_blocks = history.removals.key_blocks
     gaps = None if key_blocks is None else CompactedGaps.of(key_blocks)
     kernel = _kernel(_POLL_ORDER, None, gaps)
-    return scan(history, "poll", _POLL_COLUMNS, kernel, _kept_of(POLL_SCHEMA, _POLL_COLUMNS))
+    return scan(history, "poll", _POLL_COLUMNS, kernel, KEPT_POLLS)
 
 
 def sends(history: History, suspicious: Sequence[int]) -> DataFrame:
@@ -74,8 +82,17 @@ def sends(history: History, suspicious: Sequence[int]) -> DataFrame:
     def keep(batches: Iterator[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
         return kernel(map(_not_refused, batches))
 
-    given = _kept_of(SEND_SCHEMA, _SEND_COLUMNS)
-    return scan(history, "send", [*_SEND_COLUMNS, "type"], keep, given)
+    return scan(history, "send", [*_SEND_COLUMNS, "type"], keep, KEPT_SENDS)
+
+
+def polls_in(rows: pa.RecordBatch) -> pa.RecordBatch:
+    """Like `polls`, for all polls of a history in one batch. An unsorted lane is kept whole."""
+    return _kept(rows.select(_POLL_COLUMNS), 0, _POLL_ORDER, None, None)
+
+
+def sends_in(rows: pa.RecordBatch, suspicious: Numbers) -> pa.RecordBatch:
+    """Like `sends`, for all sends of a history in one batch. `suspicious` must be sorted."""
+    return _kept(_not_refused(rows), 0, _SEND_ORDER, suspicious, None)
 
 
 def are_sorted(polls: DataFrame, sends: DataFrame) -> tuple[bool, bool]:
@@ -102,10 +119,6 @@ def _unsorted_parts(kept: DataFrame, order: Sequence[str]) -> DataFrame:
     return spans.select("place", "begin", before.alias("before")).where(
         (F.col("place") == UNSORTED) | (F.col("before") >= F.col("begin"))
     )
-
-
-def _kept_of(schema: StructType, columns: Sequence[str]) -> StructType:
-    return struct(**{name: schema[name].dataType for name in columns}, batch=LONG, place=INT)
 
 
 def _not_refused(batch: pa.RecordBatch) -> pa.RecordBatch:
@@ -148,6 +161,8 @@ def _kept(
     suspicious: Numbers | None,
     gaps: CompactedGaps | None,
 ) -> pa.RecordBatch:
+    if not batch.num_rows:
+        return _with_places(batch, number, np.zeros(0, np.int64))
     by_lane, lane = _lanes(batch)
     same = lane[1:] == lane[:-1]
     first = np.concatenate(([True], ~same))
@@ -176,9 +191,12 @@ def _kept(
     wanted |= misordered
     place[misordered] = UNSORTED
 
-    kept = batch.take(pa.array(by_lane[wanted]))
+    return _with_places(batch.take(pa.array(by_lane[wanted])), number, place[wanted])
+
+
+def _with_places(kept: pa.RecordBatch, number: int, places: Numbers) -> pa.RecordBatch:
     kept = kept.append_column("batch", pa.repeat(pa.scalar(number, pa.int64()), kept.num_rows))
-    return kept.append_column("place", pa.array(place[wanted], pa.int32()))
+    return kept.append_column("place", pa.array(places, pa.int32()))
 
 
 def _lanes(batch: pa.RecordBatch) -> tuple[Numbers, Numbers]:

@@ -40,12 +40,15 @@ def scan(
     kernel: BatchFunction,
     schema: StructType,
 ) -> DataFrame:
-    """Apply `kernel` to the `columns` of a dataset (send, poll or final). It must return `schema`.
+    """Apply `kernel` to the `columns` of a dataset (send, poll, final or output).
 
     The batches of a row group arrive in order, but row groups arrive in any order. String columns
-    may be dictionary-encoded. The result must not depend on how the rows are divided.
+    may be dictionary-encoded. The result has `schema`, and must not depend on how the rows are
+    divided.
     """
-    frame = {"send": history.sends, "poll": history.polls, "final": history.final}[dataset]
+    reads = {"poll": history.polls, "final": history.final, "output": history.outputs}
+    frame = {"send": history.sends, **reads}[dataset]
+    assert frame is not None  # noqa: S101 (only a run folder has an application)
     files = history.files.get(dataset)
     if files is None:
         return map_in_arrow(frame.select(*columns), kernel, schema)
@@ -71,7 +74,7 @@ def scan_shares(
     def read(numbers: Iterator[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
         for batch in numbers:
             for number in batch.column(0).to_pylist():
-                rows = (rows for part in shares[number] for rows in _rows_of(part, wanted))
+                rows = (rows for part in shares[number] for rows in rows_of(part, wanted))
                 for result in kernel(number)(rows):
                     yield result.cast(given) if result.schema != given else result
 
@@ -116,7 +119,7 @@ def row_groups(files: Sequence[str]) -> Iterator[tuple[Part, int, pq.Statistics 
             yield (file, number), group.num_rows, times if known else None
 
 
-def _rows_of(part: Part, wanted: pa.Schema) -> Iterator[pa.RecordBatch]:
+def rows_of(part: Part, wanted: pa.Schema) -> Iterator[pa.RecordBatch]:
     """Return the rows of a row group; a column that the file lacks is null.
 
     Raises:

@@ -164,7 +164,7 @@ def _add(
     if kind == _TOPIC:
         name = fields.text()
         if name in log.topic_ids:
-            # The run has replaced a topic that a Compose file created.
+            # The run has replaced a topic that a Compose file or an earlier run created.
             log.changes = [change for change in log.changes if change.topic != name]
         log.topic_ids[name] = fields.take(_UUID_BYTES)
         topics[log.topic_ids[name]] = name
