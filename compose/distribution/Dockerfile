@@ -1,11 +1,8 @@
 # A Kafka broker from the user's jars (--kafka-dist). Built by harness/machine/derived_images.py, which adds
 # jars/ and the scripts of ../broker to the context.
-ARG BASE
+ARG JAVA
 
-FROM ${BASE}
-# Identical to the lines in ../broker/Dockerfile, so both images share these layers.
-RUN apt-get update -q && apt-get install -y -q --no-install-recommends openjdk-17-jre-headless && rm -rf /var/lib/apt/lists/*
-RUN test -e "$(dirname "$(readlink -f /usr/bin/java)")/../lib/server/classes.jsa" || java -Xshare:dump
+FROM ${JAVA}
 COPY broker/ /opt/kafka-chaos/
 COPY jars/ /opt/kafka/libs/
 ARG KAFKA_VERSION

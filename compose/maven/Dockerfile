@@ -1,10 +1,7 @@
 # Lists the available Kafka versions with Maven. Built by harness/machine/images.py.
-ARG BASE
+ARG TOOLS
 
-FROM ${BASE}
-# Identical to the lines in ../broker/Dockerfile, so both images share layers.
-RUN apt-get update -q && apt-get install -y -q --no-install-recommends openjdk-17-jre-headless && rm -rf /var/lib/apt/lists/*
-RUN apt-get update -q && apt-get install -y -q --no-install-recommends maven && rm -rf /var/lib/apt/lists/*
+FROM ${TOOLS}
 # Behind a TLS-inspecting proxy, Maven needs the host's CA certificates.
 COPY certificates/ /usr/local/share/ca-certificates/host/
 RUN update-ca-certificates

@@ -13,6 +13,7 @@ from harness.core.errors import EnvironmentBroken
 from harness.core.progress import Say
 from harness.machine.engine import ENGINE_ERRORS, connect
 from harness.machine.images import ensure_agent_image
+from harness.machine.programs import in_parallel
 from harness.machine.templates import agent_rights
 
 _LABELS = {"kafka-chaos": "1", "kafka-chaos.run": "doctor"}
@@ -54,8 +55,8 @@ def _self_check(agent_image: str, only: list[str] | None = None) -> bytes:
     """Run the checks on each kind of scratch container that they need, and merge the responses."""
     first = _response_in(_check_scratch(agent_image, "plain", only))
     checks = list(first["checks"])
-    for scratch in first["pending"]:
-        checks += _checks_in(_check_scratch(agent_image, scratch, only))
+    others = [partial(_check_scratch, agent_image, scratch, only) for scratch in first["pending"]]
+    checks += [check for output in in_parallel(others) for check in _checks_in(output)]
     checks.sort(key=lambda check: check["name"].lower())
     return json.dumps({"checks": checks}).encode()
 

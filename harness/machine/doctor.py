@@ -5,8 +5,13 @@ import os
 import re
 import shutil
 import sys
-from collections.abc import Callable, Sequence
+import threading
+import time
+from collections.abc import Callable, Iterator, Sequence
+from concurrent.futures import Future
+from contextlib import contextmanager
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 
 from harness.core.cache import cache_folder
@@ -15,12 +20,15 @@ from harness.core.progress import Say
 from harness.core.version import DEFAULT_KAFKA
 from harness.machine import engine, images, install
 from harness.machine.agent_check import try_agent
-from harness.machine.programs import last_error_line, run, run_checked
+from harness.machine.programs import in_parallel, last_error_line, run, run_checked
 
 _FIRST_JAVA = 17
 _CLI_S = 30
 _SPARK_S = 180
 _ARCHIVE_S = 900
+_REPORT_AFTER_S, _REPORT_EVERY_S = 2.0, 30.0
+_ONE_REPAIR = threading.Lock()
+"""apt cannot update its lists twice at once."""
 _NO_ARCHIVE = "none, so each verification takes a few seconds longer"
 
 _SPARK_SCRIPT = """
@@ -64,6 +72,7 @@ class Check:
         attempt: returns what it observed, or raises EnvironmentBroken.
         needs: the checks that must pass first.
         quick: run it even if it passed before.
+        usual_s: its duration with the repair, on a bare machine with two cores.
     """
 
     name: str
@@ -73,6 +82,7 @@ class Check:
     repair: Callable[[Say], None] | None = None
     needs: tuple[str, ...] = ()
     quick: bool = False
+    usual_s: int = 10
 
 
 def diagnose(
@@ -99,6 +109,7 @@ def checks(versions: Sequence[str] = ()) -> tuple[Check, ...]:
             remedy="start it (systemctl start docker); if there is none, apt-get install "
             "--no-remove docker.io, and on Debian 13 also docker-cli",
             attempt=_try_engine,
+            usual_s=30,
             repair=lambda say: install.provide_engine(say=say),
             quick=True,
         ),
@@ -118,6 +129,7 @@ def checks(versions: Sequence[str] = ()) -> tuple[Check, ...]:
             remedy="a registry or debootstrap (apt-get install debootstrap) for the base; "
             "Maven Central and a Debian mirror for the rest",
             attempt=lambda say: _try_images(versions, say),
+            usual_s=120,
             repair=lambda say: install.provide_debootstrap(say=say),
             needs=("Docker engine",),
             quick=True,
@@ -135,6 +147,7 @@ def checks(versions: Sequence[str] = ()) -> tuple[Check, ...]:
             cost="no run can be verified; clusters and faults still work",
             remedy="apt-get install openjdk-17-jre-headless, or set JAVA_HOME",
             attempt=_try_java,
+            usual_s=30,
             repair=lambda say: install.provide_java(say=say),
         ),
         Check(
@@ -149,6 +162,7 @@ def checks(versions: Sequence[str] = ()) -> tuple[Check, ...]:
             cost="each verification takes a few seconds longer",
             remedy="200 MB of free space in the cache folder",
             attempt=_try_archive,
+            usual_s=60,
             needs=("Java", "Spark"),
         ),
     )
@@ -157,29 +171,58 @@ def checks(versions: Sequence[str] = ()) -> tuple[Check, ...]:
 def examine(
     to_run: Sequence[Check], *, fix: bool, say: Say, trusted: dict[str, str] | None = None
 ) -> tuple[CheckResult, ...]:
-    """Run and log each check, repeating it after a repair.
+    """Run and log each check as soon as those that it needs have ended.
 
     `trusted` holds the details of checks that passed before; they are skipped unless `quick`.
     """
-    results: dict[str, CheckResult] = {}
-    for check in to_run:
-        failed_needs = [name for name in check.needs if name in results and not results[name].ok]
-        remedy, cached = check.remedy, False
-        if failed_needs:
-            ok, detail = False, f"skipped, because it needs {failed_needs[0]}"
-        elif trusted and check.name in trusted and not check.quick:
-            ok, detail, cached = True, trusted[check.name], True
-        else:
-            try:
-                ok, detail = _run_check(check, fix=fix, say=say)
-            except engine.AccessDenied as error:
-                ok, detail, remedy = False, "this user may not open its socket", error.remedy
+    passed = {check.name: Future[bool]() for check in to_run}
+
+    def step(number: int, check: Check) -> CheckResult:
+        remedy, ok, cached = check.remedy, False, False
+        try:
+            failed = [name for name in check.needs if name in passed and not passed[name].result()]
+            if failed:
+                detail = f"skipped, because it needs {failed[0]}"
+            elif trusted and check.name in trusted and not check.quick:
+                ok, detail, cached = True, trusted[check.name], True
+            else:
+                with _reported(f"step {number} of {len(to_run)}", check, say):
+                    ok, detail = _run_check(check, fix=fix, say=say)
+        except engine.AccessDenied as error:
+            detail, remedy = "this user may not open its socket", error.remedy
+        except BaseException as error:
+            passed[check.name].set_exception(error)
+            raise
         result = CheckResult(
             name=check.name, ok=ok, detail=detail, cost=check.cost, remedy=remedy, cached=cached
         )
-        results[check.name] = result
-        say(result.line())
-    return tuple(results.values())
+        try:
+            say(result.line())
+        finally:
+            passed[check.name].set_result(ok)
+        return result
+
+    return tuple(in_parallel([partial(step, *each) for each in enumerate(to_run, 1)]))
+
+
+@contextmanager
+def _reported(step: str, check: Check, say: Say) -> Iterator[None]:
+    """Print the step if it does not end at once, and then from time to time."""
+    done, begin_s = threading.Event(), time.monotonic()
+
+    def report() -> None:
+        so_far = ""
+        while not done.wait(_REPORT_EVERY_S if so_far else _REPORT_AFTER_S):
+            so_far = f"{time.monotonic() - begin_s:.0f} s so far"
+            say(f"{step}: {check.name}, {so_far} (usually {check.usual_s} s the first time)")
+
+    thread = threading.Thread(target=report, name=step)
+    thread.start()
+    try:
+        yield
+    finally:
+        done.set()
+        thread.join()
 
 
 def _run_check(check: Check, *, fix: bool, say: Say) -> tuple[bool, str]:
@@ -193,7 +236,8 @@ def _run_check(check: Check, *, fix: bool, say: Say) -> tuple[bool, str]:
     if fix and check.repair is not None:
         say(f"fixing   {check.name}: {reason}")
         try:
-            check.repair(say)
+            with _ONE_REPAIR:
+                check.repair(say)
         except (EnvironmentBroken, WaitTimeout) as error:
             reason = f"{reason}\n         not fixed: {error}"
         else:
@@ -225,10 +269,9 @@ def _try_compose(_: Say) -> str:
 
 def _try_images(versions: Sequence[str], say: Say) -> str:
     # No network access is needed if all images exist.
-    agent = images.ensure_agent_image(say=say)
     kafka_versions = dict.fromkeys((DEFAULT_KAFKA, *versions))
-    brokers = [images.ensure_broker_image(kafka, say=say) for kafka in kafka_versions]
-    return ", ".join((*brokers, agent))
+    brokers = [partial(images.ensure_broker_image, kafka, say=say) for kafka in kafka_versions]
+    return ", ".join(in_parallel([*brokers, partial(images.ensure_agent_image, say=say)]))
 
 
 def _java() -> Path | None:
@@ -261,9 +304,8 @@ def _try_spark(_: Say) -> str:
     return f"PySpark {process.stdout.split()[-1]}, a local session counted ten rows"
 
 
-def _try_archive(say: Say) -> str:
+def _try_archive(_: Say) -> str:
     """Create the archive if necessary. It is optional, so a failure does not fail the check."""
-    say("building Spark class archive, unless it exists")
     try:
         description = run_checked(
             [sys.executable, "-m", "verifiers.verdict.warm_up"],

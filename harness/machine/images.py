@@ -25,6 +25,11 @@ from harness.machine.programs import last_error_line, run, run_checked, run_logg
 
 _BASE_SOURCE = "debian:bookworm-slim"
 _BASE_RECIPE = "debian bookworm minbase 1"
+_PACKAGES = {
+    "JAVA": "openjdk-17-jre-headless",
+    "TOOLS": "openjdk-17-jdk-headless maven python3 iptables iproute2 libfaketime",
+}
+"""The images on which the recipes build, by build argument. Each extends the one before."""
 _GROUP = "org.apache.kafka"
 _OLDEST_KAFKA = (0, 10, 2)
 # Every release since 0.10.2 was published for at least one of these Scala versions.
@@ -75,7 +80,7 @@ def hash_folder(folder: Path) -> str:
 
     File modes are not hashed: a wheel does not preserve them, and `copy_recipe` sets them.
     """
-    parts = [_BASE_RECIPE.encode()]
+    parts = [text.encode() for text in (_BASE_RECIPE, *_PACKAGES.values())]
     for path in sorted(folder.rglob("*")):
         if path.is_file() and _is_recipe_file(path):
             parts += [path.relative_to(folder).as_posix().encode(), path.read_bytes()]
@@ -120,6 +125,18 @@ def ensure_base_image(*, say: Say) -> str:
     return tag
 
 
+def ensure_package_images(*, say: Say) -> dict[str, str]:
+    """Return the tags of the images with Debian's packages, by build argument."""
+    tags, below = {}, ensure_base_image(say=say)
+    for name, packages in _PACKAGES.items():
+        tag = f"kafka-chaos/{name.lower()}:{recipe_hash('packages')}"
+        arguments = {"BASE": below, "PACKAGES": packages}
+        tags[name] = below = ensure_image(
+            tag, "packages", arguments, f"the {name.lower()} image", say
+        )
+    return tags
+
+
 def ensure_agent_image(*, say: Say) -> str:
     return ensure_image(agent_image(), "agent", {}, "the fault-agent image", say)
 
@@ -138,7 +155,7 @@ def reject_unknown_kafka(kafka: str, *, say: Say) -> None:
         raise UsageError(
             f"{kafka!r} is not a Kafka version: write it in full, as in {DEFAULT_KAFKA}."
         )
-    if image_exists(broker_image(kafka)):
+    if kafka == DEFAULT_KAFKA or image_exists(broker_image(kafka)):
         return
     versions = kafka_versions(say)
     if kafka not in versions:
@@ -249,7 +266,7 @@ def ensure_image(
     """Build a recipe unless `tag` exists. `add_files` completes the build context."""
     if image_exists(tag):
         return tag
-    base = ensure_base_image(say=say)
+    bases = {} if recipe == "packages" else ensure_package_images(say=say)
     log = cache_folder() / f"build-{tag.rpartition('/')[2].replace(':', '-')}.log"
     with (
         build_lock(recipe, what=f"the {recipe} image", limit_s=_LOCK_S),
@@ -262,7 +279,7 @@ def ensure_image(
         add_files(context)
         _write_certificates(context / "certificates")
         command = ["docker", "build", "--network", "host", "--tag", tag, "--label", "kafka-chaos=1"]
-        for name, value in ({"BASE": base} | arguments).items():
+        for name, value in (bases | arguments).items():
             command += ["--build-arg", f"{name}={value}"]
         for name in ("http_proxy", "https_proxy", "no_proxy"):
             if value := os.environ.get(name) or os.environ.get(name.upper(), ""):

@@ -4,17 +4,26 @@ import os
 import re
 import signal
 import subprocess
+import threading
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
+from concurrent.futures import Future, ThreadPoolExecutor, wait
+from contextlib import suppress
 from pathlib import Path
-from typing import Any
+from typing import Any, TypeVar
 
 from harness.core.errors import EnvironmentBroken
 from harness.core.progress import Say
+from harness.core.wait import waiting_for
 
 _ESCAPE_SEQUENCE = re.compile(r"\x1b\[[0-?]*[ -/]*[@-~]")
 """Builders colour their output, even in a file."""
-_PROGRESS_S = 10.0
+
+T = TypeVar("T")
+
+# Each program has its own session, so Ctrl-C does not reach it.
+_running: set[subprocess.Popen[Any]] = set()
+_interrupted = threading.Event()
 
 
 def run(
@@ -46,13 +55,15 @@ def run(
 
 def _start(command: Sequence[str], **settings: Any) -> subprocess.Popen[Any]:  # noqa: ANN401 (of Popen)
     try:
-        return subprocess.Popen(  # noqa: S603  # fixed command lines, no shell
+        process = subprocess.Popen(  # noqa: S603  # fixed command lines, no shell
             command, stdin=subprocess.DEVNULL, start_new_session=True, **settings
         )
     except FileNotFoundError as error:
         raise EnvironmentBroken(
             f"The program {command[0]} is not installed: `kafka-chaos doctor --fix` installs it."
         ) from error
+    _running.add(process)
+    return process
 
 
 def _kill(process: subprocess.Popen[Any]) -> None:
@@ -60,6 +71,9 @@ def _kill(process: subprocess.Popen[Any]) -> None:
     if process.poll() is None:
         os.killpg(process.pid, signal.SIGKILL)
         process.wait()
+    _running.discard(process)
+    if _interrupted.is_set():
+        raise KeyboardInterrupt
 
 
 def run_checked(command: Sequence[str], *, timeout_s: float, purpose: str) -> str:
@@ -85,18 +99,24 @@ def run_logged(
     say: Say,
     environment: Mapping[str, str] | None = None,
 ) -> None:
-    """Run a long command with its output in `log`, and report progress every ten seconds.
+    """Run a long command with its output in `log`.
 
     `what` is a noun phrase that follows "Preparing". Raises EnvironmentBroken, with the end of the
     log, if the command fails or is killed after `timeout_s`.
     """
-    say(f"Preparing {what} (at most {timeout_s / 60:.0f} min); log: {log}")
+    say(f"Preparing {what}; log: {log}")
     started = time.monotonic()
     with log.open("wb") as output:
         variables = os.environ | dict(environment or {})
         process = _start(command, stdout=output, stderr=subprocess.STDOUT, env=variables)
         try:
-            _wait_with_progress(process, log=log, timeout_s=timeout_s, what=what, say=say)
+            with waiting_for(what):
+                process.wait(timeout_s)
+        except subprocess.TimeoutExpired as error:
+            raise EnvironmentBroken(
+                f"Preparing {what} took longer than {timeout_s:g} s and was killed; log: {log}\n"
+                + tail(log)
+            ) from error
         finally:
             _kill(process)
     if process.returncode != 0:
@@ -106,24 +126,22 @@ def run_logged(
     say(f"Prepared {what} in {time.monotonic() - started:.0f} s.")
 
 
-def _wait_with_progress(
-    process: subprocess.Popen[bytes], *, log: Path, timeout_s: float, what: str, say: Say
-) -> None:
-    started = time.monotonic()
-    while True:
-        remaining_s = timeout_s - (time.monotonic() - started)
-        if remaining_s <= 0:
-            raise EnvironmentBroken(
-                f"Preparing {what} took longer than {timeout_s:g} s and was killed; log: {log}\n"
-                + tail(log)
-            )
+def in_parallel(tasks: Sequence[Callable[[], T]]) -> list[T]:
+    """Run each task in a thread, and return the results. Ctrl-C kills the tasks' programs."""
+    with ThreadPoolExecutor(max(1, len(tasks)), "set-up") as executor:
+        futures: list[Future[T]] = []
         try:
-            process.wait(timeout=min(_PROGRESS_S, remaining_s))
-        except subprocess.TimeoutExpired:
-            lines = tail(log, lines=1).strip()
-            say(f"  {time.monotonic() - started:.0f} s: {lines[:100] or 'no output yet'}")
-        else:
-            return
+            futures.extend(map(executor.submit, tasks))
+            wait(futures)
+        except KeyboardInterrupt:
+            _interrupted.set()
+            while wait(futures, timeout=0.1).not_done:
+                for process in _running.copy():
+                    with suppress(ProcessLookupError):
+                        os.killpg(process.pid, signal.SIGKILL)
+            _interrupted.clear()
+            raise
+    return [future.result() for future in futures]
 
 
 def tail(log: Path, lines: int = 15) -> str:

@@ -1,5 +1,6 @@
 """The doctor tries, repairs what it may, and says what is missing and what that costs."""
 
+import threading
 from collections.abc import Callable
 from dataclasses import dataclass, field
 
@@ -166,7 +167,7 @@ def test_the_images_of_the_versions_that_are_named_are_built_as_well(
 
     detail = check.attempt(print)
 
-    assert built == [DEFAULT_KAFKA, "0.10.2.2"]
+    assert sorted(built) == ["0.10.2.2", DEFAULT_KAFKA]
     assert detail == f"broker:{DEFAULT_KAFKA}, broker:0.10.2.2, agent"
 
 
@@ -183,3 +184,21 @@ def test_a_class_archive_that_could_not_be_built_is_tried_again(monkeypatch, tmp
         assert result.ok
 
     assert (machine.tries, result.cached) == (2, True)
+
+
+def test_independent_checks_overlap_and_a_slow_one_prints_its_step(monkeypatch):
+    monkeypatch.setattr(doctor, "_REPORT_AFTER_S", 0)
+    both, printed, lines = threading.Barrier(2, timeout=30), threading.Event(), []
+
+    def attempt(_):
+        both.wait()
+        return str(printed.wait(30))
+
+    def say(line):
+        lines.append(line)
+        if line.startswith("step 2 of 2: Java, ") and "(usually 10 s the first time)" in line:
+            printed.set()
+
+    steps = [Check(name=name, cost="", remedy="", attempt=attempt) for name in ("engine", "Java")]
+
+    assert [each.detail for each in examine(steps, fix=False, say=say)] == ["True", "True"], lines

@@ -2,8 +2,10 @@
 
 import os
 import stat
+import sys
 from pathlib import Path
 
+import psutil
 import pytest
 
 from harness.cluster.containers import Compose
@@ -74,3 +76,17 @@ def test_what_a_program_writes_and_how_it_ended_is_returned(tmp_path: Path) -> N
 def test_a_program_that_is_not_there_is_named() -> None:
     with pytest.raises(EnvironmentBroken, match="no-such-program is not installed"):
         run(["no-such-program"], timeout_s=1)
+
+
+def test_ctrl_c_kills_the_programs_of_parallel_tasks(tmp_path):
+    script = f"echo $$ >{tmp_path}/pid; kill -INT $PPID; exec sleep 600"
+    program = (
+        "import signal, sys; from harness.machine.programs import in_parallel, run\n"
+        "signal.signal(signal.SIGINT, signal.default_int_handler)\n"
+        "in_parallel([lambda: [run(['sh', '-c', sys.argv[1]], timeout_s=600) for _ in 'ab']])"
+    )
+
+    result = run([sys.executable, "-c", program, script], timeout_s=60)
+
+    assert "KeyboardInterrupt" in result.stderr
+    assert not psutil.pid_exists(int((tmp_path / "pid").read_text()))
