@@ -25,6 +25,7 @@ from kafka_chaos.deprecated_pytest import (
 
 if TYPE_CHECKING:
     from harness.campaigns.shared.single_run import RunResult
+    from harness.campaigns.shared.warm_runs import WarmRuns
     from harness.cluster.docker_cluster import DockerCluster
     from harness.cluster.pool import ClusterPool
     from harness.core.cluster import ClusterSpec
@@ -359,17 +360,27 @@ def chaos(request: pytest.FixtureRequest, kafka_cluster: DockerCluster) -> Chaos
     return Chaos(kafka_cluster, seed)
 
 
+@pytest.fixture(scope="session")
+def _warm_runs() -> Iterator[WarmRuns]:
+    from harness.campaigns.shared.warm_runs import WarmRuns
+
+    runs = WarmRuns()
+    yield runs
+    runs.close(print)
+
+
 @pytest.fixture
 def run_scenario(request: pytest.FixtureRequest) -> Callable[..., RunResult]:
     """Run a registered scenario: `run_scenario("mixed", seed=7, duration_s=40)`.
 
     Takes the arguments of `kafka_chaos.run`. `seed`, `store` and `keep_cluster` default to the
-    pytest options.
+    pytest options. The session's runs share Spark, and those of programs share a cluster.
     """
     require_engine()
-    from kafka_chaos.runs import run
+    from kafka_chaos.runs import prepare_run
 
     config = request.config
+    runs: WarmRuns = request.getfixturevalue("_warm_runs")
 
     def run_with_options(name: str = "mixed", **settings: Any) -> RunResult:  # noqa: ANN401
         if cluster := _with_build(config, dict(settings.get("cluster", {}))):
@@ -380,7 +391,7 @@ def run_scenario(request: pytest.FixtureRequest) -> Callable[..., RunResult]:
             "keep_cluster": config.getoption("--chaos-keep-cluster"),
             "say": print,
         }
-        result = run(name, **{**defaults, **settings})
+        result = runs.run(*prepare_run(name, **{**defaults, **settings}))
         request.node.stash[_RUN] = str(result.run_dir.path)
         return result
 

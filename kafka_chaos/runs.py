@@ -63,6 +63,22 @@ def run(
         EnvironmentBroken: the machine lacks a requirement, or the cluster did not start.
         HealFailed: a fault could not be healed.
     """
+    _, runner = prepare_run(
+        scenario, seed=seed, store=store, keep_cluster=keep_cluster, say=say, **overrides
+    )
+    return run_and_verify(runner)
+
+
+def prepare_run(
+    scenario: Scenario | str,
+    *,
+    seed: int | None,
+    store: Path | str,
+    keep_cluster: KeepCluster,
+    say: Say,
+    **overrides: Any,  # noqa: ANN401 (as in `run`)
+) -> tuple[Scenario, Runner]:
+    """Return the scenario and the runner for the arguments of `run`."""
     if isinstance(scenario, str):
         if of_app := {name: overrides.pop(name) for name in APP_SETTINGS & overrides.keys()}:
             overrides["workload"] = {**overrides.get("workload", {}), **of_app}
@@ -75,14 +91,13 @@ def run(
             "use dataclasses.replace for a Scenario object."
         )
     chosen_seed = secrets.randbelow(1_000_000) if seed is None else seed
-    runner = Runner(
+    return scenario, Runner(
         run=ScenarioRun(scenario),
         seed=chosen_seed,
         store=Path(store),
         keep_cluster=keep_cluster,
         progress=Progress(say=say),
     )
-    return run_and_verify(runner)
 
 
 def verify(  # noqa: PLR0913 (what may be verified, and how)

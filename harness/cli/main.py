@@ -37,6 +37,7 @@ from harness.cli.options import (
     Store,
     Subscribe,
     Verified,
+    Watch,
     WwDeps,
     experiment,
 )
@@ -52,6 +53,7 @@ from harness.configuration.stated_contract import source_lines
 from harness.configuration.versions import reject_misspelt_versions
 from harness.core.errors import KafkaChaosError, UsageError
 from harness.core.passwords import without_passwords
+from harness.core.progress import Progress
 from harness.core.registry import Registry, first_sentence
 from harness.core.scenario import Scenario
 from harness.core.schedule import Checklist
@@ -101,15 +103,20 @@ def run(
     master: Master = None,
     keep_cluster: Keep = "never",
     replica_limit_mib: ReplicaLimit = None,
+    watch: Watch = False,
     as_json: Json = False,
 ) -> None:
     """Start a cluster, inject faults under load, verify the history and write a report."""
     from harness.campaigns.shared.early_spark import EarlySpark
     from harness.campaigns.shared.single_run import run_and_verify
+    from harness.cli.watch import watch_program
     from harness.run.runner import Runner
     from harness.run.scenario_run import ScenarioRun
 
-    with stoppable() as stop, console.live_progress() as progress:
+    if watch and (as_json or keep_cluster != "never"):
+        raise UsageError("--watch cannot be combined with --json or --keep-cluster.")
+
+    def runner_of(scenario: Scenario, progress: Progress) -> Runner:
         client = "" if scenario.client is None else f" · {scenario.client}"
         progress.say(
             f"scenario {scenario.name} · kafka {scenario.cluster.kafka}{client} · seed {seed}"
@@ -118,7 +125,7 @@ def run(
         has_app = workload_hooks(scenario.workload).application is not None
         for line in (*([] if has_app else [str(scenario.contract)]), *source_lines(scenario)):
             progress.say(line)
-        runner = Runner(
+        return Runner(
             run=ScenarioRun(scenario),
             seed=seed,
             store=store,
@@ -127,8 +134,14 @@ def run(
             progress=progress,
             stop=stop,
         )
-        spark = None if master else EarlySpark(scenario.duration_s)
-        result = run_and_verify(runner, master=master, spark=spark)
+
+    with stoppable() as stop:
+        if watch:
+            watch_program(scenario, runner_of, store=store, master=master, stop=stop)
+            raise typer.Exit(INTERRUPTED)
+        with console.live_progress() as progress:
+            spark = None if master else EarlySpark(scenario)
+            result = run_and_verify(runner_of(scenario, progress), master=master, spark=spark)
     console.print_lines(result.summary)
     if as_json:
         typer.echo(canonical_json(result.report.to_json()), nl=False)
@@ -339,7 +352,7 @@ def bench(
         str,
         typer.Argument(
             help="verify, verify-small, verify-runs, verify-ops, verify-logs, op-cycles, segments, "
-            "recording, checklist, "
+            "recording, checklist, scaling, verify-app, "
             "throughput, start-up, faults, reactions or power."
         ),
     ],

@@ -109,6 +109,9 @@ ReplicaLimit = Annotated[
         min=0,
     ),
 ]
+Watch = Annotated[
+    bool, typer.Option("--watch", help="Repeat the run when the program's files change.")
+]
 Json = Annotated[bool, typer.Option("--json", help="Print one JSON document to stdout.")]
 Verified = Annotated[
     list[str] | None,

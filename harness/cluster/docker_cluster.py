@@ -401,6 +401,14 @@ class DockerCluster(KafkaCluster):
         self.logs.begin_run()
         self.timing_s = {}
 
+    def changed_settings(self) -> set[str]:
+        """Return the names of the brokers' settings that differ from those at the start."""
+        return {
+            name
+            for node_id, first in self._settings.items()
+            for name, _ in first.items() ^ self.admin.broker_config(node_id).items()
+        }
+
     def save_logs(self) -> None:
         """Copy each node's properties and logs into the run folder; a failure is only a warning."""
         for node in self.topology.nodes:

@@ -9,6 +9,7 @@ with warnings.catch_warnings():
     from kafka.protocol.admin import DeleteRecordsRequest, DeleteRecordsResponse
     from kafka.protocol.consumer import ListOffsetsRequest, ListOffsetsResponse
     from kafka.protocol.metadata import MetadataRequest, MetadataResponse
+    from kafka.protocol.producer import InitProducerIdRequest, InitProducerIdResponse
     from kafka.protocol.sasl import (
         SaslAuthenticateRequest,
         SaslAuthenticateResponse,
@@ -19,6 +20,7 @@ with warnings.catch_warnings():
 __all__ = [
     "RESPONSES",
     "DeleteRecordsRequest",
+    "InitProducerIdRequest",
     "ListOffsetsRequest",
     "MetadataRequest",
     "SaslAuthenticateRequest",
@@ -30,7 +32,7 @@ RESPONSES = {
     response.API_KEY: response
     for response in (
         DeleteRecordsResponse, ListOffsetsResponse, MetadataResponse, SaslAuthenticateResponse,
-        SaslHandshakeResponse,
+        SaslHandshakeResponse, InitProducerIdResponse,
     )
 }  # fmt: skip
 """The response classes by API key."""

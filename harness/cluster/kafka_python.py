@@ -90,6 +90,33 @@ def remove_members(access: Access, group: str, member_ids: Sequence[str]) -> tup
         return tuple(member for member, error in errors.items() if error is NoError)
 
 
+def delete_all_groups(access: Access) -> list[str]:
+    """Try to delete every group, after removing its classic members. Return the groups found."""
+    with _connected(access, "delete the groups") as client:
+        from kafka.admin import MemberToRemove
+
+        groups = [group["group_id"] for group in client.list_groups()]
+        for group in groups:
+            members = [
+                MemberToRemove(
+                    member_id=each["member_id"], group_instance_id=each.get("group_instance_id")
+                )
+                for each in client.describe_groups([group])[group]["members"]
+            ]
+            if members:
+                client.remove_group_members(group, members)
+            client.delete_groups([group])
+        return groups
+
+
+def open_transactions(access: Access) -> list[str]:
+    """Return the transactional ids whose transaction is not complete (KIP-664)."""
+    states = ["Ongoing", "PrepareCommit", "PrepareAbort", "PrepareEpochFence"]
+    with _connected(access, "list transactions") as client:
+        by_broker = client.list_transactions(state_filters=states)
+        return [each.transactional_id for own in by_broker.values() for each in own]
+
+
 def features(access: Access) -> dict[str, FeatureLevels]:
     with _connected(access, "describe features") as client:
         described = client.describe_features()

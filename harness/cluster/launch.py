@@ -3,11 +3,12 @@
 import logging
 import time
 from collections.abc import Callable, Mapping
-from contextlib import ExitStack
+from contextlib import ExitStack, closing, suppress
 from dataclasses import replace
 from pathlib import Path
 
 from harness.cluster import private_folder
+from harness.cluster.broker_socket import BrokerSocket
 from harness.cluster.cleanup import owner
 from harness.cluster.compose_files.adapt import (
     adapt_compose_file,
@@ -25,6 +26,7 @@ from harness.cluster.containers import ComposeProject
 from harness.cluster.docker_cluster import PROBE_TOPIC, DockerCluster
 from harness.cluster.effective_config import reject_ignored_config
 from harness.cluster.kafka_cluster import unknown_node
+from harness.cluster.kafka_messages import InitProducerIdRequest
 from harness.cluster.logs import EXITS, settings_in
 from harness.cluster.loop_disks import create_disks, disk_labels
 from harness.cluster.security import Security, make_security
@@ -152,6 +154,8 @@ def _await_ready(cluster: DockerCluster, started_at: float, say: Say) -> None:
         cluster.security.make_user(cluster.topology.admin_access)
     if cluster.zookeeper:
         _prefer_extra_controllers(cluster, cluster.zookeeper)
+    elif not cluster.spec.has_compose_brokers:
+        _request_producer_ids(cluster)
     replication_factor = len(cluster.brokers)
     cluster.admin.create_topic(
         TopicSpec(name=PROBE_TOPIC, partitions=1, replication_factor=replication_factor)
@@ -166,6 +170,15 @@ def _await_ready(cluster: DockerCluster, started_at: float, say: Say) -> None:
         reject_ignored_config(f"Broker {broker.node_id}", dict(cluster.spec.config), effective)
     if cluster.spec.has_compose_brokers:
         _complete_topology(cluster, settings, say)
+
+
+def _request_producer_ids(cluster: DockerCluster) -> None:
+    """A broker fetches its block of ids at the first request, which it rejects meanwhile."""
+    request = InitProducerIdRequest(transactional_id=None, transaction_timeout_ms=0, version=1)
+    security = cluster.access.security()
+    for address in filter(None, map(cluster.address_of, cluster.brokers)):
+        with suppress(OSError), closing(BrokerSocket(address, security, timeout_s=1)) as broker:
+            broker.send(request)
 
 
 def _reject_unknown_brokers(cluster: DockerCluster) -> None:

@@ -35,11 +35,17 @@ class ClusterLogs:
         self._pids = pids
         self._saved_bytes = dict.fromkeys(pids, 0)
         self._earlier_bytes = dict(self._saved_bytes)
+        self._log_starts = dict(self._saved_bytes)
 
     def server_log(self, node: Node) -> bytes:
         if node.server_log is None:
             return b""
-        return self._agent.read(self._pids[node.node_id], node.server_log)
+        start = self._log_starts[node.node_id]
+        return self._agent.read(self._pids[node.node_id], node.server_log, offset=start)
+
+    def skip_server_log(self, node: Node) -> None:
+        """Leave the complete lines so far out of `server_log`."""
+        self._log_starts[node.node_id] += self.server_log(node).rfind(b"\n") + 1
 
     def exits(self, node: Node) -> list[Mapping[str, int]]:
         """Return the in-container pid and the status of each JVM that has exited."""

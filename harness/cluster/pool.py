@@ -1,11 +1,16 @@
 """Provide a cluster for each run: a new one, or the previous run's."""
 
-from collections.abc import Collection
+import operator
+from collections.abc import Callable, Collection, Iterator
+from concurrent.futures import Future, ThreadPoolExecutor
+from contextlib import contextmanager
 from dataclasses import dataclass
+from functools import partial
 
 from harness.cluster.docker_cluster import PROBE_TOPIC, DockerCluster
 from harness.cluster.launch import launch
 from harness.cluster.outside_cluster import OutsideCluster, connect
+from harness.cluster.reset import reset
 from harness.core.cluster import ClusterSpec
 from harness.core.errors import KafkaChaosError
 from harness.core.progress import Say
@@ -22,11 +27,29 @@ class ClusterPool:
     every ISR is full; each run has its own topic. Clusters before Kafka 1.0 are never reused: they
     do not delete topics, and a log that one run corrupted can stop a broker from starting. Nor
     are clusters that an upgrade or `broker_replace` may have changed.
+
+    With `resets` as well, a user's program may have used the cluster, and the next run may have the
+    same topics. A Compose file's cluster is then never kept, because its services have state too.
     """
 
     keeps: bool = False
+    resets: bool = False
     _kept: DockerCluster | None = None
     _spec: ClusterSpec | None = None
+    _execute: Callable[[Callable[[], None]], None] = operator.call
+
+    @contextmanager
+    def releasing_in_background(self) -> Iterator[None]:
+        """Let `release` return at once, and wait for it at the end of the block."""
+        releases: list[Future[None]] = []
+        with ThreadPoolExecutor(1, "release") as executor:
+            self._execute = lambda task: releases.append(executor.submit(task))
+            try:
+                yield
+            finally:
+                self._execute = operator.call
+        for release in releases:
+            release.result()
 
     def acquire(self, spec: ClusterSpec, run_dir: RunDir, *, say: Say) -> RunCluster:
         """Return a ready cluster: the kept one if it is reusable, otherwise a new one."""
@@ -49,12 +72,21 @@ class ClusterPool:
 
         `is_sound` means that every fault was healed and every broker is running.
         """
+        self._execute(partial(self._release, cluster, topics, is_sound=is_sound, say=say))
+
+    def _release(
+        self, cluster: RunCluster, topics: Collection[str], *, is_sound: bool, say: Say
+    ) -> None:
         is_unchanged = cluster.spec.upgrade_to is None and not cluster.spec.spare_brokers
         should_keep = self.keeps and is_sound and is_unchanged
+        should_keep &= not (self.resets and cluster.spec.compose)
         if should_keep and not isinstance(cluster, OutsideCluster) and cluster.admin.deletes_topics:
             try:
                 cluster.agent.heal_all()
-                cluster.admin.delete_topics(topics)
+                if self.resets:
+                    reset(cluster)
+                else:
+                    cluster.admin.delete_topics(topics)
             except KafkaChaosError as error:
                 say(f"Cannot reuse the cluster: {error}")
             else:

@@ -50,7 +50,7 @@ def short_limits(spec: ClusterSpec) -> Mapping[str, str]:
     else:
         session = {
             **session_timeout(spec, 3),
-            "broker.heartbeat.interval.ms": "500",
+            "broker.heartbeat.interval.ms": "1000",
             # The heartbeat interval is also the timeout of a registration request. On a busy
             # machine each one can take longer, and by default the broker then exits after 60 s.
             "initial.broker.registration.timeout.ms": "3600000",

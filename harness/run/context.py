@@ -67,7 +67,7 @@ class RunContext:
         ended_early: whether an error ended the run before its plan was complete.
         reasons: why the run cannot be VALID.
         left_down: node ids of brokers that are deliberately not restored or waited for.
-        spoils_cluster: the run leaves topics and groups that must not reach another run.
+        spoils_cluster: the run leaves topics and groups that only a reset removes.
         replaced_unreplicated: topics that a Compose file had created with a single replica.
         deadline_s: when the run must have ended, on the monotonic clock.
         wait_limit_s: see `Scenario`.
@@ -76,6 +76,7 @@ class RunContext:
         await_working: called after recovery, before producers are stopped; returns whether the
             cluster serves them.
         catch_up: called after producers have stopped, before consumers are stopped.
+        has_read_all: after `catch_up`, whether the consumers are known to have every record.
         after_load: called after producers have stopped, before `catch_up`.
         at_end: called when the run ends, even after an error.
     """
@@ -101,6 +102,7 @@ class RunContext:
     restart_broker: Callable[[int], bool] = lambda _: False
     await_working: Callable[[], bool] = lambda: True
     catch_up: Callable[[], None] = lambda: None
+    has_read_all: Callable[[], bool] = lambda: False
     after_load: list[Callable[[], None]] = field(default_factory=list)
     at_end: list[Callable[[], None]] = field(default_factory=list)
 

@@ -20,7 +20,7 @@ from harness.core.client_library import ClientRuntime
 from harness.core.cluster import ClusterSpec, TopicSpec
 from harness.core.errors import KafkaChaosError, WaitTimeout
 from harness.core.progress import Progress
-from harness.core.wait import StopOf, pause, wait_until
+from harness.core.wait import StopOf, occurs, wait_until
 from harness.core.workload import ClientSpec
 from harness.history.manifest import write_manifest
 from harness.history.seal import seal
@@ -202,7 +202,9 @@ class Runner:
         # Clients are stopped before the cluster is released, even after an error.
         stack.callback(context.abandon_clients)
         self.run.carry_out(context)
-        self._is_reusable = not (context.left_down or context.spoils_cluster)
+        self._is_reusable = not context.left_down and (
+            self.pool.resets or not context.spoils_cluster
+        )
         self._ended_early = context.ended_early
         self._recover(context)
         if (run_dir.path / OPERATIONS_JOURNAL).exists():
@@ -241,8 +243,10 @@ class Runner:
             if any(client.is_running for client in context.clients):
                 if not ended:
                     context.catch_up()
-                # Give consumers time to poll the last acknowledged records.
-                pause(_CATCH_UP_S, self.stop)
+                occurs(
+                    context.has_read_all, timeout_s=_CATCH_UP_S, stop=self.stop,
+                    what="the consumers to poll the last acknowledged records",
+                )  # fmt: skip
                 if self.deadline_s < math.inf:
                     limit_s = min(limit_s, _HUNG_CONSUMER_S)
                 context.stop_clients("consumer", limit_s=limit_s)

@@ -412,7 +412,7 @@ def _await_working(context: RunContext) -> bool:
         # A list, not a generator: every producer's baseline must be set on the first poll.
         wait_until(
             lambda: all([is_served(client) for client in producers]),
-            timeout_s=min(_WORKING_S, context.wait_limit_s), stop=context.stop, interval_s=_POLL_S,
+            timeout_s=min(_WORKING_S, context.wait_limit_s), stop=context.stop,
             what="an acknowledgement for every producer after the last healing",
         )  # fmt: skip
     except WaitTimeout as error:
@@ -436,7 +436,9 @@ def _await_read(context: RunContext) -> None:
             group = client.spec.settings.get("config", {}).get("group.id")
             readers.setdefault(str(group or client.spec.process), []).append(client)
 
-    def has_read(members: Sequence[ClientProcess]) -> bool:
+    def has_read(
+        members: Sequence[ClientProcess], fraction: float = _MIN_TOTAL_READ_FRACTION
+    ) -> bool:
         settings = members[0].spec.settings
         topic = str(settings.get("topic", ""))
         known = ends.get(topic, {})
@@ -448,7 +450,13 @@ def _await_read(context: RunContext) -> None:
             if end >= _SHORT_LOG and position < _MIN_READ_FRACTION * end:
                 return False
             read, length = read + min(position, end), length + end
-        return read >= _MIN_TOTAL_READ_FRACTION * length
+        return read >= fraction * length
+
+    consumers = sum(client.spec.role == "consumer" for client in context.clients)
+    has_ends = all(len(ends[topic]) == context.cluster.partition_count(topic) for topic in ends)
+    followed = [c for own in readers.values() for c in own if c.spec.settings.get("topic") in ends]
+    if has_ends and len(followed) == consumers:
+        context.has_read_all = lambda: all(has_read(own, 1.0) for own in readers.values())
 
     def is_read() -> bool:
         context.report_counts()

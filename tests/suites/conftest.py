@@ -34,6 +34,13 @@ def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
             terminalreporter.write_line(line)
 
 
+@pytest.fixture(scope="module", autouse=True)
+def one_cluster_at_a_time(_warm_runs):
+    """Remove the cluster that `run_scenario` has kept before the next file starts its own."""
+    yield
+    _warm_runs.close(print)
+
+
 @pytest.fixture(scope="module")
 def foreign_image() -> str:
     """An image as others publish them: no supervisor of ours, a user that is not root."""

@@ -144,3 +144,19 @@ def test_what_could_not_be_removed_is_said_and_raises_nothing(
     pool.release(cluster, [], is_sound=True, say=said.append)
 
     assert said == ["Something was left behind: It does not answer. Use `kafka-chaos clean`."]
+
+
+@pytest.mark.parametrize(("broken", "is_reused"), [("", True), ("reset", False)])
+def test_a_programs_cluster_is_reused_only_after_a_confirmed_reset(
+    launched, run_dir, monkeypatch, broken, is_reused
+):
+    monkeypatch.setattr(pool_module, "reset", lambda cluster: cluster._note("reset"))
+    pool = ClusterPool(keeps=True, resets=True)
+    first = pool.acquire(ClusterSpec(), run_dir, say=print)
+    first.broken = broken
+
+    with pool.releasing_in_background():
+        pool.release(first, [], is_sound=True, say=print)
+
+    assert first.calls == ["heal_all", "reset", *["shut_down"] * (not is_reused)]
+    assert (use(pool, run_dir) is first) == is_reused

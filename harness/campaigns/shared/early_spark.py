@@ -9,6 +9,8 @@ from pathlib import Path
 
 from harness.core.niceness import VERIFIER_NICENESS, lower_thread_priority
 from harness.core.progress import Progress
+from harness.core.scenario import Scenario
+from harness.core.workload_hooks import workload_hooks
 from verifiers.spark.session import TINY_ROWS, open_session
 from verifiers.verdict.job import verify_all
 from verifiers.verdict.warm_up import write_run
@@ -22,10 +24,15 @@ _REHEARSAL_S = 45.0
 
 
 class EarlySpark:
-    """Opens a local session while the cluster starts, and rehearses a verification under load."""
+    """Opens a local session and rehearses a verification during the faults, when the run waits.
 
-    def __init__(self, duration_s: float) -> None:
-        self._rehearses = duration_s >= _REHEARSAL_S
+    A user's program must not inherit the environment that Spark is started with, so with a program
+    the session is opened while the cluster starts.
+    """
+
+    def __init__(self, scenario: Scenario) -> None:
+        self._rehearses = scenario.duration_s >= _REHEARSAL_S
+        self._has_program = workload_hooks(scenario.workload).application is not None
         self._is_open, self._has_load = threading.Event(), threading.Event()
         self._is_cancelled = threading.Event()
         self._thread = threading.Thread(target=self._warm_up, name="spark", daemon=True)
@@ -36,12 +43,13 @@ class EarlySpark:
         def phase(name: str) -> None:
             if self._thread.ident is None:
                 self._thread.start()
+            if name == "faults":
+                self._has_load.set()
             progress.phase(name)
 
         def load_started(origin_ns: int) -> None:
-            # A user's program must not inherit the environment that Spark is started with.
-            self._is_open.wait()
-            self._has_load.set()
+            if self._has_program:
+                self._is_open.wait()
             progress.load_started(origin_ns)
 
         return replace(progress, phase=phase, load_started=load_started)
@@ -58,7 +66,8 @@ class EarlySpark:
 
     def _warm_up(self) -> None:
         try:
-            if self._is_cancelled.wait(_DELAY_S):
+            self._has_load.wait(_DELAY_S if self._has_program else None)
+            if self._is_cancelled.is_set():
                 return
             lower_thread_priority(VERIFIER_NICENESS)
             open_session()

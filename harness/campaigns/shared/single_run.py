@@ -46,16 +46,17 @@ def run_and_verify(
         UsageError: the Kafka or client version does not exist. Nothing was started or created.
         KafkaChaosError: the run failed. What it recorded is sealed in its folder for verification.
     """
-    if spark is None:
-        run_dir = runner.execute()
-    else:
-        runner.progress = spark.following(runner.progress)
-        try:
+    with runner.pool.releasing_in_background():
+        if spark is None:
             run_dir = runner.execute()
-        finally:
-            spark.cancel()
-        spark.wait()
-    return verify_and_report(run_dir, master=master, progress=runner.progress)
+        else:
+            runner.progress = spark.following(runner.progress)
+            try:
+                run_dir = runner.execute()
+            finally:
+                spark.cancel()
+            spark.wait()
+        return verify_and_report(run_dir, master=master, progress=runner.progress)
 
 
 def verify_and_report(
