@@ -14,7 +14,7 @@ BEFORE, PARTITIONED, HEALED = range(10), range(10, 60), range(60, 120)
 
 
 @pytest.mark.chaos(brokers=3, config={"replica.lag.time.max.ms": "60000"})
-def test_what_was_accepted_is_there_when_the_leader_dies_cut_off(kafka_cluster, chaos, tmp_path):
+def test_accepted_orders_survive_the_death_of_a_partitioned_leader(kafka_cluster, chaos, tmp_path):
     kafka_cluster.admin.create_topic(
         TopicSpec(
             name=TOPIC,

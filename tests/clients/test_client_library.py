@@ -53,7 +53,7 @@ def context(kafka: MockKafka, tmp_path: Path) -> Iterator[RunContext]:
         client.kill()
 
 
-def test_a_client_that_runs_what_was_asked_for_is_let_work(context: RunContext) -> None:
+def test_a_client_with_the_requested_library_is_accepted(context: RunContext) -> None:
     context.client = ClientLibrary(version=OURS)
 
     (client,) = context.start_clients([ConsumerGroup(topic=TOPIC).member(0)])
@@ -95,7 +95,7 @@ def committed(context: RunContext, commits: Commits) -> list[int]:
 @pytest.mark.nightly
 @pytest.mark.parametrize("commits", ["auto-delivered", "after-processing"])
 @pytest.mark.parametrize(("wanted", "end"), [("2.13.0", RECORDS + 1), ("2.13.2", RECORDS)])
-def test_the_librdkafka_that_was_asked_for_is_fetched_and_shows_its_own_defects(
+def test_the_requested_librdkafka_is_fetched_and_shows_its_defects(
     context: RunContext,
     monkeypatch: pytest.MonkeyPatch,
     tmp_path: Path,

@@ -45,7 +45,7 @@ def test_a_consumer_records_every_record_it_is_given(run: Run) -> None:
     assert events == [("start", None), *(("assign", p) for p in range(PARTITIONS)), ("close", None)]
 
 
-def test_records_that_are_none_of_ours_are_recorded_with_their_problem(run: Run) -> None:
+def test_foreign_records_are_recorded_with_their_problem(run: Run) -> None:
     run.kafka.append(b"from somebody else", 0)
     run.kafka.append(None, 1)
     consumer = run.start(ASSIGNED)
@@ -88,7 +88,7 @@ def test_a_subscriber_joins_again_if_it_cannot_fetch_the_committed_offsets(run: 
     assert [step for step, _ in groupby(steps)] == ["subscribe", "error", "subscribe"]
 
 
-def test_a_consumer_whose_place_is_gone_seeks_and_says_so(run: Run) -> None:
+def test_a_consumer_whose_offset_is_out_of_range_records_its_seek(run: Run) -> None:
     recorder = RawRecorder(
         run.folder / "history" / "raw" / "100.frames",
         Identity(process=100, role="consumer", run_id=RUN_ID),
@@ -130,7 +130,7 @@ def test_readers_read_every_partition_to_its_end(run: Run) -> None:
     assert run.ends() == [{"topic": TOPIC, "partition": p, **whole} for p in range(PARTITIONS)]
 
 
-def test_records_that_lie_there_and_may_not_be_read_keep_the_read_from_being_complete(
+def test_unreadable_records_make_the_final_read_incomplete(
     run: Run,
 ) -> None:
     spec, _ = WORKLOAD.readers(Contract())
@@ -145,7 +145,7 @@ def test_records_that_lie_there_and_may_not_be_read_keep_the_read_from_being_com
     assert (shown["high"], shown["reached"], shown["complete"]) == (2, 2, True)
 
 
-def test_a_reader_that_cannot_ask_for_the_ends_says_that_it_did_not_get_there(run: Run) -> None:
+def test_a_reader_without_end_offsets_reports_an_incomplete_read(run: Run) -> None:
     spec, _ = WORKLOAD.readers(Contract())
     reader = run.start(spec, bootstrap="127.0.0.1:9", limit_s=0.5, stall_s=0.5)
 
@@ -155,14 +155,14 @@ def test_a_reader_that_cannot_ask_for_the_ends_says_that_it_did_not_get_there(ru
     assert [(end["reached"], end["complete"]) for end in run.ends()] == [(-1, False), (-1, False)]
 
 
-def test_a_consumer_whose_cluster_is_gone_still_ends_when_told(run: Run) -> None:
+def test_a_consumer_stops_although_its_cluster_is_gone(run: Run) -> None:
     consumer = run.start(SUBSCRIBED, bootstrap="127.0.0.1:9")
     consumer.await_total("t_ns", 1)
 
     assert consumer.stop() == 0
 
 
-def test_a_consumer_told_to_seek_goes_back_and_says_where(run: Run) -> None:
+def test_a_consumer_seeks_on_request_and_records_the_offset(run: Run) -> None:
     seeking = replace(WORKLOAD, seek_s=0.1, subscribers=0, consumers=1)
     (consumer_spec,) = (spec for spec in seeking.clients(Contract()) if spec.role == "consumer")
     producer = run.start(PRODUCING)

@@ -114,7 +114,9 @@ def test_librdkafka_retries_after_not_leader_with_retries_0():
         ({"max_in_flight": 1}, False, True, False),
     ],
 )
-def test_what_retries_0_permits_depends_on_the_client(settings, is_java, duplicates, reorders):
+def test_the_anomalies_that_retries_0_permits_depend_on_the_client(
+    settings, is_java, duplicates, reorders
+):
     contract = Contract(retries=0, **settings)
     at = Circumstances(contract=contract, kafka="4.3.1", clients_obey_retries=is_java)
 

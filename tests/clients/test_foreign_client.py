@@ -63,7 +63,7 @@ def test_records_are_acknowledged_and_read(producer: Producer, consumer: Consume
     ]
 
 
-def test_what_a_group_gives_is_told_before_its_records(
+def test_an_assignment_is_reported_before_its_records(
     producer: Producer, consumer: Consumer
 ) -> None:
     producer.produce(TOPIC, b"x", None, 0)
@@ -82,14 +82,14 @@ def test_what_a_group_gives_is_told_before_its_records(
     assert seen[-1] == b"x"
 
 
-def test_what_the_client_cannot_is_an_error(consumer: Consumer) -> None:
+def test_an_unsupported_operation_is_an_error(consumer: Consumer) -> None:
     with pytest.raises(KafkaException, match="position") as failed:
         consumer.position([TopicPartition(TOPIC, 0)])
 
     assert failed.value.args[0].code() == KafkaError._NOT_IMPLEMENTED
 
 
-def test_a_client_that_dies_ends_its_producer_and_nobody_knows_of_its_records(
+def test_a_dead_client_ends_its_producer_and_its_sends_are_unknown(
     producer: Producer,
 ) -> None:
     told: list[KafkaError | None] = []
@@ -105,7 +105,7 @@ def test_a_client_that_dies_ends_its_producer_and_nobody_knows_of_its_records(
     assert len(producer) == 0
 
 
-def test_no_more_is_under_way_than_the_client_has_room_for(
+def test_records_in_flight_stay_within_the_clients_limit(
     producer: Producer, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(foreign_client, "_MAX_IN_FLIGHT_BYTES", 20)
@@ -123,7 +123,7 @@ def test_no_more_is_under_way_than_the_client_has_room_for(
     producer.produce(TOPIC, b"x", None, 0)
 
 
-def test_who_does_not_answer_is_not_waited_for(
+def test_the_wait_for_an_unresponsive_client_ends(
     consumer: Consumer, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     begin = time.monotonic()

@@ -90,7 +90,7 @@ def read(consumer: Consumer, count: int) -> list[Message]:
     return messages
 
 
-def test_it_says_what_it_is(program: Path) -> None:
+def test_the_go_client_reports_its_library(program: Path) -> None:
     hello = Pipe("none", {})
     hello.kill()
 
@@ -121,7 +121,7 @@ def test_records_are_acknowledged_and_read(made: Made, config: dict[str, object]
     ] == [(TOPIC, number, b"key", b"%d" % number, [("name", b"x")]) for number in range(5)]
 
 
-def test_without_acknowledgements_no_offset_is_told(made: Made) -> None:
+def test_without_acknowledgements_no_offset_is_reported(made: Made) -> None:
     acked = produce(made(Producer, acks="0"), 2, 3)
 
     assert [(m.partition(), m.offset()) for m in acked] == [(3, None)] * 2
@@ -134,7 +134,7 @@ def test_a_record_that_names_no_partition_gets_one(made: Made) -> None:
     assert acked.offset() == 0
 
 
-def test_it_goes_where_it_is_sent_and_knows_where_it_is(made: Made) -> None:
+def test_the_go_client_seeks_and_reports_its_position(made: Made) -> None:
     produce(made(Producer), 5, 1)
     consumer = made(Consumer, group_id="g")
     place = TopicPartition(TOPIC, 1)
@@ -154,7 +154,7 @@ def test_it_goes_where_it_is_sent_and_knows_where_it_is(made: Made) -> None:
     }
 
 
-def test_what_was_committed_is_told(made: Made) -> None:
+def test_committed_offsets_are_reported(made: Made) -> None:
     produce(made(Producer), 5, 1)
     consumer = made(Consumer, group_id="g")
     consumer.assign([TopicPartition(TOPIC, 1, -2)])
@@ -170,7 +170,7 @@ def test_what_was_committed_is_told(made: Made) -> None:
     assert [p.offset for p in consumer.committed(places, 60)] == [-1001, 5]
 
 
-def test_what_a_group_gives_is_told_before_its_records(made: Made) -> None:
+def test_an_assignment_is_reported_before_its_records(made: Made) -> None:
     produce(made(Producer), 3, 2)
     consumer = made(
         Consumer, group_id="g", auto_offset_reset="earliest", session_timeout_ms=6_000,
@@ -303,7 +303,7 @@ def test_a_setting_that_it_does_not_have_is_refused_by_name(
     assert failed.value.args[0].code() == KafkaError._INVALID_ARG
 
 
-def test_what_it_does_not_know_to_do_is_an_error(made: Made) -> None:
+def test_an_unknown_command_is_an_error(made: Made) -> None:
     consumer = made(Consumer, group_id="g")
 
     with pytest.raises(KafkaException, match="no op dance") as failed:

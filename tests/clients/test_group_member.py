@@ -117,7 +117,7 @@ def test_a_member_processes_each_record_once_and_commits_them_all(run: Run) -> N
         assert done == given, commits
 
 
-def test_before_it_subscribes_a_member_asks_where_its_group_is_and_an_auditor_only_asks(
+def test_a_member_fetches_offsets_before_it_subscribes_and_an_auditor_only_fetches(
     run: Run,
 ) -> None:
     first = run.start(member("after-processing"))
@@ -157,7 +157,7 @@ def test_a_member_joins_again_if_its_client_cannot_fetch_the_committed_offsets(r
     assert offsets(run, "processed") == list(range(RECORDS))
 
 
-def test_a_member_killed_between_commit_and_processing_has_said_what_was_in_its_hand(
+def test_a_member_killed_between_commit_and_processing_has_recorded_its_poll(
     run: Run,
 ) -> None:
     client = run.start(
@@ -177,7 +177,9 @@ def test_a_member_killed_between_commit_and_processing_has_said_what_was_in_its_
     assert [row["f"] for row in run.rows("event")][-1] == "crash"
 
 
-def test_a_member_killed_between_processing_and_commit_has_said_so_too(run: Run) -> None:
+def test_a_member_killed_between_processing_and_commit_has_recorded_its_processing(
+    run: Run,
+) -> None:
     client = run.start(
         member("after-processing", hold={"before": "commit", "count": 2}, poll_s=5.0)
     )
@@ -193,7 +195,7 @@ def test_a_member_killed_between_processing_and_commit_has_said_so_too(run: Run)
     assert offsets(run, "committed") == [10]
 
 
-def test_a_member_that_holds_goes_on_when_told(run: Run) -> None:
+def test_a_held_member_resumes_on_request(run: Run) -> None:
     client = run.start(member("after-processing", hold={"before": "commit", "count": 1}))
 
     ask(client, "held")
@@ -216,7 +218,7 @@ def test_a_member_that_is_asked_to_stop_finishes_the_poll_that_it_is_in(run: Run
     assert offsets(run, "committed")[-1] == len(given)
 
 
-def test_that_a_member_is_at_the_end_of_a_partition_is_no_error_of_its_poll(run: Run) -> None:
+def test_partition_eof_is_not_a_poll_error(run: Run) -> None:
     config = {**member("after-processing").settings["config"], "enable.partition.eof": True}
     client = run.start(member("after-processing", poll_records=RECORDS + 10, config=config))
     client.await_total("processed", RECORDS)
@@ -302,7 +304,7 @@ def told(tmp_path: Path, recorder: RawRecorder, *kinds: str) -> list[tuple[str, 
     return [(row["f"], row["offset"]) for row in rows if row["f"] in kinds]
 
 
-def test_who_commits_first_and_is_refused_goes_back_and_processes_nothing(
+def test_a_rejected_commit_before_processing_rewinds_the_member(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     consumer = FakeConsumer(refused=1)
@@ -318,7 +320,7 @@ def test_who_commits_first_and_is_refused_goes_back_and_processes_nothing(
     ]  # fmt: skip
 
 
-def test_who_has_lost_the_partition_meanwhile_leaves_it_to_its_next_owner(
+def test_a_member_does_not_process_a_partition_that_it_has_lost(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     consumer = FakeConsumer(refused=1, has_lost=True)
@@ -330,7 +332,7 @@ def test_who_has_lost_the_partition_meanwhile_leaves_it_to_its_next_owner(
     assert told(tmp_path, recorder, "seek", "committed", "processed") == []
 
 
-def test_who_commits_afterwards_has_processed_already_and_commits_again(
+def test_a_member_that_commits_after_processing_commits_again_after_a_rejection(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     consumer = FakeConsumer(refused=1)
@@ -360,7 +362,7 @@ def test_a_fatal_error_after_a_failed_offset_fetch_is_recorded_once(
     assert told(tmp_path, recorder, "fatal") == [("fatal", None)]
 
 
-def test_a_member_that_is_told_to_hurry_processes_without_taking_its_time(run: Run) -> None:
+def test_a_hurried_member_processes_without_delay(run: Run) -> None:
     # At its own pace it would take minutes.
     client = run.start(member("after-processing", poll_records=1, process_s=5.0))
     client.stdin.write(b'{"do": "hurry", "order": 1}\n')

@@ -10,7 +10,7 @@ from harness.run.group_watch import GroupWatch
 from harness.security.access import Access
 
 
-def test_a_process_that_dies_is_begun_anew_and_none_is_left_at_the_end() -> None:
+def test_a_dead_process_is_restarted_and_none_is_left_at_the_end() -> None:
     # Nobody listens there: no answer ever comes.
     watch = GroupWatch(Access("127.0.0.1:1"), "g")
     first = wait_until(lambda: watch.pid, timeout_s=120, what="the watching process")
@@ -25,7 +25,7 @@ def test_a_process_that_dies_is_begun_anew_and_none_is_left_at_the_end() -> None
     assert not os.path.exists(f"/proc/{second}")
 
 
-def test_a_process_that_hangs_is_begun_anew(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_hung_process_is_restarted(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("harness.run.group_watch._SILENT_S", 0.0)
     watch = GroupWatch(Access("127.0.0.1:1"), "g")
     first = wait_until(lambda: watch.pid, timeout_s=120, what="the watching process")
@@ -36,7 +36,9 @@ def test_a_process_that_hangs_is_begun_anew(monkeypatch: pytest.MonkeyPatch) -> 
     assert watch.deaths >= 1
 
 
-def test_a_process_that_asks_in_vain_is_begun_anew(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_process_whose_requests_keep_failing_is_restarted(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     monkeypatch.setattr("harness.run.group_watch._IN_VAIN_S", 1.0)
     watch = GroupWatch(Access("127.0.0.1:1"), "g")
     first = wait_until(lambda: watch.pid, timeout_s=120, what="the watching process")

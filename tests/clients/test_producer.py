@@ -33,7 +33,7 @@ def read_finally(run: Run) -> set[tuple[int, int, int]]:
     return {(row["partition"], row["offset"], row["value"]) for row in run.rows("final")}
 
 
-def test_a_producer_told_to_stop_knows_the_fate_of_every_record(run: Run) -> None:
+def test_a_stopped_producer_records_the_outcome_of_every_send(run: Run) -> None:
     producer = run.start(PRODUCER)
     producer.await_total("ok", 100)
 

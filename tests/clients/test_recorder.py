@@ -181,7 +181,9 @@ def test_threads_may_share_a_producer(kafka: MockKafka, recorder: Recorder) -> N
         assert values == sorted(values), "sends are recorded in the order in which they were made"
 
 
-def test_a_record_under_way_at_the_end_is_in_doubt(kafka: MockKafka, recorder: Recorder) -> None:
+def test_a_record_in_flight_at_the_end_has_an_unknown_outcome(
+    kafka: MockKafka, recorder: Recorder
+) -> None:
     producer = producer_of(kafka, recorder, **{"linger.ms": 60_000})
     producer.produce(TOPIC, b"1", partition=1)
     producer.produce(TOPIC, b"2")
@@ -244,7 +246,7 @@ def test_records_of_others_are_counted_and_left_out(kafka: MockKafka, recorder: 
     assert reads_of(recorder.path)[0][2] == 5 << 40, "a header that was handed on is replaced"
 
 
-def test_records_may_be_told_by_their_contents(kafka: MockKafka, tmp_path: Path) -> None:
+def test_records_can_be_identified_by_their_contents(kafka: MockKafka, tmp_path: Path) -> None:
     def identify(topic: str, key: Any, value: Any) -> Any:
         text = value if isinstance(value, str) else value.decode()
         return {"-": None, "?": 1.5}.get(text, text)
@@ -302,9 +304,7 @@ def test_transactions_end_as_one_op_each(kafka: MockKafka, recorder: Recorder) -
     consumer.close()
 
 
-def test_a_subscribed_consumer_tells_of_its_rebalances(
-    kafka: MockKafka, recorder: Recorder
-) -> None:
+def test_a_subscribed_consumer_reports_its_rebalances(kafka: MockKafka, recorder: Recorder) -> None:
     producer = producer_of(kafka, recorder)
     for partition in range(PARTITIONS):
         producer.produce(TOPIC, b"1", partition=partition)

@@ -95,7 +95,7 @@ def kinds(lines: Sequence[Mapping[str, Any]], kind: str) -> list[Mapping[str, An
     return [line for line in lines if line["sample"] == kind]
 
 
-def test_high_watermarks_are_written_with_when_they_were_asked_for(sample: Sample) -> None:
+def test_high_watermarks_are_written_with_their_request_time(sample: Sample) -> None:
     lines = sample(Cluster(), lambda: {ORDERS: WHOLE})
 
     assert kinds(lines, "high-watermark")[0] == {
@@ -113,14 +113,14 @@ def test_the_clock_is_read_with_every_sample_and_at_the_end(sample: Sample) -> N
     assert {line["host_ns"] for line in clocks} == {1_700_000_000_000_000_000}
 
 
-def test_an_agent_that_does_not_tell_the_time_costs_no_sample(sample: Sample) -> None:
+def test_a_failed_clock_request_loses_no_sample(sample: Sample) -> None:
     lines = sample(Cluster(has_clock=False), lambda: {ORDERS: WHOLE})
 
     assert kinds(lines, "clock") == []
     assert kinds(lines, "high-watermark")
 
 
-def test_a_leader_is_asked_until_it_knows_that_its_isr_is_too_small(sample: Sample) -> None:
+def test_a_leader_is_queried_until_it_reports_its_small_isr(sample: Sample) -> None:
     cluster = Cluster(counts=[None, 3.0, 1.0, 1.0])
 
     lines = sample(cluster, lambda: {ORDERS: SMALL}, rounds=8)
@@ -133,13 +133,13 @@ def test_a_leader_is_asked_until_it_knows_that_its_isr_is_too_small(sample: Samp
     assert "topic=orders" in cluster.asked[0][1]
 
 
-def test_a_leader_that_still_follows_is_asked_again(sample: Sample) -> None:
+def test_a_leader_that_still_acts_as_follower_is_queried_again(sample: Sample) -> None:
     lines = sample(Cluster(counts=[0.0, 0.0, 1.0, 1.0]), lambda: {ORDERS: SMALL}, rounds=8)
 
     assert [line["count"] for line in kinds(lines, "isr-count")] == [0, 0, 1]
 
 
-def test_a_new_shortage_is_asked_about_anew(sample: Sample) -> None:
+def test_a_new_period_below_min_isr_is_queried_again(sample: Sample) -> None:
     cluster = Cluster(counts=[1.0, 1.0, 1.0])
     states: Iterator[PartitionState] = iter([SMALL, SMALL, WHOLE, SMALL, SMALL])
 
@@ -148,7 +148,7 @@ def test_a_new_shortage_is_asked_about_anew(sample: Sample) -> None:
     assert len(kinds(lines, "isr-count")) == 2
 
 
-def test_a_partition_without_a_leader_has_nobody_to_ask(sample: Sample) -> None:
+def test_a_partition_without_a_leader_is_not_queried(sample: Sample) -> None:
     nobody = PartitionState(leader=None, isr=(1,), replicas=(1, 2, 3))
     cluster = Cluster(counts=[1.0])
 
@@ -169,7 +169,7 @@ def test_where_replicas_end_is_written_once_in_a_while(sample: Sample) -> None:
     }  # fmt: skip
 
 
-def test_leaders_tell_their_high_watermarks() -> None:
+def test_leaders_report_their_high_watermarks() -> None:
     kafka = MockKafka()
     for _ in range(3):
         kafka.append(b"x", 1)
@@ -180,7 +180,7 @@ def test_leaders_tell_their_high_watermarks() -> None:
     assert all(told.asked_ns <= told.answered_ns for told in found.values())
 
 
-def test_nobody_is_asked_about_nothing() -> None:
+def test_no_request_is_sent_for_an_empty_list_of_partitions() -> None:
     assert Admin(Access("127.0.0.1:1")).high_watermarks([]) == {}
 
 
@@ -230,7 +230,7 @@ def test_a_source_that_counts_nothing_gives_lines_as_ever(
     assert set(lines[0]) == {"time_ns", "topic", "partition", "leader", "isr", "replicas"}
 
 
-def test_a_source_that_counts_says_how_long_a_state_held(
+def test_a_versioned_source_gives_the_duration_of_a_state(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def versioned(version: int, *isr: int) -> PartitionState:

@@ -102,7 +102,7 @@ def test_a_flow_ends_when_it_is_halted_and_batches_may_come_between(run: Run) ->
     assert len(run.rows("send")) == told
 
 
-def test_records_that_nobody_can_take_end_as_unknown(run: Run) -> None:
+def test_undeliverable_records_end_as_unknown(run: Run) -> None:
     config = producer_config(Contract(delivery_timeout_ms=1000))
     producer = run.start(SPEC, bootstrap="127.0.0.1:1", config=config)
 
@@ -114,7 +114,7 @@ def test_records_that_nobody_can_take_end_as_unknown(run: Run) -> None:
     assert answer["errors"] == {"_MSG_TIMED_OUT": 3}
 
 
-def test_what_is_no_order_is_not_obeyed(run: Run) -> None:
+def test_an_unknown_command_is_not_executed(run: Run) -> None:
     producer = run.start(SPEC)
 
     producer.stdin.write(b"send everything\n")

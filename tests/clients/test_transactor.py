@@ -53,7 +53,7 @@ def test_every_send_has_the_outcome_of_its_transaction(run: Run) -> None:
     assert sorted(row["op"] for row in sends) == list(range(len(sends)))
 
 
-def test_what_is_polled_in_aborted_transactions_is_polled_again(run: Run) -> None:
+def test_records_polled_in_aborted_transactions_are_polled_again(run: Run) -> None:
     # The mock cluster's transaction markers have no checksum.
     consume = {**POLLING.settings["consume"], "check.crcs": False}
     client = run.start(POLLING, consume=consume)
@@ -257,7 +257,7 @@ def test_a_client_that_is_abandoned_in_an_abort_may_still_take_the_id(tmp_path, 
 
 
 @pytest.mark.parametrize(("is_stopped", "longest_s"), [(False, 10.0), (True, MAX_WAIT_S)])
-def test_one_transaction_in_ten_rests_until_the_client_is_told_to_stop(
+def test_one_transaction_in_ten_stays_open_until_the_client_is_stopped(
     tmp_path: Path,
     monkeypatch: pytest.MonkeyPatch,
     instant_time: list[float],

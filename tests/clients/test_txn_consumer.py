@@ -74,7 +74,7 @@ def always() -> bool:
     return True
 
 
-def test_what_the_coordinator_knows_to_be_committed_was_consumed(
+def test_records_below_the_committed_offset_count_as_consumed(
     kafka: MockKafka, consumer: TxnConsumer, recorder: TxnRecorder, tmp_path: Path
 ) -> None:
     polls_all(consumer, recorder)
@@ -98,7 +98,7 @@ def test_what_the_coordinator_knows_to_be_committed_was_consumed(
     assert told(rows, "seek") == [(p, RECORDS // PARTITIONS) for p in range(PARTITIONS)]
 
 
-def test_what_it_does_not_know_is_polled_again(
+def test_uncommitted_records_are_polled_again(
     consumer: TxnConsumer, recorder: TxnRecorder, tmp_path: Path
 ) -> None:
     polls_all(consumer, recorder)
@@ -116,7 +116,7 @@ def test_what_it_does_not_know_is_polled_again(
     assert told(rows, "committed") == [(p, RECORDS // PARTITIONS) for p in range(PARTITIONS)]
 
 
-def test_where_nobody_answers_it_goes_back_and_has_consumed_nothing(
+def test_without_a_coordinator_the_consumer_rewinds_and_consumes_nothing(
     consumer: TxnConsumer, recorder: TxnRecorder, tmp_path: Path
 ) -> None:
     polls_all(consumer, recorder)

@@ -63,7 +63,7 @@ def told(run: Run) -> list[tuple[str, int | None, int | None, str | None]]:
     return [(row["f"], row["partition"], row["offset"], row["detail"]) for row in run.rows("event")]
 
 
-def test_what_it_prints_becomes_events_of_a_member(run: Run) -> None:
+def test_the_tools_output_becomes_member_events(run: Run) -> None:
     left = {"name": "partitions_revoked", "partitions": PLACE}
     refused = {"name": "offsets_committed", "success": False, "error": "no", "offsets": []}
     lines = (JOINED, record(0), record(1), CONSUMED, "not JSON", "17", refused, left)
@@ -86,7 +86,7 @@ def test_what_it_prints_becomes_events_of_a_member(run: Run) -> None:
     ]
 
 
-def test_a_member_that_stands_still_is_in_the_middle_of_a_poll(run: Run) -> None:
+def test_a_stalled_member_is_in_the_middle_of_a_poll(run: Run) -> None:
     lines = [JOINED, record(0), record(1), CONSUMED, *map(record, range(2, 9))]
     client = run.start(member(printing(*lines), stall_after=3))
 

@@ -25,7 +25,7 @@ LIMIT_S = 600
 """For the tests of one mutant."""
 _BASELINE_LIMIT_S = 3600
 """For the tests of all mutants on the unchanged tree."""
-_STORY_TEST = "tests/spark/test_stories.py::test_a_story_is_judged_as_it_says"
+_STORY_TEST = "tests/spark/test_stories.py::test_each_case_gives_its_expected_violations"
 _FAILED = 1
 """How pytest ends if tests failed."""
 

@@ -24,7 +24,7 @@ def of(op: Op, **changes: object) -> Op:
     return replace(op, rows=tuple({**row, **changes} for row in op.rows))
 
 
-def test_sends_and_transactions_are_told_by_error() -> None:
+def test_sends_and_transactions_are_counted_by_error() -> None:
     found = causes({"_MSG_TIMED_OUT": 2, None: 1}, {"_MSG_TIMED_OUT": 1, "fenced": 1})
 
     assert found == {

@@ -113,7 +113,7 @@ def installed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> str:
 
 
 @pytest.mark.nightly
-def test_a_checker_of_another_package_is_run_judged_and_reported(
+def test_a_checker_of_another_package_is_run_verified_and_reported(
     installed: str, tmp_path: Path
 ) -> None:
     path = GOOD.write(tmp_path / "run")

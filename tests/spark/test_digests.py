@@ -104,7 +104,7 @@ DAMAGES: tuple[Callable[[int], list[Op]], ...] = (
 )  # fmt: skip
 
 
-def test_whatever_was_done_to_a_history_the_same_values_are_found(spark: SparkSession) -> None:
+def test_digests_find_the_same_suspect_values_as_the_full_check(spark: SparkSession) -> None:
     chance = random.Random(11)
     damaged = [op for damage in DAMAGES for op in damage(chance.randrange(LENGTH - 8))]
     history = to_history(spark, in_order() + damaged, ends=whole())
@@ -151,7 +151,7 @@ def test_an_excerpt_holds_all_places_that_may_have_two_values(spark: SparkSessio
 
 @pytest.mark.nightly
 @pytest.mark.parametrize("damage", [lost, exchanged, sent_twice])
-def test_a_single_damage_is_enough_to_look(
+def test_a_single_anomaly_makes_its_block_suspect(
     spark: SparkSession, damage: Callable[[int], list[Op]]
 ) -> None:
     history = to_history(spark, in_order() + damage(77), ends=whole())

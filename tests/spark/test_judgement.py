@@ -122,13 +122,13 @@ def test_nothing_is_missing_where_all_is_well(tmp_path: Path) -> None:
         ),
     ],
 )
-def test_what_is_missing_is_said_in_one_sentence(
+def test_missing_evidence_is_reported_in_one_sentence(
     tmp_path: Path, folder: Folder, reason: str
 ) -> None:
     assert reasons(tmp_path, folder) == (reason,)
 
 
-def test_if_no_fault_is_proven_that_is_said_first(tmp_path: Path) -> None:
+def test_the_lack_of_a_confirmed_fault_is_the_first_reason(tmp_path: Path) -> None:
     first, second = reasons(tmp_path, GOOD.but(faults=UNWITNESSED))
 
     assert first.startswith("No fault was confirmed")
@@ -161,7 +161,7 @@ def test_reasons_carry_their_code_and_subject(tmp_path: Path) -> None:
     assert (rule.code, rule.rule) == ("rule-broken", "one")
 
 
-def test_what_is_forbidden_is_said_first_and_explained(tmp_path: Path) -> None:
+def test_a_forbidden_anomaly_is_the_first_reason_and_is_explained(tmp_path: Path) -> None:
     found = replace(CLEAN, counts={("lost-write", None): 1, ("unseen", None): 2})
 
     said = reasons(tmp_path, GOOD.but(faults=[]), found=found)

@@ -202,7 +202,7 @@ def test_cycles_with_ww_deps_agree_with_brute_force(
     assert {"G0", "G0-realtime", "G1c", "G1c-realtime"} <= set(kinds)
 
 
-def test_stories(without: list[list[Row]]) -> None:
+def test_each_case_has_its_expected_cycles(without: list[list[Row]]) -> None:
     told = dict(zip(STORIES, without, strict=False))
 
     names = {name: {row["anomaly"] for row in rows} for name, rows in told.items()}
@@ -232,7 +232,7 @@ def test_the_log_against_time_is_a_cycle_with_ww_deps(with_ww_deps: list[list[Ro
     assert json.loads(companion["detail"]) == {"size": 2, "ops": [1, 3]}
 
 
-def test_what_is_in_order_is_not_searched(spark: SparkSession) -> None:
+def test_an_ordered_history_is_not_searched_for_cycles(spark: SparkSession) -> None:
     # Each poll also has the record that is not acknowledged yet.
     deeds = [
         deed

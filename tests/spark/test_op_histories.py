@@ -89,7 +89,7 @@ def test_tasks_match_large_tool_logs_by_partition(spark, tmp_path, monkeypatch):
 
 
 @pytest.mark.parametrize("path", HISTORIES, ids=lambda path: path.stem)
-def test_a_history_ends_as_its_story_says(
+def test_each_history_gets_its_expected_verdict(
     path: Path, verdicts: Mapping[str, HistoryVerdict]
 ) -> None:
     expected, found = expected_of(path), verdicts[path.stem]
@@ -126,7 +126,7 @@ def test_screening_changes_nothing_where_writes_depend_on_each_other(
         assert {**one.to_json(), "timing_s": None} == {**other.to_json(), "timing_s": None}
 
 
-def test_a_cycle_is_told_step_by_step(verdicts: Mapping[str, HistoryVerdict]) -> None:
+def test_a_cycle_is_reported_step_by_step(verdicts: Mapping[str, HistoryVerdict]) -> None:
     (cycle,) = verdicts["G1c"].to_json()["anomalies"]["G1c"]["examples"]
 
     assert sorted(cycle["cycle"][1:]) == [2, 3]
@@ -171,7 +171,7 @@ def test_ops_that_never_completed_are_counted_as_indeterminate(
     assert (counts["ops"], counts["info"], counts["sends"], counts["indeterminate"]) == (3, 1, 2, 1)
 
 
-def test_a_file_that_is_missing_says_so_and_spoils_no_other(
+def test_a_missing_file_is_reported_and_does_not_affect_the_others(
     verdicts: Mapping[str, HistoryVerdict],
 ) -> None:
     missing = verdicts[MISSING.stem]

@@ -238,7 +238,7 @@ def test_the_worst_lag(name: str, told: Mapping[str, dict[str, Any]]) -> None:
     }  # fmt: skip
 
 
-def test_lags_are_told_by_process_and_by_key(told: Mapping[str, dict[str, Any]]) -> None:
+def test_lags_are_reported_by_process_and_by_key(told: Mapping[str, dict[str, Any]]) -> None:
     metrics = told["two processes and keys"]
 
     by_process = metrics["realtime-lag"]["by-process"]
@@ -289,7 +289,7 @@ def test_errors_of_unknown_ops_are_counted(told: Mapping[str, dict[str, Any]]) -
     assert told["nothing"]["info-txn-causes"] == {"distinct": 0, "causes": []}
 
 
-def test_what_cannot_be_judged_is_not_measured(told: Mapping[str, dict[str, Any]]) -> None:
+def test_an_unverifiable_history_is_not_measured(told: Mapping[str, dict[str, Any]]) -> None:
     assert told["torn"] == {}
 
 
@@ -393,7 +393,7 @@ def test_a_checker_that_crashes_leaves_its_traceback_and_makes_the_verdict_unkno
 
 
 @pytest.mark.nightly
-def test_a_crash_is_told_where_its_traceback_cannot_be_written(
+def test_a_crash_is_reported_where_its_traceback_cannot_be_written(
     spark: SparkSession, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     nowhere = tmp_path / "gone"

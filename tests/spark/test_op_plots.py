@@ -56,7 +56,7 @@ def stored(spark: SparkSession) -> Mapping[str, Series]:
 # -- fixed cases ---------------------------------------------------------------------------------
 
 
-def test_what_was_sent_is_unseen_until_it_is_polled(stored: Mapping[str, Series]) -> None:
+def test_a_sent_record_is_unseen_until_it_is_polled(stored: Mapping[str, Series]) -> None:
     one = stored["unseen"]
 
     # Ops complete at 1 ms (sends to both keys), 3 ms (sends to key 1) and 5 ms (polls key 0).
@@ -76,7 +76,7 @@ def test_the_drain_begins_with_the_last_send(stored: Mapping[str, Series]) -> No
     assert axes.moments == Axis(timed=True, low=0, high=5_000_000, drain=3_000_000)
 
 
-def test_what_is_unknown_was_not_sent_and_what_a_failed_op_polled_not_seen(
+def test_unknown_sends_and_failed_polls_do_not_count(
     stored: Mapping[str, Series],
 ) -> None:
     # Value 2 is of unknown outcome; value 1 was acknowledged at 3 ms, and polled by a failed op.
@@ -105,7 +105,7 @@ def order_of(series: Series) -> Order:
     return order
 
 
-def test_a_duplicate_stands_at_both_of_its_offsets(stored: Mapping[str, Series]) -> None:
+def test_a_duplicate_is_plotted_at_both_offsets(stored: Mapping[str, Series]) -> None:
     order = order_of(stored["duplicate"])
 
     assert (order.key, order.counts) == ("0", {"duplicate": 1})
@@ -131,7 +131,7 @@ def test_both_values_of_an_offset_are_looked_at(stored: Mapping[str, Series]) ->
     assert max(columns.values()) >= 2
 
 
-def test_a_lost_value_stands_where_it_was_acknowledged(stored: Mapping[str, Series]) -> None:
+def test_a_lost_value_is_plotted_at_its_acknowledged_offset(stored: Mapping[str, Series]) -> None:
     order = order_of(stored["lost-write"])
 
     assert order.counts == {"lost-write": 1, "unseen": 1}
@@ -140,7 +140,7 @@ def test_a_lost_value_stands_where_it_was_acknowledged(stored: Mapping[str, Seri
     assert (row.op, row.cells[0].column) == (3, 1)
 
 
-def test_an_aborted_value_stands_with_who_wrote_and_who_read_it(
+def test_an_aborted_value_is_plotted_with_its_writer_and_reader(
     stored: Mapping[str, Series],
 ) -> None:
     order = order_of(stored["G1a"])
@@ -153,7 +153,9 @@ def test_an_aborted_value_stands_with_who_wrote_and_who_read_it(
 
 
 @pytest.mark.parametrize("name", ["clean", "empty"])
-def test_keys_without_an_offence_have_no_order(name: str, stored: Mapping[str, Series]) -> None:
+def test_keys_without_a_violation_have_no_order_plot(
+    name: str, stored: Mapping[str, Series]
+) -> None:
     assert stored[name].orders.orders == ()
 
 
@@ -211,7 +213,7 @@ def counts_of(events: Sequence[Mapping[str, Any]]) -> Iterator[tuple[int, int, d
 
 
 @pytest.mark.nightly
-def test_what_is_kept_of_the_unseen_is_true_and_has_the_extremes(
+def test_downsampled_unseen_counts_are_correct_and_keep_the_extremes(
     spark: SparkSession, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(unseen, "BINS", 1)
@@ -273,7 +275,7 @@ def test_keys_without_a_layer_of_their_own_share_one(
 
 
 @pytest.mark.nightly
-def test_lags_that_are_shown_are_those_of_a_reference_and_the_worst_of_each_is_there(
+def test_plotted_lags_match_the_reference_and_include_the_worst(
     spark: SparkSession, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(lag_series, "BINS", 4)
@@ -312,7 +314,7 @@ def true(stretch: LagInterval, lags: Sequence[Lag]) -> bool:
 
 
 @pytest.mark.nightly
-def test_of_many_offences_the_first_of_each_anomaly_are_looked_at(
+def test_the_first_violations_of_each_anomaly_are_plotted(
     spark: SparkSession, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(orders, "MAX_VALUES", 3)
@@ -363,7 +365,7 @@ def test_plots_are_drawn_beside_the_verdicts(spark: SparkSession, tmp_path: Path
     assert f"Plots: {tmp_path / 'plots' / 'index.html'}" in told
 
 
-def test_whoever_asks_for_no_plots_does_not_pay_for_them(
+def test_plots_are_not_computed_unless_requested(
     spark: SparkSession, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("verifiers.op_history.plots.drawing.series_of", None)

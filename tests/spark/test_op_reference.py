@@ -75,7 +75,7 @@ def test_spark_finds_what_a_reference_finds(spark: SparkSession, tmp_path: Path)
 
 
 @pytest.mark.nightly
-def test_a_history_in_many_pieces_is_judged_as_one_in_one(
+def test_a_split_history_gets_the_verdict_of_the_unsplit_one(
     spark: SparkSession, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     paths = [tmp_path / f"{seed}.jsonl" for seed in range(DIVIDED)]

@@ -71,7 +71,7 @@ def test_if_writes_depend_on_each_other_all_keys_of_a_run_are_suspected_with_one
     assert found(ww_deps=True) == {(0, "b"), (0, "c")}
 
 
-def test_suspects_that_a_parser_told_of_are_keys_or_all_keys_of_a_run(spark: SparkSession) -> None:
+def test_the_parsers_suspects_select_keys_or_a_whole_run(spark: SparkSession) -> None:
     none = frozenset[tuple[str | None, bool]]()
     described = [
         FileSummary(path=Path(str(run)), suspects=tuple(found) if found is not None else None)

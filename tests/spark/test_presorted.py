@@ -170,7 +170,7 @@ def test_every_reversal_of_sends_is_skimmed(size: int) -> None:
         assert reversals(kept, told) == reversals(rows, told), seed
 
 
-def test_a_lane_that_is_not_sorted_within_a_batch_is_kept_and_says_so() -> None:
+def test_an_unsorted_lane_is_kept_whole_and_marked() -> None:
     rows, _ = sent(random.Random(2), 50)
     rows = [row for row in rows if row["offset"] is not None]
     rows[10], rows[30] = rows[30], rows[10]
@@ -207,7 +207,7 @@ def shown(frame: DataFrame) -> list[str]:
 
 
 @pytest.mark.usefixtures("small_batches")
-def test_what_is_skimmed_gives_the_same_frames(spark: SparkSession) -> None:
+def test_presorted_rows_give_the_same_frames_as_all_rows(spark: SparkSession) -> None:
     more = [
         poll(70, 1, Rec(50, 50, 50), Rec(50, 51, 51), Rec(50, 90, 90)),
         ok(1, 0, 300), ok(1, 1, 301), ok(1, 3, 200), info(1, 2, partition=None),

@@ -68,7 +68,7 @@ def test_a_record_that_is_missing_from_the_reads_of_a_history_is_lost(
     assert not verdict.anomalies["lost-write"].permitted
 
 
-def test_records_are_judged_by_the_contract(spark: SparkSession) -> None:
+def test_records_are_verified_by_the_contract(spark: SparkSession) -> None:
     """A leader died: b was acknowledged at offset 1, which the next leader gave to c."""
     sent = [
         Sent(topic="t", partition=0, offset=offset, value=value)
@@ -97,7 +97,7 @@ def test_records_are_judged_by_the_contract(spark: SparkSession) -> None:
     assert leader.reasons == leader.adequacy["losses-explained"].reasons
 
 
-def test_what_was_read_by_two_consumers_decides_what_a_lost_offset_is(spark: SparkSession) -> None:
+def test_the_reads_of_two_consumers_decide_the_kind_of_a_lost_offset(spark: SparkSession) -> None:
     """B was not only acknowledged but read, and then gone: acks=1 does not permit that."""
     sent = [Sent(topic="t", partition=0, offset=n, value=v) for n, v in ((0, "a"), (1, "b"))]
     sent += [Sent(topic="t", partition=0, offset=1, value="c", producer="another")]

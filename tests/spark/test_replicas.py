@@ -130,7 +130,7 @@ def test_a_run_whose_replicas_differ_is_invalid(reports: Mapping[str, Report]) -
     assert report.anomalies["epoch-disorder"].kinds == {"ambiguous": 1}
 
 
-def test_half_a_batch_outside_the_isr_is_told_and_costs_no_verdict(
+def test_a_partial_batch_outside_the_isr_is_reported_without_changing_the_verdict(
     reports: Mapping[str, Report],
 ) -> None:
     report = reports["lags"]
@@ -172,7 +172,9 @@ def test_a_lost_record_is_located(reports: Mapping[str, Report]) -> None:
     ]  # fmt: skip
 
 
-def test_a_lost_record_that_nobody_cut_is_told_without(reports: Mapping[str, Report]) -> None:
+def test_a_lost_record_without_a_truncation_is_reported_without_one(
+    reports: Mapping[str, Report],
+) -> None:
     row = lost(reports["not cut"])[0]
 
     assert (row["held_by"], row["lacking"]) == ("", "1,2,3")
@@ -188,7 +190,7 @@ def test_a_lost_record_without_an_offset_is_lost_all_the_same(
     assert report.replicas["located"]["unplaced"] == 3
 
 
-def test_equal_replicas_leave_nothing_for_checkers_and_their_batches_can_be_asked(
+def test_equal_replicas_have_no_suspects_and_their_batches_can_be_queried(
     spark: SparkSession, tmp_path: Path
 ) -> None:
     (tmp_path / "run.json").write_text("{}")
@@ -244,7 +246,7 @@ def test_a_difference_is_forbidden_by_the_same_guarantee_on_every_version(
     assert not found.permitted
 
 
-def test_what_lies_damaged_outside_the_isr_is_permitted() -> None:
+def test_corruption_outside_the_isr_is_permitted() -> None:
     assert ruled("corrupt-record", "disk-out-of-sync", "4.3.1")
     assert not ruled("corrupt-record", "disk", "4.3.1")
     assert not ruled("replica-gap", "gap", "4.3.1")

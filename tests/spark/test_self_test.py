@@ -55,7 +55,7 @@ def checkers() -> Iterator[dict[str, Any]]:
 
 
 @pytest.mark.nightly
-def test_whatever_is_planted_into_a_run_of_everything_is_found(tmp_path: Path) -> None:
+def test_every_injected_anomaly_is_found_in_a_run_with_all_features(tmp_path: Path) -> None:
     path = write_everything(tmp_path / "run")
     before = contents(path)
 
@@ -71,7 +71,7 @@ def test_whatever_is_planted_into_a_run_of_everything_is_found(tmp_path: Path) -
     assert contents(path) == before
 
 
-def test_what_a_run_does_not_hold_is_named_and_what_it_has_already_is_its_own(
+def test_inapplicable_injections_are_named_and_existing_anomalies_are_not_counted(
     tmp_path: Path,
 ) -> None:
     ops = [*filler(20), ok(1, 0, 0), ok(1, 1, 1), final(Rec(1, 0, 0))]
@@ -106,7 +106,9 @@ def test_a_verifier_without_a_checker_fails(tmp_path: Path, checkers: dict[str, 
 
 
 @pytest.mark.nightly
-def test_a_checker_that_says_too_much_fails(tmp_path: Path, checkers: dict[str, Any]) -> None:
+def test_a_checker_that_reports_extra_violations_fails(
+    tmp_path: Path, checkers: dict[str, Any]
+) -> None:
     def phantom(values: DataFrame) -> DataFrame:
         return offences(values.where(F.col("polls") + F.col("finals") > 0), detail={})
 
@@ -136,7 +138,7 @@ def test_a_run_without_a_history_is_refused(tmp_path: Path) -> None:
         inject_into(Folder([]).write(tmp_path / "run"))
 
 
-def test_a_plant_says_what_it_lacks_in_a_run_that_ended_before_anything_was_read(
+def test_an_injection_names_what_it_lacks_in_a_run_without_reads(
     tmp_path: Path,
 ) -> None:
     path = Folder([ok(1, n, n) for n in range(5)]).write(tmp_path / "run")

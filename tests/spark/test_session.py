@@ -53,7 +53,7 @@ def test_a_java_that_is_too_old_is_named(tmp_path: Path) -> None:
         find_java()
 
 
-def test_what_the_jvm_threw_is_told_and_not_that_it_threw(tmp_path: Path) -> None:
+def test_the_jvms_exception_is_reported_instead_of_its_wrapper(tmp_path: Path) -> None:
     path = tmp_path / "jvm.log"
     path.write_text(
         "WARN Utils: loopback\n"
@@ -75,7 +75,7 @@ def test_java_home_is_preferred(monkeypatch: pytest.MonkeyPatch, tmp_path: Path)
     assert find_java() == mine
 
 
-def test_s3a_is_told_what_it_does_not_take_from_the_variables(
+def test_s3a_gets_the_settings_that_it_does_not_read_from_variables(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     for name in ("AWS_REGION", "AWS_DEFAULT_REGION", "AWS_ENDPOINT_URL", "AWS_ENDPOINT_URL_S3"):
@@ -232,7 +232,7 @@ except SparkEnded as error:
 """
 
 
-def test_a_jvm_that_was_killed_is_told_of() -> None:
+def test_a_killed_jvm_is_reported() -> None:
     # This process has a JVM that others need.
     done = subprocess.run(
         [sys.executable, "-c", KILLED], capture_output=True, text=True, timeout=300, check=True

@@ -181,7 +181,7 @@ def test_digests_of_several_runs_do_not_mix(
 
 @pytest.mark.nightly
 @pytest.mark.usefixtures("spark")
-def test_a_folder_that_cannot_be_judged_spoils_no_other(tmp_path: Path) -> None:
+def test_an_unverifiable_folder_does_not_affect_the_others(tmp_path: Path) -> None:
     runs = write({name: RUNS[name] for name in ("in order", "lost", "torn")}, tmp_path)
     good, damaged, other = runs.values()
     file = next((damaged / "history" / "send").glob("*.parquet"))

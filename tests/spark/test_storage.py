@@ -32,7 +32,7 @@ def elsewhere(spark: SparkSession) -> Iterator[None]:
 # By day the run folder of the last test lies on another file system too.
 @pytest.mark.nightly
 @pytest.mark.usefixtures("elsewhere")
-def test_a_run_folder_is_judged_whatever_the_default_file_system_is(tmp_path: Path) -> None:
+def test_a_run_folder_is_verified_whatever_the_default_file_system_is(tmp_path: Path) -> None:
     one = write_everything(tmp_path / "one")
     two = shutil.copytree(one, tmp_path / "two")
 
@@ -44,7 +44,7 @@ def test_a_run_folder_is_judged_whatever_the_default_file_system_is(tmp_path: Pa
 
 
 @pytest.mark.usefixtures("elsewhere")
-def test_an_op_history_is_judged_whatever_the_default_file_system_is() -> None:
+def test_an_op_history_is_verified_whatever_the_default_file_system_is() -> None:
     paths: list[Path | str] = [
         HISTORIES / "clean.jsonl",
         f"file://{HISTORIES / 'lost-write.jsonl'}",
@@ -57,7 +57,7 @@ def test_an_op_history_is_judged_whatever_the_default_file_system_is() -> None:
 
 
 @pytest.mark.nightly
-def test_what_only_spark_can_open_is_judged_by_its_own_reader(
+def test_storage_that_only_spark_can_open_is_read_by_spark(
     spark: SparkSession, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """A view of Hadoop's own on folders of this machine: pyarrow knows no such scheme."""

@@ -135,18 +135,20 @@ def lines(rows: Sequence[Row]) -> list[str]:
     return sorted(json.dumps(row, sort_keys=True) for row in rows)
 
 
-def test_no_two_stories_have_one_title() -> None:
+def test_case_titles_are_unique() -> None:
     assert len({story.title for story in STORIES}) == len(STORIES)
 
 
-def test_every_checker_finds_something_in_some_story() -> None:
+def test_every_checker_has_a_violating_case() -> None:
     assert {row["anomaly"] for story in STORIES for row in story.finds or ()} == set(
         checkers_of_runs()
     )
 
 
 @pytest.mark.parametrize("story", STORIES, ids=lambda story: story.title.replace(" ", "-"))
-def test_a_story_is_judged_as_it_says(story: Story, judged: Mapping[str, Judged]) -> None:
+def test_each_case_gives_its_expected_violations(
+    story: Story, judged: Mapping[str, Judged]
+) -> None:
     outcome = judged[story.title]
 
     assert "crashed" not in outcome.report.checkers.values()

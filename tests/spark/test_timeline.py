@@ -53,7 +53,7 @@ def sampled(path: Path, *samples: dict[str, Any]) -> Path:
 
 
 @pytest.mark.usefixtures("spark")
-def test_a_run_is_judged_by_its_samples(tmp_path: Path) -> None:
+def test_a_run_is_verified_by_its_samples(tmp_path: Path) -> None:
     runs = [sampled(tmp_path / f"high-watermark-{high}", told(500, high)) for high in (2, 1)]
 
     reports = verify_all(runs, master="local[2]", say=lambda _: None)

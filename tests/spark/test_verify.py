@@ -110,7 +110,7 @@ def test_a_run_in_order_with_a_proven_fault_is_valid(judged: Mapping[str, Judged
     assert states == dict.fromkeys(RULES, "held") | dict.fromkeys(unused, "not applicable")
 
 
-def test_the_verdict_file_says_what_the_report_says(judged: Mapping[str, Judged]) -> None:
+def test_the_verdict_file_equals_the_report(judged: Mapping[str, Judged]) -> None:
     lost_run = judged["lost"]
 
     written = json.loads(write_verdict(lost_run.path, lost_run.report).read_text())
@@ -137,7 +137,7 @@ def test_the_verdict_file_says_what_the_report_says(judged: Mapping[str, Judged]
     assert written["timing_s"]["start"] == 5.0
 
 
-def test_all_that_was_found_lies_in_the_folder(judged: Mapping[str, Judged]) -> None:
+def test_all_violations_are_stored_in_the_run_folder(judged: Mapping[str, Judged]) -> None:
     run = judged["lost by the dozen"]
 
     lost = run.report.anomalies["lost-write"]
@@ -163,7 +163,7 @@ def test_verifying_again_gives_the_same_verdict(
 
 
 @pytest.mark.parametrize("name", ["good", "lost"])
-def test_a_long_history_is_judged_the_same_by_digests_and_exactly(
+def test_a_long_history_is_verified_the_same_by_digests_and_exactly(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, judged: Mapping[str, Judged], name: str
 ) -> None:
     monkeypatch.setattr(verification, "FEW_ROWS", 1)
@@ -194,7 +194,9 @@ def test_a_long_history_can_be_looked_at_record_by_record(
     assert not [sentence for sentence in told if "digest" in sentence]
 
 
-def test_what_was_provoked_permitted_and_found_is_a_pass(judged: Mapping[str, Judged]) -> None:
+def test_a_provoked_and_permitted_anomaly_that_is_found_is_valid(
+    judged: Mapping[str, Judged],
+) -> None:
     report = judged["provoked"].report
 
     assert report.verdict is Verdict.VALID
@@ -271,7 +273,7 @@ def test_the_lanes_count_what_happened_second_by_second(judged: Mapping[str, Jud
     assert partition["gap_from_ns"] == 1_500_000_000
 
 
-def test_a_folder_without_run_json_is_no_run_folder(tmp_path: Path) -> None:
+def test_a_folder_without_run_json_is_not_a_run_folder(tmp_path: Path) -> None:
     with pytest.raises(UsageError, match=r"is not a run folder: it has no run\.json"):
         verify(tmp_path)
 

@@ -89,7 +89,9 @@ def test_the_same_seed_gives_the_same_plan_as_in_the_checkout(site: Path, tmp_pa
     assert there.stdout == here.stdout
 
 
-def test_the_command_says_its_version_and_where_benchmarks_lie(site: Path, tmp_path: Path) -> None:
+def test_the_command_prints_its_version_and_where_the_benchmarks_are(
+    site: Path, tmp_path: Path
+) -> None:
     version = _kafka_chaos("--version", site=site, folder=tmp_path)
     bench = _kafka_chaos("bench", "verify", site=site, folder=tmp_path, check=False)
 

@@ -167,7 +167,7 @@ def test_kafka_connect_with_debezium(tmp_path, seed, words, forbidden):
 
 
 @pytest.mark.nightly
-def test_a_sink_is_judged_by_its_dump_and_injected_anomalies_are_found(run_scenario):
+def test_a_sink_is_verified_by_its_dump_and_injected_anomalies_are_found(run_scenario):
     result = run_scenario(
         app=f"{SINK} store {{bootstrap}}", app_input="events", app_dump=f"{SINK} dump",
         app_record=lambda id_, key: f"{key},{id_}".encode(), guarantee="exactly-once",

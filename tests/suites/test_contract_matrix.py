@@ -48,7 +48,7 @@ def test_every_contract_that_can_be_was_run_and_every_fault_of_it_was_proven(
         assert (run["verdict"], run["proven"]) == ("VALID", 5), run["reasons"]
 
 
-def test_what_is_forbidden_was_never_seen(swept: dict[str, Any]) -> None:
+def test_no_forbidden_anomaly_occurs(swept: dict[str, Any]) -> None:
     forbidden = [
         (contract_of(run), name, found["count"])
         for run in swept["runs"]
@@ -61,7 +61,7 @@ def test_what_is_forbidden_was_never_seen(swept: dict[str, Any]) -> None:
     assert [found["count"] for found in safe["headlines"].values()] == [0, 0, 0]
 
 
-def test_what_is_permitted_was_provoked(swept: dict[str, Any]) -> None:
+def test_permitted_anomalies_are_provoked(swept: dict[str, Any]) -> None:
     lossy = {contract_of(run) for run in swept["runs"] if run["headlines"]["lost"]["count"]}
     repeating = {
         contract_of(run) for run in swept["runs"] if run["headlines"]["duplicated"]["count"]
@@ -76,9 +76,7 @@ def test_what_is_permitted_was_provoked(swept: dict[str, Any]) -> None:
     assert any(run["headlines"]["reordered"]["count"] for run in swept["runs"])
 
 
-def test_what_the_table_counts_as_lost_is_what_a_set_difference_finds(
-    swept: dict[str, Any], store: Path
-) -> None:
+def test_the_tables_loss_count_equals_a_set_difference(swept: dict[str, Any], store: Path) -> None:
     for run in swept["runs"]:
         assert run["headlines"]["lost"]["count"] == len(lost_records(store / run["run"]))
 

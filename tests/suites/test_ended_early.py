@@ -57,7 +57,7 @@ def start_run(tmp_path: Path) -> Iterator[StartRun]:
 
 
 @pytest.mark.nightly
-def test_leases_heal_what_a_killed_harness_left_broken_and_its_history_is_judged(
+def test_leases_heal_the_faults_of_a_killed_harness_and_its_history_is_verified(
     start_run: StartRun, tmp_path: Path
 ) -> None:
     harness = start_run("--faults", "partition", "--seed", "8", "--lease-margin", "5s")
@@ -112,7 +112,7 @@ def test_leases_heal_what_a_killed_harness_left_broken_and_its_history_is_judged
 
 
 @pytest.mark.nightly
-def test_the_first_ctrl_c_heals_and_judges_what_there_is(
+def test_the_first_ctrl_c_heals_and_verifies_the_partial_history(
     start_run: StartRun, tmp_path: Path
 ) -> None:
     harness = start_run("--faults", "broker_pause", "--seed", "7")

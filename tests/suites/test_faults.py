@@ -208,7 +208,7 @@ def test_a_link_that_is_cut_leaves_all_other_links(
 
 
 @pytest.mark.parametrize("direction", ["forth", "back"])
-def test_a_link_cut_one_way_drops_only_what_goes_that_way(
+def test_a_one_way_partition_drops_only_that_direction(
     cluster: DockerCluster, victim: Broker, leased: Leased, direction: Direction
 ) -> None:
     pair = ends(cluster, victim)
@@ -478,7 +478,7 @@ def test_a_living_brokers_tail_is_not_cut(
 
 
 @pytest.mark.nightly
-def test_a_shutdown_that_takes_too_long_is_no_proof_and_is_not_helped_along(
+def test_a_slow_shutdown_is_neither_confirmed_nor_forced(
     cluster: DockerCluster, victim: Broker, leased: Leased
 ) -> None:
     there = leased()
@@ -572,7 +572,7 @@ def test_a_gc_pause_is_real_in_the_brokers_own_log(victim: Broker, leased: Lease
     assert collections() > before + 2
 
 
-def test_a_storm_that_asks_for_more_than_the_heap_holds_leaves_the_broker_alive(
+def test_a_gc_storm_larger_than_the_heap_leaves_the_broker_alive(
     cluster: DockerCluster, victim: Broker, leased: Leased
 ) -> None:
     before = cluster.process_of(victim)
@@ -646,14 +646,14 @@ def test_a_fault_that_does_nothing_is_never_proven(
     ],
     ids=str,
 )
-def test_what_a_fault_that_does_nothing_waits_for_never_comes(
+def test_a_fault_without_effect_times_out(
     victim: Broker, leased: Leased, fault: Fault, awaited: str
 ) -> None:
     with pytest.raises(WaitTimeout, match=awaited):
         fault.inject(Harmless(leased()), (victim,))
 
 
-def test_whatever_is_broken_heals_by_itself_when_its_lease_ends(
+def test_every_fault_heals_when_its_lease_expires(
     cluster: DockerCluster, victim: Broker, leased: Leased
 ) -> None:
     del victim  # who leads is hit like all others, and has a full ISR when that begins

@@ -48,7 +48,7 @@ def test_every_workload_runs_with_the_java_client(
     assert verdict["counts"]["read"] > least
 
 
-def test_a_client_of_somebody_else_is_judged_too(tmp_path: Path) -> None:
+def test_a_custom_client_is_verified(tmp_path: Path) -> None:
     verdict, facts = run(
         tmp_path, "--client-cmd", f"{shlex.quote(sys.executable)} {REFERENCE}", "--rate", "300"
     )
@@ -60,7 +60,7 @@ def test_a_client_of_somebody_else_is_judged_too(tmp_path: Path) -> None:
 
 @pytest.mark.skipif(shutil.which("go") is None, reason="there is no Go to build the client with")
 @pytest.mark.parametrize("workload", ["send_poll", "consumer_group"])
-def test_a_client_in_go_is_judged_too(tmp_path: Path, workload: str) -> None:
+def test_a_client_in_go_is_verified_too(tmp_path: Path, workload: str) -> None:
     program = tmp_path / "franz-go-client"
     subprocess.run(["go", "build", "-C", CLIENTS / "go", "-o", program], check=True, timeout=600)
 

@@ -51,7 +51,7 @@ def died_in_hand(run_dir: Path) -> int:
     return sum(line["hand"]["unprocessed"] for line in members if line.get("hand"))
 
 
-def test_a_group_that_commits_first_loses_what_was_in_hand_and_no_other_may(
+def test_only_a_group_that_commits_first_loses_polled_records(
     run_scenario: Callable[..., RunResult], tmp_path: Path
 ) -> None:
     # Whether a member dies with records in hand is for the group to decide: while a broker is away

@@ -54,7 +54,7 @@ def local(tmp_path_factory: pytest.TempPathFactory) -> Judged:
     return Judged(run, histories, judged([run, *histories], environment()))
 
 
-def test_a_spark_whose_default_file_system_is_hdfs_judges_what_lies_here(
+def test_local_runs_are_verified_when_the_default_file_system_is_hdfs(
     cluster: Hdfs, local: Judged, tmp_path: Path
 ) -> None:
     here = shutil.copytree(local.run, tmp_path / "one")
@@ -65,7 +65,7 @@ def test_a_spark_whose_default_file_system_is_hdfs_judges_what_lies_here(
     assert anomalies(here) == anomalies(local.run)
 
 
-def test_a_run_is_archived_and_judged_there(cluster: Hdfs, local: Judged) -> None:
+def test_a_run_is_archived_and_verified_there(cluster: Hdfs, local: Judged) -> None:
     store = f"{cluster.uri}/runs"
     ended = kafka_chaos("archive", local.run, store, environment=cluster.environment())
     assert ended.returncode == 0, ended.stderr
@@ -92,7 +92,7 @@ def test_a_run_is_archived_and_judged_there(cluster: Hdfs, local: Judged) -> Non
     assert not [path for path in cluster.list(f"{cluster.uri}/ops") if "/." in path]
 
 
-def test_a_half_copy_is_no_run_and_is_made_anew(cluster: Hdfs, local: Judged) -> None:
+def test_a_partial_copy_is_not_a_run_and_is_replaced(cluster: Hdfs, local: Judged) -> None:
     store = f"{cluster.uri}/halves"
     assert (
         kafka_chaos("archive", local.run, store, environment=cluster.environment()).returncode == 0
@@ -138,7 +138,7 @@ def test_a_datanode_that_dies_on_the_way_changes_no_verdict(cluster: Hdfs, tmp_p
     assert anomalies(f"{cluster.uri}/runs/many") == anomalies(run)
 
 
-def test_what_cannot_be_read_is_said_in_one_sentence(cluster: Hdfs, tmp_path: Path) -> None:
+def test_an_unreadable_path_gives_a_one_sentence_error(cluster: Hdfs, tmp_path: Path) -> None:
     nowhere = kafka_chaos("verify", f"{cluster.uri}/nowhere", environment=cluster.environment())
     assert nowhere.returncode == 2
     assert f"There is no run folder {cluster.uri}/nowhere" in nowhere.stderr

@@ -87,7 +87,7 @@ def test_faults_by_commands_are_proven_and_felt(
     assert not cluster.partition_count("kafka-chaos-orders")
 
 
-def test_what_is_lost_is_found(cluster: DockerCluster, tmp_path: Path) -> None:
+def test_lost_records_are_found(cluster: DockerCluster, tmp_path: Path) -> None:
     script, flag = tmp_path / "replace_topic.py", tmp_path / "flag"
     script.write_text(
         "from kafka_chaos import TopicSpec\n"

@@ -61,7 +61,7 @@ def test_acks_all_survives_every_fault(run_scenario: RunScenario) -> None:
     assert lost_records(outcome.run_dir.path) == {}
 
 
-def test_acks_all_loses_nothing_under_the_damage_that_acks_1_does_not_survive(
+def test_acks_all_survives_the_faults_that_lose_records_with_acks_1(
     run_scenario: RunScenario,
 ) -> None:
     outcome = run_scenario("leader_cut_and_kill", contract={"acks": "all"})

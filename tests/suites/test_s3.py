@@ -78,7 +78,7 @@ def master(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
         yield address
 
 
-def test_runs_and_histories_on_s3_are_judged_there(
+def test_runs_and_histories_on_s3_are_verified_there(
     owned: dict[str, str], master: str, tmp_path: Path
 ) -> None:
     runs = stored(tmp_path, f"s3://{_BUCKET}", owned)
@@ -90,7 +90,9 @@ def test_runs_and_histories_on_s3_are_judged_there(
     named.judge_again(owned, "--master", master)
 
 
-def test_what_cannot_be_read_is_said_in_one_sentence(owned: dict[str, str], tmp_path: Path) -> None:
+def test_an_unreadable_path_gives_a_one_sentence_error(
+    owned: dict[str, str], tmp_path: Path
+) -> None:
     nowhere = kafka_chaos("verify", f"s3://{_BUCKET}/nowhere", environment=owned)
     assert nowhere.returncode == 2
     assert f"There is no run folder s3://{_BUCKET}/nowhere" in nowhere.stderr

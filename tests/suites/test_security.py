@@ -68,7 +68,7 @@ LOGIN = "org.apache.kafka.common.security.plain.PlainLoginModule required"
 SECRET = "hush-hush-17"  # noqa: S105 (of a cluster that is gone in a minute)
 
 
-def test_a_cluster_of_somebody_else_lets_in_whoever_has_its_properties(
+def test_a_custom_cluster_accepts_a_client_with_its_properties(
     tmp_path: Path, foreign_image: str
 ) -> None:
     text = EXAMPLE.read_text()

@@ -106,7 +106,7 @@ def test_a_service_fails_only_the_outage_that_it_does_not_retry(tmp_path):
 
 @pytest.mark.nightly
 @pytest.mark.parametrize("egress", [(), ("relay", "store")], ids=["confined", "egress"])
-def test_what_a_killed_store_loses_is_not_the_loss_of_the_program(tmp_path, egress):
+def test_data_lost_by_a_killed_store_is_not_the_programs_loss(tmp_path, egress):
     cases = "group-coordinator-killed,endpoint-times-out,dependency-cut,dependency-paused"
     flags = ["--brokers", "3", "--app-cases", f"{cases},dependency-killed"]
 

@@ -24,7 +24,7 @@ def rows(folder: Path) -> list[dict[str, str]]:
         return list(csv.DictReader(file))
 
 
-def test_a_cluster_for_others_is_broken_until_it_is_told_to_stop(tmp_path: Path) -> None:
+def test_up_injects_faults_until_it_is_stopped(tmp_path: Path) -> None:
     with (tmp_path / "err").open("wb") as err:
         up = subprocess.Popen(
             [sys.executable, "-m", "harness.cli.main", "up", "--faults", "broker_kill,partition",

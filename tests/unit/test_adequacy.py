@@ -400,7 +400,7 @@ def test_every_rule_is_broken_by_something() -> None:
     [(rule, change, reason) for rule, _, change, reason in CASES],
     ids=[f"{rule}: {name}" for rule, name, _, _ in CASES],
 )
-def test_a_gap_breaks_the_rule_that_asks_for_it(
+def test_missing_evidence_breaks_its_rule(
     rule: str, change: Change, reason: str, given: Given
 ) -> None:
     change(given)
@@ -424,7 +424,7 @@ def test_a_gap_breaks_the_rule_that_asks_for_it(
         ),
     ],
 )
-def test_what_only_looks_like_a_gap_breaks_nothing(change: Change, given: Given) -> None:
+def test_a_near_miss_breaks_no_rule(change: Change, given: Given) -> None:
     change(given)
 
     assert reasons_of(apply_rules(given.evidence())) == []
@@ -461,7 +461,7 @@ def test_only_the_topics_effective_retention_excuses_a_missing_front(topic, brok
     assert any("below the log start" in reason for reason in answer.reasons) is not excused
 
 
-def test_control_records_and_aborted_ones_are_no_rows(given: Given) -> None:
+def test_control_and_aborted_records_are_not_expected_in_reads(given: Given) -> None:
     final = given.counted.final
     given.counted = replace(
         given.counted,
@@ -500,7 +500,7 @@ def test_the_members_of_a_group_are_one_reader(given: Given) -> None:
     assert RULES["readers-read"](given.evidence()).state is RuleState.HELD
 
 
-def test_a_checker_without_anything_to_look_at_is_skipped_and_says_why(given: Given) -> None:
+def test_a_checker_without_data_is_skipped_with_a_reason(given: Given) -> None:
     answer = RULES["checkers-ran"](given.evidence())
 
     assert answer.state is RuleState.HELD
@@ -509,7 +509,7 @@ def test_a_checker_without_anything_to_look_at_is_skipped_and_says_why(given: Gi
     assert not answer.figures["could_not_run"]
 
 
-def test_without_word_of_how_clients_ended_nobody_knows_whether_one_gave_up(given: Given) -> None:
+def test_without_client_exit_codes_fatal_errors_cannot_be_checked(given: Given) -> None:
     given.frames["clients"] = [{"exit_code": None}]
 
     answer = RULES["checkers-ran"](given.evidence())
@@ -518,7 +518,7 @@ def test_without_word_of_how_clients_ended_nobody_knows_whether_one_gave_up(give
     assert list(answer.figures["could_not_run"]) == ["client-gave-up"]
 
 
-def test_the_script_of_a_claim_decides_who_sends_and_reads_what(given: Given) -> None:
+def test_a_claims_script_decides_which_clients_send_and_read(given: Given) -> None:
     given.meta |= {"claim": "some-claim", "fewest_acked": 1}
     given.story.fault(80, 90, 2)
     given.counts = replace(given.counts, acked=1)
@@ -534,7 +534,7 @@ def test_many_names_are_cut_short() -> None:
     assert named("abcdefgh") == "a, b, c, d, e and 3 more"
 
 
-def test_every_rule_says_in_one_sentence_what_it_asks_for() -> None:
+def test_every_rule_has_a_one_sentence_description() -> None:
     for name in RULES:
         sentence = first_sentence(RULES[name])
         assert sentence.endswith("."), name

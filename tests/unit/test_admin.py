@@ -71,7 +71,7 @@ def test_a_topic_is_created_only_once_the_controller_is_known(
         [KafkaError._TIMED_OUT, KafkaError._TIMED_OUT],
     ],
 )
-def test_a_topic_is_asked_for_again_where_another_answer_is_to_be_expected(
+def test_topic_creation_is_retried_after_a_retriable_error(
     monkeypatch: pytest.MonkeyPatch, refuses: list[int]
 ) -> None:
     young = _YoungCluster(*[1] * 5, refuses=refuses)
@@ -98,7 +98,7 @@ def test_a_broker_that_not_every_other_knows_yet_is_waited_for(
 @pytest.mark.parametrize(
     "refusal", [KafkaError.INVALID_REPLICATION_FACTOR, KafkaError.TOPIC_ALREADY_EXISTS]
 )
-def test_a_topic_that_cannot_be_is_not_asked_for_again(
+def test_an_invalid_topic_is_not_retried(
     monkeypatch: pytest.MonkeyPatch, instant_time: list[float], refusal: int
 ) -> None:
     del instant_time
@@ -153,7 +153,7 @@ class _MovingLeader:
 
 
 @pytest.mark.parametrize("code", [KafkaError.FENCED_LEADER_EPOCH, KafkaError._NOENT])
-def test_the_end_of_a_log_is_asked_of_the_new_leader(
+def test_the_end_offset_is_requested_from_the_new_leader(
     monkeypatch: pytest.MonkeyPatch, code: int
 ) -> None:
     moving = _MovingLeader(KafkaError(code), 7)
@@ -163,7 +163,7 @@ def test_the_end_of_a_log_is_asked_of_the_new_leader(
 
 
 @pytest.mark.parametrize("code", [KafkaError._DESTROY_BROKER, KafkaError._TIMED_OUT])
-def test_a_configuration_is_asked_again_when_the_client_lost_the_broker(
+def test_describe_configs_is_retried_after_a_lost_connection(
     monkeypatch: pytest.MonkeyPatch, code: int
 ) -> None:
     class Forgetful(_MovingLeader):
@@ -178,7 +178,7 @@ def test_a_configuration_is_asked_again_when_the_client_lost_the_broker(
     assert Admin(NOWHERE).broker_config(1) == {"min.insync.replicas": "2"}
 
 
-def test_an_end_that_nobody_may_tell_is_an_error(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_unavailable_end_offset_is_an_error(monkeypatch: pytest.MonkeyPatch) -> None:
     closed = _MovingLeader(KafkaError(KafkaError.TOPIC_AUTHORIZATION_FAILED))
     monkeypatch.setattr(harness.cluster.admin, "AdminClient", lambda *_, **__: closed)
 
@@ -216,7 +216,7 @@ PLACES = [("orders", 0), ("orders", 1)]
 
 
 @pytest.mark.parametrize(("moved", "told", "refreshed"), [((), 2, 0), ((1,), 1, 1), ((0, 1), 0, 1)])
-def test_after_a_leader_has_moved_the_client_hears_of_it_before_it_asks_again(
+def test_metadata_is_refreshed_before_a_retry_after_a_leader_change(
     moved: tuple[int, ...], told: int, refreshed: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     leaders = _Leaders(moved)

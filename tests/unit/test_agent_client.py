@@ -91,14 +91,14 @@ def test_each_gets_its_own_answer_whichever_comes_first() -> None:
         assert slow.result(20) == {"to": "slow {}"}
 
 
-def test_an_answer_that_was_lost_is_asked_for_again() -> None:
+def test_a_request_is_retried_after_a_lost_response() -> None:
     engine = Engine(None, {"packets": 12})
 
     assert engine.agent().ask("counters", lease=LEASE) == {"packets": 12}
     assert (len(engine.asked), engine.connections) == (2, 2)
 
 
-def test_an_answer_that_was_garbled_is_asked_for_again() -> None:
+def test_a_request_is_retried_after_a_garbled_response() -> None:
     answers = iter(["53 is no JSON", '{"packets": 12}'])
 
     agent = agent_of(engine_that(lambda _: next(answers)))
@@ -106,7 +106,7 @@ def test_an_answer_that_was_garbled_is_asked_for_again() -> None:
     assert agent.ask("counters", lease=LEASE) == {"packets": 12}
 
 
-def test_what_is_asked_again_carries_the_number_of_the_first_request() -> None:
+def test_a_retry_keeps_its_request_number() -> None:
     engine = Engine(None, {"logs": []}, {"logs": []})
     agent = engine.agent()
 
@@ -127,7 +127,7 @@ def test_an_agent_that_loses_every_answer_is_an_error() -> None:
     assert engine.connections == 3
 
 
-def test_who_waits_for_an_answer_hears_of_the_end() -> None:
+def test_a_pending_request_fails_when_the_channel_closes() -> None:
     is_asked, is_over = threading.Event(), threading.Event()
 
     def answer(_: str) -> str:
@@ -223,7 +223,7 @@ def test_a_time_is_read_as_nanoseconds() -> None:
     assert cluster.host_clock_ns() == 1_795_284_381_663_841_935
 
 
-def test_a_verb_that_no_method_speaks_of_is_asked_at_a_node_under_the_lease() -> None:
+def test_a_command_without_a_method_is_sent_to_a_node_under_the_lease() -> None:
     engine = Engine({"filled_bytes": 7})
     cluster = DockerCluster.__new__(DockerCluster)
     cluster.agent = engine.agent()

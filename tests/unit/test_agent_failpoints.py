@@ -136,9 +136,7 @@ def test_only_the_failpoint_s_own_thread_counts_as_stalled():
     assert failpoints.stalled_frames(DUMP, "two") == []
 
 
-def test_a_jvm_that_is_silent_is_not_said_to_have_closed_the_connection(
-    tmp_path, done, monkeypatch
-):
+def test_a_silent_jvm_is_not_reported_as_a_closed_connection(tmp_path, done, monkeypatch):
     monkeypatch.chdir(tmp_path)  # the path of a Unix socket must be short
     monkeypatch.setattr(attach, "_listening_socket", lambda _: "jvm")
     monkeypatch.setattr(attach, "COMMAND_S", 0.05)

@@ -90,7 +90,7 @@ def test_a_tool_that_a_health_check_left_behind_is_not_the_broker(proc: Path) ->
     assert seen.pid == 12
 
 
-def test_a_dead_jvm_that_nobody_reaped_is_none(proc: Path) -> None:
+def test_a_zombie_jvm_counts_as_dead(proc: Path) -> None:
     _add_process(proc, 10, 1, "supervisor")
     _add_process(proc, 11, 10, "java", "", state="Z")
 
@@ -120,7 +120,7 @@ def test_a_lease_keeps_its_first_deadline(leases: Leases) -> None:
     assert [action.resource for action in joined.actions] == ["a", "b"]
 
 
-def test_a_lease_is_there_for_a_program_that_starts_later(tmp_path: Path) -> None:
+def test_a_lease_survives_a_restart_of_the_agent(tmp_path: Path) -> None:
     Leases(tmp_path).add({"id": "1", "limit_s": 10}, (_mend("a"),))
 
     assert [lease.id for lease in Leases(tmp_path).all()] == ["1"]
@@ -129,7 +129,7 @@ def test_a_lease_is_there_for_a_program_that_starts_later(tmp_path: Path) -> Non
 @pytest.mark.parametrize(
     "lease", [None, "", "a/b", "x" * 17, {"id": 3}, {}, {"id": "1"}, {"id": "1", "limit_s": 0}]
 )
-def test_what_is_no_lease_opens_none(leases: Leases, lease: object) -> None:
+def test_an_invalid_lease_is_rejected(leases: Leases, lease: object) -> None:
     with pytest.raises(AgentError):
         leases.add(lease, (_mend("a"),))
 
@@ -152,7 +152,7 @@ def test_a_lease_ends_when_its_last_action_is_taken_back(leases: Leases) -> None
     assert leases.get("1") is None
 
 
-def test_what_could_not_be_taken_back_stays_on_the_lease(leases: Leases) -> None:
+def test_a_failed_undo_stays_on_the_lease(leases: Leases) -> None:
     leases.add({"id": "1", "limit_s": 10}, (_mend("a"), _mend("b")))
 
     def undo(action: Action) -> str | None:
@@ -199,7 +199,7 @@ def _watched(leases: Leases, pulses: int) -> list[list[str]]:
     return seen
 
 
-def test_the_watch_heals_what_has_expired_and_says_so(leases: Leases, tmp_path: Path) -> None:
+def test_the_watch_heals_and_logs_expired_leases(leases: Leases, tmp_path: Path) -> None:
     leases.add({"id": "1", "limit_s": 1e-9}, (_mend("a"),))
 
     assert _watched(leases, pulses=1) == [["1"], []]
@@ -332,7 +332,7 @@ def test_a_cut_of_requests_names_their_kind_where_they_come_in() -> None:
     assert all("@4>>16=1 && " in line for line in drops)
 
 
-def test_a_cut_from_everybody_spares_the_container_itself_and_the_spared() -> None:
+def test_a_full_partition_spares_the_container_itself_and_the_exempt_addresses() -> None:
     cut = DropRule(
         container_pid=1, peers=None, ports=(9094,), spared=("10.0.0.3",), direction="out"
     )
@@ -431,7 +431,7 @@ def test_a_listener_that_answers_the_request_has_answered(listener: socket.socke
     ("said", "answer"),
     [(b"Zookeeper version: 3.4.9", "answered"), (b"This ZooKeeper ", "refused"), (b"", "refused")],
 )
-def test_zookeeper_has_answered_if_it_tells_its_version(
+def test_zookeeper_has_answered_if_it_reports_its_version(
     listener: socket.socket, said: bytes, answer: str
 ) -> None:
     with listener:
@@ -460,7 +460,7 @@ def test_a_frozen_listener_is_silent(listener: socket.socket) -> None:
     assert answer == "silent"
 
 
-def test_a_port_where_nobody_listens_refuses(listener: socket.socket) -> None:
+def test_a_closed_port_is_reported_as_refused(listener: socket.socket) -> None:
     listener.close()
     with socket.socket() as reserved:
         reserved.bind(("127.0.0.1", 0))
@@ -503,7 +503,7 @@ def test_nonsense_is_answered_with_a_sentence(proc: Path, verb: str, text: str, 
     assert answer["at_ns"] > 0
 
 
-def test_a_container_that_is_gone_has_no_process_and_that_is_no_error(proc: Path) -> None:
+def test_a_removed_container_has_no_process_and_raises_no_error(proc: Path) -> None:
     del proc
 
     answer = program.perform("state", '{"container_pid": 7}')
@@ -558,7 +558,7 @@ RULE = {"container_pid": 10, "peers": ["10.0.0.2"], "ports": None}
     ],
     ids=lambda value: value if isinstance(value, str) else "",
 )
-def test_a_verb_leaves_its_lease_before_it_acts(
+def test_a_command_stores_its_lease_before_it_acts(
     broker: Leases,
     monkeypatch: pytest.MonkeyPatch,
     verb: str,
@@ -679,9 +679,7 @@ def test_a_request_that_is_repeated_gets_the_first_answer_and_does_nothing(
     assert [lease.id for lease in broker.all()] == ["1"]
 
 
-def test_an_error_is_no_answer_that_is_kept(
-    broker: Leases, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_an_error_response_is_not_cached(broker: Leases, monkeypatch: pytest.MonkeyPatch) -> None:
     def refuse(*_: object) -> int:
         raise AgentError("not now")
 
@@ -708,7 +706,7 @@ def test_answers_are_forgotten_when_another_fault_takes_the_leases_id(leases: Le
 
 
 @pytest.mark.parametrize("request_id", ["../2", "", "x" * 41])
-def test_what_is_no_number_of_a_request_is_refused(broker: Leases, request_id: str) -> None:
+def test_an_invalid_request_number_is_rejected(broker: Leases, request_id: str) -> None:
     given = {"container_pid": 10, "wish": "down", "lease": LEASE, "request": request_id}
 
     answer = program.perform("wish", json.dumps(given))

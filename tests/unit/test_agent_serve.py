@@ -40,7 +40,7 @@ def _served(*requests: str) -> list[tuple[int, object]]:
     return [(int(number), json.loads(text)) for number, _, text in lines]
 
 
-def test_a_request_that_takes_its_time_keeps_nobody_waiting() -> None:
+def test_a_slow_request_does_not_block_others() -> None:
     assert _served("wait 0.5", "quick {}") == [(1, "quick"), (0, "wait")]
 
 
@@ -50,16 +50,16 @@ def test_long_answers_of_many_processes_do_not_mix() -> None:
     assert sorted(answers) == [(number, "x" * 300_000) for number in range(20)]
 
 
-def test_a_verb_that_goes_wrong_is_an_error_and_the_next_is_served() -> None:
+def test_a_failed_command_returns_an_error_and_the_next_is_served() -> None:
     (_, failed), (_, quick) = sorted(_served("fail nothing", "quick {}"))
 
     assert failed == {"error": "fail failed: LookupError('nothing')."}
     assert quick == "quick"
 
 
-def test_a_verb_that_ends_its_process_ends_no_other() -> None:
+def test_a_command_that_exits_does_not_end_the_others() -> None:
     assert _served("end now", "quick {}") == [(1, "quick")]
 
 
-def test_a_verb_hears_how_its_own_programs_end() -> None:
+def test_a_command_gets_the_exit_codes_of_its_own_programs() -> None:
     assert _served("start {}") == [(0, 1)]

@@ -117,7 +117,7 @@ def test_an_offset_of_ones_own_is_the_least_that_stays(disk: Disk) -> None:
     assert (cut.end_after, cut.bytes_cut) == (10, 100)
 
 
-def test_below_the_recovery_point_lies_corruption(disk: Disk) -> None:
+def test_truncation_below_the_recovery_point_counts_as_corruption(disk: Disk) -> None:
     path = disk.segment(0, v2(0, 5), v2(5, 5))
     disk.recovery_point(6)
 
@@ -128,7 +128,7 @@ def test_below_the_recovery_point_lies_corruption(disk: Disk) -> None:
     assert (disk.folder / ".kafka_cleanshutdown").exists()
 
 
-def test_what_was_flushed_is_not_cut(disk: Disk) -> None:
+def test_flushed_records_are_not_truncated(disk: Disk) -> None:
     disk.segment(0, v2(0, 5))
     disk.recovery_point(5)
 
@@ -159,7 +159,7 @@ def test_a_compacted_log_does_not_end_below_its_recovery_point(disk: Disk) -> No
     assert cut.end_after == 13
 
 
-def test_what_was_half_written_is_no_batch_and_goes(disk: Disk) -> None:
+def test_a_partly_written_batch_is_removed(disk: Disk) -> None:
     path = disk.segment(0, v2(0, 5), v2(5, 5)[:60])
     disk.recovery_point(5)
 
@@ -169,7 +169,7 @@ def test_what_was_half_written_is_no_batch_and_goes(disk: Disk) -> None:
     assert path.read_bytes() == v2(0, 5)
 
 
-def test_the_unwritten_rest_of_a_preallocated_segment_is_no_batch(disk: Disk) -> None:
+def test_the_unwritten_rest_of_a_preallocated_segment_is_not_a_batch(disk: Disk) -> None:
     disk.segment(0, v2(0, 5), bytes(500))
 
     (cut,) = cut_tails([disk.folder])
@@ -187,7 +187,7 @@ def test_preallocated_zeros_of_a_flushed_log_are_not_counted_as_lost(disk):
     assert path.stat().st_size == 600
 
 
-def test_what_is_no_log_of_kafkas_is_left_alone(disk: Disk) -> None:
+def test_a_file_that_is_not_a_kafka_log_is_not_changed(disk: Disk) -> None:
     path = disk.segment(0, b"\xff" * 200)
 
     with pytest.raises(AgentError, match="holds no batch"):
@@ -279,7 +279,7 @@ def _ask(verb: str, **arguments: Any) -> dict[str, Any]:
     return program.perform(verb, json.dumps(given))
 
 
-def test_a_dead_brokers_tail_is_cut_and_the_sizes_say_so(container: Disk) -> None:
+def test_a_dead_brokers_tail_is_truncated_and_the_sizes_are_reported(container: Disk) -> None:
     assert container.folder.exists()
     before = _ask("log_sizes")["logs"]
 
@@ -336,7 +336,9 @@ def test_a_cut_that_cannot_be_is_a_sentence(
     assert (container.log / f"{0:020}.log").stat().st_size == 200
 
 
-def test_where_logs_end_is_told_of_all_brokers_at_once(container: Disk, tmp_path: Path) -> None:
+def test_log_end_offsets_are_reported_for_all_brokers_at_once(
+    container: Disk, tmp_path: Path
+) -> None:
     _add_process(tmp_path, 11, 10, "java")  # it may run, and be frozen
     (container.folder / "replication-offset-checkpoint").write_text("0\n1\norders 0 7\n")
     brokers = [
@@ -393,7 +395,7 @@ def test_a_log_that_cannot_be_understood_is_left_out(disk: Disk) -> None:
     assert list(ends([disk.folder], {"orders"})) == []
 
 
-def test_what_was_cut_is_told_again_to_whoever_asks_again(
+def test_a_repeated_request_returns_the_same_truncations(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(processes, "PROC", tmp_path)

@@ -46,7 +46,7 @@ def test_a_copy_has_what_a_verification_needs(tmp_path: Path) -> None:
     ]
 
 
-def test_a_run_that_goes_on_is_not_copied(tmp_path: Path) -> None:
+def test_a_run_in_progress_is_not_copied(tmp_path: Path) -> None:
     run = write(tmp_path / "one", **{"run.json": json.dumps({"state": "running"})})
 
     with pytest.raises(UsageError, match="has not ended"):
@@ -66,7 +66,7 @@ def test_a_run_that_is_not_sealed_is_not_copied(tmp_path: Path, changed: dict[st
         archive_run(write(tmp_path / "one", **changed), str(tmp_path / "store"))
 
 
-def test_a_run_that_is_there_already_stays(tmp_path: Path) -> None:
+def test_an_archived_run_is_not_overwritten(tmp_path: Path) -> None:
     run = write(tmp_path / "one")
     archive_run(run, str(tmp_path / "store"))
 
@@ -74,7 +74,7 @@ def test_a_run_that_is_there_already_stays(tmp_path: Path) -> None:
         archive_run(run, str(tmp_path / "store"))
 
 
-def test_a_copy_that_was_interrupted_is_no_run_and_is_made_anew(
+def test_an_interrupted_copy_is_not_a_run_and_is_replaced(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     run, store = write(tmp_path / "one"), str(tmp_path / "store")
@@ -137,9 +137,7 @@ def test_only_small_files_are_fetched(fetched: RunDir) -> None:
     assert sorted((large.sizes_bytes or {}).values()) == [5, 7]
 
 
-def test_what_came_of_a_verification_is_stored_beside_the_run(
-    fetched: RunDir, tmp_path: Path
-) -> None:
+def test_verification_results_are_stored_beside_the_run(fetched: RunDir, tmp_path: Path) -> None:
     for name in ("verdict.json", "report.html", "anomalies/part-0.parquet", "crash-new.txt"):
         (fetched.path / name).parent.mkdir(exist_ok=True)
         (fetched.path / name).write_text("new")

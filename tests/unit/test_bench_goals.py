@@ -56,7 +56,7 @@ def test_a_ratio_fails_only_beyond_the_margin_of_its_record(kind, measured, code
 BENCHES = {path.stem for path in Path(verify.__file__).parent.glob("[a-z]*.py")}
 
 
-def test_make_runs_benchmarks_that_are_there() -> None:
+def test_the_makefile_lists_only_existing_benchmarks() -> None:
     makefile = Path(__file__).parents[2] / "Makefile"
     listed = re.search(r"^BENCHES \?= (.+)$", makefile.read_text(encoding="utf-8"), re.M)
 

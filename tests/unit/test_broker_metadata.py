@@ -60,7 +60,7 @@ def broker(*answers: bytes) -> Iterator[int]:
 
 
 @pytest.mark.parametrize(("version", "epoch"), [(OLD, None), (NEW, 7)])
-def test_a_broker_tells_its_partitions_again_and_again(
+def test_a_brokers_partitions_can_be_requested_repeatedly(
     version: tuple[int, ...], epoch: int | None
 ) -> None:
     with (
@@ -84,7 +84,7 @@ def test_half_an_answer_is_none(kept: int) -> None:
         assert metadata.partitions() is None
 
 
-def test_nobody_there_is_none() -> None:
+def test_an_unreachable_broker_gives_none() -> None:
     with socket.create_server(("127.0.0.1", 0)) as server:
         port = server.getsockname()[1]
 

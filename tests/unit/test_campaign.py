@@ -76,7 +76,7 @@ def spend(session: Session, wanted: Any = None) -> list[int]:
     return run_campaign(campaign, folder, session).numbers
 
 
-def test_a_result_that_ends_a_campaign_ends_the_run_that_goes_on_meanwhile(
+def test_a_result_that_ends_a_campaign_stops_the_run_in_progress(
     machine: Machine, tmp_path: Path
 ) -> None:
     session = Session(store=tmp_path)
@@ -122,7 +122,7 @@ def lines(file: Path) -> list[dict[str, Any]]:
 # -- one after the other ---------------------------------------------------------------------------
 
 
-def test_a_run_is_judged_while_the_next_one_is_made(machine: Machine, tmp_path: Path) -> None:
+def test_a_run_is_verified_while_the_next_one_is_made(machine: Machine, tmp_path: Path) -> None:
     spend(Session(store=tmp_path), cells(2))
 
     first, second = machine.made
@@ -171,7 +171,7 @@ def test_a_cluster_that_does_not_start_costs_one_run_and_is_tried_again(
     assert seeds(machine) == [1, 2, 3, 2]
 
 
-def test_a_run_that_cannot_be_judged_costs_one_run_and_is_only_judged_again(
+def test_a_failed_verification_affects_one_run_and_is_repeated_on_resume(
     machine: Machine, tmp_path: Path
 ) -> None:
     machine.report = lambda _: EnvironmentBroken("There is no Java.")
@@ -185,7 +185,7 @@ def test_a_run_that_cannot_be_judged_costs_one_run_and_is_only_judged_again(
 
 
 @pytest.mark.parametrize("error", [HealFailed("A broker is frozen."), UsageError("No such Kafka.")])
-def test_what_could_not_be_healed_or_cannot_be_ends_everything(
+def test_a_failed_heal_or_a_usage_error_ends_the_campaign(
     machine: Machine, tmp_path: Path, error: Exception
 ) -> None:
     machine.during = breaks(2, error)
@@ -199,7 +199,7 @@ def test_what_could_not_be_healed_or_cannot_be_ends_everything(
 # -- time ------------------------------------------------------------------------------------------
 
 
-def test_no_run_is_begun_that_would_not_be_judged_within_the_budget(
+def test_no_run_is_begun_that_would_not_be_verified_within_the_budget(
     machine: Machine, tmp_path: Path, instant_time: list[float]
 ) -> None:
     def take(_: object) -> None:
@@ -235,7 +235,7 @@ def test_one_run_that_took_long_does_not_end_a_campaign_before_its_time(
         pytest.param([90, 30, 100], 2, 210, id="they outlast the run"),
     ],
 )
-def test_what_waits_is_judged_while_one_more_run_goes_on(
+def test_queued_runs_are_verified_during_the_next_run(
     judgings_s: list[float], waiting: int, needed_s: float
 ) -> None:
     assert time_needed_s([100, 120, 600], judgings_s, waiting=waiting) == needed_s
@@ -248,7 +248,7 @@ def test_the_first_run_is_made_whatever_the_budget(machine: Machine, tmp_path: P
 # -- going on --------------------------------------------------------------------------------------
 
 
-def test_a_campaign_goes_on_where_it_was_interrupted(machine: Machine, tmp_path: Path) -> None:
+def test_an_interrupted_campaign_resumes(machine: Machine, tmp_path: Path) -> None:
     def interrupt(runner: Runner) -> None:
         if len(machine.runners) == 2:
             runner.stop.set()  # Ctrl-C in the middle of a run
@@ -260,7 +260,7 @@ def test_a_campaign_goes_on_where_it_was_interrupted(machine: Machine, tmp_path:
     assert seeds(machine) == [1, 2, 2, 3]
 
 
-def test_a_run_that_ends_early_by_itself_is_judged_and_the_campaign_goes_on(
+def test_a_run_that_ends_early_by_itself_is_verified_and_the_campaign_continues(
     machine: Machine, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def lose_a_client(runner: Runner) -> RunDir:
@@ -274,7 +274,7 @@ def test_a_run_that_ends_early_by_itself_is_judged_and_the_campaign_goes_on(
     assert spend(Session(store=tmp_path)) == [1, 2, 3]
 
 
-def test_a_campaign_goes_on_where_it_was_killed(
+def test_a_killed_campaign_resumes(
     machine: Machine, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     cleaned: list[str] = []
@@ -303,7 +303,7 @@ def test_a_campaign_whose_process_still_runs_is_left_to_it(
         spend(Session(store=tmp_path, resume=True))
 
 
-def test_a_run_that_was_made_and_not_judged_is_only_judged(
+def test_a_run_that_was_made_and_not_verified_is_only_verified(
     machine: Machine, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     with monkeypatch.context() as patch:
@@ -318,7 +318,7 @@ def test_a_run_that_was_made_and_not_judged_is_only_judged(
     assert seeds(machine) == [1]
 
 
-def test_what_was_asked_otherwise_is_not_gone_on_with(machine: Machine, tmp_path: Path) -> None:
+def test_a_campaign_with_other_settings_is_not_resumed(machine: Machine, tmp_path: Path) -> None:
     spend(Session(store=tmp_path), cells(1))
 
     with pytest.raises(UsageError, match="Run without --resume"):
@@ -328,7 +328,7 @@ def test_what_was_asked_otherwise_is_not_gone_on_with(machine: Machine, tmp_path
 # -- the process that judges -----------------------------------------------------------------------
 
 
-def test_runs_that_cannot_be_judged_say_why_in_the_order_of_the_runs(tmp_path: Path) -> None:
+def test_runs_that_cannot_be_verified_say_why_in_the_order_of_the_runs(tmp_path: Path) -> None:
     queue: VerificationQueue[int, None] = VerificationQueue(start=lambda: ThreadPoolExecutor(1))
     try:
         for number in (1, 2):
@@ -347,7 +347,7 @@ def kill(queue: VerificationQueue[int, None]) -> None:
     process.kill()
 
 
-def test_a_run_whose_judge_is_killed_is_judged_by_another(tmp_path: Path) -> None:
+def test_a_run_whose_verifier_is_killed_gets_a_new_verifier(tmp_path: Path) -> None:
     queue: VerificationQueue[int, None] = VerificationQueue()
     try:
         for number in (1, 2):
@@ -361,7 +361,7 @@ def test_a_run_whose_judge_is_killed_is_judged_by_another(tmp_path: Path) -> Non
     assert all("There is no run folder" in str(error) for _, error in judged)
 
 
-def test_a_run_that_no_judge_outlives_is_no_verdict_and_the_next_one_has_its_own(
+def test_a_run_that_kills_every_verifier_has_no_verdict_and_the_next_has_one(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     queue: VerificationQueue[int, None] = VerificationQueue()
@@ -391,7 +391,9 @@ def _without_spark(run_dir: RunDir, master: str | None) -> None:
     raise SparkEnded("The JVM ended.")
 
 
-def test_a_judge_without_its_jvm_ends(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+def test_a_verifier_exits_when_its_jvm_dies(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
     monkeypatch.setattr(
         "harness.campaigns.shared.verification_queue.verify_and_report", _without_spark
     )

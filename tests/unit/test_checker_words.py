@@ -27,7 +27,7 @@ def find_nothing(values: DataFrame) -> DataFrame:
 
 
 @pytest.mark.parametrize("anomaly", CHECKERS)
-def test_every_checker_of_this_tree_says_how_bad_its_anomaly_is_and_in_which_words(
+def test_every_built_in_checker_declares_its_severity_and_wording(
     anomaly: str,
 ) -> None:
     known = CHECKERS[anomaly]
@@ -37,7 +37,7 @@ def test_every_checker_of_this_tree_says_how_bad_its_anomaly_is_and_in_which_wor
     assert known.chapter.means
 
 
-def test_a_checker_that_says_nothing_comes_last_and_is_forbidden_by_every_contract() -> None:
+def test_a_checker_without_declarations_comes_last_and_is_always_forbidden() -> None:
     checker("odd-record")(find_nothing)
 
     odd = CHECKERS["odd-record"]
@@ -48,7 +48,7 @@ def test_a_checker_that_says_nothing_comes_last_and_is_forbidden_by_every_contra
     assert (ruling.permitted, ruling.why.source) == (False, "the default")
 
 
-def test_a_checker_may_bring_the_chapter_that_says_what_permits_its_anomaly() -> None:
+def test_a_checker_may_bring_its_own_rule_set() -> None:
     why = Reason("Nothing is promised.", "Kafka documentation, acks")
     chapter = RuleSet(
         anomaly="odd-record",
@@ -64,6 +64,6 @@ def test_a_checker_may_bring_the_chapter_that_says_what_permits_its_anomaly() ->
     assert one_line_summary(chapter) == "A record is odd. Permitted by acks=0; otherwise forbidden."
 
 
-def test_the_chapter_of_another_anomaly_is_refused() -> None:
+def test_the_rule_set_of_another_anomaly_is_refused() -> None:
     with pytest.raises(ValueError, match="'odd-record' was given the rule set of 'lost-write'"):
         checker("odd-record", chapter=CHECKERS["lost-write"].chapter)

@@ -108,7 +108,7 @@ OLD_RESET = (
         (NEW + NEW + RECOVERED + RESET.format(place="orders-0", to=6581), [False, True, False]),
     ],
 )
-def test_a_cut_to_the_leaders_end_is_told_from_one_by_epochs(
+def test_truncation_to_the_leaders_end_is_distinguished_from_truncation_by_epoch(
     tmp_path: Path, text: str, resets: list[bool]
 ) -> None:
     (tmp_path / "server.log").write_text(text)
@@ -124,13 +124,13 @@ def test_a_truncation_has_the_time_that_the_broker_gave_it(tmp_path: Path) -> No
     assert read_truncations(tmp_path / "server.log", 1)[0].at_utc == "2026-11-21 14:08:18.021"
 
 
-def test_a_log_that_is_not_there_tells_of_nothing(tmp_path: Path) -> None:
+def test_a_missing_log_has_no_truncations(tmp_path: Path) -> None:
     (tmp_path / "cluster" / "broker-1").mkdir(parents=True)
 
     assert truncations_of(RunDir(tmp_path), ()) == []
 
 
-def test_a_log_is_of_the_broker_that_the_manifest_or_the_name_of_its_folder_says(
+def test_a_logs_broker_comes_from_the_manifest_or_the_folder_name(
     tmp_path: Path,
 ) -> None:
     for service in ("kafka-a", "kafka-b2", "tools"):
@@ -155,7 +155,7 @@ def test_offsets_are_found_by_topic_and_partition() -> None:
 @pytest.mark.parametrize(
     "text", ["", "0\n", "0\n2\n0 0\n", "0\n1\nx y\n", "garbage", "0\n1\n1 2 3 4\n"]
 )
-def test_a_damaged_checkpoint_says_nothing(text: str) -> None:
+def test_a_corrupt_checkpoint_is_ignored(text: str) -> None:
     assert epochs_in(text) == ()
     assert offsets_in(text) == {}
 

@@ -157,7 +157,7 @@ def recorded(context: FakeContext) -> GroupRecord:
     return group
 
 
-def test_who_joins_leaves_and_is_killed_is_seen_by_the_coordinator(tmp_path: Path) -> None:
+def test_the_coordinator_confirms_joins_leaves_and_kills(tmp_path: Path) -> None:
     context, watch = make(tmp_path)
 
     run(
@@ -174,7 +174,7 @@ def test_who_joins_leaves_and_is_killed_is_seen_by_the_coordinator(tmp_path: Pat
     assert [c["process"] for c in context.run_dir.meta()["clients"]] == [202]
 
 
-def test_a_death_is_laid_where_the_member_has_something_in_hand(tmp_path: Path) -> None:
+def test_a_kill_is_scheduled_while_the_member_holds_records(tmp_path: Path) -> None:
     context, watch = make(tmp_path)
 
     run(context, watch, Move(at_s=1, kind="crash", before="processing", count=3))
@@ -195,7 +195,7 @@ def test_one_that_does_not_hold_is_killed_all_the_same(tmp_path: Path) -> None:
     assert (last.kind, last.seen, last.hand) == ("crash", True, None)
 
 
-def test_a_move_that_nobody_saw_is_told_as_such(tmp_path: Path) -> None:
+def test_an_unconfirmed_membership_change_is_reported(tmp_path: Path) -> None:
     context, watch = make(tmp_path)
     watch.blind = True
 
@@ -206,7 +206,7 @@ def test_a_move_that_nobody_saw_is_told_as_such(tmp_path: Path) -> None:
     assert any(f"member {crash.process} was killed" in why for why in recorded(context).why_not())
 
 
-def test_whoever_catches_up_is_told_to_hurry(tmp_path: Path) -> None:
+def test_members_are_hurried_during_catch_up(tmp_path: Path) -> None:
     context, watch = make(tmp_path, FakeKafka((9,), 9))
     made = churn(context, watch)
     assert context.clients
@@ -217,7 +217,7 @@ def test_whoever_catches_up_is_told_to_hurry(tmp_path: Path) -> None:
     assert all(client.orders == [{"do": "hurry"}] for client in context.clients)
 
 
-def test_who_went_last_is_seen_though_the_group_is_at_the_end_at_once(tmp_path: Path) -> None:
+def test_the_last_departure_is_confirmed_although_the_group_has_caught_up(tmp_path: Path) -> None:
     context, watch = make(tmp_path, FakeKafka((9,), 9))
     watch.blind = True
     made = churn(context, watch, Move(at_s=1, kind="crash"))
@@ -274,7 +274,7 @@ def test_all_members_go_at_once_and_are_seen_to_be_gone_when_others_come(
     assert [client.exit_code for client in context.clients] == [code, code, None]
 
 
-def test_nobody_goes_as_long_as_one_of_all_was_not_seen_to_come(tmp_path: Path) -> None:
+def test_no_member_leaves_until_every_join_is_confirmed(tmp_path: Path) -> None:
     context, watch = make(tmp_path)
     context.clients[1].spec = replace(context.clients[1].spec, process=299)
     watch.hidden = 299
@@ -349,7 +349,7 @@ def test_a_group_is_given_time_to_come_to_the_end_as_long_as_it_gets_on(
         (1 << 62, (), False, "unwell"),
     ],
 )
-def test_a_group_that_stands_still_is_told_with_what_excuses_it(
+def test_a_stalled_group_is_reported_with_its_explanation(
     tmp_path: Path, said_ns: int, names: tuple[str, ...], *, isr: bool, why: str
 ) -> None:
     kafka = FakeKafka((3, 7), 9)

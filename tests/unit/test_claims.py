@@ -129,7 +129,7 @@ def test_a_precondition_that_was_not_met_is_never_a_pass(tmp_path: Path) -> None
     assert result.words == "A precondition was not met: the ISR was {A}."
 
 
-def test_a_fault_without_a_witness_is_never_a_pass(tmp_path: Path) -> None:
+def test_an_unconfirmed_fault_is_never_a_pass(tmp_path: Path) -> None:
     unseen = {**WITNESSED, "evidence": {"inject": {"observed": False}}}
 
     result = judged(tmp_path, faults=[unseen])
@@ -144,7 +144,7 @@ def test_a_run_that_did_not_end_is_never_a_pass(tmp_path: Path) -> None:
     assert result.outcome is Outcome.UNKNOWN
 
 
-def test_the_outcome_lies_in_the_folder_and_reads_back_the_same(tmp_path: Path) -> None:
+def test_the_outcome_is_in_the_folder_and_reads_back_the_same(tmp_path: Path) -> None:
     result = judged(tmp_path)
 
     document = json.loads((tmp_path / "claim.json").read_text())
@@ -276,7 +276,7 @@ def test_a_reworded_expectation_is_not_a_change_between_versions() -> None:
     assert after == before
 
 
-def test_the_page_goes_by_subject_and_leaves_no_claim_out() -> None:
+def test_the_page_lists_every_claim_by_subject() -> None:
     docs = Path(__file__).parents[2] / "docs"
     matrix = ClaimMatrix(merge_results(docs, docs / "claims.jsonl"))
     gone = replace(matrix.results[0], claim="a-claim-that-was-taken-out", number=9000)

@@ -75,7 +75,7 @@ def test_a_short_run_without_loss_proves_nothing(run: RecordedFolder) -> None:
 # -- 51 --------------------------------------------------------------------------------------------
 
 
-def test_idempotence_is_confirmed_if_the_damage_repeats_the_others_only(
+def test_idempotence_is_confirmed_if_only_other_producers_get_duplicates(
     run: RecordedFolder,
 ) -> None:
     run.anomaly("duplicate", run.batch("plain", 5), kind="log")
@@ -101,7 +101,7 @@ def test_idempotence_is_refuted_by_another_order(run: RecordedFolder) -> None:
     assert run.outcome("idempotence-no-duplicates") is REFUTED
 
 
-def test_idempotence_is_unknown_if_the_damage_repeats_nobody(run: RecordedFolder) -> None:
+def test_idempotence_is_unknown_if_no_producer_gets_duplicates(run: RecordedFolder) -> None:
     for name in ("plain", "idempotent", "killed"):
         run.batch(name, 5)
 

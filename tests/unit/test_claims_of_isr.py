@@ -62,7 +62,7 @@ def test_a_shrink_must_come_within_its_bounds(
     assert finding.outcome is outcome
 
 
-def test_the_distribution_of_the_shrinks_is_told(tmp_path: Path) -> None:
+def test_the_distribution_of_the_shrinks_is_reported(tmp_path: Path) -> None:
     finding = judged(
         tmp_path, "isr-shrink-1x-1.5x", from_outside=OUTSIDE, by_leader=INSIDE, late_s=[0.1]
     )
@@ -226,7 +226,7 @@ PASSED = frozen([1, 2], 300, 305, 301, 100)
         ([], UNKNOWN),
     ],
 )
-def test_the_high_watermark_lies_above_nobody_in_the_isr(
+def test_the_high_watermark_passes_no_isr_member(
     tmp_path: Path, samples: list[dict[str, Any]], outcome: Outcome
 ) -> None:
     assert judged(tmp_path, "hw-min-leo", frozen=samples).outcome is outcome

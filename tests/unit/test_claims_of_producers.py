@@ -97,7 +97,7 @@ def test_a_refusal_that_leaves_nothing_in_the_log_confirms(
     assert run.outcome("minisr-refusal") is outcome
 
 
-def test_replicas_that_a_partition_does_not_have_are_asked_for_until_3_6_only(
+def test_min_isr_above_the_replica_count_is_enforced_only_until_3_6(
     tmp_path: Path,
 ) -> None:
     run = RecordedFolder(tmp_path, kafka="3.7.0")
@@ -144,7 +144,7 @@ _READ = "records read before the follower is back"
         ("3.7.0", "NOT_ENOUGH_REPLICAS_AFTER_APPEND", 12, REFUTED),
     ],
 )
-def test_what_an_append_ends_in_when_the_isr_shrinks_changed_in_3_7(
+def test_the_result_of_an_append_during_an_isr_shrink_changed_in_3_7(
     tmp_path: Path, kafka: str, error: str, read: int, outcome: Outcome
 ) -> None:
     run = RecordedFolder(tmp_path, kafka)

@@ -40,7 +40,7 @@ def made(
     return FakeObject(name, labels, **more)
 
 
-def test_what_is_broken_is_healed_and_said_with_its_run(use: Use) -> None:
+def test_active_faults_are_healed_and_reported_with_their_run(use: Use) -> None:
     agent = made("kc-1-agent", healed=[CUT])
     use(FakeEngine(made("kc-1-broker-1"), agent))
     said: list[str] = []
@@ -52,7 +52,7 @@ def test_what_is_broken_is_healed_and_said_with_its_run(use: Use) -> None:
     assert said == ["run r1, which has ended (kc-1): lease 3: mend KC-3-0 of 700"]
 
 
-def test_healing_says_which_runs_still_go_on(use: Use) -> None:
+def test_healing_names_the_runs_in_progress(use: Use) -> None:
     alive = cleanup.owner()
     agent = made("kc-1-agent", healed=[CUT], owner=alive)
     use(FakeEngine(made("kc-1-broker-1", owner=alive), agent))
@@ -132,14 +132,14 @@ def test_clean_removes_what_the_dead_left_and_heals_nothing_of_the_living(use: U
     assert said[-1] == "skipped: run r2 is still running (--all removes it too)"
 
 
-def test_what_a_run_removes_meanwhile_is_nothing_to_heal_or_remove(use: Use) -> None:
+def test_objects_removed_concurrently_are_skipped(use: Use) -> None:
     use(FakeEngine(made("kc-1-broker-1", goes_meanwhile=True), made("kc-2-agent", project="kc-2")))
 
     assert cleanup.heal(say=lambda _: None) == []
     assert cleanup.clean(say=lambda _: None).containers == 1
 
 
-def test_clean_of_everything_spares_nobody(use: Use) -> None:
+def test_clean_all_includes_runs_in_progress(use: Use) -> None:
     living = made("kc-1-broker-1", owner=cleanup.owner())
     use(FakeEngine(living))
 
@@ -155,7 +155,7 @@ def test_clean_can_be_confined_to_what_one_process_has_made(use: Use) -> None:
     assert (mine.gone, other.gone) == (True, False)
 
 
-def test_what_cannot_be_removed_is_an_error_and_the_rest_is_removed(use: Use) -> None:
+def test_a_failed_removal_is_an_error_and_the_rest_is_removed(use: Use) -> None:
     stuck, free = made("kc-1-broker-1", is_stuck=True), made("kc-1-broker-2")
     use(FakeEngine(stuck, free))
 
@@ -165,7 +165,7 @@ def test_what_cannot_be_removed_is_an_error_and_the_rest_is_removed(use: Use) ->
     assert free.gone
 
 
-def test_an_owner_is_one_process_and_not_whoever_has_its_number_later() -> None:
+def test_a_reused_pid_is_not_the_owner() -> None:
     ended = subprocess.run(["sh", "-c", "echo $$"], capture_output=True, text=True, check=True)
     own_pid = cleanup.owner().partition("@")[0]
 

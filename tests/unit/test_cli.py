@@ -120,7 +120,7 @@ def test_bad_input_is_one_sentence_and_exit_2(
     assert list(tmp_path.iterdir()) == [], "nothing may be started or made"
 
 
-def test_a_benchmark_tells_its_own_flags(invoke: Invoke) -> None:
+def test_a_benchmark_prints_its_own_flags(invoke: Invoke) -> None:
     code, out, _ = invoke("bench", "power", "--help")
     _, of_bench, _ = invoke("bench", "--help")
 
@@ -174,7 +174,7 @@ KNOWN = {
 
 
 @pytest.mark.parametrize("kind", sorted(KNOWN))
-def test_lists_say_what_everything_means(invoke: Invoke, kind: str) -> None:
+def test_lists_describe_every_entry(invoke: Invoke, kind: str) -> None:
     code, out, _ = invoke("list", kind, "--json")
 
     meanings = json.loads(out)
@@ -183,7 +183,7 @@ def test_lists_say_what_everything_means(invoke: Invoke, kind: str) -> None:
     assert [name for name, meaning in meanings.items() if not meaning.endswith(".")] == []
 
 
-def test_a_scenario_file_stands_below_flags_and_above_the_project(
+def test_a_scenario_file_overrides_the_project_and_flags_override_both(
     invoke: Invoke, tmp_path: Path
 ) -> None:
     (tmp_path / "pyproject.toml").write_text(
@@ -197,7 +197,7 @@ def test_a_scenario_file_stands_below_flags_and_above_the_project(
     assert (plan["seed"], plan["duration_s"], plan["max_at_once"]) == (3, 50, 2)
 
 
-def test_the_environment_stands_above_the_file(
+def test_the_environment_overrides_the_file(
     invoke: Invoke, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("KAFKA_CHAOS_DURATION", "60s")
@@ -233,7 +233,7 @@ def test_a_scenario_file_with_a_mistake_is_refused(
         (("--feature", "metadata.version=new"), "it should be a valid integer"),
     ],
 )
-def test_what_a_version_does_not_have_is_a_usage_error(
+def test_a_feature_that_a_version_lacks_is_a_usage_error(
     invoke: Invoke, flags: tuple[str, ...], sentence: str
 ) -> None:
     code, _, err = invoke("plan", *flags)
@@ -242,7 +242,7 @@ def test_what_a_version_does_not_have_is_a_usage_error(
     assert sentence in " ".join(err.split())
 
 
-def test_every_error_of_ours_has_the_exit_code_of_the_design() -> None:
+def test_every_error_class_has_its_documented_exit_code() -> None:
     codes = {
         error.__name__: error.exit_code
         for error in vars(errors).values()
@@ -276,7 +276,7 @@ def test_every_error_of_ours_has_the_exit_code_of_the_design() -> None:
         (("page", "claims.md"), "No claim has been tried"),
     ],
 )
-def test_what_cannot_be_claimed_is_one_sentence(
+def test_an_invalid_claim_request_gives_a_one_sentence_error(
     invoke: Invoke, words: tuple[str, ...], sentence: str
 ) -> None:
     code, out, err = invoke("claims", *words)
@@ -325,9 +325,7 @@ def test_claims_are_listed_with_versions_and_expectations(invoke: Invoke) -> Non
     assert set(json.loads(invoke("list", "claims", "--json")[1])) == set(listed)
 
 
-def test_an_error_nobody_foresaw_is_exit_70(
-    invoke: Invoke, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_an_unexpected_error_exits_with_70(invoke: Invoke, monkeypatch: pytest.MonkeyPatch) -> None:
     def burst(*_: object) -> None:
         raise RuntimeError("a bug")
 
@@ -377,7 +375,7 @@ def test_a_misspelled_setting_of_the_project_is_refused(invoke: Invoke, tmp_path
 
 
 @pytest.mark.usefixtures("no_engine")
-def test_healing_works_whatever_the_project_says(invoke: Invoke, tmp_path: Path) -> None:
+def test_heal_ignores_project_settings(invoke: Invoke, tmp_path: Path) -> None:
     (tmp_path / "pyproject.toml").write_text("[tool.kafka-chaos\n")
 
     assert invoke("heal")[0] == 4, "there is no engine, and that is all that is wrong"
@@ -436,7 +434,7 @@ def test_a_scenario_file_may_hold_the_steps(invoke: Invoke, tmp_path: Path) -> N
         ("steps:", "steps: 5\nfaults:", "mine.yaml:4:1: steps must be a list of steps"),
     ],
 )
-def test_a_mistake_is_told_by_line_and_column(
+def test_a_mistake_is_reported_by_line_and_column(
     invoke: Invoke, tmp_path: Path, old: str, new: str, sentence: str
 ) -> None:
     (tmp_path / "mine.yaml").write_text(STEPS.replace(old, new, 1))
@@ -447,7 +445,9 @@ def test_a_mistake_is_told_by_line_and_column(
     assert sentence in " ".join(err.split())
 
 
-def test_steps_of_a_file_are_refused_by_who_deals_its_own(invoke: Invoke, tmp_path: Path) -> None:
+def test_commands_that_generate_faults_reject_the_steps_of_a_file(
+    invoke: Invoke, tmp_path: Path
+) -> None:
     (tmp_path / "mine.yaml").write_text(STEPS)
 
     code, _, err = invoke("matrix", "mine.yaml")
@@ -483,7 +483,7 @@ def test_a_plan_is_carried_out_as_it_was_written(invoke: Invoke, tmp_path: Path)
          "must be a number of seconds"),
     ],
 )  # fmt: skip
-def test_what_is_no_plan_is_refused(
+def test_an_invalid_plan_is_rejected(
     invoke: Invoke, tmp_path: Path, text: str, sentence: str
 ) -> None:
     (tmp_path / "plan.json").write_text(text)
@@ -494,7 +494,7 @@ def test_what_is_no_plan_is_refused(
     assert sentence in " ".join(err.split())
 
 
-def test_a_plan_says_what_is_broken(invoke: Invoke, tmp_path: Path) -> None:
+def test_a_plan_prints_its_faults(invoke: Invoke, tmp_path: Path) -> None:
     _, written, _ = invoke("plan", "--seed", "7", "--json")
     (tmp_path / "plan.json").write_text(written)
 

@@ -98,7 +98,7 @@ def test_a_variable_that_no_command_knows_is_refused_by_name(
 
 
 @pytest.mark.parametrize("words", [("claims",), ("claims", "list")])
-def test_claims_are_listed_with_what_lies_in_the_store_that_is_set(
+def test_claims_are_listed_with_results_from_the_configured_store(
     invoke: Invoke, monkeypatch: pytest.MonkeyPatch, tmp_path: Path, words: tuple[str, ...]
 ) -> None:
     (tmp_path / "mine" / "a-run").mkdir(parents=True)
@@ -111,7 +111,7 @@ def test_claims_are_listed_with_what_lies_in_the_store_that_is_set(
     assert "claim.json" in err
 
 
-def test_variables_that_are_no_flags_are_left_alone(
+def test_variables_that_match_no_flag_are_ignored(
     invoke: Invoke, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("KAFKA_CHAOS_LOG", "ERROR")
@@ -148,7 +148,7 @@ def test_verifying_is_not_bothered_by_settings_for_running(
     ("words", "code"),
     [(("list", "faults"), 0), (("heal",), 4), (("clean",), 4), (("report", "."), 2)],
 )
-def test_what_starts_nothing_works_whatever_is_set(
+def test_commands_that_start_nothing_work_with_any_settings(
     invoke: Invoke,
     monkeypatch: pytest.MonkeyPatch,
     tmp_path: Path,
@@ -166,7 +166,7 @@ def test_what_starts_nothing_works_whatever_is_set(
     assert "pyproject" not in err
 
 
-def test_help_is_there_whatever_is_set(invoke: Invoke, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_help_works_with_any_settings(invoke: Invoke, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("KAFKA_CHAOS_COMPSE", "compose.yaml")
 
     code, out, _ = invoke("nightly", "--help")
@@ -191,7 +191,7 @@ def test_lists_and_switches_of_a_file_are_read_as_flags_would_be(
     assert names == {"broker_kill", "partition"}
 
 
-def test_a_flag_beside_again_is_refused_and_what_stands_below_flags_does_not_count(
+def test_again_rejects_flags_and_ignores_other_sources_of_settings(
     invoke: Invoke, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     run = ScenarioRun(configure("mixed", Overrides(duration_s=40, max_at_once=2)))

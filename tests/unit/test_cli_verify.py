@@ -110,9 +110,7 @@ def test_the_only_run_that_cannot_be_read_is_an_error(
         judge(valid(tmp_path / "damaged"))
 
 
-def test_nothing_is_started_for_paths_none_of_which_is_there(
-    tmp_path: Path, jobs: list[Sequence[Path]]
-) -> None:
+def test_nothing_starts_if_no_path_exists(tmp_path: Path, jobs: list[Sequence[Path]]) -> None:
     with pytest.raises(UsageError, match="There is no file or folder"):
         judge(tmp_path / "a", tmp_path / "b")
 

@@ -38,7 +38,7 @@ def idle(process: int, **settings: object) -> ClientSpec:
     )
 
 
-def test_who_asked_a_client_to_end_and_who_killed_it_is_written_down(context: RunContext) -> None:
+def test_stop_requests_and_kills_of_clients_are_recorded(context: RunContext) -> None:
     asked, killed, struck, left = context.start_clients(
         [idle(1, timeout_s=20), idle(2), idle(3), idle(4)]
     )
@@ -68,7 +68,7 @@ def test_who_asked_a_client_to_end_and_who_killed_it_is_written_down(context: Ru
     assert {record.role for record in records} == {"producer"}
 
 
-def test_who_waits_for_nothing_that_can_come_is_told_to_end(context: RunContext) -> None:
+def test_a_client_that_waits_for_a_dead_cluster_is_hurried(context: RunContext) -> None:
     quick, waiting = context.start_clients([idle(1), idle(2, waits=True)])
 
     context.stop_clients("producer", limit_s=60, patience_s=0.5)
@@ -89,7 +89,7 @@ def test_a_folder_without_endings_still_knows_its_clients(tmp_path: Path) -> Non
     )
 
 
-def test_a_line_that_tells_of_no_client_is_named(tmp_path: Path) -> None:
+def test_an_invalid_client_line_is_named_in_the_error(tmp_path: Path) -> None:
     run_dir = RunDir.create(tmp_path, scenario="short", seed=7)
     (run_dir.path / "run.json").write_text("{}")
     (run_dir.path / "clients.jsonl").write_text('{"event": "ended"}\n')

@@ -64,12 +64,12 @@ def test_the_java_client_renews_the_epoch_of_each_transaction_since_4_0(
         ("kafka-go", "There is no client 'kafka-go'.*one of kafka-python, aiokafka, sarama"),
     ],
 )
-def test_what_names_no_library_is_refused_with_how_one_is_written(text: str, sentence: str) -> None:
+def test_an_invalid_library_name_is_rejected_with_the_syntax(text: str, sentence: str) -> None:
     with pytest.raises(UsageError, match=sentence):
         configure("mixed", Overrides(client=text))
 
 
-def test_every_run_of_a_night_has_the_client_that_was_asked_for() -> None:
+def test_every_nightly_run_uses_the_requested_client() -> None:
     cells = Night(seed=7, client="librdkafka:2.13.0").cells()
 
     assert [next(cells).run.client for _ in range(3)] == [LIBRARY] * 3
@@ -150,7 +150,7 @@ def test_another_python_has_another_folder(monkeypatch: pytest.MonkeyPatch) -> N
     assert client_packages.package_folder(LIBRARY) != ours
 
 
-def test_what_a_killed_process_left_of_it_is_not_taken_for_it(index: Index) -> None:
+def test_a_partial_download_is_not_used(index: Index) -> None:
     folder = client_packages.package_folder(LIBRARY)
     draft = folder.with_name(folder.name + ".draft")
     draft.mkdir(parents=True)
@@ -177,7 +177,7 @@ def test_an_index_that_does_not_answer_is_not_taken_for_an_empty_one(index: Inde
         ensure()
 
 
-def test_what_could_not_be_fetched_leaves_no_folder_and_names_its_log(index: Index) -> None:
+def test_a_failed_download_leaves_no_folder_and_names_its_log(index: Index) -> None:
     python_packages.published_versions("confluent-kafka", print)
     index.break_down()
 
@@ -225,7 +225,7 @@ def test_clients_find_the_library_first_and_what_they_run_is_written_down(
     assert context.run_dir.meta()["client_versions"] == LOADED
 
 
-def test_clients_of_the_harness_s_own_library_say_it_too(context: RunContext) -> None:
+def test_built_in_clients_report_their_library(context: RunContext) -> None:
     context.client, context.runtime = None, ClientRuntime()
 
     context.start_clients([speaking(1, {"library": {"confluent-kafka": "2.16.1"}})])
@@ -258,7 +258,7 @@ def test_a_client_that_runs_another_library_ends_the_run(
 
 
 @pytest.mark.parametrize("version", ["2.0.2", ("2.0.2", 33554944)])
-def test_a_client_says_the_versions_of_what_it_has_loaded(
+def test_a_client_reports_its_library_versions(
     monkeypatch: pytest.MonkeyPatch, version: object
 ) -> None:
     def told() -> object:
@@ -272,7 +272,7 @@ def test_a_client_says_the_versions_of_what_it_has_loaded(
     assert loaded_library() == {"confluent-kafka": "2.0.2", "librdkafka": "2.0.2"}
 
 
-def test_a_client_that_has_loaded_no_library_says_none(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_client_without_a_library_reports_none(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delitem(sys.modules, "confluent_kafka", raising=False)
 
     assert loaded_library() == {}

@@ -166,7 +166,7 @@ def test_a_file_that_is_not_there_is_named(tmp_path: Path) -> None:
         read_client_properties(tmp_path / "none")
 
 
-def test_what_says_how_to_get_in_holds_no_secret(tmp_path: Path) -> None:
+def test_stored_access_settings_hold_no_secret(tmp_path: Path) -> None:
     read(tmp_path, SASL, "sasl.username=a", "sasl.password=hush")
     access = Access("127.0.0.1:9092", str(tmp_path / "client.properties"))
 

@@ -44,7 +44,7 @@ def found(rows: list[dict[str, Any]]) -> list[tuple[Any, ...]]:
     return [(row["topic"], row.get("partition"), row["kind"], row.get("missing")) for row in others]
 
 
-def test_an_older_run_tells_nothing_of_its_recovery() -> None:
+def test_an_older_run_has_no_recovery_data() -> None:
     assert recoveries(None, []) == []
     assert recovery_in(None) is None
 
@@ -117,7 +117,7 @@ def test_a_leader_that_is_not_sampled_proves_nothing() -> None:
     assert found(recoveries(meta(SHORT), SAMPLES.parse(samples))) == [("orders", 0, "behind", 3)]
 
 
-def test_a_broker_that_is_not_registered_is_told_once() -> None:
+def test_a_broker_that_is_not_registered_is_reported_once() -> None:
     whole = {**SHORT, "partition": 1, "isr": [1, 2, 3]}
 
     assert found(recoveries(meta(SHORT, unregistered=[3]), [])) == [
@@ -127,7 +127,7 @@ def test_a_broker_that_is_not_registered_is_told_once() -> None:
     assert found(recoveries(meta(whole, unregistered=[3]), [])) == [("", None, "unregistered", 3)]
 
 
-def test_a_partition_without_a_leader_is_told_by_itself() -> None:
+def test_a_partition_without_a_leader_is_reported_by_itself() -> None:
     assert found(recoveries(meta({**SHORT, "leader": None}), [])) == [
         ("orders", 0, "leaderless", None)
     ]
@@ -139,7 +139,7 @@ def test_a_broker_that_was_left_down_on_purpose_is_not_missed() -> None:
     ]
 
 
-def test_a_cluster_that_answers_nobody_is_told_as_such() -> None:
+def test_an_unresponsive_cluster_is_reported() -> None:
     (row,) = recoveries(meta(answered=False), [])
 
     assert (row["topic"], row["kind"]) == ("", "unanswered")
@@ -197,7 +197,7 @@ def test_a_node_claims_an_epoch_in_its_own_words(
     assert all(one["at_utc"] == "2026-11-22 12:00:00.123" for one in claims)
 
 
-def test_every_copy_of_the_metadata_log_tells_who_led_it(tmp_path: Path) -> None:
+def test_every_copy_of_the_metadata_log_gives_its_leaders(tmp_path: Path) -> None:
     for service, node in (("broker-1", 1), ("broker-2", 2)):
         log = leader_change(0, 1000, node, epoch=7) + batch(1, 2000, [no_op()], epoch=7)
         write_metadata(tmp_path, log, service=service)

@@ -90,7 +90,7 @@ def cluster() -> Watched:
     return Watched()
 
 
-def test_the_first_broker_that_hears_of_an_election_tells_it(cluster: Watched) -> None:
+def test_an_election_is_reported_from_the_first_broker_that_knows_it(cluster: Watched) -> None:
     with watching(cluster) as watch:
         cluster.says(1, leader=1, epoch=4)
         cluster.says(2, leader=1, epoch=4)
@@ -102,7 +102,7 @@ def test_the_first_broker_that_hears_of_an_election_tells_it(cluster: Watched) -
         assert watch.view.partitions[PLACE].leader == 2
 
 
-def test_what_a_broker_hears_late_is_no_news(cluster: Watched) -> None:
+def test_stale_metadata_is_not_a_new_event(cluster: Watched) -> None:
     with watching(cluster) as watch:
         cluster.says(1, leader=1, epoch=4)
         cluster.says(2, leader=2, epoch=6)
@@ -128,7 +128,7 @@ def test_a_broker_that_does_not_answer_is_missed_and_seen_to_come_back(cluster: 
         assert watch.view.answering == {1, 2}
 
 
-def test_a_high_watermark_that_stands_still_is_seen(cluster: Watched) -> None:
+def test_a_stalled_high_watermark_is_detected(cluster: Watched) -> None:
     rest = CommitsRest("orders", for_s=0.4)
     with watching(cluster, rest) as watch:
         rests = watch.listen(rest)
@@ -140,7 +140,9 @@ def test_a_high_watermark_that_stands_still_is_seen(cluster: Watched) -> None:
 
 
 @pytest.mark.parametrize(("event", "asks"), [(Healed(), False), (CommitsRest("orders"), True)])
-def test_only_what_events_need_is_asked(cluster: Watched, event: Event, asks: bool) -> None:
+def test_only_the_data_that_events_need_is_requested(
+    cluster: Watched, event: Event, asks: bool
+) -> None:
     counted = SimpleNamespace(healed=0)
     with watching(cluster, event, healed=lambda: counted.healed) as watch:
         cluster.says(1, leader=1, epoch=4)
@@ -167,7 +169,7 @@ def test_a_fault_that_was_healed_before_a_step_listens_is_not_its_event(cluster:
     assert healed.came_ns is None
 
 
-def test_zookeeper_tells_partitions_where_there_is_one(cluster: Watched) -> None:
+def test_partition_states_come_from_zookeeper_if_there_is_one(cluster: Watched) -> None:
     state = PartitionState(leader=1, isr=(1, 2), replicas=(1, 2), leader_epoch=3)
     told = {PLACE: state}
     cluster.zookeeper = SimpleNamespace(partitions=lambda topic, *, timeout_s: dict(told))
@@ -185,7 +187,7 @@ def test_zookeeper_tells_partitions_where_there_is_one(cluster: Watched) -> None
 
 
 @pytest.mark.parametrize("event", [CoordinatorElected("g"), LeaderElected(OFFSETS_TOPIC)])
-def test_zookeeper_is_asked_for_internal_topics_where_an_event_needs_them(
+def test_zookeeper_is_queried_for_internal_topics_where_an_event_needs_them(
     cluster: Watched, event: Event
 ) -> None:
     leaders = SimpleNamespace(now=1)
@@ -207,7 +209,7 @@ def test_zookeeper_is_asked_for_internal_topics_where_an_event_needs_them(
     assert asked == {"orders", OFFSETS_TOPIC}
 
 
-def test_zookeeper_is_not_asked_for_topics_that_no_event_needs(cluster: Watched) -> None:
+def test_zookeeper_is_not_queried_for_topics_that_no_event_needs(cluster: Watched) -> None:
     asked = set()
 
     def partitions(topic: str, *, timeout_s: float) -> dict[tuple[str, int], PartitionState]:
@@ -221,7 +223,7 @@ def test_zookeeper_is_not_asked_for_topics_that_no_event_needs(cluster: Watched)
     assert asked == {"orders"}
 
 
-def test_the_election_of_a_coordinator_is_told_by_brokers(cluster: Watched) -> None:
+def test_the_election_of_a_coordinator_is_reported_by_brokers(cluster: Watched) -> None:
     def says(leader: int, epoch: int) -> None:
         state = PartitionState(leader=leader, isr=(1, 2), replicas=(1, 2), leader_epoch=epoch)
         cluster.told[1].states = {(OFFSETS_TOPIC, 0): state}
@@ -237,7 +239,7 @@ def test_the_election_of_a_coordinator_is_told_by_brokers(cluster: Watched) -> N
         _comes(elected)
 
 
-def test_high_watermarks_are_asked_of_the_topics_of_events_about_them(cluster: Watched) -> None:
+def test_high_watermarks_are_requested_only_for_the_events_topics(cluster: Watched) -> None:
     asked: set[Any] = set()
 
     def high_watermarks(places: Any, *, timeout_s: float) -> dict[Any, Watermark]:

@@ -91,7 +91,7 @@ def recovery(comparison: RunComparison) -> QuantityRow:
 # -- what is forbidden -----------------------------------------------------------------------------
 
 
-def test_what_only_b_shows_makes_it_invalid_and_is_named() -> None:
+def test_a_finding_only_on_side_b_is_invalid_and_named() -> None:
     found = compare(old(*clean(12)), new(*clean(10), ran(LOSS, seed=10), ran(LOSS, seed=11)))
 
     assert found.verdict is Verdict.INVALID
@@ -110,7 +110,7 @@ def test_what_only_b_shows_makes_it_invalid_and_is_named() -> None:
         ([], [], [], "No new finding in"),
     ],
 )
-def test_what_a_shows_too_does_not_speak_against_b(
+def test_a_finding_on_both_sides_does_not_count_against_b(
     of_a: list[Fingerprint], of_b: list[Fingerprint], shown_by: list[str], words: str
 ) -> None:
     found = compare(old(*clean(12), ran(*of_a, seed=12)), new(*clean(11), ran(*of_b, seed=12)))
@@ -136,7 +136,7 @@ def test_one_finding_on_both_sides_does_not_hide_another_on_b() -> None:
     ("versions", "verdict", "ruling"),
     [((">=4.3",), Verdict.VALID, "forbidden but known"), (("3.9",), Verdict.INVALID, "FORBIDDEN")],
 )
-def test_what_is_known_of_the_versions_of_b_does_not_speak_against_it(
+def test_a_known_defect_of_its_version_does_not_count_against_b(
     versions: tuple[str, ...], verdict: Verdict, ruling: str
 ) -> None:
     entry = Known(fingerprint=LOSS.id, why="It is.", versions=versions)
@@ -230,7 +230,7 @@ FAST = [(8.0 + n % 4, 9.0) for n in range(12)]
 SLOW = [(13.0 + n % 4, 14.0) for n in range(12)]
 
 
-def test_a_slower_recovery_is_told_with_both_medians() -> None:
+def test_a_slower_recovery_is_reported_with_both_medians() -> None:
     found = compare(old(*recovering(FAST)), new(*recovering(SLOW)))
 
     row = recovery(found)
@@ -241,7 +241,7 @@ def test_a_slower_recovery_is_told_with_both_medians() -> None:
     assert recovery(compare(old(*recovering(SLOW)), new(*recovering(FAST)))).words == "faster"
 
 
-def test_without_a_difference_none_is_told() -> None:
+def test_without_a_difference_none_is_reported() -> None:
     found = compare(old(*recovering(FAST)), new(*recovering(FAST[::-1])))
 
     assert recovery(found).words == "no difference beyond chance"
@@ -287,7 +287,7 @@ def test_five_pairs_of_strata_of_their_own_are_too_few() -> None:
     assert permutation_test({"": pairs["0"] * 5}, {"": later["0"] * 5}) is not None
 
 
-def test_another_mix_of_contracts_is_no_difference() -> None:
+def test_another_mix_of_contracts_is_not_a_difference() -> None:
     random = Random(1)
 
     def mix(fast: int, slow: int) -> list[ScenarioResult]:
@@ -350,7 +350,7 @@ def test_a_share_has_the_interval_of_clopper_and_pearson(
     assert Share(count=0, of=0).interval == (0, 1)
 
 
-def test_what_is_permitted_is_counted_for_each_kind_that_both_have() -> None:
+def test_permitted_anomalies_are_counted_for_each_shared_kind() -> None:
     lost = {"lost-write": AnomalyCount(count=3, permitted=True)}
     none = {"lost-write": AnomalyCount(count=0, permitted=True)}
     forbidden = {"duplicate": AnomalyCount(count=1, permitted=False)}
@@ -447,7 +447,7 @@ def test_a_campaign_is_the_runs_in_its_folder_and_the_last_attempt_counts(tmp_pa
         read_side(str(folder), tmp_path)
 
 
-def test_what_is_no_side_is_refused_with_what_there_is(tmp_path: Path) -> None:
+def test_an_invalid_side_is_rejected_with_the_choices(tmp_path: Path) -> None:
     for name in ("nowhere", "4.3.1"):
         with pytest.raises(UsageError, match=r"has no runs; `kafka-chaos nightly` adds them"):
             read_side(name, tmp_path)
@@ -483,7 +483,7 @@ def test_a_run_without_a_verdict_and_one_of_a_claim_are_refused(tmp_path: Path) 
     [(clean(6), 0), ([*clean(5), ran(LOSS, seed=5)], 1), (clean(2), 3)],
     ids=["nothing new", "a new finding", "too few"],
 )
-def test_the_command_says_it_and_ends_with_its_verdict(
+def test_the_command_prints_the_comparison_and_exits_with_its_verdict(
     invoke: Callable[..., tuple[int, str, str]],
     tmp_path: Path,
     runs: list[ScenarioResult],

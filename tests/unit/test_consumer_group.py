@@ -43,7 +43,7 @@ def test_a_workload_that_cannot_be_is_refused(wrong: dict[str, Any]) -> None:
         ConsumerGroup(**wrong)
 
 
-def test_that_librdkafka_has_no_plain_sticky_is_said() -> None:
+def test_the_sticky_assignor_is_rejected_for_librdkafka() -> None:
     with pytest.raises(UsageError, match="no eager sticky assignor"):
         ConsumerGroup(assignor="sticky")  # type: ignore[arg-type]
 
@@ -66,7 +66,7 @@ def test_every_client_has_a_process_number_of_its_own_and_settings_in_json() -> 
     ]
 
 
-def test_at_the_end_one_asks_where_the_group_is_that_does_not_join_it() -> None:
+def test_the_final_offsets_are_fetched_by_a_client_outside_the_group() -> None:
     auditor = ConsumerGroup().readers(Contract())[-1]
 
     assert (auditor.role, auditor.settings["audit"]) == ("reader", True)
@@ -86,7 +86,7 @@ def test_librdkafka_takes_the_settings_of_every_assignor(assignor: Any) -> None:
         assert config["session.timeout.ms"] == SESSION_MS
 
 
-def test_members_are_told_of_the_ends_of_partitions_if_that_is_wanted() -> None:
+def test_members_get_partition_eof_on_request() -> None:
     name = "enable.partition.eof"
     wanted = configure(
         "mixed", Overrides(workload_name="consumer_group", workload={"partition_eof": "on"})
@@ -117,7 +117,7 @@ def moves(seed: int, duration_s: float = 300, **changes: Any) -> list[Move]:
 
 @pytest.mark.parametrize("seed", range(20))
 @pytest.mark.parametrize("subscribers", [2, 3])
-def test_one_member_always_stays_and_never_are_there_many_more(seed: int, subscribers: int) -> None:
+def test_the_group_size_stays_within_its_bounds(seed: int, subscribers: int) -> None:
     there = [subscribers]
     emptied = []
     for move in moves(seed, subscribers=subscribers):
@@ -154,7 +154,7 @@ def test_half_a_minute_sees_members_join_leave_and_die(seed: int) -> None:
 @pytest.mark.parametrize(
     ("commits", "act"), [("before-processing", "processing"), ("after-processing", "commit")]
 )
-def test_the_first_death_catches_a_member_with_something_in_hand(commits: Any, act: str) -> None:
+def test_the_first_kill_hits_a_member_that_holds_records(commits: Any, act: str) -> None:
     deaths = [
         move.before
         for move in moves(3, commits=commits)
@@ -168,7 +168,7 @@ def test_no_moves_are_drawn_if_none_are_wanted() -> None:
     assert moves(1, churn_s=0) == []
 
 
-def test_moves_and_faults_stand_in_one_plan_and_do_not_change_each_other() -> None:
+def test_membership_changes_and_faults_are_planned_independently() -> None:
     def drawn(name: str | None, seed: int) -> dict[str, Any]:
         scenario = configure("mixed", Overrides(workload_name=name, calm_share=0.0))
         found: dict[str, Any] = json.loads(plan_json(scenario, seed))
@@ -183,7 +183,7 @@ def test_moves_and_faults_stand_in_one_plan_and_do_not_change_each_other() -> No
     assert grouped["moves"] != drawn("consumer_group", 8)["moves"]
 
 
-def test_under_the_new_protocol_brokers_are_told_to_notice_a_death_soon() -> None:
+def test_the_consumer_protocol_gets_a_short_session_timeout() -> None:
     def config(assignor: str, **cluster: Any) -> dict[str, str]:
         overrides = Overrides(
             cluster=cluster, workload_name="consumer_group", workload={"assignor": assignor}

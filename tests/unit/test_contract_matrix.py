@@ -84,7 +84,7 @@ def test_a_contract_that_defaults_make_the_same_is_run_once() -> None:
     assert "the same as an earlier contract" in left_out["acks=all, idempotence=True"]
 
 
-def test_every_cell_gets_the_same_damage_byte_for_byte() -> None:
+def test_every_cell_gets_an_identical_fault_plan() -> None:
     for scenario in ("weak_spots", "mixed"):
         chosen, _ = combine(
             {"acks": ["0", "1", "all"], "min_isr": [1, 2], "kafka": ["4.3.1", "3.9.1"]},
@@ -114,7 +114,7 @@ def test_a_matrix_of_nothing_is_refused_with_the_reason() -> None:
 @pytest.mark.parametrize("acks", ["0", "1", "all"])
 @pytest.mark.parametrize("min_isr", [1, 2])
 @pytest.mark.parametrize("idempotence", [True, False])
-def test_what_the_damage_must_cause_is_what_the_contract_permits(
+def test_the_faults_must_provoke_the_anomalies_that_the_contract_permits(
     acks: Any, min_isr: int, idempotence: bool
 ) -> None:
     try:
@@ -232,12 +232,12 @@ def test_a_run_that_could_not_be_made_is_unknown_and_says_what_would_be_permitte
     assert row["verdict"] == "? UNKNOWN (control run)"
 
 
-def test_what_all_rows_share_has_no_column() -> None:
+def test_a_setting_that_all_rows_share_has_no_column() -> None:
     assert list(table_of(unmade()).settings) == ["acks", "min_isr", "idempotence"]
     assert next(iter(table_of(unmade(), unmade({"kafka": "3.9.1"})).settings)) == "kafka"
 
 
-def test_the_pages_show_the_damage_the_reasons_and_what_was_left_out(tmp_path: Path) -> None:
+def test_the_pages_show_the_faults_the_reasons_and_the_omitted_cells(tmp_path: Path) -> None:
     found = {"phantom": AnomalyCount(count=1, permitted=False)}
     table = table_of(
         replace(unmade(), anomalies=found, run="a-run"), left_out={"acks=0": "It <cannot> be."}
@@ -256,7 +256,7 @@ def test_the_pages_show_the_damage_the_reasons_and_what_was_left_out(tmp_path: P
     assert "It &lt;cannot> be." in markdown
 
 
-def test_a_result_is_what_the_report_says(machine: Machine, tmp_path: Path) -> None:
+def test_a_result_matches_its_report(machine: Machine, tmp_path: Path) -> None:
     machine.report = lambda runner: replace(
         report(runner, Verdict.UNKNOWN, reasons=("Too little.",), destroys_data=False),
         liveness={"widest": None},
@@ -297,7 +297,7 @@ def test_the_command_runs_the_product_and_its_exit_code_is_the_worst(
     assert "1 FORBIDDEN" in result.stderr
 
 
-def test_with_faults_of_ones_own_the_default_scenario_is_the_one_that_deals_them(
+def test_custom_faults_select_the_random_scenario_by_default(
     monkeypatch: pytest.MonkeyPatch, machine: Machine, tmp_path: Path
 ) -> None:
     invoke(

@@ -143,21 +143,21 @@ def test_every_row_has_a_reason_a_source_and_what_of_the_contract_permits(
         assert bool(row.permits) == row.permitted or chapter.anomaly == "unseen"
 
 
-def test_every_checker_has_a_chapter_and_every_chapter_is_there_once() -> None:
+def test_every_checker_has_exactly_one_rule_set() -> None:
     names = [chapter.anomaly for chapter in TABLE]
 
     assert len(names) == len(set(names))
     assert set(CHECKERS) <= set(names)
 
 
-def test_what_nobody_has_heard_of_is_forbidden() -> None:
+def test_an_unknown_anomaly_is_forbidden() -> None:
     at = Circumstances(contract=Contract(acks="0"), kafka="4.3.1")
 
     assert not rule("moved-to-mars", None, at).permitted
     assert not rule("duplicate", "moved-to-mars", replace(at, contract=Contract())).permitted
 
 
-def test_a_chapter_that_leaves_something_open_is_refused() -> None:
+def test_an_incomplete_rule_set_is_rejected() -> None:
     why = Reason("It is so.", "a test")
     with pytest.raises(UsageError, match="must match every case"):
         RuleSet(anomaly="x", means="X.", rows=(permitted(why, given=ACKS_0),))
@@ -218,13 +218,13 @@ def test_the_page_is_up_to_date() -> None:
     assert text == markdown_page(), "`make contracts` writes it anew."
 
 
-def test_the_page_is_written_where_it_is_told(tmp_path: Path) -> None:
+def test_the_page_is_written_to_the_given_path(tmp_path: Path) -> None:
     assert main([str(tmp_path / "page.md")]) == 0
     assert (tmp_path / "page.md").read_text(encoding="utf-8") == markdown_page()
     assert main([]) == 2
 
 
-def test_the_page_tells_every_row_and_marks_every_contract() -> None:
+def test_the_page_lists_every_rule_and_marks_every_contract() -> None:
     page = markdown_page()
 
     for rules in TABLE:
@@ -247,7 +247,7 @@ def test_the_page_tells_every_row_and_marks_every_contract() -> None:
         ("unseen", "Not a violation, but the verdict is UNKNOWN."),
     ],
 )
-def test_a_line_says_what_permits(anomaly: str, line: str) -> None:
+def test_the_summary_line_names_the_permitting_conditions(anomaly: str, line: str) -> None:
     (chapter,) = (chapter for chapter in TABLE if chapter.anomaly == anomaly)
 
     assert one_line_summary(chapter).endswith(line)

@@ -92,7 +92,7 @@ def test_nothing_is_known_where_a_copy_is_missing(tmp_path: Path, why: str | Non
     assert rows(tmp_path) == ([], [])
 
 
-def test_a_log_that_cannot_be_read_tells_nothing(tmp_path: Path) -> None:
+def test_an_unreadable_log_gives_no_state(tmp_path: Path) -> None:
     write_coordinators(tmp_path, batch(0, [(key("one"), b"\x00\x00?")]))
 
     assert rows(tmp_path) == ([], [])

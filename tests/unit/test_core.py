@@ -26,7 +26,7 @@ def test_durations_are_read_as_people_write_them(text: str, seconds: float) -> N
 
 
 @pytest.mark.parametrize("text", ["", "30", "s", "-5s", "0s", "5 moments", "1w", "1e3s", "5s5s"])
-def test_anything_else_is_no_duration(text: str) -> None:
+def test_an_invalid_duration_is_rejected(text: str) -> None:
     with pytest.raises(UsageError, match="is not a duration"):
         parse_duration_s(text)
 
@@ -70,7 +70,7 @@ def test_a_wait_that_took_most_of_its_limit_says_so(
     ]
 
 
-def test_a_wait_that_is_stopped_says_so_and_not_that_its_time_was_over(
+def test_a_stopped_wait_is_not_reported_as_a_timeout(
     instant_time: list[float],
 ) -> None:
     stop = threading.Event()
@@ -168,7 +168,7 @@ def test_contracts_that_kafka_would_refuse_are_refused_first(
         Contract(**settings)  # type: ignore[arg-type]  # wrong on purpose
 
 
-def test_idempotence_follows_acks_unless_said() -> None:
+def test_idempotence_follows_acks_by_default() -> None:
     assert Contract(acks="all").idempotent
     assert not Contract(acks="1").idempotent
     assert not Contract(acks="all", idempotence=False).idempotent

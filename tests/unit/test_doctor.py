@@ -58,7 +58,7 @@ def _check(
     )
 
 
-def test_what_works_is_said_in_one_line() -> None:
+def test_a_passed_check_prints_one_line() -> None:
     machine = Machine()
 
     findings = examine([_check(machine)], fix=False, say=machine.say)
@@ -67,7 +67,7 @@ def test_what_works_is_said_in_one_line() -> None:
     assert machine.said == ["ok       engine: version 7"]
 
 
-def test_what_is_missing_is_said_with_its_cost_and_remedy() -> None:
+def test_a_failed_check_prints_its_impact_and_fix() -> None:
     machine = Machine(works=False)
 
     findings = examine([_check(machine)], fix=False, say=machine.say)
@@ -86,7 +86,7 @@ def test_nothing_is_repaired_unasked() -> None:
     assert machine.repairs == 0
 
 
-def test_what_was_repaired_is_tried_again() -> None:
+def test_a_check_is_repeated_after_its_repair() -> None:
     machine = Machine(works=False)
 
     findings = examine([_check(machine, repair=machine.repair)], fix=True, say=machine.say)
@@ -95,7 +95,7 @@ def test_what_was_repaired_is_tried_again() -> None:
     assert (machine.tries, machine.repairs) == (2, 1)
 
 
-def test_a_repair_that_fails_is_told_together_with_the_first_reason() -> None:
+def test_a_repair_that_fails_is_reported_together_with_the_first_reason() -> None:
     machine = Machine(works=False, reparable=False)
 
     findings = examine([_check(machine, repair=machine.repair)], fix=True, say=machine.say)
@@ -115,7 +115,7 @@ def test_a_wait_that_ends_is_a_finding_and_no_crash() -> None:
     assert findings[0].detail == "Waited 11 s for a lease."
 
 
-def test_what_needs_a_missing_thing_is_not_tried() -> None:
+def test_a_check_is_skipped_if_its_prerequisite_failed() -> None:
     broken, other = Machine(works=False), Machine()
 
     findings = examine(
@@ -127,7 +127,7 @@ def test_what_needs_a_missing_thing_is_not_tried() -> None:
     assert "it needs engine" in findings[1].detail
 
 
-def test_what_passed_before_is_trusted_unless_it_is_quick_to_try() -> None:
+def test_a_slow_check_that_passed_before_is_skipped() -> None:
     slow, fast = Machine(), Machine()
     trusted = {"spark": "version 6", "engine": "version 6"}
 

@@ -51,7 +51,7 @@ def test_the_readme_is_short() -> None:
 
 
 @each_document
-def test_what_a_document_links_to_is_there(document: Path) -> None:
+def test_every_link_has_a_target(document: Path) -> None:
     text = document.read_text(encoding="utf-8")
     targets = [link.partition("#")[0] for link in re.findall(r"\]\(([^)\s]+)\)", text)]
 
@@ -65,7 +65,7 @@ def test_what_a_document_links_to_is_there(document: Path) -> None:
 
 
 @each_document
-def test_the_files_that_a_document_names_are_there(document: Path) -> None:
+def test_every_file_that_a_document_names_exists(document: Path) -> None:
     text = document.read_text(encoding="utf-8")
     named = re.findall(rf"(?<![\w./-])((?:{FOLDERS})/[\w./-]*\w)(?![\w/]*[<*…])", text)
 
@@ -93,7 +93,7 @@ def test_the_commands_that_a_document_shows_can_be_called(document: Path) -> Non
     assert unknown == []
 
 
-def test_a_command_is_run_by_a_test_or_something_says_why_not() -> None:
+def test_every_documented_command_is_tested_or_has_a_reason() -> None:
     reasons = [(pattern, command) for pattern in NOT_RUN for command in shown()
                if re.fullmatch(pattern, command)]  # fmt: skip
 
@@ -161,7 +161,7 @@ def test_the_checker_of_the_documents_applies_to_runs(monkeypatch: pytest.Monkey
     assert rules.needing_events(None, at)[0].after == (kafka_chaos.Cause.LEADER_FAULT,)
 
 
-def test_the_fault_of_the_documents_works_as_it_stands(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_documented_custom_fault_works(monkeypatch: pytest.MonkeyPatch) -> None:
     _load_example("@fault(", FAULTS, monkeypatch)
     fault = FAULTS["quick_bounce"]()
     cluster = FakeCluster().leased(Lease(fault_id="1", hold_s=1, limit_s=60))

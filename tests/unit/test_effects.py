@@ -58,7 +58,7 @@ def test_a_fault_is_felt_by_a_sign(sign: str, tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("sign", sorted(SIGNS))
-def test_what_happened_before_a_fault_is_no_sign_of_it(sign: str, tmp_path: Path) -> None:
+def test_an_event_before_a_fault_is_not_its_effect(sign: str, tmp_path: Path) -> None:
     tell, _ = SIGNS[sign]
     story = Story(path=tmp_path)
     tell(story)
@@ -68,7 +68,7 @@ def test_what_happened_before_a_fault_is_no_sign_of_it(sign: str, tmp_path: Path
     assert effects(story.events(), (), {"1": True})["1"] == Effect(felt="unfelt")
 
 
-def test_what_befell_another_broker_is_no_sign(tmp_path: Path) -> None:
+def test_an_event_on_another_broker_is_not_an_effect(tmp_path: Path) -> None:
     story = Story(path=tmp_path).state(0, 2, (1, 2, 3)).state(13, 3, (1, 3)).controller(0, 2)
     story.controller(13, 3).registration(13, 2, "fenced")
 
@@ -83,7 +83,7 @@ def test_slow_sends_are_a_sign_beside_a_quiet_phase(tmp_path: Path) -> None:
     assert effect.signs == ("sends took up to 3.0 s, against 0.020 s before any fault",)
 
 
-def test_sends_that_are_slow_all_the_time_are_no_sign(tmp_path: Path) -> None:
+def test_constantly_slow_sends_are_not_an_effect(tmp_path: Path) -> None:
     quiet = tuple(Latency(at_ns=n * S, p99_s=1.0) for n in range(1, 9))
 
     effect = _effect(Story(path=tmp_path), latencies=(*quiet, Latency(at_ns=13 * S, p99_s=3.0)))
@@ -91,13 +91,13 @@ def test_sends_that_are_slow_all_the_time_are_no_sign(tmp_path: Path) -> None:
     assert effect == Effect(felt="unfelt")
 
 
-def test_a_fault_without_witness_is_unproven_whatever_happened(tmp_path: Path) -> None:
+def test_an_unconfirmed_fault_stays_unconfirmed_despite_effects(tmp_path: Path) -> None:
     story = Story(path=tmp_path).state(0, 1, (1, 2, 3)).state(13, 2, (2, 3))
 
     assert _effect(story, proven=False) == Effect(felt="unproven")
 
 
-def test_what_follows_the_next_fault_is_put_down_to_that_one(tmp_path: Path) -> None:
+def test_an_event_after_the_next_fault_is_attributed_to_that_fault(tmp_path: Path) -> None:
     story = Story(path=tmp_path).state(0, 1, (1, 2, 3)).state(26, 2, (2, 3))
     story.fault(10, 20, 1).fault(25, 30, 1)
 

@@ -55,7 +55,7 @@ def test_a_broker_that_never_comes_to_the_end_of_its_shutdown_is_not_waited_for(
     assert ended.nodes == (3,)
 
 
-def test_what_a_fault_did_long_ago_counts_for_nothing(instant_time: list[float]) -> None:
+def test_an_old_fault_does_not_explain_an_exit(instant_time: list[float]) -> None:
     cluster = FakeCluster()
     cluster.processes[3] = None
     ended = BrokerExits(cluster)

@@ -154,7 +154,7 @@ def kill(
     return [decided] if until is None else [decided, healed]
 
 
-def test_a_run_that_recorded_no_processes_tells_nothing(tmp_path: Path) -> None:
+def test_a_run_without_recorded_processes_has_no_exits(tmp_path: Path) -> None:
     (tmp_path / "run.json").write_text("{}")
     run = RunInput(path=tmp_path, contract=Contract(), origin_ns=0)
 
@@ -207,7 +207,7 @@ def test_a_fault_explains_one_end_of_each_victim(tmp_path: Path) -> None:
     ],
     ids=["taken", "and says so", "says otherwise", "crashed", "after the healing", "KRaft"],
 )
-def test_a_start_in_vain_is_no_end_while_the_old_session_lasts(
+def test_a_failed_start_during_the_old_session_is_not_an_unexpected_exit(
     tmp_path: Path, metadata: str, at_s: int, status: int, log: str, *, is_told: bool
 ) -> None:
     faults = kill(1, since=29, until=50)
@@ -219,7 +219,7 @@ def test_a_start_in_vain_is_no_end_while_the_old_session_lasts(
     assert bool(told) is is_told
 
 
-def test_what_ended_before_the_clients_were_started_is_not_counted(tmp_path: Path) -> None:
+def test_exits_before_the_load_are_not_counted(tmp_path: Path) -> None:
     assert run_of(tmp_path, (1, 9, 1)) == []
 
 
@@ -228,7 +228,7 @@ def test_what_ended_before_the_clients_were_started_is_not_counted(tmp_path: Pat
     [(0, "exited"), (1, "exited"), (3, "exited"), (134, "crashed"), (139, "crashed"),
      (137, "killed"), (143, "terminated"), (130, "terminated")],
 )  # fmt: skip
-def test_an_exit_status_tells_how_a_process_ended(tmp_path: Path, status: int, kind: str) -> None:
+def test_an_exit_status_reports_how_a_process_ended(tmp_path: Path, status: int, kind: str) -> None:
     (row,) = run_of(tmp_path, (1, 30, status))
 
     assert (row["kind"], row["said"]) == (kind, None)
@@ -261,7 +261,7 @@ def test_a_broker_that_found_its_disk_full_has_a_kind_of_its_own(tmp_path: Path)
     assert row["kind"] == "no-space"
 
 
-def test_a_node_that_could_not_be_asked_is_told(tmp_path: Path) -> None:
+def test_a_node_that_could_not_be_queried_is_reported(tmp_path: Path) -> None:
     rows = run_of(tmp_path, why="The fault agent does not answer.")
 
     assert {(row["kind"], row.get("status"), row["said"]) for row in rows} == {
@@ -269,7 +269,7 @@ def test_a_node_that_could_not_be_asked_is_told(tmp_path: Path) -> None:
     }
 
 
-def test_a_container_that_ended_is_told(tmp_path: Path) -> None:
+def test_a_container_that_ended_is_reported(tmp_path: Path) -> None:
     state = {
         "running": False, "exit_code": 137, "oom_killed": True, "started_at": "then",
         "finished_at": "now", "error": "",

@@ -69,7 +69,7 @@ def test_ordinary_names_are_not_changed():
     assert markdown.code("run --seed 7 *") == "`run --seed 7 *`"
 
 
-def test_a_new_markdown_template_escapes_without_being_asked(tmp_path):
+def test_a_new_markdown_template_escapes_by_default(tmp_path):
     path = tmp_path / "new.md.j2"
     path.write_text("{{ text }}\n\n{{ [text]|join }}\n\n{{ error }}\n\n{{ text|code }}\n")
 

@@ -147,7 +147,7 @@ def test_an_event_that_needs_a_time_refuses_none(make: Any) -> None:
         make("orders", 0, 0)
 
 
-def test_an_event_says_whose_partitions_it_looks_at() -> None:
+def test_an_event_names_the_topics_that_it_watches() -> None:
     assert topics_of(LeaderElected("orders")) == {"orders"}
     assert topics_of(GROUP) == {OFFSETS_TOPIC}
     assert topics_of(ID) == topics_of(TransactionPrepared()) == {TRANSACTIONS_TOPIC}

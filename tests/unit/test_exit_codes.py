@@ -234,7 +234,7 @@ def test_claims_end_as_their_worst_outcome(
     ],
     ids=lambda value: type(value).__name__,
 )
-def test_what_ends_a_campaign_is_its_exit_code(
+def test_a_campaign_exits_with_the_code_of_the_error_that_ended_it(
     invoke: Callable[..., Ended],
     machine: Machine,
     words: tuple[str, ...],
@@ -290,7 +290,7 @@ def test_a_machine_that_lacks_something_is_exit_4(
 
 
 @pytest.mark.parametrize("command", ["heal", "clean"])
-def test_what_could_not_be_healed_is_exit_5(
+def test_a_failed_heal_exits_with_5(
     invoke: Callable[..., Ended], monkeypatch: pytest.MonkeyPatch, command: str
 ) -> None:
     def fail(**_: Any) -> None:

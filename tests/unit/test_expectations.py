@@ -27,7 +27,7 @@ BATCHES = [batch("kept", 0, 10), batch("doomed", 10, 5)]
         (keeps_all(), range(1), Outcome.REFUTED),
     ],
 )
-def test_losses_are_told_exactly(
+def test_losses_are_reported_exactly(
     tmp_path: Path, test: Test, values: range, outcome: Outcome
 ) -> None:
     folder = recorded_run(tmp_path, lines=BATCHES, anomalies=lost(values))
@@ -36,7 +36,7 @@ def test_losses_are_told_exactly(
 
 
 @pytest.mark.parametrize("test", [loses("doomed"), loses_some("doomed"), keeps_all()])
-def test_what_was_not_read_to_its_end_proves_no_absence(tmp_path: Path, test: Test) -> None:
+def test_an_incomplete_read_proves_no_absence(tmp_path: Path, test: Test) -> None:
     finding = test(recorded_run(tmp_path, lines=BATCHES, complete=False))
 
     assert finding.outcome is Outcome.UNKNOWN
@@ -59,7 +59,7 @@ def test_anomalies_are_looked_for_by_name(tmp_path: Path) -> None:
     assert finds_no("epoch-disorder", "lost-write")(folder).outcome is Outcome.CONFIRMED
 
 
-def test_what_nobody_looked_for_is_neither_there_nor_absent(tmp_path: Path) -> None:
+def test_an_unchecked_anomaly_is_neither_present_nor_absent(tmp_path: Path) -> None:
     folder = recorded_run(tmp_path, lines=BATCHES)
 
     assert finds("nonesuch")(folder).outcome is Outcome.UNKNOWN

@@ -215,7 +215,7 @@ def _installed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[None
         ("checkers", "odd-value", "Return the values that are odd."),
     ],
 )
-def test_what_they_add_is_listed_with_its_meaning(kind: str, name: str, meaning: str) -> None:
+def test_extensions_are_listed_with_their_descriptions(kind: str, name: str, meaning: str) -> None:
     answer = CliRunner().invoke(app, ["list", kind, "--json"])
 
     assert json.loads(answer.stdout)[name] == meaning
@@ -236,7 +236,7 @@ def test_their_scenario_is_planned_with_their_fault_and_their_target() -> None:
     assert "newest_follower" in {step["target"]["name"] for step in steps}
 
 
-def test_their_fault_is_dealt_in_a_scenario_of_ours_with_their_workload() -> None:
+def test_a_custom_fault_and_workload_run_in_a_built_in_scenario() -> None:
     scenario = configure(
         "mixed", Overrides(faults=("lost_host(times=2)", "broker_kill"), workload_name="trickle")
     )
@@ -247,7 +247,7 @@ def test_their_fault_is_dealt_in_a_scenario_of_ours_with_their_workload() -> Non
     assert scenario.workload == WORKLOADS["trickle"](topic="orders", partitions=9)  # type: ignore[call-arg]
 
 
-def test_what_their_fault_and_target_need_is_asked_of_them() -> None:
+def test_the_requirements_of_custom_faults_and_targets_are_checked() -> None:
     with pytest.raises(UsageError, match="no links to partition"):
         configure("lost_hosts", Overrides(cluster={"brokers": 1}, contract=ALONE))
 
@@ -286,7 +286,7 @@ def test_their_claim_is_in_the_catalogue(tmp_path: Path) -> None:
     assert (theirs["number"], theirs["expects"]) == (9001, {"all": "it is"})
 
 
-def test_their_checker_says_how_bad_it_is_what_it_means_and_who_permits_it() -> None:
+def test_a_custom_checker_declares_its_severity_meaning_and_rules() -> None:
     checker = CHECKERS["odd-value"]
 
     assert (checker.severity.name, checker.phrase(2)) == ("DELAYED", "records had odd values")

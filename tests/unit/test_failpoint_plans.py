@@ -105,7 +105,7 @@ def test_a_mix_gives_each_point_a_target_with_its_role(point, target, is_named):
     assert {type(step.target) for step in steps if step.fault.point == point} == {target}
 
 
-def test_a_broker_that_may_have_no_replica_is_no_target():
+def test_a_broker_that_may_have_no_replica_is_not_a_target():
     steps = steps_of("io_error_at", workload={"partitions": 1, "producers": 1})
 
     assert {type(step.target) for step in steps} == {LeaderOf, FollowerOf}

@@ -104,7 +104,7 @@ def test_the_traits_of_the_faults_are_these() -> None:
     }  # fmt: skip
 
 
-def test_every_fault_says_what_it_takes_to_count() -> None:
+def test_every_fault_declares_how_it_is_confirmed() -> None:
     proofs = {name: fault_traits(FAULTS[name]()).proof for name in PLAIN}
     proofs["own_command"] = OwnCommand("break", "heal", "look").traits.proof
 
@@ -171,7 +171,7 @@ def test_the_traits_are_journalled_with_the_decision(tmp_path: Path) -> None:
     }
 
 
-def test_a_question_is_journalled_only_with_an_effect_that_nobody_saw(tmp_path: Path) -> None:
+def test_a_hint_is_journalled_only_for_an_unconfirmed_effect(tmp_path: Path) -> None:
     (tmp_path / "idle").mkdir()
     (tmp_path / "busy").mkdir()
 
@@ -194,7 +194,7 @@ def test_a_question_is_journalled_only_with_an_effect_that_nobody_saw(tmp_path: 
     ],
     ids=["not installed", "the line counts", "older", "older, harmless", "unknown", "nothing"],
 )
-def test_the_line_says_what_a_fault_destroys_and_an_older_line_has_the_fault_asked(
+def test_the_journal_has_a_faults_traits_and_older_lines_use_the_registry(
     decided: dict[str, Any], destroys_data: bool
 ) -> None:
     assert (
@@ -262,7 +262,7 @@ HIDDEN = "did a partition block the probe?"
         ),
     ],
 )
-def test_a_fault_that_nobody_saw_says_what_to_ask(
+def test_an_unconfirmed_fault_gives_a_hint(
     fault: Fault, cluster: FakeCluster, question: str
 ) -> None:
     victims = TWO if fault_traits(fault).hits_pairs else ONE
@@ -330,7 +330,7 @@ def asked_by_name(tree: ast.Module) -> Iterator[str]:
 
 
 @pytest.mark.parametrize("asks", [asked_by_class, asked_by_name])
-def test_nobody_outside_asks_for_the_class_or_the_name_of_a_fault(
+def test_no_other_package_branches_on_a_faults_class_or_name(
     asks: Callable[[ast.Module], Iterator[str]],
 ) -> None:
     found = {name: set(asks(tree)) for name, tree in modules().items()}
@@ -347,5 +347,7 @@ def test_nobody_outside_asks_for_the_class_or_the_name_of_a_fault(
         (asked_by_name, 'CURES = {"broker_kill": 1}'),
     ],
 )
-def test_who_asks_would_be_caught(asks: Callable[[ast.Module], Iterator[str]], line: str) -> None:
+def test_a_branch_on_a_faults_class_or_name_is_detected(
+    asks: Callable[[ast.Module], Iterator[str]], line: str
+) -> None:
     assert any(asks(ast.parse(line)))

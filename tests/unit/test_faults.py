@@ -157,7 +157,7 @@ VAIN = {
 """Where the word of a witness is waited for in vain, and what the error then names."""
 
 
-def test_the_witnesses_of_the_faults_are_these() -> None:
+def test_each_fault_has_its_expected_checks() -> None:
     witnesses: dict[str, set[str]] = {}
     for fault, phase, name in LIES:
         witnesses.setdefault(f"{label(fault)} {phase}", set()).add(name)
@@ -184,9 +184,7 @@ def test_the_witnesses_of_the_faults_are_these() -> None:
 
 
 @pytest.mark.parametrize(("fault", "phase", "name"), LIES, ids=str)
-def test_a_fault_that_one_witness_does_not_confirm_is_not_proven(
-    fault: Fault, phase: str, name: str
-) -> None:
+def test_a_fault_is_unconfirmed_if_one_check_fails(fault: Fault, phase: str, name: str) -> None:
     cluster = FakeCluster()
     leased = cluster.leased(LEASE)
     deed = fault.inject
@@ -242,7 +240,7 @@ def test_a_client_link_of_a_broker_that_is_ill_is_not_proven() -> None:
     assert not ClientLink().inject(Ill().leased(LEASE), ONE).observed
 
 
-def test_a_cut_of_some_packets_that_swallows_the_others_too_is_not_proven() -> None:
+def test_a_partial_filter_that_drops_all_packets_is_unconfirmed() -> None:
     class Deaf(FakeCluster):
         def _answer(self, source: Broker, target: Broker) -> Answer:
             return Answer.UNREACHABLE
@@ -308,7 +306,7 @@ class Refusing(FakeCluster):
         raise ClusterBroken("There is no log of orders 0.")
 
 
-def test_a_power_loss_that_hit_one_of_two_brokers_says_what_it_took() -> None:
+def test_a_power_loss_on_one_of_two_brokers_reports_its_truncations() -> None:
     injected = PowerLoss().inject(Refusing().leased(LEASE), TWO)
 
     assert not injected.observed
@@ -378,20 +376,20 @@ def test_a_link_hands_on_which_way_and_what() -> None:
 
 
 @pytest.mark.parametrize("fault", [Link(), ClientLink()])
-def test_a_link_without_traffic_has_no_witness(fault: Fault) -> None:
+def test_a_link_without_traffic_is_unconfirmed(fault: Fault) -> None:
     leased = FakeCluster(is_idle=True).leased(LEASE)
 
     assert not fault.inject(leased, hit(fault)).observed
 
 
-def test_a_broker_that_hears_nobody_is_not_cut_off_from_its_clients_alone() -> None:
+def test_a_fully_isolated_broker_does_not_confirm_a_client_partition() -> None:
     cluster = FakeCluster()
     cluster.processes[1] = None
 
     assert not ClientLink().inject(cluster.leased(LEASE), ONE).observed
 
 
-def test_a_shutdown_that_takes_too_long_is_reported_and_nobody_is_killed() -> None:
+def test_a_slow_shutdown_is_reported_and_the_broker_is_not_killed() -> None:
     cluster = FakeCluster(ignores_damage=True)
 
     injected = BrokerStop(limit_s=2).inject(cluster.leased(LEASE), ONE)
@@ -401,7 +399,7 @@ def test_a_shutdown_that_takes_too_long_is_reported_and_nobody_is_killed() -> No
     assert cluster.log == ["hold_down 1", "SIGTERM 1"]
 
 
-def test_a_broker_that_somebody_kills_has_not_been_stopped_in_order() -> None:
+def test_a_killed_broker_does_not_confirm_a_controlled_shutdown() -> None:
     class Killed(FakeCluster):
         def signal(self, broker: Broker, signal: str) -> None:
             super().signal(broker, "SIGKILL")
@@ -580,7 +578,7 @@ def test_a_broker_that_answers_for_a_moment_only_is_seen_to_while_another_starts
     assert "killed" not in healed.details
 
 
-def test_a_partition_of_an_idle_network_has_no_witness() -> None:
+def test_a_partition_of_an_idle_network_is_unconfirmed() -> None:
     leased = FakeCluster(is_idle=True).leased(LEASE)
 
     injected = Partition().inject(leased, ONE)
@@ -634,7 +632,7 @@ def test_a_partition_of_unknown_nodes_is_refused() -> None:
         Partition(groups=((1,), (7,))).inject(FakeCluster().leased(LEASE), ())
 
 
-def test_gc_pauses_below_the_share_are_no_proof() -> None:
+def test_gc_pauses_below_the_share_are_unconfirmed() -> None:
     cluster = FakeCluster()
     leased = cluster.leased(replace(LEASE, hold_s=0.1))
     fault = GcPause()
@@ -706,7 +704,7 @@ def test_targets_choose_by_the_state_at_inject_time() -> None:
         ("search-1-0-group", 5), ("polygenelubricants", 0),
     ],
 )  # fmt: skip
-def test_a_name_belongs_to_the_partition_that_java_would_say(name: str, partition: int) -> None:
+def test_a_name_maps_to_the_same_partition_as_in_java(name: str, partition: int) -> None:
     assert coordinating_partition(name, 6) == partition
 
 
@@ -728,7 +726,7 @@ def test_a_coordinator_leads_the_partition_that_its_name_belongs_to(
 
 
 @pytest.mark.parametrize("target", [CoordinatorOf("g"), TransactionCoordinatorOf("t")])
-def test_nobody_coordinates_without_an_internal_topic_or_its_leader(
+def test_there_is_no_coordinator_without_an_internal_topic_or_its_leader(
     target: CoordinatorOf | TransactionCoordinatorOf,
 ) -> None:
     counts = {"__consumer_offsets": 1, "__transaction_state": 1}
@@ -766,7 +764,7 @@ def test_targets_of_several_brokers_count_them() -> None:
     }
 
 
-def test_an_isr_is_brought_down_to_what_is_asked_and_keeps_its_leader() -> None:
+def test_an_isr_shrinks_to_the_requested_size_and_keeps_its_leader() -> None:
     cluster = FakeCluster(leader=2, isr=(3, 2, 1))
 
     alone = IsrDownTo(1, "orders").choose(cluster, Random(1))
@@ -810,7 +808,7 @@ def test_a_random_target_passes_over_the_dead() -> None:
     assert [b.node_id for b in RandomBroker().choose(cluster, Random(1))] == [3]
 
 
-def test_targets_name_nobody_when_there_is_nobody() -> None:
+def test_a_target_without_candidates_selects_no_broker() -> None:
     cluster = FakeCluster(leader=None, isr=(), active_controller=None)
 
     for target in (
@@ -824,7 +822,7 @@ def test_targets_name_nobody_when_there_is_nobody() -> None:
     assert LeaderAndFollower("orders").choose(alone, Random(1)) == ()
 
 
-def test_a_storm_that_is_deaf_at_first_is_told_again() -> None:
+def test_an_ignored_command_to_a_gc_storm_is_repeated() -> None:
     class Deaf(FakeCluster):
         def _gc_stop(self, broker: Broker) -> Any:
             super()._gc_stop(broker)
@@ -850,7 +848,7 @@ def test_a_storm_that_is_deaf_at_first_is_told_again() -> None:
         (OwnCommand("./a", "./b", "./c"), "own_command(./a, ./b, ./c)"),
     ],
 )
-def test_people_are_told_of_a_fault_what_is_not_as_usual(fault: Fault, words: str) -> None:
+def test_a_faults_description_shows_only_changed_parameters(fault: Fault, words: str) -> None:
     assert brief(fault) == words
 
 

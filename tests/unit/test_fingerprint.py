@@ -114,7 +114,7 @@ def test_two_things_that_differ_do_not_share_it(other: tuple[Fingerprint, ...]) 
     assert one.text != another.text
 
 
-def test_lost_records_are_told_apart_by_what_lost_them() -> None:
+def test_lost_records_are_distinguished_by_cause() -> None:
     causes = [
         LOST_BY.format(1, 0, "14.3", "broker_kill"),
         LOST_BY.format(3, 2, "99.0", "broker_kill"),
@@ -129,13 +129,13 @@ def test_lost_records_are_told_apart_by_what_lost_them() -> None:
     ]  # fmt: skip
 
 
-def test_what_nothing_explains_is_laid_to_no_fault_that_happens_to_be_there() -> None:
+def test_an_unexplained_loss_is_not_attributed_to_a_concurrent_fault() -> None:
     (found,) = of(report(offence(kind="unexplained"), kinds=("unexplained",), faults=(KILLED,)))
 
     assert found.explained_by == "nothing known"
 
 
-def test_an_offence_without_a_time_is_laid_to_what_lost_records_in_the_run() -> None:
+def test_a_violation_without_a_time_is_attributed_to_the_runs_loss_cause() -> None:
     located = {"located": {"causes": {
         LOST_BY.format(1, 0, "1.0", "gc_pause"): 3, LOST_BY.format(1, 0, "2.0", "power_loss"): 2,
         LOST_BY.format(2, 0, "3.0", "power_loss"): 2,
@@ -152,7 +152,7 @@ def test_an_offence_without_a_time_is_laid_to_what_lost_records_in_the_run() -> 
     assert of(report(offence(None)))[0].explained_by == "nothing known"
 
 
-def test_what_the_contract_permits_leaves_no_fingerprint() -> None:
+def test_a_permitted_anomaly_has_no_fingerprint() -> None:
     judged = report(offence(), kinds=("a", "b"))
     finding = judged.anomalies["duplicate"]
     permitted = replace(judged, anomalies={"duplicate": replace(finding, permitted=True)})
@@ -202,7 +202,7 @@ def test_every_loss_cause_has_a_key_without_figures(tmp_path: Path, acks: str) -
         ("broker 2 cut orders-0 to offset 1,077 at 3.1 s", "log cut by its broker"),
     ],
 )
-def test_a_cut_log_is_told_by_who_cut_it(words: str, kind: str) -> None:
+def test_truncations_are_distinguished_by_their_origin(words: str, kind: str) -> None:
     assert of(report(offence(lost_by=words)))[0].explained_by == kind
 
 
@@ -283,7 +283,7 @@ def test_two_defects_of_kafka_have_two_fingerprints(one: str, other: str, anomal
     assert not first & second
 
 
-def test_a_commit_lost_by_the_coordinator_is_told_from_one_lost_with_its_disk() -> None:
+def test_a_commit_lost_by_the_coordinator_differs_from_one_lost_with_its_disk() -> None:
     """KAFKA-5600 and a loss of power, in one run of 0.11.0.0."""
     assert len(of_search("kafka5600", "lost-commit")) == 2
 

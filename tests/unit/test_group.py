@@ -71,7 +71,9 @@ def test_a_group_that_was_disturbed_and_came_to_the_end_keeps_nothing_from_a_pas
         ([], "processed nothing"),
     ],
 )  # fmt: skip
-def test_what_was_not_seen_or_not_done_is_said(lines: list[dict[str, Any]], words: str) -> None:
+def test_unconfirmed_and_skipped_membership_changes_are_reported(
+    lines: list[dict[str, Any]], words: str
+) -> None:
     assert any(words in why for why in read(*lines).why_not())
 
 
@@ -92,7 +94,7 @@ BEHIND = {
         ({"still_s": 2.0}, "slow"),
     ],
 )
-def test_where_a_group_is_behind_stands_why(changes: dict[str, Any], why: str) -> None:
+def test_a_lagging_group_has_a_reason(changes: dict[str, Any], why: str) -> None:
     first, second = read({**BEHIND, **changes}).ends
 
     assert (first.partition, first.committed, first.end, first.why) == (0, None, 2, why)
@@ -104,7 +106,7 @@ def test_where_a_group_is_behind_stands_why(changes: dict[str, Any], why: str) -
     [[], [{"event": "behind", "time_ns": 1, "committed": {}, "ends": {}}]],
     ids=["nobody waited", "nobody knows the ends"],
 )
-def test_a_group_that_nobody_asked_for_is_told_as_such(lines: list[dict[str, Any]]) -> None:
+def test_a_group_whose_offsets_were_not_fetched_is_reported(lines: list[dict[str, Any]]) -> None:
     (end,) = read(*lines).ends
 
     assert (end.partition, end.why) == (None, "unasked")
@@ -116,6 +118,6 @@ def test_an_older_folder_does_not_say_why_a_group_is_behind() -> None:
     assert [end.why for end in read(old).ends] == ["unasked", None]
 
 
-def test_a_line_that_is_no_event_is_named() -> None:
+def test_a_line_that_is_not_an_event_is_named() -> None:
     with pytest.raises(HistoryUnreadable, match=r"members.jsonl, line 2"):
         read(COUNTS, {"event": "seen"})

@@ -59,7 +59,7 @@ def rows(
         (repeats_nothing_committed("other"), [], Outcome.UNKNOWN),
     ],
 )
-def test_what_was_in_hand_is_told_from_what_was_not(
+def test_records_held_at_a_kill_are_distinguished_from_others(
     tmp_path: Path, test: Test, found: list[dict[str, Any]], outcome: Outcome
 ) -> None:
     folder = recorded_run(tmp_path, lines=[hand("g", 5, 9)], anomalies=found)
@@ -76,9 +76,7 @@ def test_what_was_in_hand_is_told_from_what_was_not(
         repeats_nothing_committed("g"),
     ],
 )
-def test_what_was_not_read_to_its_end_proves_nothing_about_groups(
-    tmp_path: Path, test: Test
-) -> None:
+def test_an_incomplete_read_proves_nothing_about_groups(tmp_path: Path, test: Test) -> None:
     folder = recorded_run(tmp_path, lines=[hand("g", 5, 9)], complete=False)
 
     assert test(folder).outcome is Outcome.UNKNOWN
@@ -113,7 +111,7 @@ HANDS_62 = [hand("java", 0, 9), hand("delivered", 0, 9), hand("stored", 0, 9)]
         ),
     ],
 )
-def test_automatic_commits_are_judged_client_by_client(
+def test_automatic_commits_are_verified_client_by_client(
     tmp_path: Path, found: list[dict[str, Any]], outcome: Outcome
 ) -> None:
     assert judged("62", tmp_path, lines=HANDS_62, anomalies=found) is outcome

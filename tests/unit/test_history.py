@@ -124,7 +124,7 @@ def test_sends_are_sealed_in_the_order_in_which_they_completed(
     assert ended == [(2, "ok", None), (1, "info", "_MSG_TIMED_OUT"), (0, "ok", None)]
 
 
-def test_what_is_pending_at_the_end_is_info_and_what_was_not_used_is_nothing(
+def test_pending_sends_become_info_and_unused_reservations_are_dropped(
     run_dir: Path, producer: SendRecorder
 ) -> None:
     block = producer.reserve()
@@ -186,7 +186,7 @@ def test_a_file_torn_in_mid_write_is_read_to_its_last_whole_frame(
         assert f"{size - whole} bytes" in crash["detail"]
 
 
-def test_any_damage_before_the_end_is_an_error_that_names_the_file(
+def test_corruption_before_the_end_is_an_error_that_names_the_file(
     run_dir: Path, producer: SendRecorder
 ) -> None:
     producer.reserve()
@@ -201,7 +201,7 @@ def test_any_damage_before_the_end_is_an_error_that_names_the_file(
         assert not list((run_dir / "history" / "event").iterdir())
 
 
-def test_garbage_is_no_history(run_dir: Path) -> None:
+def test_garbage_is_not_a_history(run_dir: Path) -> None:
     raw_file(run_dir).write_bytes(b"garbage")
 
     with pytest.raises(HistoryUnreadable, match="damaged at byte 0"):
@@ -375,7 +375,7 @@ def test_the_ends_of_all_readers_become_one_list(run_dir: Path) -> None:
     assert ends.index('"partition": 1') < ends.index('"partition": 2')
 
 
-def test_a_draft_that_a_killed_reader_left_is_passed_over(run_dir: Path) -> None:
+def test_a_draft_that_a_killed_reader_left_is_skipped(run_dir: Path) -> None:
     (run_dir / "history" / "raw" / ".300.ends.json.draft").write_text("[{")
 
     seal(run_dir)
@@ -383,7 +383,7 @@ def test_a_draft_that_a_killed_reader_left_is_passed_over(run_dir: Path) -> None
     assert (run_dir / "history" / "ends.json").read_text() == "[]\n"
 
 
-def test_a_folder_that_is_no_run_is_named(tmp_path: Path) -> None:
+def test_a_folder_that_is_not_a_run_is_named(tmp_path: Path) -> None:
     with pytest.raises(HistoryUnreadable, match="no folder history/raw"):
         seal(tmp_path)
 

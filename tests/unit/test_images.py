@@ -56,7 +56,7 @@ def test_a_wheel_that_keeps_no_modes_makes_the_same_image(tmp_path: Path) -> Non
     assert modes == {"supervisor": 0o755, "Dockerfile": 0o644}
 
 
-def test_a_document_or_a_compiled_file_is_no_part_of_a_recipe(tmp_path: Path) -> None:
+def test_a_document_or_a_compiled_file_is_not_part_of_a_recipe(tmp_path: Path) -> None:
     recipe = _recipe(tmp_path)
     before = images.hash_folder(recipe)
 
@@ -91,7 +91,7 @@ def test_a_version_that_is_not_published_is_answered_with_those_that_are(
 
 
 @pytest.mark.parametrize("version", ["", "latest", "4", "4.3.1; rm", "v4.3.1", "4.3.1-rc0"])
-def test_what_is_no_version_is_refused_before_the_engine_is_asked(version: str) -> None:
+def test_a_malformed_version_is_rejected_without_the_engine(version: str) -> None:
     with pytest.raises(UsageError, match="not a Kafka version"):
         images.ensure_broker_image(version, say=print)
 
@@ -132,6 +132,6 @@ def test_a_command_that_takes_too_long_is_ended(tmp_path: Path) -> None:
         )
 
 
-def test_a_program_that_is_not_there_is_told_by_name() -> None:
+def test_a_missing_program_is_named() -> None:
     with pytest.raises(EnvironmentBroken, match="kafka-chaos-no-such-program"):
         run(["kafka-chaos-no-such-program"], timeout_s=5)

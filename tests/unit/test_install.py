@@ -224,7 +224,7 @@ def test_a_manually_installed_compose_plugin_is_not_overwritten(machine):
 
 
 @pytest.mark.parametrize("fix", [False, True])
-def test_a_user_outside_the_docker_group_is_told_to_join_it(machine, monkeypatch, fix):
+def test_a_user_outside_the_docker_group_is_advised_to_join_it(machine, monkeypatch, fix):
     monkeypatch.setattr(os, "geteuid", lambda: 1000)
     machine.program("docker", DENIED)
 
@@ -234,7 +234,7 @@ def test_a_user_outside_the_docker_group_is_told_to_join_it(machine, monkeypatch
     assert "install" not in finding.line()
 
 
-def test_a_run_by_a_user_outside_the_docker_group_says_the_same(monkeypatch):
+def test_a_run_outside_the_docker_group_gives_the_same_advice(monkeypatch):
     def denied(**_):
         cause = "('Connection aborted.', PermissionError(13, 'Permission denied'))"
         raise docker.errors.DockerException(f"Error while fetching server API version: {cause}")

@@ -30,7 +30,7 @@ def test_a_shrink_is_read_in_the_words_of_every_generation(line: str) -> None:
     assert not seen.caught_up_ms
 
 
-def test_the_newest_tell_how_long_the_follower_was_behind() -> None:
+def test_recent_versions_log_the_followers_lag_time() -> None:
     (seen,) = isr_changes_in(NEWEST)
 
     assert seen.left == {3}

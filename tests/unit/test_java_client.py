@@ -41,7 +41,7 @@ def test_a_client_is_made_once_a_version(made: list[str], tmp_path: Path) -> Non
     assert f"{tmp_path}/cache/clients/java-3.9.1/libs/*" in first[-2]
 
 
-def test_a_client_is_made_anew_when_our_part_has_changed(made: list[str], tmp_path: Path) -> None:
+def test_the_client_is_rebuilt_when_its_source_changes(made: list[str], tmp_path: Path) -> None:
     java_command("3.9.1", say=print)
     source = tmp_path / "compose" / "clients" / "java" / "KafkaChaosClient.java"
     source.write_text("class KafkaChaosClient { int more; }")

@@ -17,7 +17,7 @@ CLOCK = ClockSample(asked_ns=1, answered_ns=2, host_ns=3)
 STATE = {"time_ns": 1, "topic": "t", "partition": 0, "leader": None, "isr": [1], "replicas": [1]}
 
 
-def test_what_was_appended_is_read_as_the_same_records(tmp_path):
+def test_appended_records_are_read_back_unchanged(tmp_path):
     mark = WatermarkSample(asked_ns=1, answered_ns=2, topic="t", partition=0, offset=7)
 
     SAMPLES.append(tmp_path, [CLOCK, mark])

@@ -85,7 +85,7 @@ def test_a_foreign_key_is_null(tmp_path):
     assert rows_in(tmp_path, keyed(0, [(0, b"k", 5, False)])) == [(0, None, False, 5)]
 
 
-def test_an_emptied_control_batch_is_no_marker():
+def test_an_emptied_control_batch_is_not_a_marker():
     (rows,) = parse(emptied(marker(1, producer=1)) + marker(256, producer=1))
 
     assert rows["marker"].to_pylist() == [None, "commit"]

@@ -98,7 +98,9 @@ def test_only_what_is_known_on_this_version_and_day_does_not_decide(
     assert night(ran, findings=findings).verdict is verdict
 
 
-def test_a_finding_of_a_control_decides_whatever_is_known(machine: Machine, tmp_path: Path) -> None:
+def test_a_finding_of_a_control_counts_even_if_it_is_known(
+    machine: Machine, tmp_path: Path
+) -> None:
     def ends(runner: Runner) -> None:
         if len(machine.runners) > 1:
             runner.stop.set()
@@ -136,14 +138,14 @@ def test_versions_are_written_as_beginnings_and_bounds(
 # -- what is told ----------------------------------------------------------------------------------
 
 
-def test_a_known_finding_is_told_with_its_reason() -> None:
+def test_a_known_finding_is_reported_with_its_reason() -> None:
     lines = night(result(LOSS), result(LOSS, run="s"), findings=known()).lines()
 
     assert f"known finding {LOSS.id} (forbidden by the contract) in 2 runs: {LOSS.text}" in lines
     assert f"known {LOSS.id}: found in 2 runs. The last replica standing." in lines
 
 
-def test_a_known_finding_is_told_where_it_should_not_be() -> None:
+def test_a_known_finding_outside_its_scope_is_reported() -> None:
     summary = night(
         result(LOSS), result(LOSS, kafka="4.1.0", run="s"), findings=known(versions=("<4.1",))
     )
@@ -158,7 +160,7 @@ def test_a_known_finding_is_told_where_it_should_not_be() -> None:
     assert any("in 1 run." in line for line in told)
 
 
-def test_a_known_finding_whose_day_has_passed_is_told() -> None:
+def test_an_expired_known_finding_is_reported() -> None:
     told = night(result(LOSS), findings=known(until=date(2026, 1, 1))).notes()
 
     assert (
@@ -177,7 +179,7 @@ def test_a_known_finding_whose_day_has_passed_is_told() -> None:
     ],
     ids=["ten nights", "nine", "seen in one of them", "nights on other versions"],
 )
-def test_a_known_finding_that_ten_nights_could_have_shown_and_did_not_is_told(
+def test_a_known_finding_that_ten_nights_could_have_shown_and_did_not_is_reported(
     before: list[NightRun], versions: tuple[str, ...], absent: bool
 ) -> None:
     told = night(result(), findings=known(versions=versions), before=before).notes()
@@ -200,7 +202,7 @@ def test_a_known_finding_that_ten_nights_could_have_shown_and_did_not_is_told(
         ("X..........", "resolved"),
     ],
 )
-def test_a_finding_is_told_apart_by_the_nights_that_showed_it(shown_by: str, state: str) -> None:
+def test_a_finding_is_distinguished_by_the_nights_that_showed_it(shown_by: str, state: str) -> None:
     runs = [
         NightRun(night=f"202611{day:02}", result=result(*([LOSS] if sign == "X" else [])))
         for day, sign in enumerate(shown_by, start=1)
@@ -227,7 +229,7 @@ def test_the_summary_names_each_finding_of_the_night_with_its_runs() -> None:
 # -- the file --------------------------------------------------------------------------------------
 
 
-def test_the_file_of_the_current_folder_is_read_if_it_is_there(
+def test_the_file_in_the_current_folder_is_read_if_it_exists(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.chdir(tmp_path)
@@ -276,7 +278,7 @@ def test_the_file_of_the_current_folder_is_read_if_it_is_there(
         ("- [", "is not YAML"),
     ],
 )
-def test_what_is_wrong_in_the_file_is_told_with_its_place(
+def test_an_error_in_the_file_is_reported_with_its_position(
     tmp_path: Path, text: str, words: str
 ) -> None:
     path = tmp_path / "mine.yaml"

@@ -23,7 +23,7 @@ OLD, NEW = Broker(1, "one"), Broker(2, "two")
     ],
     ids=["await_follower", "await_end_of_lead"],
 )
-def test_a_broker_is_asked_alone_at_most_twice_a_second(
+def test_a_single_broker_is_queried_at_most_twice_a_second(
     instant_time: list[float], wait: Callable[[Lab], float]
 ) -> None:
     asked_s: list[float] = []

@@ -72,7 +72,9 @@ def test_the_links_of_one_node_are_one_rule() -> None:
 @pytest.mark.parametrize(
     ("direction", "side"), [("both", "both"), ("to_client", "out"), ("to_broker", "in")]
 )
-def test_clients_are_whoever_is_not_of_the_cluster(direction: ClientDirection, side: str) -> None:
+def test_every_address_outside_the_cluster_counts_as_a_client(
+    direction: ClientDirection, side: str
+) -> None:
     node = Node(node_id=1, service="broker-1", container="c", port=32001)
     broker = place(1, PORTS)
 
@@ -102,7 +104,7 @@ def test_a_broker_without_a_published_port_has_no_clients_to_cut_off() -> None:
         (None, Answer.SILENT),
     ],
 )
-def test_a_knock_tells_answers_from_silence(said: bytes | None, answer: Answer) -> None:
+def test_a_probe_distinguishes_a_response_from_silence(said: bytes | None, answer: Answer) -> None:
     with socket.socket() as server:
         server.bind(("127.0.0.1", 0))
         server.listen()

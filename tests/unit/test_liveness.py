@@ -29,7 +29,7 @@ def test_liveness_has_a_verdict_of_its_own() -> None:
     assert judged(found=2)["verdict"] == "INVALID"
 
 
-def test_liveness_that_nobody_asked_for_or_could_judge_is_unknown() -> None:
+def test_unrequested_or_unverifiable_liveness_is_unknown() -> None:
     assert judged(bound_s=None, judged_s=0)["verdict"] == "UNKNOWN"
     assert judged(judged_s=12)["verdict"] == "UNKNOWN"
 
@@ -69,7 +69,7 @@ def test_the_report_says_how_fast_the_cluster_was(tmp_path: Path) -> None:
     assert any("liveness VALID" in line for line in summary)
 
 
-def test_a_run_of_which_nothing_is_known_says_nothing(tmp_path: Path) -> None:
+def test_a_run_without_timings_reports_none(tmp_path: Path) -> None:
     run = run_of(tmp_path)
 
     assert recovery_times.notes(read_record(run)) == []

@@ -39,7 +39,7 @@ def story(path: Path, min_isr: int, states: list[State], cuts: list[Cut]) -> Sto
         "one that had left the ISR is no copy where one is enough",
     ],
 )
-def test_a_loss_of_every_copy_is_told(
+def test_a_loss_of_every_copy_is_reported(
     min_isr: int, states: list[State], cuts: list[Cut], until_s: float, cut_to: int, tmp_path: Path
 ) -> None:
     events = story(tmp_path, min_isr, states, cuts).events()
@@ -117,7 +117,7 @@ def test_where_the_isr_is_not_known_one_cut_may_have_taken_the_only_copy(
     assert copies_destroyed(events) is destroys
 
 
-def test_the_lead_of_a_last_known_leader_is_told(tmp_path: Path) -> None:
+def test_the_lead_of_a_last_known_leader_is_reported(tmp_path: Path) -> None:
     told = Story(path=tmp_path).state(0, 1, ALL).state(10, None, (), elr=(2,)).state(20, 1, (1,))
 
     (row,) = (row for row in loss_causes(told.events(), ()) if row["is_last_known"])
@@ -129,7 +129,9 @@ def test_the_lead_of_a_last_known_leader_is_told(tmp_path: Path) -> None:
     )
 
 
-def test_where_nobody_leads_the_log_goes_on_where_the_next_leader_says(tmp_path: Path) -> None:
+def test_after_a_leaderless_period_the_log_continues_at_the_next_leaders_offset(
+    tmp_path: Path,
+) -> None:
     told = Story(path=tmp_path).state(0, 1, ALL).state(10, None, (1,)).state(20, 1, (1,))
     replica = Replica(
         broker=1, topic="orders", partition=0, segments=(), sizes_bytes=(),
@@ -156,7 +158,7 @@ def test_where_nobody_leads_the_log_goes_on_where_the_next_leader_says(tmp_path:
         pytest.param((35, 2, 30), False, id="the leader did not begin the epoch there"),
     ],
 )
-def test_an_epoch_that_begins_where_a_fault_cut_says_nothing_of_the_change_before(
+def test_an_epoch_that_starts_at_a_faults_truncation_does_not_bound_the_earlier_change(
     cut: Cut, is_cut_later: bool, tmp_path: Path
 ) -> None:
     states: list[State] = [(0, 1, ALL), (10, 2, (2,)), (20, None, (2,)), (30, 2, (2,))]
@@ -181,7 +183,7 @@ def test_an_epoch_that_begins_where_a_fault_cut_says_nothing_of_the_change_befor
     ],
     ids=["both in the ISR", "one that was not, and one of the two", "none"],
 )
-def test_it_is_told_since_when_faults_had_taken_what_coordinators_noted(
+def test_the_first_loss_of_coordinator_state_has_its_time(
     cut: list[tuple[float, int]], taken_s: tuple[int | None, int | None], tmp_path: Path
 ) -> None:
     topic = "__transaction_state"
@@ -195,7 +197,7 @@ def test_it_is_told_since_when_faults_had_taken_what_coordinators_noted(
     assert [taken["copy_taken_ns"], taken["all_taken_ns"]] == nanoseconds
 
 
-def test_where_nobody_knows_who_led_nothing_is_laid_to_what_coordinators_noted(
+def test_without_known_leaders_no_loss_is_attributed_to_coordinator_state(
     tmp_path: Path,
 ) -> None:
     told = Story(path=tmp_path)

@@ -106,7 +106,7 @@ def test_every_record_of_a_log_is_timed_across_clock_steps(step_ms, steps_at_ms)
         assert last_ns - first_ns < 4 * S, at_ms
 
 
-def test_slow_samples_and_drift_are_no_steps():
+def test_slow_samples_and_drift_are_not_clock_steps():
     random = Random(1)
     samples = [sample(n * 2000, n, random.choice([2, 10, 1800])) for n in range(500)]
 

@@ -64,6 +64,6 @@ def test_a_long_run_leaves_process_numbers_for_the_final_restarts(seed):
         ({"freeze_members": True, "churn_s": 0}, {}, "--churn-every above 0"),
     ],
 )
-def test_what_cannot_run_is_rejected(workload, more, message):
+def test_invalid_settings_are_rejected(workload, more, message):
     with pytest.raises(UsageError, match=message):
         configure("mixed", Overrides(workload_name="consumer_group", workload=workload, **more))

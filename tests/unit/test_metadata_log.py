@@ -78,7 +78,7 @@ def test_eligible_leader_replicas_are_read(tmp_path: Path) -> None:
     assert [one.elr for one in log.changes] == [(2,), ()]
 
 
-def test_controllers_are_told_by_their_control_batches(tmp_path: Path) -> None:
+def test_controllers_are_identified_by_their_control_batches(tmp_path: Path) -> None:
     content = leader_change(0, 900, 101, epoch=4) + batch(1, 1000, [no_op()], epoch=4)
 
     log = read(tmp_path, content)
@@ -93,7 +93,7 @@ def test_half_a_batch_at_the_end_is_left_out(tmp_path: Path) -> None:
     assert states(log) == [(1, (1, 2, 3), 0)]
 
 
-def test_of_several_copies_the_one_that_goes_furthest_counts(tmp_path: Path) -> None:
+def test_the_longest_copy_of_the_log_is_used(tmp_path: Path) -> None:
     longer = BEGIN + batch(2, 2000, [change(0, isr=[1])])
     newer = BEGIN + batch(2, 2000, [change(0, isr=[2], leader=2)], epoch=2)
     write_metadata(tmp_path, longer + batch(3, 3000, [no_op()]), service="controller-101")
@@ -105,19 +105,19 @@ def test_of_several_copies_the_one_that_goes_furthest_counts(tmp_path: Path) -> 
     assert states(log)[-1] == (2, (2,), 1)
 
 
-def test_a_log_without_its_beginning_tells_nothing(tmp_path: Path) -> None:
+def test_a_log_without_its_beginning_is_unusable(tmp_path: Path) -> None:
     write_metadata(tmp_path, batch(7, 2000, [change(0, isr=[1])]), first=7)
 
     assert furthest(read_metadata_logs(tmp_path / "cluster")) is None
 
 
-def test_a_change_of_an_unknown_partition_tells_nothing(tmp_path: Path) -> None:
+def test_a_change_of_an_unknown_partition_makes_the_log_unusable(tmp_path: Path) -> None:
     write_metadata(tmp_path, batch(0, 2000, [change(0, isr=[1])]))
 
     assert furthest(read_metadata_logs(tmp_path / "cluster")) is None
 
 
-def test_records_that_end_too_early_tell_nothing(tmp_path: Path) -> None:
+def test_truncated_records_make_the_log_unusable(tmp_path: Path) -> None:
     write_metadata(tmp_path, batch(0, 2000, [topic("orders")[:9]]))
 
     assert furthest(read_metadata_logs(tmp_path / "cluster")) is None

@@ -14,7 +14,7 @@ def test_every_mutant_can_be_tried() -> None:
     assert {what: why for what, why in why_not.items() if why} == {}
 
 
-def test_every_mutant_names_a_test_or_an_existing_story() -> None:
+def test_every_mutant_names_a_test_or_an_existing_case() -> None:
     titles = {story.title for story in STORIES}
 
     for mutant in read_mutants():

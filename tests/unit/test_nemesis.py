@@ -154,7 +154,7 @@ def _step(fault: Any, at_s: float, hold_s: float = 5.0) -> Step:
     return Step(at_s=at_s, fault=fault, target=LeaderOf("orders"), hold_s=hold_s)
 
 
-def test_victims_are_on_disk_before_the_fault_strikes(tmp_path: Path, run: Run) -> None:
+def test_victims_are_journalled_before_the_injection(tmp_path: Path, run: Run) -> None:
     seen = []
 
     class Peeping(Recorded):
@@ -168,9 +168,7 @@ def test_victims_are_on_disk_before_the_fault_strikes(tmp_path: Path, run: Run) 
     assert seen[0]["victims"] == [1]
 
 
-def test_the_agent_is_told_to_heal_when_the_margin_after_the_hold_is_over(
-    tmp_path: Path, run: Run
-) -> None:
+def test_the_lease_lasts_for_the_hold_plus_the_margin(tmp_path: Path, run: Run) -> None:
     leases: list[Lease] = []
 
     class Peeping(Recorded):
@@ -196,7 +194,7 @@ def test_every_fault_ends_with_its_healing(tmp_path: Path, run: Run) -> None:
 @pytest.mark.parametrize(
     ("observed", "words"), [(True, "healed"), (False, "not confirmed as healed: up no")]
 )
-def test_the_console_says_healed_only_if_a_witness_saw_it(
+def test_the_console_prints_healed_only_after_confirmation(
     run: Run, observed: bool, words: str
 ) -> None:
     told: list[str] = []
@@ -260,9 +258,7 @@ def test_a_stop_heals_at_once_and_begins_nothing_more(tmp_path: Path, run: Run) 
     assert events == ["+a", "-a"]
 
 
-def test_the_hold_counts_from_when_the_fault_was_seen_in_force(
-    run: Run, instant_time: list[float]
-) -> None:
+def test_the_hold_starts_when_the_fault_is_confirmed(run: Run, instant_time: list[float]) -> None:
     times_s: list[float] = []
 
     class Slow(Recorded):
@@ -297,7 +293,7 @@ def test_a_gc_pause_of_a_broker_that_writes_no_gc_log_ends_nothing(
     assert events == ["+next", "-next"]
 
 
-def test_a_fault_that_fails_halfway_is_healed_and_said(tmp_path: Path, run: Run) -> None:
+def test_a_partly_injected_fault_is_healed_and_reported(tmp_path: Path, run: Run) -> None:
     events: list[str] = []
     fault = Recorded("a", events, fails_to_inject=True)
 
@@ -308,7 +304,7 @@ def test_a_fault_that_fails_halfway_is_healed_and_said(tmp_path: Path, run: Run)
     assert "no such wall" in _journal(tmp_path)[1]["error"]
 
 
-def test_nobody_to_hit_is_a_failed_fault_and_not_a_quiet_one(tmp_path: Path, run: Run) -> None:
+def test_a_fault_without_victims_is_reported_as_failed(tmp_path: Path, run: Run) -> None:
     events: list[str] = []
 
     run(FakeCluster(leader=None), [_step(Recorded("a", events), 1)], threading.Event())
@@ -405,7 +401,7 @@ def test_a_step_does_not_listen_while_the_step_before_waits_for_full_replicas(ru
     assert events == ["?", "?", "listen", "+a", "-a", "+b", "-b"]
 
 
-def test_a_step_waits_for_its_event_though_the_step_before_hit_nobody(
+def test_a_step_waits_for_its_event_although_the_previous_had_no_victim(
     tmp_path: Path, run: Run
 ) -> None:
     events: list[str] = []
@@ -436,7 +432,7 @@ def test_an_event_that_does_not_come_is_not_waited_for_for_ever(tmp_path: Path, 
     assert decided[1]["after"]["came_ns"] is None
 
 
-def test_who_follows_an_event_does_not_wait_for_full_replicas(tmp_path: Path, run: Run) -> None:
+def test_a_step_that_follows_an_event_does_not_wait_for_full_isrs(tmp_path: Path, run: Run) -> None:
     events: list[str] = []
     asked: list[float] = []
     after = After(event=Healed(), within_s=1.0)
@@ -482,9 +478,7 @@ def test_a_pattern_finds_the_cluster_whole(pattern: str, order: list[str], run: 
     assert events == order
 
 
-def test_who_is_down_is_healed_while_the_next_step_waits_for_somebody_to_hit(
-    tmp_path: Path, run: Run
-) -> None:
+def test_a_fault_is_healed_while_the_next_step_waits_for_a_victim(tmp_path: Path, run: Run) -> None:
     cluster = FakeCluster()
     everybody = Step(at_s=1, fault=BrokerKill(), target=AllBrokers(), hold_s=40)
     somebody = Step(at_s=5, fault=BrokerKill(), target=RandomBroker(), hold_s=5)
@@ -498,9 +492,7 @@ def test_who_is_down_is_healed_while_the_next_step_waits_for_somebody_to_hit(
     ]  # fmt: skip
 
 
-def test_a_heal_that_fails_while_somebody_is_looked_for_ends_everything(
-    tmp_path: Path, run: Run
-) -> None:
+def test_a_failed_heal_during_victim_selection_ends_the_run(tmp_path: Path, run: Run) -> None:
     class Stuck(BrokerKill):
         def heal(self, cluster: Any, victims: Sequence[Broker]) -> Evidence:
             raise ClusterBroken("no way back")
@@ -554,7 +546,7 @@ def test_a_broker_behind_a_cut_is_shut_down_only_when_that_is_open(
     ],
     ids=["follows an event", "begins alone"],
 )
-def test_only_who_follows_an_event_does_not_wait_for_a_heal_that_takes_long(
+def test_only_a_step_that_follows_an_event_overtakes_a_slow_heal(
     after: After | None, order: list[str], run: Run
 ) -> None:
     events: list[str] = []
@@ -626,7 +618,7 @@ def test_a_link_opens_for_a_broker_that_needs_it_to_start(is_stopped: bool, run:
     assert opened.index("mend") < opened.index("start")
 
 
-def test_what_is_due_is_healed_while_another_fault_is_being_injected(run: Run) -> None:
+def test_a_due_heal_runs_during_another_injection(run: Run) -> None:
     events: list[str] = []
 
     class Long(Recorded):
@@ -665,7 +657,7 @@ def test_data_is_destroyed_on_no_more_brokers_than_the_contract_survives(
     assert ("2", "healed") in lines
 
 
-def test_what_no_contract_survives_is_not_begun(tmp_path: Path, run: Run) -> None:
+def test_a_fault_that_no_contract_survives_is_not_injected(tmp_path: Path, run: Run) -> None:
     step = Step(at_s=1, fault=PowerLoss(), target=AllBrokers(), hold_s=3)
 
     run(FakeCluster(), [step], max_at_once=2, destroys_at_most=1)

@@ -272,7 +272,7 @@ def test_a_number_is_named_where_its_position_would_mislead():
         ("partition(groups=1/9)", {}, r"no nodes \[9\]"),
     ],
 )
-def test_what_cannot_run_is_rejected_before_the_start(fault, cluster, message):
+def test_invalid_settings_are_rejected_before_the_start(fault, cluster, message):
     with pytest.raises(UsageError, match=message):
         configure("mixed", Overrides(faults=(fault,), cluster=cluster))
 

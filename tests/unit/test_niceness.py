@@ -28,7 +28,7 @@ def say(program: str, *, own_session: bool) -> str:
     return done.stdout.strip()
 
 
-def test_a_process_is_as_nice_as_it_was_told() -> None:
+def test_a_process_gets_the_requested_niceness() -> None:
     assert int(say(NICENESS, own_session=False)) == min(os.nice(0) + 7, 19)
 
 
@@ -38,7 +38,7 @@ def test_a_session_gives_way_with_the_process_that_leads_it(own_session: bool) -
     assert say(AUTOGROUP, own_session=own_session).endswith("nice 7") is own_session
 
 
-def test_a_kernel_without_autogroups_is_no_error(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_kernel_without_autogroups_is_not_an_error(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(os, "nice", lambda niceness: niceness)
     monkeypatch.setattr(os, "getsid", lambda _: os.getpid())
 

@@ -108,7 +108,9 @@ def kind(cell: Cell[ScenarioResult]) -> tuple[Any, ...]:
     return tuple(cell.settings.get(name) for name in ("kafka", "acks", "workload", "faults"))
 
 
-def test_what_earlier_nights_did_not_come_to_is_run_first(read: Callable[..., NightMatrix]) -> None:
+def test_combinations_that_earlier_nights_skipped_run_first(
+    read: Callable[..., NightMatrix],
+) -> None:
     alike = read(SMALL.replace('"4.3.1": 3', '"4.3.1": 1'))
     first = [*islice(alike.cells(), 2 + 6)]
 
@@ -118,7 +120,9 @@ def test_what_earlier_nights_did_not_come_to_is_run_first(read: Callable[..., Ni
     assert len({kind(cell) for cell in [*first[2:], *second[2:]]}) == 2 * (2 * 2 + 1)
 
 
-def test_what_reached_rare_situations_is_run_more_often(read: Callable[..., NightMatrix]) -> None:
+def test_combinations_that_reached_rare_situations_run_more_often(
+    read: Callable[..., NightMatrix],
+) -> None:
     first = [*islice(read().cells(), 2 + 60)]
     faults = first[2].settings["faults"]
 
@@ -146,7 +150,7 @@ def test_a_version_of_little_weight_does_not_wait_for_all_of_the_others(
     assert {cell["kafka"] for cell in cells} == {"4.3.1", "3.9.1"}
 
 
-def test_what_holds_for_every_run_is_in_every_run_and_in_the_control(
+def test_common_settings_apply_to_every_run_and_the_control(
     read: Callable[..., NightMatrix],
 ) -> None:
     control, _, first = (cell.run for cell in islice(read().cells(), 3))
@@ -206,7 +210,7 @@ steps:
 """
 
 
-def test_a_night_runs_scenario_files_and_its_own_settings_stand_above_theirs(
+def test_night_settings_override_those_of_its_scenario_files(
     read: Callable[..., NightMatrix], tmp_path: Path
 ) -> None:
     (tmp_path / "mine.yaml").write_text(MINE)
@@ -257,7 +261,7 @@ def test_a_night_runs_scenario_files_and_its_own_settings_stand_above_theirs(
         ("steps: []", "list of steps"),
     ],
 )
-def test_what_is_wrong_in_a_scenario_file_of_a_night_is_told_with_its_place(
+def test_an_error_in_a_nights_scenario_file_has_its_position(
     read: Callable[..., NightMatrix], tmp_path: Path, line: str, said: str
 ) -> None:
     (tmp_path / "mine.yaml").write_text(f"duration: 20s\n{line}\n")
@@ -297,7 +301,7 @@ def test_a_run_is_repeated_from_the_settings_in_its_folder(
     assert ScenarioRun(again).plan_json(cell.seed) == cell.run.plan_json(cell.seed)
 
 
-def test_what_cannot_be_run_is_told_in_a_line_for_each_reason(
+def test_impossible_combinations_get_one_line_per_reason(
     read: Callable[..., NightMatrix],
 ) -> None:
     excluded, impossible = read().left_out_lines()
@@ -320,7 +324,7 @@ def test_a_night_in_which_nothing_can_be_run_is_refused(
         run_nightly(night, Session(store=tmp_path / "runs"))
 
 
-def test_a_night_of_a_file_goes_on_with_its_seeds_and_no_other_does(
+def test_only_the_same_night_file_resumes_with_its_seeds(
     machine: Machine, tmp_path: Path, read: Callable[..., NightMatrix]
 ) -> None:
     end_after(machine, 2)
@@ -365,7 +369,7 @@ def test_the_project_counts_below_the_file(read: Callable[..., NightMatrix]) -> 
         ("acks: all\nexclude: [{kafka: 3.9.1}]", "2:12: The file sets no kafka"),
     ],
 )
-def test_what_is_wrong_is_told_with_its_place(
+def test_an_error_is_reported_with_its_position(
     read: Callable[..., NightMatrix], text: str, words: str
 ) -> None:
     with pytest.raises(UsageError) as raised:
@@ -415,7 +419,7 @@ def test_nightly_runs_the_matrix_of_a_file(
 
 
 @pytest.mark.parametrize("first", [("mine.yaml",), ("--kafka", "3.9.1")])
-def test_resume_alone_goes_on_with_the_last_night_whatever_it_was(
+def test_resume_without_settings_continues_the_last_night(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path, machine: Machine, first: tuple[str, ...]
 ) -> None:
     monkeypatch.chdir(tmp_path)
@@ -458,7 +462,7 @@ def test_a_last_night_that_cannot_be_read_is_named(
     assert said in " ".join(capfd.readouterr().err.split())
 
 
-def test_a_flag_beside_a_file_that_says_it_is_refused(
+def test_a_flag_that_the_file_also_sets_is_rejected(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path, capfd: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.chdir(tmp_path)

@@ -123,7 +123,7 @@ def test_findings_have_a_card_each_new_ones_first(tmp_path: Path) -> None:
     assert "<b>1 new</b>" in page
 
 
-def test_a_link_that_a_browser_would_run_is_no_link(tmp_path: Path) -> None:
+def test_a_script_url_is_not_linked(tmp_path: Path) -> None:
     entry = Known(fingerprint=LOSS.id, why="x", link="javascript:alert(1)")
     known = KnownFindings(entries=(entry,), today=TODAY)
 
@@ -167,7 +167,7 @@ def test_figures_of_a_night_are_summed_over_its_runs() -> None:
     assert (row.under_fault, row.acked_per_s) == (0.25, 100.0)
 
 
-def test_kinds_of_faults_are_told_apart_by_how_many_runs_ended_unknown() -> None:
+def test_kinds_of_faults_are_distinguished_by_how_many_runs_ended_unknown() -> None:
     index = Index(
         runs=[ran("20261101-x", verdict=Verdict.UNKNOWN), ran("20261102-x"), ran("20261102-x")],
         known=KnownFindings(),
@@ -191,7 +191,7 @@ def test_quantities_are_lines_over_the_nights() -> None:
     assert "25%" in quantities["time under fault"]
 
 
-def test_a_control_is_no_part_of_the_lines() -> None:
+def test_controls_are_left_out_of_the_trend_lines() -> None:
     runs = [ran("20261101-x"), ran("20261102-x", control=True)]
 
     (quantities,) = Index(runs=runs, known=KnownFindings()).lines().values()

@@ -38,9 +38,7 @@ def spend(machine: Machine, store: Path, runs: int, *, resume: bool = False) -> 
     return run_nightly(Night(seed=7), session)
 
 
-def test_each_run_of_a_night_has_a_line_that_tells_all_that_tools_need(
-    machine: Machine, tmp_path: Path
-) -> None:
+def test_each_run_has_a_complete_line_in_the_night_log(machine: Machine, tmp_path: Path) -> None:
     machine.report = lambda runner: report(runner, Verdict.INVALID, duplicate=(3, False))
 
     spend(machine, tmp_path, 2)
@@ -71,9 +69,7 @@ def test_a_line_is_read_as_it_was_written(machine: Machine, tmp_path: Path) -> N
     assert [run.result for run in read_nights(tmp_path)] == list(summary.results)
 
 
-def test_a_night_that_goes_on_writes_no_line_twice_and_none_too_few(
-    machine: Machine, tmp_path: Path
-) -> None:
+def test_a_resumed_night_logs_each_run_exactly_once(machine: Machine, tmp_path: Path) -> None:
     spend(machine, tmp_path, 2)
     first, second, _stopped = (tmp_path / NIGHTS).read_text().splitlines(keepends=True)
     # Killed between the result and its line, and in the middle of that.
@@ -102,7 +98,7 @@ def test_a_run_that_could_not_be_made_has_a_line_without_a_folder(
     assert "no port is free" in line["reasons"][0]
 
 
-def test_lines_of_several_nights_lie_in_one_file(machine: Machine, tmp_path: Path) -> None:
+def test_lines_of_several_nights_are_in_one_file(machine: Machine, tmp_path: Path) -> None:
     result, _stopped = spend(machine, tmp_path, 1).results
     for night in ("20260101T000000-nightly-1", "20260102T000000-nightly-1"):
         log = NightLog(tmp_path, night)
@@ -179,7 +175,7 @@ def test_the_share_of_a_run_is_of_the_time_that_it_took_without_its_verification
     assert run.document()["under_fault_share"] == 0.25
 
 
-def test_a_night_says_for_how_much_of_its_time_faults_were_in_force(
+def test_a_night_says_for_how_much_of_its_time_faults_were_active(
     machine: Machine, tmp_path: Path
 ) -> None:
     machine.report = _measured

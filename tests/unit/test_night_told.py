@@ -115,7 +115,7 @@ def test_a_program_is_given_the_document_and_its_output_stays_off_stdout(
         ("sh -c 'exec 0<&-; exit 3'", "failed with exit code 3"),
     ],
 )
-def test_a_program_that_fails_or_hangs_is_told_and_nothing_more(command: str, words: str) -> None:
+def test_a_failing_or_hanging_hook_is_only_reported(command: str, words: str) -> None:
     said: list[str] = []
 
     run_hook({"x": "y" * 200_000}, parse_command(command) or [], say=said.append, limit_s=0.2)
@@ -125,7 +125,7 @@ def test_a_program_that_fails_or_hangs_is_told_and_nothing_more(command: str, wo
 
 
 @pytest.mark.parametrize("text", ["no-such-program", "", "sh -c 'open"])
-def test_what_cannot_be_run_is_refused_before_anything_is_started(text: str) -> None:
+def test_an_invalid_hook_is_rejected_before_the_start(text: str) -> None:
     with pytest.raises(UsageError, match="--on-finish"):
         parse_command(text)
 
@@ -135,7 +135,7 @@ def test_what_cannot_be_run_is_refused_before_anything_is_started(text: str) -> 
     [("summary", {"night": TONIGHT, "verdict": "INVALID"}, 1),
      (HealFailed("a rule stays"), {"verdict": None, "error": "a rule stays"}, 5)],
 )  # fmt: skip
-def test_the_end_of_a_night_is_told_also_where_it_was_broken_off(
+def test_the_hook_also_runs_after_an_interrupted_night(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path, ends: Any, told: dict[str, Any], code: int
 ) -> None:
     def spend(*_: Any, **__: Any) -> NightSummary:

@@ -120,7 +120,7 @@ def test_a_run_of_a_night_is_repeated_from_the_settings_in_its_folder() -> None:
 
 
 @pytest.mark.parametrize("seed", [7, None])
-def test_a_killed_night_goes_on_in_its_folder_with_its_seeds(
+def test_a_killed_night_resumes_in_its_folder_with_its_seeds(
     machine: Machine, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, seed: int | None
 ) -> None:
     cleaned: list[str] = []
@@ -224,7 +224,7 @@ def test_a_night_says_which_situations_were_reached_how_often_and_under_which_fa
     assert night.document()["situations"] == night.situations
 
 
-def test_what_is_found_in_a_run_stands_in_the_summary(machine: Machine, tmp_path: Path) -> None:
+def test_a_runs_findings_appear_in_the_summary(machine: Machine, tmp_path: Path) -> None:
     machine.report = lambda runner: report(runner, lost_write=(12, True))
 
     summary = run_nightly(Night(seed=7), ends_after(1, machine, Session(store=tmp_path)))
@@ -253,7 +253,7 @@ def lose_once(machine: Machine, number: int) -> None:
     machine.report = found
 
 
-def test_a_run_that_found_something_is_run_again_before_the_night_goes_on(
+def test_a_run_that_found_something_is_run_again_before_the_night_continues(
     machine: Machine, tmp_path: Path
 ) -> None:
     lose_once(machine, 2)
@@ -270,7 +270,7 @@ def test_a_run_that_found_something_is_run_again_before_the_night_goes_on(
     assert len(titles) == 1
 
 
-def test_what_is_known_is_not_run_again(machine: Machine, tmp_path: Path) -> None:
+def test_a_known_finding_is_not_repeated(machine: Machine, tmp_path: Path) -> None:
     lose_once(machine, 2)
     first = run_nightly(Night(seed=7), ends_after(3, machine, Session(store=tmp_path / "a")))
     (fingerprint,) = {f for r in first.results for f in r.fingerprints}
@@ -282,9 +282,7 @@ def test_what_is_known_is_not_run_again(machine: Machine, tmp_path: Path) -> Non
     assert again(machine) == [False] * 5
 
 
-def test_a_night_that_goes_on_makes_the_repetitions_that_are_missing(
-    machine: Machine, tmp_path: Path
-) -> None:
+def test_a_resumed_night_makes_the_missing_repetitions(machine: Machine, tmp_path: Path) -> None:
     lose_once(machine, 2)
     run_nightly(Night(seed=7), ends_after(4, machine, Session(store=tmp_path)))
     machine.runners.clear()
@@ -311,7 +309,7 @@ def test_a_control_is_not_run_again_for_what_it_must_lose(machine: Machine, tmp_
     [(EnvironmentBroken("no room"), Verdict.VALID), (ClusterBroken("mute"), Verdict.UNKNOWN)],
     ids=["for want of room on the disk", "a cluster that does not start"],
 )
-def test_what_the_machine_could_not_run_is_no_doubt_about_kafka(
+def test_an_environment_failure_is_not_counted_against_kafka(
     machine: Machine, tmp_path: Path, monkeypatch, error: KafkaChaosError, verdict: Verdict
 ) -> None:
     session = Session(store=tmp_path)

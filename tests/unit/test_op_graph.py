@@ -70,7 +70,7 @@ def ring() -> Past:
     )
 
 
-def test_a_long_cycle_is_told_edge_by_edge(ring: Past) -> None:
+def test_a_long_cycle_is_reported_edge_by_edge(ring: Past) -> None:
     cycle, companion = found_in(ring)
 
     assert (cycle["anomaly"], cycle["op"]) == ("G1c", 10)
@@ -80,7 +80,7 @@ def test_a_long_cycle_is_told_edge_by_edge(ring: Past) -> None:
     assert companion["detail"] == '{"size": 5, "ops": [10, 11, 12, 13, 14]}'
 
 
-def test_no_edge_is_no_cycle() -> None:
+def test_a_graph_without_edges_has_no_cycle() -> None:
     assert found_in(Past(deeds=[], order={})) == []
 
 

@@ -6,12 +6,12 @@ from verifiers.op_history.metrics import CAUSES, LAGS, OF_KEY, OF_PROCESS, REPEA
 WORST_LAG = {"process": 3, "key": "0", "op": 77, "time": 12_000_000_000, "lag": 1_234_000_000}
 
 
-def test_where_there_is_nothing_to_say_nothing_is_said() -> None:
+def test_empty_metrics_print_nothing() -> None:
     assert HistoryMetrics().sentence is None
     assert HistoryMetrics(records={WORST: [{**WORST_LAG, "lag": 0, "of": 1}]}).sentence is None
 
 
-def test_all_there_is_to_say_stands_in_one_line() -> None:
+def test_all_metrics_fit_in_one_line() -> None:
     causes: list[dict[str, object]] = [
         {"error": "timed out", "ops": 9, "of": 5},
         {"ops": 3, "of": 5},
@@ -34,7 +34,7 @@ def test_all_there_is_to_say_stands_in_one_line() -> None:
     )
 
 
-def test_lags_are_told_in_nanoseconds_and_in_seconds() -> None:
+def test_lags_are_reported_in_nanoseconds_and_in_seconds() -> None:
     record = {**WORST_LAG, "of": 40}
     told = HistoryMetrics(
         records={WORST: [record], OF_PROCESS: [record], OF_KEY: [record]}
@@ -45,7 +45,7 @@ def test_lags_are_told_in_nanoseconds_and_in_seconds() -> None:
     assert told["realtime-lag"]["by-process"] == [told["worst-realtime-lag"]]
 
 
-def test_what_could_not_be_measured_is_null_and_says_why() -> None:
+def test_an_unmeasured_metric_is_null_with_a_reason() -> None:
     told = HistoryMetrics(crashes={LAGS: "The metric realtime-lag crashed."}).to_json()
 
     assert told["worst-realtime-lag"] is None

@@ -97,7 +97,7 @@ def test_an_op_that_is_open_at_the_end_of_its_file_never_completes() -> None:
     assert counts == [("open", "info", 1), ("pending", "info", 1)]
 
 
-def test_a_split_tells_what_it_cannot_pair_by_itself() -> None:
+def test_a_split_returns_its_unpaired_events() -> None:
     ops, mops = parsed(
         event(5, "ok", SENT), event(6, "invoke", SEND, process=4), event(7, "invoke"), first=False
     )
@@ -107,7 +107,7 @@ def test_a_split_tells_what_it_cannot_pair_by_itself() -> None:
     assert len(of(MOP, mops)) == 3
 
 
-def test_assigned_keys_and_rebalanced_ones_are_told() -> None:
+def test_assigned_keys_and_rebalanced_ones_are_reported() -> None:
     assign = event(0, "invoke", [0, 1], f="assign")
     done = event(1, "ok", [0, 1], f="assign", **{"rebalance-log": [{"keys": [1]}, {"keys": [0]}]})
     ops, _ = parsed(assign, done)
@@ -116,7 +116,7 @@ def test_assigned_keys_and_rebalanced_ones_are_told() -> None:
     assert (op["keys"], op["rebalanced"]) == (["0", "1"], ["0", "1"])
 
 
-def test_a_nemesis_and_a_look_at_partitions_are_passed_over() -> None:
+def test_nemesis_and_partition_queries_are_skipped() -> None:
     parser = fed(
         event(0, "info", None, process="nemesis", f="kill"),
         event(1, "invoke", None, f="debug-topic-partitions"),
@@ -186,18 +186,18 @@ INVOKED = event(0, "invoke", SEND)
         ([event(0, "invoke", [["send", 0, "a"]])], "1: has a value that is not a 64-bit integer"),
     ],
 )
-def test_a_line_that_is_no_event_is_named(lines: list[Any], words: str) -> None:
+def test_a_line_that_is_not_an_event_is_named(lines: list[Any], words: str) -> None:
     assert problem_of(*lines).startswith(words)
 
 
-def test_problems_are_told_up_to_eight_and_then_counted() -> None:
+def test_problems_are_reported_up_to_eight_and_then_counted() -> None:
     summary = fed(*[b"x"] * 20).summary()
 
     assert len(summary["problems"]) == 8
     assert summary["problem_count"] == 20
 
 
-def test_types_of_keys_are_told_once_each() -> None:
+def test_types_of_keys_are_reported_once_each() -> None:
     parser = fed(
         INVOKED, event(1, "ok", SENT), event(2, "invoke", []), event(3, "ok", [["send", "a", 1]])
     )

@@ -90,11 +90,11 @@ def test_no_two_names_are_the_same_on_any_file_system() -> None:
      (12_340_000_000, "12.3\u202fs"),
      (5_000_000_000_000, "5,000\u202fs")],
 )  # fmt: skip
-def test_a_length_of_time_is_told_in_the_unit_that_fits(length_ns: int, told: str) -> None:
+def test_a_length_of_time_is_reported_in_the_unit_that_fits(length_ns: int, told: str) -> None:
     assert format_duration(length_ns) == told
 
 
-def test_times_that_begin_near_zero_are_told_as_they_are() -> None:
+def test_times_that_begin_near_zero_are_reported_as_they_are() -> None:
     across = Scale.across(Axis(timed=True, low=2_000_000_000, high=9_000_000_000), 0, 1)
 
     assert (across.low, across.high) == (2.0, 9.0)
@@ -184,7 +184,7 @@ def test_the_drain_is_marked_from_the_last_send_on() -> None:
     assert not of_class(drawn(unseen_plot(SERIES, without)), "drain")
 
 
-def test_where_nothing_was_ever_unseen_the_picture_says_so() -> None:
+def test_the_plot_says_when_no_record_was_unseen() -> None:
     assert any("had been seen" in one for one in words(drawn(unseen_plot(Unseen(), AXIS))))
     assert any("Nothing happened" in one for one in words(drawn(unseen_plot(Unseen(), None))))
 
@@ -229,7 +229,7 @@ def test_members_that_have_no_panel_are_counted() -> None:
     assert "thread 1" in told
 
 
-def test_what_could_not_be_measured_is_said() -> None:
+def test_an_unmeasured_plot_gives_its_reason() -> None:
     assert any("no times" in one for one in words(drawn(lag_plot(KEY, None, AXIS))))
 
 
@@ -256,7 +256,7 @@ def cell(
     return OffsetCell(column=column, kind=kind, value=value, suspect=suspect)
 
 
-def test_a_value_stands_at_its_offset_and_is_ringed_if_it_offends() -> None:
+def test_a_value_is_plotted_at_its_offset_and_a_violation_is_circled() -> None:
     root = drawn(
         order_plot(
             order(cell(0, 5, suspect=True), cell(1, 6, kind="poll"), cell(9, 5, suspect=True))
@@ -273,7 +273,7 @@ def test_a_value_stands_at_its_offset_and_is_ringed_if_it_offends() -> None:
     assert len(of_class(root, "gap")) == 1
 
 
-def test_a_value_whose_offset_nobody_knows_stands_in_a_column_of_its_own() -> None:
+def test_a_value_without_an_offset_has_its_own_column() -> None:
     told = words(drawn(order_plot(order(cell(None, 5, suspect=True), offsets={}))))
 
     assert "unknown" in told
@@ -358,7 +358,7 @@ def test_a_picture_of_an_earlier_call_does_not_stay(tmp_path: Path) -> None:
     assert not (tmp_path / "one" / "orders").exists()
 
 
-def test_a_file_is_no_folder_for_plots(tmp_path: Path) -> None:
+def test_a_file_is_not_a_folder_for_plots(tmp_path: Path) -> None:
     taken = tmp_path / "taken"
     taken.touch()
 

@@ -150,7 +150,7 @@ def test_a_key_in_order_is_cleared(did: list[Did]) -> None:
         pytest.param([sent(2, (2, 1), (1, 2)), polled(8, (1, 2), (2, 1))], id="sends reversed"),
     ],
 )  # fmt: skip
-def test_a_key_with_anything_to_say_is_suspected(did: list[Did]) -> None:
+def test_a_key_with_any_irregularity_is_suspect(did: list[Did]) -> None:
     assert looked_at(*did) == SUSPECTED
 
 
@@ -164,7 +164,7 @@ def test_a_key_with_anything_to_say_is_suspected(did: list[Did]) -> None:
     ],
     ids=["skipped", "again", "back, in an op that failed", "sent in reverse"],
 )
-def test_a_step_between_ops_is_told_for_the_assigns_to_excuse(
+def test_a_jump_between_ops_is_returned_so_that_assigns_can_explain_it(
     did: list[Did], step: tuple[int, int, int]
 ) -> None:
     assert looked_at(*did) == [(0, "0", *step)]
@@ -192,7 +192,7 @@ def test_writers_against_the_log_are_suspected_if_writes_depend_on_each_other() 
     assert looked_at(*SENDS, *ALL, ww_deps=True) == []
 
 
-def test_each_key_of_each_run_stands_for_itself() -> None:
+def test_keys_of_different_runs_are_screened_separately() -> None:
     lost = [sent(2, (1, 1)), sent(3, (2, 2)), polled(8, (2, 2))]
     keys = [(run, key) for run in (0, 3) for key in ("0", "1", "x")]
     did = [
@@ -293,7 +293,7 @@ def test_a_whole_history_is_looked_at_key_by_key() -> None:
         assert suspects_of(NO_OPS, whole(*(did[at] for at in order))) == [("1", False)]
 
 
-def test_an_op_that_did_not_end_ok_stands_where_it_was_invoked() -> None:
+def test_an_op_that_is_not_ok_is_ordered_by_its_invocation() -> None:
     unknown = sent(9, (5, 4), type=INFO, place=5)
 
     assert suspects_of(NO_OPS, whole(*SENDS, unknown, polled(8, *LOG, (5, 4)))) == []

@@ -176,7 +176,7 @@ def test_kafka_python_authenticates_and_verifies_the_broker():
     assert len(config["ssl_context"].get_ca_certs()) == 1
 
 
-def test_a_spare_broker_is_no_voter_and_no_bootstrap_server():
+def test_a_spare_broker_is_neither_voter_nor_bootstrap_server():
     spec = BrokerReplace().adapt_cluster(ClusterSpec(brokers=4))
 
     topology = render(spec, run="r", owner="o", image="i", agent_image="a")

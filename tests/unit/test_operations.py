@@ -197,7 +197,7 @@ def test_the_end_of_a_run_reads_back_what_must_last(cluster, tmp_path):
     assert finals == {"replicas": True, "leader": False}
 
 
-def test_a_broker_that_has_left_is_not_asked_for_its_settings(cluster):
+def test_a_broker_that_has_left_is_not_queried_for_its_settings(cluster):
     journal = cluster.operations.journal
     setting = Change(kind="broker_config", broker=4, name="num.io.threads", value=None)
     departure = Change(kind="broker", broker=4, value=())

@@ -220,7 +220,9 @@ def test_a_ruling_names_what_of_the_contract_permits_it(
         ("unexplained-answer", "storage", True),
     ],
 )
-def test_what_nobody_can_tell_is_undecided(anomaly: str, kind: str, expected: bool) -> None:
+def test_a_violation_with_an_unknown_cause_is_undecided(
+    anomaly: str, kind: str, expected: bool
+) -> None:
     at = Circumstances(contract=Contract(**SAFE), kafka="4.3.1")
 
     assert rule(anomaly, kind, at).undecided is expected

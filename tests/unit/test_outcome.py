@@ -72,7 +72,7 @@ def test_an_error_that_is_not_in_the_table_is_info() -> None:
         "UNKNOWN",
     ],
 )
-def test_errors_after_which_the_record_may_lie_in_the_log_are_info(name: str) -> None:
+def test_errors_after_which_the_record_may_be_in_the_log_are_info(name: str) -> None:
     assert outcome_of(CODES[name], single=True) is OpType.INFO
 
 

@@ -62,7 +62,7 @@ def cluster(tmp_path: Path) -> OutsideCluster:
     return cluster
 
 
-def test_faults_of_ours_are_refused_in_a_sentence() -> None:
+def test_built_in_faults_are_rejected_in_one_sentence() -> None:
     with pytest.raises(UsageError, match=r"do not support broker_kill, partition, .*own_command"):
         configure("mixed", _overrides())
     with pytest.raises(UsageError, match="do not support partition, broker_kill"):
@@ -95,7 +95,7 @@ def test_commands_of_the_users_break_whom_clients_know() -> None:
         ({"client_config": "nowhere.properties"}, r"nowhere\.properties"),
     ],
 )
-def test_what_the_brokers_have_themselves_is_refused(
+def test_broker_settings_are_rejected_for_external_brokers(
     cluster: dict[str, Any], sentence: str
 ) -> None:
     with pytest.raises(UsageError, match=sentence):
@@ -136,7 +136,7 @@ def test_it_is_not_started() -> None:
         launch(OUTSIDE, run="r", folder=Path(), say=lambda _: None)
 
 
-def test_brokers_are_those_that_kafka_tells(cluster: OutsideCluster, tmp_path: Path) -> None:
+def test_the_brokers_come_from_kafkas_metadata(cluster: OutsideCluster, tmp_path: Path) -> None:
     assert cluster.brokers == (Broker(1, "a.example:9092"), Broker(2, "b.example:9092"))
     assert cluster.address_of(cluster.brokers[1]) == ("b.example", 9092)
     assert cluster.spec.brokers == 2
@@ -144,7 +144,7 @@ def test_brokers_are_those_that_kafka_tells(cluster: OutsideCluster, tmp_path: P
     assert cluster.controller() is None
 
 
-def test_a_topic_that_is_there_is_neither_used_nor_deleted(cluster: OutsideCluster) -> None:
+def test_an_existing_topic_is_neither_used_nor_deleted(cluster: OutsideCluster) -> None:
     admin: Any = cluster.admin
     mine = TopicSpec(name="mine", partitions=1, replication_factor=2)
 
@@ -156,7 +156,7 @@ def test_a_topic_that_is_there_is_neither_used_nor_deleted(cluster: OutsideClust
     assert admin.deleted == ["mine"]
 
 
-def test_what_needs_a_container_is_refused(cluster: OutsideCluster) -> None:
+def test_operations_that_need_a_container_are_rejected(cluster: OutsideCluster) -> None:
     broker = cluster.brokers[0]
     asks: list[Any] = [cluster.process_of, cluster.layout_of, cluster.writable_log_dirs]
     for ask in asks:
@@ -181,7 +181,7 @@ def test_a_log_ends_for_clients_where_it_is_committed(
     assert cluster.log_ends("none") == {}
 
 
-def test_who_looks_all_the_time_is_believed_and_asked_no_more(cluster: OutsideCluster) -> None:
+def test_a_running_watch_replaces_metadata_requests(cluster: OutsideCluster) -> None:
     first, second = cluster.brokers
     seen = {("orders", 0): PartitionState(leader=2, isr=(2,), replicas=(1, 2))}
 

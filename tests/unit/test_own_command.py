@@ -56,9 +56,7 @@ def cluster() -> FakeCluster:
     return cluster
 
 
-def test_commands_are_told_whom_and_under_which_lease(
-    scripts: Scripts, cluster: FakeCluster
-) -> None:
+def test_commands_get_the_victims_and_the_lease(scripts: Scripts, cluster: FakeCluster) -> None:
     fault = scripts()
 
     injected, healed = fault.inject(cluster, TWO), fault.heal(cluster, TWO)
@@ -79,7 +77,7 @@ def test_commands_are_told_whom_and_under_which_lease(
     ],
     ids=["breaks nothing", "heals nothing", "always sees it", "never sees it"],
 )
-def test_only_what_the_witness_sees_come_and_go_counts(
+def test_the_check_must_see_the_fault_begin_and_end(
     scripts: Scripts,
     cluster: FakeCluster,
     instant_time: list[float],
@@ -96,7 +94,9 @@ def test_only_what_the_witness_sees_come_and_go_counts(
     assert all("exit with 0 only during the fault" in evidence.question for evidence in unseen)
 
 
-def test_a_command_that_fails_says_what_it_said(scripts: Scripts, cluster: FakeCluster) -> None:
+def test_a_failed_command_is_reported_with_its_output(
+    scripts: Scripts, cluster: FakeCluster
+) -> None:
     fault = scripts(breaks="echo no such host >&2; exit 3")
 
     with pytest.raises(ClusterBroken, match=r"break\.sh' exited with 3: no such host"):
@@ -120,7 +120,7 @@ def test_the_guard_heals_when_the_lease_is_over(
     fault.heal(cluster, TWO)
 
 
-def test_the_guard_heals_when_whoever_broke_it_is_gone(scripts: Scripts, tmp_path: Path) -> None:
+def test_the_guard_heals_after_the_harness_dies(scripts: Scripts, tmp_path: Path) -> None:
     fault = scripts()
     program = (
         "import time\n"
@@ -161,7 +161,7 @@ def test_a_guard_that_was_dismissed_does_nothing(
     assert (tmp_path / "broken").exists()
 
 
-def test_it_resembles_the_fault_that_it_is_said_to_be_like() -> None:
+def test_it_has_the_traits_of_the_fault_named_by_like() -> None:
     assert OwnCommand("a", "b", "c").traits.ends_lead_by == "crash"
     assert OwnCommand("a", "b", "c", like="power_loss").traits.destroys_data
     assert OwnCommand("a", "b", "c", like="partition").traits.cuts_links

@@ -111,7 +111,7 @@ def test_late_follows_the_requests_of_one_api_to_any_broker():
     assert Late().steps(ResponseDrop(), cards)[0].target == coordinator
 
 
-def test_what_brokers_do_not_feel_is_part_of_no_other_pattern_but_alone() -> None:
+def test_client_faults_appear_only_in_the_pattern_alone() -> None:
     cards = replace(deck(), faults=(*FAULTS, ClientLink()), targets=EVERYBODY)
 
     fitting_it = {name for name in PATTERNS if PATTERNS[name]().fits(ClientLink(), cards)}
@@ -120,7 +120,7 @@ def test_what_brokers_do_not_feel_is_part_of_no_other_pattern_but_alone() -> Non
     assert all(cards.fault(str(n)) != ClientLink() for n in range(100))
 
 
-def test_who_is_hit_and_after_what() -> None:
+def test_each_pattern_has_its_targets_and_events() -> None:
     kill, cards = BrokerKill(), deck()
 
     target, election = _words(Successor().steps(kill, cards))[1]
@@ -149,7 +149,7 @@ def test_a_division_lasts_until_the_second_leader_is_hit() -> None:
         assert second.after is not None
 
 
-def test_only_who_takes_processes_away_blacks_out_and_only_a_link_divides() -> None:
+def test_blackouts_need_process_faults_and_divisions_need_links() -> None:
     cards = replace(deck(), targets=EVERYBODY)
 
     assert Blackout().fits(BrokerKill(), cards)
@@ -213,7 +213,7 @@ def test_stale_leaders_alone_are_refused_where_elections_are_clean() -> None:
         configure("search", Overrides(patterns=("stale_leader",)))
 
 
-def test_crashes_and_losses_of_power_are_dealt_more_often() -> None:
+def test_crashes_and_losses_of_power_are_sampled_more_often() -> None:
     faults = (BrokerKill(), PowerLoss(), BrokerStop(), Partition())
     drawn = Counter(
         replace(deck(str(number)), faults=faults).fault("next fault") for number in range(400)
@@ -225,7 +225,7 @@ def test_crashes_and_losses_of_power_are_dealt_more_often() -> None:
 
 
 @pytest.mark.parametrize("pattern", [Successor(), LastInSync()])
-def test_what_a_fault_brings_about_is_not_waited_for_long_after_it(pattern: Pattern) -> None:
+def test_the_wait_for_a_faults_event_ends_soon_after_the_fault(pattern: Pattern) -> None:
     first, second = pattern.steps(Partition(), deck())
 
     assert second.after is not None
@@ -277,7 +277,7 @@ def test_all_steps_speak_of_one_partition(pattern: Pattern, stream: str) -> None
     assert len(places) == 1
 
 
-def test_a_pattern_that_nobody_fits_is_refused() -> None:
+def test_a_pattern_that_fits_no_fault_is_rejected() -> None:
     with pytest.raises(UsageError, match=r"No pattern \(successor\) can be built"):
         Mix(faults=(BrokerKill(),), targets=(RandomBroker(),), patterns=(Successor(),))
 
@@ -324,7 +324,7 @@ def test_the_steps_of_a_pattern_stay_together(seed: int) -> None:
         assert (step.after is None) == (step.at_s > before.at_s)
 
 
-def test_a_division_destroys_nothing_and_its_last_stroke_is_free_behind_the_cut() -> None:
+def test_a_division_destroys_no_data_and_its_last_step_is_unconstrained() -> None:
     faults = (BrokerKill(), BrokerStop(), PowerLoss(), Partition(), Link())
     first: set[str] = set()
     last: set[str] = set()
@@ -353,7 +353,7 @@ def test_every_pattern_has_its_turn_however_few_faults_it_can_begin_with(seed: i
 
 
 @pytest.mark.parametrize("seed", range(5))
-def test_a_stroke_behind_a_cut_takes_no_time_of_its_own(seed: int) -> None:
+def test_a_step_during_a_partition_adds_no_time(seed: int) -> None:
     faults, targets = (FetchStall(), BrokerKill()), (TwoFollowers("orders"), LeaderOf("orders"))
     mix = Mix(faults=faults, targets=targets, patterns=(Divided(),), hold_s=(8, 8))
 

@@ -83,7 +83,7 @@ def test_another_seed_gives_another_plan() -> None:
 
 
 @pytest.mark.parametrize("seed", range(30))
-def test_a_minute_of_the_default_mix_deals_every_fault(seed: int) -> None:
+def test_a_minute_of_the_default_mix_has_every_fault(seed: int) -> None:
     steps = plan(configure("mixed", Overrides()), seed)
 
     assert {type(step.fault).__name__ for step in steps} == {
@@ -120,7 +120,7 @@ def test_a_gap_below_nothing_is_refused() -> None:
 
 
 @pytest.mark.parametrize("seed", range(5))
-def test_a_link_is_dealt_to_pairs_and_nothing_else_is(seed: int) -> None:
+def test_only_link_faults_target_pairs(seed: int) -> None:
     scenario = configure("mixed", Overrides(faults=("link", "broker_kill"), duration_s=120))
 
     for step in plan(scenario, seed):
@@ -150,7 +150,7 @@ def test_a_fault_is_read_from_its_words(text: str, fault: Fault) -> None:
     assert parse_fault(text) == fault
 
 
-def test_what_is_no_parameter_of_a_fault_is_refused_with_those_that_are() -> None:
+def test_an_unknown_fault_parameter_is_rejected_with_the_choices() -> None:
     with pytest.raises(UsageError, match="it has direction, listener, min_bytes"):
         parse_fault("link(hits_pairs=true)")
 
@@ -180,12 +180,12 @@ def test_a_target_is_read_from_its_words(text: str, target: Target) -> None:
         ("leader_of(", "is not a valid target: write name"),
     ],
 )
-def test_what_is_no_target_is_refused_in_words(text: str, words: str) -> None:
+def test_an_unknown_target_is_rejected_with_a_message(text: str, words: str) -> None:
     with pytest.raises(UsageError, match=words):
         parse_target(text)
 
 
-def test_targets_and_holds_are_dealt_as_asked_and_dealt_again() -> None:
+def test_targets_and_holds_follow_the_settings_and_are_repeatable() -> None:
     asked = Overrides(targets=("id(2)", "leader_of(partition=1)"), hold_s=(2.0, 3.0))
 
     scenario = configure("mixed", asked)
@@ -337,7 +337,7 @@ def test_a_broker_with_short_heartbeats_does_not_exit_while_the_harness_waits_fo
     assert int(config["initial.broker.registration.timeout.ms"]) > 1000 * checks._RESTART_S
 
 
-def test_what_a_caller_configures_counts_more_than_the_short_limits() -> None:
+def test_user_settings_override_the_short_timeouts() -> None:
     longer = {"config": (("broker.session.timeout.ms", "7000"),)}
 
     scenario = configure("mixed", Overrides(cluster=longer))
@@ -368,7 +368,7 @@ def test_limits_too_long_for_a_run_are_not_drawn_around(seed: int) -> None:
         (Transactional(timeout_s=20), Contract(), (5.0, 6.0, 10.0, 20.0)),
     ],
 )
-def test_a_workload_tells_the_limits_of_its_clients(
+def test_a_workload_reports_the_limits_of_its_clients(
     workload: TimeLimited, contract: Contract, limits: tuple[float, ...]
 ) -> None:
     assert workload.limits_s(contract) == limits
@@ -444,7 +444,7 @@ def test_a_run_too_short_for_its_script_is_refused() -> None:
         Script(script=(step,)).steps(1, 10)
 
 
-def test_a_script_cannot_be_dealt_other_faults() -> None:
+def test_a_script_rejects_other_faults() -> None:
     with pytest.raises(UsageError, match="has fixed steps"):
         configure("leader_cut_and_kill", Overrides(faults=("broker_kill",)))
 
@@ -465,7 +465,7 @@ def test_only_acks_all_may_lose_nothing_under_the_control() -> None:
         assert scenario.provokes(scenario.contract) == provoked
 
 
-def test_a_single_node_is_not_cut_from_anybody() -> None:
+def test_a_single_node_is_never_partitioned() -> None:
     scenario = configure(
         "mixed",
         Overrides(cluster={"brokers": 1}, contract={"replication_factor": 1, "min_isr": 1}),
@@ -523,7 +523,7 @@ def test_transactions_need_idempotence_and_a_kafka_that_knows_them(
         )
 
 
-def test_run_json_tells_who_may_read_what_is_not_committed() -> None:
+def test_run_json_lists_the_read_uncommitted_clients() -> None:
     scenario = configure("mixed", Overrides(workload_name="transactional"))
 
     told = ScenarioRun(scenario).described()

@@ -133,7 +133,7 @@ def test_one_cluster_is_not_given_to_two_runs(launched: list[Any], run_dir: RunD
     assert other is not first
 
 
-def test_what_could_not_be_removed_is_said_and_raises_nothing(
+def test_a_failed_removal_is_logged_and_raises_nothing(
     launched: list[Any], run_dir: RunDir
 ) -> None:
     pool = ClusterPool()

@@ -99,7 +99,7 @@ def test_another_kind_of_its_anomaly_is_not_the_one_that_is_looked_for() -> None
     assert not read(said, b=200.0).found
 
 
-def test_the_earliest_judgement_counts_whatever_the_order_of_the_runs() -> None:
+def test_the_earliest_verdict_counts_in_any_order_of_runs() -> None:
     said = document(run("a"), run("b"), a={"lost-write": 1}, b={"lost-write": 2})
 
     assert read(said, a=500.0, b=400.0).run == "go/b"
@@ -110,7 +110,7 @@ def test_the_earliest_judgement_counts_whatever_the_order_of_the_runs() -> None:
     [(300.0, 300.0), (None, 700.0)],
     ids=["the file of the verdict", "the whole search"],
 )
-def test_when_a_run_was_judged_is_taken_from_who_knows_best(
+def test_the_time_of_a_verdict_comes_from_the_most_exact_source(
     judged_s: float | None, seconds: float
 ) -> None:
     said = document(run("a"), a={"lost-write": 1})
@@ -119,7 +119,7 @@ def test_when_a_run_was_judged_is_taken_from_who_knows_best(
 
 
 @pytest.mark.parametrize("out", ["", "INVALID 3 runs", "[]"])
-def test_what_is_no_document_says_nothing(out: str) -> None:
+def test_invalid_output_gives_no_result(out: str) -> None:
     with pytest.raises(HistoryUnreadable):
         read_document(out)
 
@@ -162,7 +162,7 @@ def test_the_fixed_version_has_time_for_the_run_that_found_the_bug(
     assert Figures(bug=LOSS, budget_s=1200.0, affected=[five_runs]).fixed_budget_s == budget_s
 
 
-def test_goes_with_other_flags_or_a_smaller_budget_do_not_count() -> None:
+def test_trials_with_other_flags_or_a_smaller_budget_do_not_count() -> None:
     goes = [
         go(at=60.0),
         go(at=60.0, budget_s=1199.0),
@@ -176,7 +176,7 @@ def test_goes_with_other_flags_or_a_smaller_budget_do_not_count() -> None:
     assert (len(got.affected), len(got.fixed)) == (1, 1)
 
 
-def test_goes_without_a_pattern_are_counted_apart() -> None:
+def test_trials_without_a_pattern_are_counted_apart() -> None:
     without = wanted(without="returned")
     goes = [go(at=60.0), go(settings=without.settings, without="returned")]
     patterns = without.settings[-2:]
@@ -269,7 +269,7 @@ def test_a_bug_counts_as_anomalies_that_there_are(bug: Bug) -> None:
 
 
 @pytest.mark.parametrize("bug", BUGS.values(), ids=BUGS)
-def test_a_bug_names_no_damage_and_no_broker_property(bug: Bug) -> None:
+def test_a_bug_names_no_fault_and_no_broker_property(bug: Bug) -> None:
     dealt = {"--faults", "--targets", "--patterns", "--hold", "--max-at-once", "--broker-config"}
 
     assert not dealt & set(bug.flags)
@@ -308,7 +308,7 @@ def test_clients_are_cut_off_late_only_where_there_is_a_coordinator() -> None:
 
 
 @pytest.mark.parametrize("bug", ["kip279", "kafka10706"])
-def test_stale_leaders_are_dealt_where_unclean_elections_are_given_or_drawn(bug: str) -> None:
+def test_stale_leaders_are_sampled_where_unclean_elections_are_given_or_drawn(bug: str) -> None:
     assert set(mix(BUGS[bug])) - set(mix(LOSS)) == {"stale_leader"}
 
 
@@ -416,7 +416,9 @@ def test_sessions_add_up_and_what_was_measured_is_not_measured_again(
     assert [each.seed for each in searches if each.side == "affected"] == [1, 2, 3, 1]
 
 
-def test_a_go_with_less_time_is_made_again(searches: Searches, bench: Callable[..., Any]) -> None:
+def test_a_trial_with_a_smaller_budget_is_repeated(
+    searches: Searches, bench: Callable[..., Any]
+) -> None:
     bench("--bug", "kafka17754", "--goes", "1", "--budget", "10m")
     bench("--bug", "kafka17754", "--goes", "1", "--budget", "20m", "--resume")
 
@@ -474,7 +476,7 @@ def test_an_interrupted_bench_keeps_what_it_has(
         (("--budget", "20"), "is not a duration"),
     ],
 )
-def test_what_cannot_be_measured_is_refused_before_anything_starts(
+def test_invalid_arguments_are_rejected_before_the_start(
     searches: Searches, tmp_path: Path, words: Sequence[str], sentence: str
 ) -> None:
     with pytest.raises(UsageError, match=sentence):
@@ -556,7 +558,7 @@ def test_run_folders_with_a_finding_stay_and_of_the_others_the_verdicts(
 @pytest.mark.parametrize(
     ("code", "error"), [(2, UsageError), (4, EnvironmentBroken), (5, HealFailed)]
 )
-def test_a_search_that_fails_is_no_go(
+def test_a_failed_search_is_not_a_trial(
     child: Callable[[str], None], tmp_path: Path, code: int, error: type[Exception]
 ) -> None:
     child(f"import sys; print('no engine', file=sys.stderr); sys.exit({code})")
@@ -565,7 +567,7 @@ def test_a_search_that_fails_is_no_go(
         _power_trial.search(wanted(), tmp_path, threading.Event())
 
 
-def test_a_search_without_a_judged_run_says_nothing(
+def test_a_search_without_a_verified_run_gives_no_result(
     child: Callable[[str], None], tmp_path: Path
 ) -> None:
     said = document(run("a", "UNKNOWN") | {"run": None})
@@ -653,7 +655,7 @@ def test_the_page_counts_the_runs_of_a_fixed_version_with_other_violations() -> 
     assert "| 0 of 3 (35 min; 3 runs, 0 UNKNOWN, 2 with other violations) |" in text
 
 
-def test_notes_are_kept_when_the_page_is_written_anew(tmp_path: Path) -> None:
+def test_notes_are_kept_when_the_page_is_written_again(tmp_path: Path) -> None:
     path = tmp_path / "docs" / "power.md"
     write_page(path, every(), contributions=[])
     path.write_text(

@@ -43,7 +43,7 @@ def test_a_program_that_takes_too_long_is_killed_with_its_children(tmp_path: Pat
     assert_no_child(tmp_path)
 
 
-def test_compose_does_not_go_on_when_its_time_is_over(tmp_path: Path) -> None:
+def test_compose_is_killed_at_its_timeout(tmp_path: Path) -> None:
     compose = Compose(
         tmp_path, compose_file_name="compose.yaml", pull=False, wait=False, limit_s=0.3,
         docker_command_path=str(slow_program(tmp_path)),
@@ -55,7 +55,7 @@ def test_compose_does_not_go_on_when_its_time_is_over(tmp_path: Path) -> None:
     assert_no_child(tmp_path)
 
 
-def test_what_compose_complains_of_is_explained(tmp_path: Path) -> None:
+def test_compose_errors_are_explained(tmp_path: Path) -> None:
     program = tmp_path / "docker"
     words = 'The container name "/kafka-1" is already in use by container 4f'
     program.write_text(f"#!/bin/sh\necho '{words}' >&2\nexit 1\n")
@@ -66,7 +66,7 @@ def test_what_compose_complains_of_is_explained(tmp_path: Path) -> None:
         compose.stop()
 
 
-def test_what_a_program_writes_and_how_it_ended_is_returned(tmp_path: Path) -> None:
+def test_a_programs_output_and_exit_code_are_returned(tmp_path: Path) -> None:
     done = run(["sh", "-c", "pwd; echo no >&2; exit 3"], timeout_s=30, folder=tmp_path)
 
     assert (done.returncode, done.stderr) == (3, "no\n")

@@ -73,7 +73,7 @@ def test_a_passing_run_that_is_old_keeps_what_is_read_later(tmp_path: Path) -> N
     [("INVALID", "complete"), ("UNKNOWN", "complete"), (None, "complete"), ("VALID", "aborted"),
      ("VALID", "running")],
 )  # fmt: skip
-def test_a_run_that_failed_or_goes_on_or_is_not_judged_keeps_everything(
+def test_failed_running_and_unverified_runs_are_not_pruned(
     tmp_path: Path, verdict: str | None, state: str
 ) -> None:
     folder = stored(tmp_path, "run", verdict=verdict, state=state)
@@ -96,7 +96,7 @@ def test_a_run_whose_report_is_not_written_yet_keeps_everything(tmp_path: Path) 
     assert (folder / "history").is_dir()
 
 
-def test_the_runs_of_a_campaign_that_goes_on_keep_everything(tmp_path: Path) -> None:
+def test_the_runs_of_an_active_campaign_are_not_pruned(tmp_path: Path) -> None:
     folder, other = stored(tmp_path, "run"), stored(tmp_path, "other")
     campaign = tmp_path / "20261124T000000-nightly-7"
     campaign.mkdir()
@@ -111,7 +111,7 @@ def test_the_runs_of_a_campaign_that_goes_on_keep_everything(tmp_path: Path) -> 
     assert prune(tmp_path, max_bytes=0, now=NOW).runs == ("run",)
 
 
-def test_what_is_no_run_folder_is_never_touched(tmp_path: Path) -> None:
+def test_other_folders_are_never_touched(tmp_path: Path) -> None:
     store, elsewhere = tmp_path / "runs", stored(tmp_path, "elsewhere")
     stored(store, "run")
     foreign = store / "foreign"
@@ -131,7 +131,7 @@ def test_what_is_no_run_folder_is_never_touched(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("key", ["run_id", "state"])
-def test_a_folder_is_no_run_without_an_id_and_a_state(tmp_path: Path, key: str) -> None:
+def test_a_folder_is_not_a_run_without_an_id_and_a_state(tmp_path: Path, key: str) -> None:
     folder = stored(tmp_path, "foreign")
     info = json.loads((folder / "run.json").read_text())
     del info[key]
@@ -166,7 +166,7 @@ def test_a_dry_run_says_the_same_and_removes_nothing(tmp_path: Path) -> None:
     assert dry.lines(dry_run=True)[0].startswith("Would prune 1 passing run and free 3.0 kB")
 
 
-def test_what_was_pruned_is_not_pruned_again(tmp_path: Path) -> None:
+def test_a_pruned_run_is_not_pruned_again(tmp_path: Path) -> None:
     stored(tmp_path, "run")
     prune(tmp_path, older_s=0, now=NOW)
 
@@ -186,7 +186,7 @@ def test_pruning_that_was_killed_is_ended_the_next_time(tmp_path: Path) -> None:
 # -- afterwards ------------------------------------------------------------------------------------
 
 
-def test_a_pruned_run_is_not_judged_again_and_keeps_its_verdict(tmp_path: Path) -> None:
+def test_a_pruned_run_is_not_verified_again_and_keeps_its_verdict(tmp_path: Path) -> None:
     folder = stored(tmp_path, "run")
     prune_run(folder)
 
@@ -259,7 +259,7 @@ def test_a_night_reduces_the_runs_that_pass_unless_all_are_to_be_kept(
         (("--older", "30d", "--store", "nowhere"), "There is no store nowhere"),
     ],
 )
-def test_what_cannot_be_pruned_is_refused(
+def test_invalid_prune_arguments_are_rejected(
     invoke: Callable[..., tuple[int, str, str]], tmp_path: Path, words: tuple[str, ...], reason: str
 ) -> None:
     (tmp_path / "runs").mkdir()
@@ -293,12 +293,12 @@ def test_sizes_are_written_with_their_unit(text: str, size_bytes: int) -> None:
 
 
 @pytest.mark.parametrize("text", ["20", "GB", "-1GB", "1 GiX", "20G"])
-def test_what_is_no_size_is_refused(text: str) -> None:
+def test_an_invalid_size_is_rejected(text: str) -> None:
     with pytest.raises(UsageError, match="is not a size"):
         parse_size_bytes(text)
 
 
-def test_sizes_are_told_with_the_digits_that_matter() -> None:
+def test_sizes_are_printed_with_significant_digits() -> None:
     assert [size_text(n) for n in (0, 999, 3000, 12_345_678, 20 * 10**9)] == [
         "0 B", "999 B", "3.0 kB", "12 MB", "20 GB",
     ]  # fmt: skip

@@ -104,7 +104,7 @@ def test_a_cluster_is_removed_though_its_logs_cannot_be_saved(
         ("always", False, True),
     ],
 )
-def test_a_cluster_is_kept_where_that_is_asked_for(
+def test_a_cluster_is_kept_on_request(
     start: Callable[..., StartedCluster],
     tmp_path: Path,
     keep_cluster: Any,
@@ -152,7 +152,7 @@ def test_a_fault_is_healed_though_its_block_fails() -> None:
     assert cluster.processes[2] is not None
 
 
-def test_a_fault_without_a_witness_fails_and_is_healed() -> None:
+def test_an_unconfirmed_fault_fails_and_is_healed() -> None:
     cluster = FakeCluster()
     cluster.lie("probe")
 
@@ -165,7 +165,7 @@ def test_a_fault_without_a_witness_fails_and_is_healed() -> None:
     assert cluster.processes[1] is not None
 
 
-def test_a_healing_without_a_witness_fails() -> None:
+def test_an_unconfirmed_heal_fails() -> None:
     cluster = FakeCluster()
 
     with (
@@ -175,7 +175,7 @@ def test_a_healing_without_a_witness_fails() -> None:
         pass
 
 
-def test_whoever_hits_nobody_is_told(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_target_without_victims_is_an_error(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("kafka_chaos.clusters._VICTIMS_S", 0.0)
     alone = FakeCluster(isr=(1,))
 
@@ -186,7 +186,7 @@ def test_whoever_hits_nobody_is_told(monkeypatch: pytest.MonkeyPatch) -> None:
         pytest.fail("the block is not entered")
 
 
-def test_who_leads_may_be_known_only_at_the_second_question() -> None:
+def test_an_unknown_leader_is_requested_again() -> None:
     class Late:
         asked = 0
 

@@ -57,11 +57,11 @@ def test_the_public_names_are_these() -> None:
 
 
 @pytest.mark.parametrize("name", NAMES.split())
-def test_a_public_name_is_there_and_documented(name: str) -> None:
+def test_every_public_name_exists_and_is_documented(name: str) -> None:
     assert getattr(kafka_chaos, name).__doc__
 
 
-def test_whatever_is_registered_for_plans_is_public() -> None:
+def test_every_registered_plan_element_is_public() -> None:
     from harness.core.event import EVENTS
     from harness.core.fault import FAULTS, TARGETS
     from harness.core.pattern import PATTERNS
@@ -82,7 +82,7 @@ def test_a_name_that_is_not_public_is_an_attribute_error() -> None:
         _ = kafka_chaos.BrokerKil  # type: ignore[attr-defined]  # nor is it for mypy
 
 
-def test_the_package_and_its_plugin_import_nothing_else_of_ours() -> None:
+def test_the_package_and_its_plugin_import_no_other_project_module() -> None:
     loaded = _loaded_by("import kafka_chaos, kafka_chaos.pytest_plugin")
 
     assert loaded.isdisjoint({"harness", "faults", "workloads", "verifiers", *HEAVY.split()})
@@ -110,7 +110,7 @@ def foreign_harness(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     return package
 
 
-def test_the_command_refuses_to_run_with_somebody_elses_package(
+def test_the_command_refuses_to_run_with_a_shadowing_package(
     foreign_harness: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     with pytest.raises(SystemExit) as ended:
@@ -120,6 +120,6 @@ def test_the_command_refuses_to_run_with_somebody_elses_package(
     assert f"finds {foreign_harness} first" in capsys.readouterr().err
 
 
-def test_a_public_name_is_not_imported_from_somebody_elses_package(foreign_harness: Path) -> None:
+def test_a_public_name_is_not_imported_from_a_shadowing_package(foreign_harness: Path) -> None:
     with pytest.raises(ImportError, match="its own package 'harness'"):
         from kafka_chaos import Contract  # noqa: F401

@@ -16,7 +16,7 @@ def test_no_name_parameter_flag_or_registered_name_of_a_release_is_missing():
 
 
 @pytest.mark.filterwarnings("ignore::DeprecationWarning")
-def test_what_released_faults_checkers_and_claims_imported_is_still_importable():
+def test_imports_of_released_extensions_still_work():
     lines = Path(public_surface.__file__).with_name("extension_imports.txt").read_text()
 
     imports = [line.split() for line in lines.splitlines()]

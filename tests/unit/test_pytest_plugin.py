@@ -106,7 +106,7 @@ def without_engine(tmp_path_factory: pytest.TempPathFactory) -> str:
     return _pytest(folder).stdout
 
 
-def test_without_an_engine_whoever_asks_for_a_fixture_is_skipped_and_told_why(
+def test_without_an_engine_a_test_with_a_fixture_is_skipped_with_a_reason(
     without_engine: str,
 ) -> None:
     assert "3 skipped, 3 errors" in without_engine
@@ -139,7 +139,7 @@ def test_a_variable_that_no_test_can_honour_is_refused_by_name(tmp_path: Path) -
     assert "1 passed, 1 error" in done.stdout
 
 
-def test_without_an_engine_whoever_asks_for_a_fixture_fails_under_ci(tmp_path: Path) -> None:
+def test_without_an_engine_a_test_with_a_fixture_fails_under_ci(tmp_path: Path) -> None:
     (tmp_path / "test_ours.py").write_text("def test_mine(kafka_cluster): pass\n")
 
     done = _pytest(tmp_path, CI="true")
@@ -148,7 +148,7 @@ def test_without_an_engine_whoever_asks_for_a_fixture_fails_under_ci(tmp_path: P
     assert "Under CI this test must run" in done.stdout
 
 
-def test_who_fails_says_how_it_is_repeated(tmp_path: Path) -> None:
+def test_a_failed_test_prints_how_to_repeat_it(tmp_path: Path) -> None:
     (tmp_path / "test_ours.py").write_text(
         "def test_mine(run_claim): pass\ndef test_theirs(): assert False\n"
     )
@@ -175,7 +175,7 @@ def test_a_scope_that_is_none_is_refused(tmp_path: Path) -> None:
     assert "scope='package' is not one of function, module, session" in done.stdout
 
 
-def test_workers_that_were_told_of_no_cluster_say_what_to_give(tmp_path: Path) -> None:
+def test_workers_without_a_shared_cluster_name_the_missing_option(tmp_path: Path) -> None:
     (tmp_path / "test_ours.py").write_text("def test_mine(kafka_bootstrap): pass\n")
     (tmp_path / "conftest.py").write_text(
         "import pytest\n"
@@ -205,9 +205,7 @@ def launched(monkeypatch: pytest.MonkeyPatch) -> list[str]:
     return told
 
 
-def test_tests_that_ask_for_the_same_cluster_get_it_when_it_is_whole(
-    launched: list[str], tmp_path: Path
-) -> None:
+def test_tests_share_a_cluster_once_it_has_recovered(launched: list[str], tmp_path: Path) -> None:
     clusters = Clusters(tmp_path, keep_cluster="never", say=lambda _: None)
 
     first = clusters.of(ClusterSpec(brokers=3))

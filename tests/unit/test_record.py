@@ -14,7 +14,7 @@ values = st.builds(
 
 
 @given(value=values, size=st.integers(min_value=HEADER_BYTES, max_value=400))
-def test_a_record_says_its_value_and_has_its_size(value: int, size: int) -> None:
+def test_a_record_encodes_its_value_and_has_its_size(value: int, size: int) -> None:
     record = encoder(run_id=RUN, topic="orders", size_bytes=size)(value)
 
     assert len(record) == size
@@ -50,7 +50,7 @@ def test_records_made_many_at_once_are_the_same_as_one_by_one(
     assert block == [encode(value) for value in values]
 
 
-def test_a_record_of_another_run_is_none_of_ours() -> None:
+def test_a_record_of_another_run_is_foreign() -> None:
     record = encoder(run_id="ff" * 8, topic="orders", size_bytes=100)(7)
 
     assert decoder(run_id=RUN)(record, "orders") == (None, "run")
@@ -63,7 +63,7 @@ def test_a_record_in_the_wrong_topic_is_known_by_its_value() -> None:
 
 
 @pytest.mark.parametrize("payload", [None, b"", b"short", bytes(100)])
-def test_what_is_no_record_has_a_wrong_format(payload: bytes | None) -> None:
+def test_other_bytes_have_the_problem_format(payload: bytes | None) -> None:
     assert decoder(run_id=RUN)(payload, "orders") == (None, "format")
 
 

@@ -44,7 +44,7 @@ def mops(events: Sequence[Line]) -> list[tuple[int, str, Any]]:
     return [(event["process"], event["type"], event["value"]) for event in events]
 
 
-def test_sends_that_overlapped_stand_in_the_order_in_which_they_were_made(tmp_path: Path) -> None:
+def test_overlapping_sends_keep_their_invocation_order(tmp_path: Path) -> None:
     path = written(
         tmp_path / "a.jsonl",
         [
@@ -112,7 +112,7 @@ def test_a_transaction_is_one_op_and_what_it_did_not_take_is_another(tmp_path: P
     ]
 
 
-def test_an_unknown_partition_is_told_by_where_the_record_was_read(tmp_path: Path) -> None:
+def test_an_unknown_partition_is_taken_from_the_read(tmp_path: Path) -> None:
     path = written(
         tmp_path / "a.jsonl",
         [
@@ -183,7 +183,7 @@ def test_records_that_cannot_be_are_rejected() -> None:
         RecordHistory([("t", 1)], [])  # type: ignore[list-item]  # nor this
 
 
-def test_what_verify_is_asked_for_must_go_together(tmp_path: Path) -> None:
+def test_conflicting_arguments_of_verify_are_rejected(tmp_path: Path) -> None:
     with pytest.raises(UsageError, match="takes the path of a run folder or op history, or both"):
         verify(sent=[])
     with pytest.raises(UsageError, match="not both"):

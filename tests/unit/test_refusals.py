@@ -34,7 +34,7 @@ class Jvms:
         return {about: value for about, value in values.items() if about[0] in names}
 
 
-def test_each_broker_is_asked_what_its_process_has_refused() -> None:
+def test_each_broker_is_queried_for_its_rejected_batches() -> None:
     containers = {node: SimpleNamespace(pid=10 + node) for node in (2, 1, 3)}
 
     told = refusals(cast("Mapping[int, NodeContainer]", containers), cast("Agent", Jvms()))
@@ -80,7 +80,7 @@ def read(
         "none",
     ],
 )
-def test_what_a_broker_refused_before_the_run_does_not_count(
+def test_batches_rejected_before_the_run_do_not_count(
     counts: list[tuple[int | None, int | None]], batches: int, at_ns: int, tmp_path: Path
 ) -> None:
     (row,) = read(tmp_path, *([broker(1, *count)] for count in counts))
@@ -105,13 +105,13 @@ def test_what_a_broker_refused_before_the_run_does_not_count(
         "not known later",
     ],
 )
-def test_where_a_count_is_not_known_nothing_is_told(
+def test_where_a_count_is_not_known_nothing_is_reported(
     lines: list[list[dict[str, Any]]], tmp_path: Path
 ) -> None:
     assert read(tmp_path, *lines) == []
 
 
-def test_a_fault_that_may_change_bytes_is_told(tmp_path: Path) -> None:
+def test_a_fault_that_may_change_bytes_is_reported(tmp_path: Path) -> None:
     fault = {
         "id": "1", "event": "decided", "time_ns": 1, "fault": "any", "victims": [1],
         "traits": {"damages_data": True},

@@ -4,7 +4,7 @@ from tests.parsed import parse_faults
 from verifiers.facts.replicas.truncations import truncations_by_faults
 
 
-def test_what_a_lost_power_took_is_a_cut_with_its_cause() -> None:
+def test_a_power_loss_is_a_truncation_with_a_cause() -> None:
     log = {"recovery_point": 0, "end_before": 10, "end_after": 5, "bytes": 600}
     evidence = {"phase": "inject", "observed": True, "details": {"cut": {"1": {"a-b-0": log}}}}
     killed = {"phase": "inject", "observed": True, "details": {"listener": {"1": "refused"}}}

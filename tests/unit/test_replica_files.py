@@ -102,7 +102,7 @@ def test_segments_and_checkpoints_of_the_topics_are_copied_and_nothing_else(
 
 
 @pytest.mark.parametrize("cut", [(0,), (-1, 0), (-1, 700), (-1, 3000), (20,)])
-def test_what_the_engine_loses_is_asked_for_again(tmp_path: Path, cut: Sequence[int]) -> None:
+def test_a_copy_that_the_engine_interrupts_is_retried(tmp_path: Path, cut: Sequence[int]) -> None:
     agent = TarAgent(cut=cut)
 
     assert copied(tmp_path, agent)["brokers"]["1"]["copied"] is True
@@ -110,7 +110,7 @@ def test_what_the_engine_loses_is_asked_for_again(tmp_path: Path, cut: Sequence[
     assert len(agent.asked) == 3
 
 
-def test_what_is_lost_again_and_again_is_not_called_copied(tmp_path: Path) -> None:
+def test_a_copy_that_keeps_failing_is_not_marked_as_copied(tmp_path: Path) -> None:
     broker = copied(tmp_path, TarAgent(cut=(-1, 900, 900, 900)))["brokers"]["1"]
 
     assert broker["copied"] is False
@@ -133,7 +133,7 @@ def test_more_than_the_limit_is_not_copied_at_all(tmp_path: Path) -> None:
         (TarAgent(), {"log_dirs": ()}, "its log directory is unknown"),
     ],
 )
-def test_what_cannot_be_had_is_said(
+def test_a_failed_copy_is_reported(
     tmp_path: Path, agent: TarAgent, changes: dict[str, Any], why: str
 ) -> None:
     broker = copied(tmp_path, agent, **changes)["brokers"]["1"]
@@ -214,7 +214,7 @@ def test_a_broker_without_transactions_has_none_to_copy(tmp_path: Path) -> None:
     assert names(tmp_path) == []
 
 
-def test_whose_transactions_could_not_be_copied_is_told(tmp_path: Path) -> None:
+def test_a_broker_whose_transactions_were_not_copied_is_named(tmp_path: Path) -> None:
     told = copied_transactions(tmp_path, BrokenAgent())
 
     assert told.why == "broker-1: sh ended in 2: no such folder"

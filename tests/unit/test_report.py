@@ -73,7 +73,7 @@ def test_the_verdict_and_its_sentence_come_first(tmp_path: Path) -> None:
     assert "62,500 acknowledged · 41 unknown · 12 failed" in head.replace("\u202f", " ")[:400]
 
 
-def test_a_lost_record_is_told_with_its_producer_its_place_and_the_faults_of_that_time(
+def test_a_lost_record_is_reported_with_its_producer_its_place_and_the_faults_of_that_time(
     tmp_path: Path,
 ) -> None:
     words = words_of(page_of(fixture.invalid(tmp_path))).replace("\u202f", " ")
@@ -91,7 +91,7 @@ def test_a_mark_on_the_time_axis_leads_to_the_card_of_its_anomaly(tmp_path: Path
     assert ["".join(link.itertext()) for link in links] == ["3"]
 
 
-def test_what_the_contract_permits_is_folded(tmp_path: Path) -> None:
+def test_permitted_anomalies_are_collapsed(tmp_path: Path) -> None:
     tree = tree_of(page_of(fixture.invalid(tmp_path)))
 
     folded = next(d for d in tree.iter("details") if d.get("id") == "permitted")
@@ -109,7 +109,7 @@ def test_a_fault_without_proof_is_hatched_and_a_proven_one_is_solid(tmp_path: Pa
     assert sorted(kinds) == ["fault proven"] * 3 + ["fault unproven"]
 
 
-def test_an_unknown_verdict_says_what_would_have_made_it_known(tmp_path: Path) -> None:
+def test_an_unknown_verdict_names_the_missing_evidence(tmp_path: Path) -> None:
     words = words_of(page_of(fixture.unknown(tmp_path)))
 
     assert "Evidence needed for a verdict" in words
@@ -119,7 +119,7 @@ def test_an_unknown_verdict_says_what_would_have_made_it_known(tmp_path: Path) -
     )
 
 
-def test_absent_parts_are_said_to_be_absent(tmp_path: Path) -> None:
+def test_missing_parts_are_marked_as_missing(tmp_path: Path) -> None:
     words = words_of(page_of(fixture.empty(tmp_path)))
 
     for part in ("verdict.json", "lanes.json", "faults.jsonl", "timeline.jsonl"):
@@ -258,12 +258,12 @@ def test_a_checker_that_crashed_is_an_error_and_one_that_does_not_apply_is_skipp
     assert outcome["poll-skip"] == ["skipped"]
 
 
-def test_a_folder_that_is_no_run_is_refused(tmp_path: Path) -> None:
+def test_a_folder_that_is_not_a_run_is_refused(tmp_path: Path) -> None:
     with pytest.raises(UsageError, match=r"no run\.json"):
         write_report(tmp_path)
 
 
-def test_a_burst_is_cut_off_and_says_its_rate_rather_than_flatten_the_lane(
+def test_a_burst_is_clipped_and_labelled_with_its_rate(
     tmp_path: Path,
 ) -> None:
     folder = fixture.valid(tmp_path)
@@ -281,7 +281,7 @@ def test_a_burst_is_cut_off_and_says_its_rate_rather_than_flatten_the_lane(
     assert [p.get("d", "").count("M") for p in lane.iter("path") if p.get("class") == "over"] == [1]
 
 
-def test_the_worst_anomaly_is_told_and_shown_first(tmp_path: Path) -> None:
+def test_the_worst_anomaly_comes_first(tmp_path: Path) -> None:
     severities = {"nonmonotonic-send": 7, "odd": 9, "inconsistent-offsets": 4, "lost-write": 1}
     anomalies = {
         name: fixture.lost_write(2, permitted=True) | {"severity": severity}
@@ -327,7 +327,7 @@ def test_a_journal_that_was_cut_off_loses_only_its_last_line(tmp_path: Path) -> 
     assert "faults.jsonl: 1 unreadable line was skipped." in words
 
 
-def test_a_fault_that_failed_is_told_with_its_error(tmp_path: Path) -> None:
+def test_a_fault_that_failed_is_reported_with_its_error(tmp_path: Path) -> None:
     folder = fixture.unknown(tmp_path)
     decided = fixture.fault_events("9", "broker_kill", [], 30, 31, details={})[0]
     failed = {"id": "9", "event": "failed", "time_ns": fixture.ns(30), "error": "Nobody to hit."}

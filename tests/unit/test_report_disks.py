@@ -43,7 +43,7 @@ def test_each_replica_has_a_row_by_partition_and_broker() -> None:
     assert plain(rows[0]["epochs"]) == "0 from 0, 1 from 6,581"
 
 
-def test_a_loss_is_told_with_who_cut_it_where_and_when() -> None:
+def test_a_loss_names_the_truncating_broker_offset_and_time() -> None:
     text = said(lost=4138, held=0, gone=4138, unplaced=0, stretches=[STRETCH])
 
     assert "Of 4,138 lost records, 0 are still on a disk and 4,138 are on none." in text
@@ -51,7 +51,7 @@ def test_a_loss_is_told_with_who_cut_it_where_and_when() -> None:
     assert "to offset 6,581 at 23.3 s; the log continues in leader epoch 1." in text
 
 
-def test_a_loss_that_lies_somewhere_names_the_brokers() -> None:
+def test_a_lost_record_that_replicas_still_hold_names_the_brokers() -> None:
     held = {**STRETCH, "held_by": "2", "lacking": "1,3", "cut_by": None}
 
     text = said(lost=1, held=1, gone=0, unplaced=0, stretches=[held])
@@ -65,7 +65,7 @@ def test_replicas_that_were_not_compared_are_not_called_equal() -> None:
     assert disks.table({}) == []
 
 
-def test_each_broker_that_cut_is_told_with_its_own_offset_and_time() -> None:
+def test_each_truncating_broker_has_its_own_offset_and_time() -> None:
     lost = {"cut_by": "1 (power_loss),2", "cut_to": "5,5", "cut_at_utc": ",15:14:05"}
 
     text = disks._truncations(lost, seconds)

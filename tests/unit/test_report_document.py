@@ -74,7 +74,7 @@ def test_a_report_that_was_written_is_read_as_it_was() -> None:
     assert again.to_json() == report.to_json()
 
 
-def test_what_an_older_report_does_not_say_has_its_default() -> None:
+def test_missing_fields_of_an_older_report_get_defaults() -> None:
     document = whole_report().to_json()
     del document["situations"], document["group"]
     document["what a later one says"] = 1
@@ -103,7 +103,7 @@ def test_what_an_older_report_does_not_say_has_its_default() -> None:
     ],
     ids=str,
 )
-def test_what_is_no_report_is_refused(change: dict[str, Any]) -> None:
+def test_an_invalid_report_is_rejected(change: dict[str, Any]) -> None:
     with pytest.raises(HistoryUnreadable):
         Report.read({**whole_report().to_json(), **change})
     with pytest.raises(HistoryUnreadable):

@@ -30,7 +30,7 @@ def test_copies_are_read_by_partition_and_broker(record: RunRecord) -> None:
     assert copies[1][3] == LogSample(at_s=30.01, log_end=600, high_watermark=580)
 
 
-def test_a_cut_of_a_log_is_told_with_its_records(record: RunRecord) -> None:
+def test_a_truncation_is_shown_with_its_record_count(record: RunRecord) -> None:
     drawn = log_pictures.log_lane(("orders", 0), record.logs["orders", 0], AXIS).markup(AXIS)
 
     assert drawn.count("mark cut") == 1
@@ -56,7 +56,7 @@ def test_a_group_is_drawn_by_its_states_and_its_members(record: RunRecord) -> No
     assert "member-1: 1" in drawn
 
 
-def test_a_consumer_lags_by_what_lies_between_it_and_the_high_watermarks(
+def test_consumer_lag_is_the_distance_to_the_high_watermarks(
     record: RunRecord,
 ) -> None:
     (lag,) = record.lags
@@ -75,7 +75,7 @@ def test_of_very_many_records_the_lag_is_not_worked_out(
     assert record_reading.read_record(fixture.valid(tmp_path)).lags == ()
 
 
-def test_around_a_fault_the_brokers_logs_are_told(record: RunRecord) -> None:
+def test_broker_log_lines_around_a_fault_are_shown(record: RunRecord) -> None:
     told = record.logged
 
     # The partition of broker 3, from 17.2 to 23.9 s: neither noise nor internal topics.
@@ -91,7 +91,7 @@ def test_without_the_brokers_clock_no_line_is_placed(record: RunRecord) -> None:
     assert not record_reading.read_record(record.folder).logged
 
 
-def test_the_script_of_a_claim_stands_on_the_time_axis(tmp_path: Path) -> None:
+def test_a_claims_script_is_shown_on_the_time_axis(tmp_path: Path) -> None:
     folder = fixture.valid(tmp_path)
     batch = {"name": "doomed", "ok": [[0, 0, 90], [90, 90, 5]], "fail": [[95, 3]], "info": []}
     fixture.write_lines(
@@ -115,7 +115,7 @@ def test_the_script_of_a_claim_stands_on_the_time_axis(tmp_path: Path) -> None:
     assert "A to lead" in script_lane(script, AXIS).markup(AXIS)
 
 
-def test_words_of_a_script_that_stand_before_their_step_have_room_there() -> None:
+def test_labels_before_a_step_have_enough_room() -> None:
     axis = TimeAxis(from_s=0.0, to_s=10.0)
     late = [
         ScriptStep(
@@ -137,7 +137,7 @@ def picture(*differ: dict[str, Any], **stretch: Any) -> str:
     return "".join(log_pictures.on_disk(document, differ))
 
 
-def test_a_lost_stretch_is_marked_on_every_replica_as_there_or_not() -> None:
+def test_a_lost_range_is_marked_as_present_or_absent_on_every_replica() -> None:
     drawn = picture(held_by="2", lacking="1")
 
     assert drawn.count("<svg") == 1
@@ -146,7 +146,7 @@ def test_a_lost_stretch_is_marked_on_every_replica_as_there_or_not() -> None:
     assert drawn.count('class="hw"') == 2
 
 
-def test_stretches_that_differ_without_a_gap_between_are_one_frame() -> None:
+def test_adjacent_divergent_ranges_share_one_frame() -> None:
     place = {"topic": "orders", "partition": 1, "brokers": [1, 2], "ruling": "forbidden"}
     ranges = [(0, 0), (1, 3), (4, 9), (20, 21)]
 
@@ -156,5 +156,5 @@ def test_stretches_that_differ_without_a_gap_between_are_one_frame() -> None:
     assert "offsets 0 to 9 differ" in drawn
 
 
-def test_where_all_is_well_there_is_no_picture() -> None:
+def test_equal_replicas_have_no_plot() -> None:
     assert picture() == ""

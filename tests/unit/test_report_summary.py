@@ -58,7 +58,7 @@ def test_the_markdown_summary_has_at_most_15_lines(
     assert len((run / "summary.md").read_text("utf-8").splitlines()) <= 15
 
 
-def test_faults_alike_are_told_in_one_line_with_their_witnesses(tmp_path: Path) -> None:
+def test_similar_faults_share_one_line_with_their_checks(tmp_path: Path) -> None:
     lines = write_report(fixture.valid(tmp_path))
 
     assert (
@@ -94,7 +94,7 @@ def test_a_failure_that_a_known_defect_explains_ends_with_its_advice(tmp_path: P
     assert lines[-1] == "  matches KAFKA-1 (lost-write): It breaks. Upgrade."
 
 
-def test_the_client_of_a_run_stands_beside_its_kafka(tmp_path: Path) -> None:
+def test_the_client_is_shown_beside_the_kafka_version(tmp_path: Path) -> None:
     loaded = {"confluent-kafka": "2.13.2", "librdkafka": "2.13.1"}
     folder = fixture.build(
         tmp_path,
@@ -114,7 +114,7 @@ def test_the_client_of_a_run_stands_beside_its_kafka(tmp_path: Path) -> None:
     assert "<td>librdkafka of the clients</td><td>2.13.1</td>" in page
 
 
-def test_a_valid_run_says_what_it_held_against_how_much_damage(tmp_path: Path) -> None:
+def test_a_valid_run_reports_its_records_and_faults(tmp_path: Path) -> None:
     folder = fixture.valid(tmp_path)
 
     lines = write_report(folder)
@@ -124,7 +124,7 @@ def test_a_valid_run_says_what_it_held_against_how_much_damage(tmp_path: Path) -
     assert FAULTS in (folder / "summary.md").read_text().replace("\\", "")
 
 
-def test_permitted_losses_are_told_first_with_what_permits_them(tmp_path: Path) -> None:
+def test_permitted_losses_are_reported_first_with_what_permits_them(tmp_path: Path) -> None:
     anomalies = {
         "nonmonotonic-send": fixture.lost_write(1, permitted=True) | {"severity": 7},
         "inconsistent-offsets": fixture.lost_write(9, permitted=True) | {"severity": 4},
@@ -140,7 +140,7 @@ def test_permitted_losses_are_told_first_with_what_permits_them(tmp_path: Path) 
     )
 
 
-def test_where_only_the_order_suffered_it_is_said_first_that_nothing_was_lost(
+def test_a_reordering_alone_first_says_that_nothing_was_lost(
     tmp_path: Path,
 ) -> None:
     polls = fixture.lost_write(3, permitted=True) | {
@@ -158,7 +158,7 @@ def test_where_only_the_order_suffered_it_is_said_first_that_nothing_was_lost(
     )
 
 
-def test_damage_that_was_meant_to_lose_says_so(tmp_path: Path) -> None:
+def test_a_control_run_says_that_its_loss_is_intended(tmp_path: Path) -> None:
     anomalies = {"lost-write": fixture.lost_write(1, permitted=True)}
     verdict = fixture.verdict_document(anomalies=anomalies)
 
@@ -177,7 +177,7 @@ def test_an_unknown_run_says_which_fault_was_not_confirmed(tmp_path: Path) -> No
     assert any(line.startswith("  partition on node 3: NOT CONFIRMED") for line in lines)
 
 
-def test_the_time_is_told_in_one_line_of_what_took_any(tmp_path: Path) -> None:
+def test_the_timing_line_omits_phases_that_took_no_time(tmp_path: Path) -> None:
     timing = {
         "start": 8.1,
         "heal": 0.001,

@@ -29,7 +29,7 @@ def test_a_store_that_is_a_file_is_refused(tmp_path: Path) -> None:
         RunDir.create(tmp_path / "store", scenario="mixed", seed=1)
 
 
-def test_a_folder_without_run_json_is_no_run(tmp_path: Path) -> None:
+def test_a_folder_without_run_json_is_not_a_run(tmp_path: Path) -> None:
     with pytest.raises(UsageError, match="not a run folder"):
         RunDir.open(tmp_path)
     with pytest.raises(UsageError, match="no run folder"):

@@ -194,7 +194,7 @@ def test_a_cluster_that_is_whole_again_is_recorded_with_the_bound(execute: Execu
     assert recovery["from_ns"] <= recovery["to_ns"]
 
 
-def test_what_is_missing_when_the_bound_has_run_out_is_recorded_and_judged_later(
+def test_an_incomplete_recovery_is_recorded_for_the_verifier(
     execute: Execute,
 ) -> None:
     short = PartitionState(leader=1, isr=(1, 2), replicas=(1, 2, 3))
@@ -223,7 +223,7 @@ def test_a_cluster_that_is_whole_at_the_last_look_is_whole(execute: Execute) -> 
 
 @pytest.mark.parametrize("is_whole", [True, False])
 @pytest.mark.parametrize("serves", [True, False])
-def test_producers_that_nobody_serves_do_not_wait_long_for_what_is_under_way(
+def test_producers_of_a_dead_cluster_soon_abandon_their_sends(
     execute: Execute, monkeypatch: pytest.MonkeyPatch, *, is_whole: bool, serves: bool
 ) -> None:
     patience: list[float | None] = []
@@ -246,7 +246,7 @@ def test_producers_that_nobody_serves_do_not_wait_long_for_what_is_under_way(
 
 
 @pytest.mark.parametrize("error", [OSError("no space left"), ValueError("a bug")])
-def test_what_cannot_be_saved_costs_neither_the_verdict_nor_the_removal(
+def test_a_failed_copy_prevents_neither_the_verdict_nor_the_removal(
     execute: Execute, error: Exception
 ) -> None:
     run_dir, pool = execute(ShortRun(), copy_error=error)
@@ -405,7 +405,7 @@ def test_a_client_that_ended_by_itself_ends_the_run_at_once_with_everything_heal
     assert all(cluster.processes.values())
 
 
-def test_what_goes_on_beside_the_nemesis_ends_the_run_when_it_fails(tmp_path: Path) -> None:
+def test_a_failed_task_beside_the_nemesis_ends_the_run(tmp_path: Path) -> None:
     def fail(_: threading.Event) -> None:
         raise ClusterBroken("the coordinator is gone")
 
@@ -413,7 +413,7 @@ def test_what_goes_on_beside_the_nemesis_ends_the_run_when_it_fails(tmp_path: Pa
         long_run()._inject_faults(context_of(Cluster(), tmp_path), fail)
 
 
-def test_an_interrupted_run_ends_what_goes_on_beside_the_nemesis(tmp_path: Path) -> None:
+def test_an_interrupt_ends_the_tasks_beside_the_nemesis(tmp_path: Path) -> None:
     context = context_of(Cluster(), tmp_path)
     context.stop.set()
 
@@ -456,7 +456,7 @@ def test_a_healed_cluster_is_left_alone_until_it_serves_every_producer(
     assert reader.looked == 0
 
 
-def test_nobody_waits_forever_for_a_cluster_that_serves_no_producer(
+def test_the_wait_for_acknowledgements_has_a_timeout(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("harness.run.scenario_run._POLL_S", 0.0)
@@ -528,7 +528,7 @@ def test_short_logs_are_read_too_before_consumers_are_stopped(
     assert behind.looked == 7
 
 
-def test_nobody_waits_forever_for_a_consumer_that_reads_nothing(
+def test_the_wait_for_a_stalled_consumer_has_a_timeout(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("harness.run.scenario_run._READ_S", 0.05)

@@ -37,7 +37,7 @@ def test_a_history_has_the_rows_and_the_highest_process_of_all_its_files(tmp_pat
     }  # fmt: skip
 
 
-def test_a_file_without_statistics_is_asked_for_its_processes(tmp_path: Path) -> None:
+def test_a_file_without_statistics_is_read_for_its_processes(tmp_path: Path) -> None:
     write(tmp_path, "send", [3, 9, 5], write_statistics=False)
 
     assert read_sealed(tmp_path).processes == 10
@@ -97,7 +97,7 @@ def test_a_missing_column_is_named(tmp_path: Path) -> None:
         read_sealed(tmp_path)
 
 
-def test_older_folders_lack_the_numbers_of_transactions_except_where_they_are_told(
+def test_older_folders_have_transaction_numbers_only_where_recorded(
     tmp_path: Path,
 ) -> None:
     old = write(tmp_path, "send", [1])

@@ -70,7 +70,7 @@ def _deals(looked: Search, number: int, fault: str) -> bool:
     return any(fault in kind for kind in looked._chosen[number].kinds)
 
 
-def test_what_led_to_rare_situations_comes_more_often() -> None:
+def test_choices_that_reached_rare_situations_are_preferred() -> None:
     rare, plain = search(seed=8, draws=False), search(seed=8, draws=False)
 
     _reach(rare, 20, lambda n: {"common", *({f"rare {n}"} if _deals(rare, n, "gc_pause") else ())})
@@ -102,7 +102,7 @@ def test_a_plan_with_unclean_election_is_not_repeated():
     assert dealt[8].seed != dealt[6].seed
 
 
-def test_a_search_that_goes_on_deals_what_it_dealt_before() -> None:
+def test_a_resumed_search_generates_the_same_runs() -> None:
     def names(n: int) -> Collection[str]:
         return {"common", f"of {n % 3}", f"since {n // 4}"}
 
@@ -118,7 +118,7 @@ def test_a_search_that_goes_on_deals_what_it_dealt_before() -> None:
     assert again._chosen == first._chosen
 
 
-def test_a_situation_is_told_with_the_patterns_that_led_to_it() -> None:
+def test_a_situation_is_reported_with_the_patterns_that_led_to_it() -> None:
     reached = [("alone",), ("alone", "relapse"), ()]
     results = [
         replace(
@@ -137,7 +137,7 @@ def test_a_situation_is_told_with_the_patterns_that_led_to_it() -> None:
     assert "| isr-of-one | 2 | alone ×2 relapse ×1 |" in text
 
 
-def test_what_was_found_is_tried_again_with_the_same_settings_and_plan() -> None:
+def test_a_finding_is_repeated_with_the_same_settings_and_plan() -> None:
     looked = search(stop_at_first=True)
     cells = looked.cells()
     ran = []
@@ -212,7 +212,7 @@ def test_the_summary_says_that_a_finding_was_not_tried_again() -> None:
     assert "not repeated" in render("search.md.j2", summary=summary)
 
 
-def test_the_summary_says_how_the_time_since_it_went_on_was_spent() -> None:
+def test_the_summary_splits_the_time_since_the_resume() -> None:
     results = [
         replace(result({"number": n}), run=f"r{n}", measured=Measured(load_s=60, under_fault_s=30))
         for n in (1, 2, 3)
@@ -271,7 +271,7 @@ def test_a_repetition_has_the_plan_of_its_run(workload: str) -> None:
     assert plans[1].replace("run-2-again-1", "run-2") == plans[0]
 
 
-def test_what_is_given_is_not_drawn() -> None:
+def test_given_settings_are_not_randomised() -> None:
     flags = {"min_isr": 1, "broker_config": ["log.segment.bytes=70000"]}
 
     for number in range(30):
@@ -335,7 +335,7 @@ def test_the_few_clusters_of_a_search_have_every_setting_in_turn() -> None:
 
 
 @pytest.mark.parametrize("kafka", ["0.10.2.2", "2.8.2", "4.3.1"])
-def test_whatever_is_drawn_can_be_run(kafka: str) -> None:
+def test_every_random_combination_can_run(kafka: str) -> None:
     flags = {"scenario": "search", "kafka": kafka}
 
     for number in range(40):
@@ -364,9 +364,7 @@ def test_draws_that_contradict_what_was_given_are_left_out() -> None:
 
 
 @pytest.mark.parametrize(("controllers", "there"), [(0, True), (1, False)])
-def test_nothing_is_dealt_to_a_controller_that_has_no_log_to_lose(
-    controllers: int, there: bool
-) -> None:
+def test_a_controller_without_a_log_gets_no_data_faults(controllers: int, there: bool) -> None:
     scenario = scenario_of({"scenario": "search", "kafka": "3.9.1", "controllers": controllers})
     plain = scenario_of({"scenario": "mixed", "kafka": "3.9.1", "controllers": controllers})
 

@@ -68,7 +68,7 @@ def test_only_their_owner_may_read_the_files_of_clients(secured: Security) -> No
     assert secured.folder.stat().st_mode & 0o077 == 0
 
 
-def test_who_comes_to_a_cluster_without_security_is_let_in() -> None:
+def test_a_cluster_without_security_accepts_any_client() -> None:
     assert make_security(ClusterSpec()) is None
 
 
@@ -180,7 +180,7 @@ class _Scram:
 
 @pytest.mark.parametrize("mechanism", ["PLAIN", "SCRAM-SHA-512"])
 @pytest.mark.parametrize("password", [PASSWORD, "guessed"])
-def test_who_knows_the_password_is_let_in(secured: Security, mechanism: str, password: str) -> None:
+def test_the_right_password_is_accepted(secured: Security, mechanism: str, password: str) -> None:
     settings = {
         "security.protocol": "SASL_SSL", "sasl.mechanism": mechanism,
         "sasl.username": USER, "sasl.password": password,
@@ -195,7 +195,7 @@ def test_who_knows_the_password_is_let_in(secured: Security, mechanism: str, pas
                 BrokerSocket(("127.0.0.1", port), settings, timeout_s=60)
 
 
-def test_plaintext_to_a_broker_that_speaks_tls_is_no_answer(secured: Security) -> None:
+def test_a_tls_broker_does_not_respond_to_plaintext(secured: Security) -> None:
     with broker(secured, "PLAIN") as port:
         connection = BrokerSocket(("127.0.0.1", port), {}, timeout_s=60)
         with contextlib.closing(connection), pytest.raises(OSError, match=r".*"):

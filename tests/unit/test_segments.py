@@ -43,7 +43,7 @@ def damaged(content: bytes, at: int) -> bytes:
     return content[:at] + bytes([content[at] ^ 1]) + content[at + 1 :]
 
 
-def test_batches_of_the_present_format_are_told_by_their_headers() -> None:
+def test_v2_batches_are_described_by_their_headers() -> None:
     content = v2(0, VALUES) + v2(5, VALUES[:2], epoch=3, codec=GZIP)
 
     found = parse(content)
@@ -137,7 +137,7 @@ def test_offsets_that_fall_in_a_batch_that_is_damaged_end_the_reading() -> None:
     assert problems(parse(old(5, VALUES) + damaged(old(2, VALUES), 30))) == ["offsets"]
 
 
-def test_offsets_that_fall_in_a_batch_that_is_whole_are_told() -> None:
+def test_decreasing_offsets_in_an_intact_batch_are_reported() -> None:
     found = parse(v2(5, VALUES) + v2(2, VALUES) + v2(9, VALUES))
 
     assert spans(found) == [(5, 9), (2, 6), (9, 13)]
@@ -210,7 +210,7 @@ def test_no_bytes_make_the_parser_fail(content: bytes) -> None:
 
 
 @given(st.integers(0, 5), st.data())
-def test_no_damage_makes_the_parser_or_the_decoder_fail(kind: int, data: st.DataObject) -> None:
+def test_no_corruption_crashes_the_parser_or_the_decoder(kind: int, data: st.DataObject) -> None:
     whole = [
         v2(0, VALUES) + v2(5, VALUES, epoch=1),
         v2(0, VALUES, codec=GZIP),

@@ -19,7 +19,7 @@ from verifiers.verdict.adequacy.rule import RULES
 MISSED = AnomalyRow(anomaly="duplicate", topic="orders", partition=0, offset=7, value=9, kind="log")
 
 
-def test_every_checker_and_every_rule_has_a_plant() -> None:
+def test_every_checker_and_every_rule_has_an_injection() -> None:
     assert {injection.checker for injection in INJECTIONS.values() if not injection.rule} == set(
         checkers_of_runs()
     )
@@ -28,11 +28,11 @@ def test_every_checker_and_every_rule_has_a_plant() -> None:
     )
 
 
-def test_a_plant_is_named_after_its_checker_or_rule() -> None:
+def test_an_injection_is_named_after_its_checker_or_rule() -> None:
     assert all(name.split(" (")[0] == injection.subject for name, injection in INJECTIONS.items())
 
 
-def test_the_first_rules_have_several_plants() -> None:
+def test_the_first_rules_have_several_injections() -> None:
     injections = Counter(injection.rule for injection in INJECTIONS.values())
     first = ("files-complete", "log-read-whole", "load-met-damage", "readers-read")
     assert all(injections[rule] > 1 for rule in first)
@@ -69,7 +69,7 @@ def test_the_exit_code_says_whether_all_was_found(
     assert [one["outcome"] for one in document["plants"]] == [one.outcome for one in injections]
 
 
-def test_what_was_missed_is_named(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_missed_injection_is_named(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(module, "self_test", lambda *_, **__: outcome(FAILED))
 
     ended = CliRunner().invoke(app, ["verify", "--self-test", str(tmp_path)])

@@ -72,7 +72,7 @@ def test_the_workload_is_registered_under_its_name() -> None:
     assert WORKLOADS["send_poll"] is SendPoll
 
 
-def test_the_topic_keeps_what_the_contract_says() -> None:
+def test_the_topic_has_the_contracts_settings() -> None:
     (topic,) = SendPoll(partitions=6).topics(Contract(min_isr=1, unclean_election=True))
 
     assert (topic.name, topic.partitions, topic.replication_factor) == ("orders", 6, 3)
@@ -149,6 +149,6 @@ def test_the_plain_workload_takes_over_what_it_has_too(other: object) -> None:
     )  # fmt: skip
 
 
-def test_what_is_taken_over_is_bounded_alike() -> None:
+def test_inherited_settings_have_the_same_limits() -> None:
     with pytest.raises(UsageError, match="0 partitions"):
         SendPoll.like(SimpleNamespace(partitions=0))

@@ -114,7 +114,7 @@ def test_a_stored_run_replaces_the_brokers_again(tmp_path):
     ],
     ids=["wipe", "security", "fault", "endpoint"],
 )
-def test_what_cannot_work_is_rejected(tmp_path, text, flags, message):
+def test_an_invalid_service_setup_is_rejected(tmp_path, text, flags, message):
     with pytest.raises(UsageError, match=message):
         scenario(tmp_path, text, **flags)
 

@@ -62,7 +62,7 @@ def test_the_cluster_gets_the_limits_and_a_state_topic_that_fits():
         ),
     ],
 )
-def test_what_cannot_run_is_rejected(overrides, message):
+def test_invalid_settings_are_rejected(overrides, message):
     with pytest.raises(UsageError, match=message):
         configured(**overrides)
 

@@ -37,7 +37,7 @@ def test_a_job_takes_no_more_rows_than_the_limit() -> None:
     assert jobs(90, 90, 71, 9) == [[0, 1], [2, 3]]
 
 
-def test_a_job_takes_no_more_runs_than_process_numbers_tell_apart() -> None:
+def test_a_job_has_no_more_runs_than_process_numbers_allow() -> None:
     processes = 1 << (PROCESS_BITS - 4)
     most = max_runs(span_of(processes))
 

@@ -158,7 +158,7 @@ def test_suspects_that_do_not_show_it_are_left_for_the_run_as_it_was() -> None:
     assert wanted.fault in [step.fault for step in steps_of(shrunk.smallest.scenario)]
 
 
-def test_suspects_alone_that_show_it_now_and_then_say_how_often_the_others_are_tried() -> None:
+def test_the_suspects_reproduction_rate_sets_the_trials_of_other_candidates() -> None:
     shrunk = shrink(scenario(duration="400s"), suspects=frozenset({"1", "2"}))
 
     made = play(
@@ -175,7 +175,7 @@ def test_suspects_alone_that_show_it_now_and_then_say_how_often_the_others_are_t
     assert per_candidate.count(1) == 3 + CONFIRMED
 
 
-def test_what_needs_all_of_it_stays_as_it_was_and_is_told_so() -> None:
+def test_a_plan_that_needs_every_step_is_reported_as_unchanged() -> None:
     shrunk = shrink(scenario(duration="60s"))
 
     made = play(shrunk.cells(), shrunk.trials, lambda _, s: s["candidate"] == 0)
@@ -207,7 +207,7 @@ def test_runs_that_end_unknown_count_neither_way_and_end_too() -> None:
     assert len(made) == 2 + 3 * (len(shrunk.tried) - 1)
 
 
-def test_how_often_the_smallest_shows_it_is_told_without_the_run_that_made_it_so() -> None:
+def test_the_reproduction_rate_excludes_the_run_that_selected_the_plan() -> None:
     of = scenario()
     shrunk = shrink(of)
 
@@ -231,7 +231,7 @@ def test_once_it_is_late_the_smallest_so_far_is_confirmed() -> None:
     assert shrunk.trials.after_first(2).made == CONFIRMED
 
 
-def test_shrinking_goes_on_where_it_was() -> None:
+def test_shrinking_resumes_where_it_stopped() -> None:
     of = scenario(duration="400s")
     wanted = plan(of, 7)[6]
 
@@ -250,7 +250,7 @@ def test_shrinking_goes_on_where_it_was() -> None:
 @pytest.mark.parametrize(
     ("rate", "runs"), [(0.99, 1), (0.83, 2), (0.5, 4), (0.2, MOST), (0.01, MOST)]
 )
-def test_the_rarer_the_finding_the_more_runs_say_that_it_is_gone(rate: float, runs: int) -> None:
+def test_a_rarer_finding_needs_more_clean_runs(rate: float, runs: int) -> None:
     assert runs_needed(rate) == runs
 
 
@@ -334,7 +334,7 @@ def test_the_first_release_with_it_is_found_where_the_good_one_is_older() -> Non
     assert "0.11.0.3 is the first release with lost-write" in cut.answer
 
 
-def test_a_release_whose_runs_say_nothing_is_passed_over() -> None:
+def test_a_release_with_only_unknown_runs_is_skipped() -> None:
     cut = bisect("0.10.2.2", "1.0.0")
 
     def shows(tried: Scenario, _: Mapping[str, Any]) -> bool | None:
@@ -369,7 +369,7 @@ def test_nothing_is_answered_that_the_ends_do_not_show(
     assert len(cut.tried) == releases
 
 
-def test_a_rare_finding_takes_more_clean_runs_and_the_doubt_is_told(tmp_path: Path) -> None:
+def test_a_rare_finding_takes_more_clean_runs_and_the_doubt_is_reported(tmp_path: Path) -> None:
     cut = bisect("0.10.2.2", "0.11.0.0", RELEASES[:2])
 
     play(

@@ -116,7 +116,7 @@ def test_a_run_is_bisected(invoke: Invoke, machine: Machine, tmp_path: Path) -> 
     ],
     ids=lambda value: " ".join(value) if isinstance(value, tuple) else "",
 )
-def test_what_cannot_be_shrunk_or_bisected_is_refused_before_anything_is_run(
+def test_invalid_shrink_and_bisect_requests_are_rejected_before_any_run(
     words: tuple[str, ...], sentence: str, invoke: Invoke, machine: Machine, tmp_path: Path
 ) -> None:
     runs = {

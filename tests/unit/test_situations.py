@@ -225,7 +225,7 @@ def test_a_situation_is_recognised(name: str, tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("name", sorted(NEARLY))
-def test_what_lacks_one_thing_for_a_situation_is_not_it(name: str, tmp_path: Path) -> None:
+def test_a_near_miss_does_not_reach_a_situation(name: str, tmp_path: Path) -> None:
     story = Story(path=tmp_path)
     NEARLY[name](story)
 
@@ -236,7 +236,7 @@ def test_what_lacks_one_thing_for_a_situation_is_not_it(name: str, tmp_path: Pat
     ("isr", "eligible", "led"),
     [((), (), True), ((), (2,), True), ((), (1,), False), ((1,), (), False)],
 )
-def test_who_leads_without_an_isr_and_eligible_leaders_leads_uncleanly(
+def test_a_leader_from_outside_the_isr_and_elr_is_unclean(
     isr: tuple[int, ...], eligible: tuple[int, ...], led: bool, tmp_path: Path
 ) -> None:
     story = Story(path=tmp_path).state(0, 1, (1, 2)).state(10, None, (), elr=(1, 2))
@@ -248,7 +248,7 @@ def test_who_leads_without_an_isr_and_eligible_leaders_leads_uncleanly(
     assert [change.at_ns for change in events.last_known_leaders] == [21 * S] * led
 
 
-def test_a_refusal_in_a_brokers_log_stands_below_the_line_with_its_time(tmp_path: Path) -> None:
+def test_a_rejection_in_a_broker_log_takes_the_time_of_the_line_above(tmp_path: Path) -> None:
     story = Story(path=tmp_path).state(0, 1, (1, 2, 3)).state(10, 1, (1,))
     story.log(12, 1, "Error processing append operation on partition orders-0\n"
               "NotEnoughReplicasException: The size of the current ISR is too small")  # fmt: skip
@@ -260,13 +260,13 @@ def test_every_situation_has_a_run_that_reaches_it_and_one_that_nearly_does() ->
     assert set(REACHED) == set(NEARLY) == set(SITUATIONS)
 
 
-def test_every_situation_says_what_it_is_in_a_sentence() -> None:
+def test_every_situation_has_a_one_sentence_description() -> None:
     for name, recognise in SITUATIONS.items():
         first, *_ = (recognise.__doc__ or "").split("\n")
         assert first.endswith("."), name
 
 
-def test_every_situation_stands_in_its_documentation() -> None:
+def test_every_situation_is_documented() -> None:
     file = Path(__file__).parents[2] / "docs" / "verdicts.md"
     page = " ".join(file.read_text("utf-8").split())
 
@@ -283,7 +283,7 @@ def test_a_quiet_run_reaches_no_situation(tmp_path: Path) -> None:
     assert situations["isr-of-one"] == {"count": 0, "faults": [], "first_s": None, "where": None}
 
 
-def test_a_situation_names_the_fault_in_force_and_the_partition(tmp_path: Path) -> None:
+def test_a_situation_names_the_active_fault_and_the_partition(tmp_path: Path) -> None:
     story = Story(path=tmp_path).fault(1, 2, 3)
     _failover(story)
 
@@ -322,7 +322,7 @@ def test_a_request_fault_does_not_hide_the_fault_that_cost_a_leader(tmp_path, tr
 
 
 @pytest.mark.parametrize("traits", [CLIENT_REQUESTS, NODE_REQUESTS])
-def test_a_preferred_election_during_a_request_fault_is_no_lost_leader(tmp_path, traits):
+def test_a_preferred_election_during_a_request_fault_is_not_a_lost_leader(tmp_path, traits):
     story = Story(path=tmp_path).state(0, 2, (1, 2, 3)).fault(5, 15, 1, 2, 3, **traits)
     story.state(10, 1, (1, 2, 3)).send(9, 11)
 

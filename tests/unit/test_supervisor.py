@@ -89,7 +89,7 @@ def test_a_program_that_died_is_not_started_again_by_itself(supervised: Supervis
     assert supervised.process.poll() is None
 
 
-def test_a_program_that_died_is_started_when_told(supervised: Supervised) -> None:
+def test_a_dead_program_is_restarted_on_request(supervised: Supervised) -> None:
     first = supervised.await_child()
     os.kill(first, signal.SIGKILL)
     supervised.await_wish("down")

@@ -21,6 +21,6 @@ def test_the_line_of_the_whole_counts_and_not_one_of_a_window() -> None:
         rate_of(WINDOW, 499_969)
 
 
-def test_one_that_did_not_send_all_is_no_figure() -> None:
+def test_an_incomplete_round_gives_no_figure() -> None:
     with pytest.raises(EnvironmentBroken, match="no brokers"):
         rate_of(LAST, 2_000_000, "there are no brokers")

@@ -107,7 +107,7 @@ def state(
     }
 
 
-def test_a_reading_of_the_brokers_clock_lies_between_two_moments_of_ours() -> None:
+def test_a_broker_timestamp_maps_to_an_interval_of_the_harness_clock() -> None:
     known = BrokerClock.read(SAMPLES.parse([clock(0), clock(10_000)]))
 
     span_ns = known.span_ns(ERA_MS + 4000)
@@ -158,7 +158,7 @@ def test_a_clock_that_was_set_forward_places_a_time_between_two_samples(step_ms)
     )
 
 
-def test_a_clock_that_nobody_read_says_nothing() -> None:
+def test_an_unsampled_clock_maps_no_time() -> None:
     assert BrokerClock.read([]).latest_ns(ERA_MS) is None
 
 
@@ -196,7 +196,7 @@ def test_without_the_clock_a_metadata_log_has_no_place_in_time(tmp_path: Path) -
     assert timeline.source == "polled"
 
 
-def test_under_zookeeper_spells_lie_between_answers_of_one_version(tmp_path: Path) -> None:
+def test_zookeeper_states_span_the_responses_with_one_version(tmp_path: Path) -> None:
     lines = [
         state(1000, 0, [1, 2, 3]),
         state(10_000, 1, [1], held_ms=9700),
@@ -219,7 +219,7 @@ def test_lines_of_earlier_runs_have_no_spells(tmp_path: Path) -> None:
     assert read_timeline(folder(tmp_path, lines=[line, line])).states == {}
 
 
-def test_a_shortage_begins_when_the_leader_itself_has_said_so(tmp_path: Path) -> None:
+def test_a_small_isr_window_begins_when_the_leader_reports_it(tmp_path: Path) -> None:
     (one,) = shortages(kraft(tmp_path, isr_count(12_000, 1)), 2)
 
     assert (one["topic"], one["partition"], one["leader"], one["isr"]) == ("orders", 0, 1, "1")
@@ -237,7 +237,7 @@ def test_a_shortage_begins_when_the_leader_itself_has_said_so(tmp_path: Path) ->
         isr_count(12_000, 0),  # it has not heard that it leads: the one before may still do so
     ],
 )
-def test_what_leader_and_committed_state_do_not_both_say_is_no_shortage(
+def test_a_small_isr_window_needs_the_leader_and_the_committed_state(
     tmp_path: Path, sample: Line
 ) -> None:
     assert shortages(kraft(tmp_path, sample), 2) == []
@@ -262,7 +262,7 @@ def test_a_shortage_ends_where_a_version_was_missed(tmp_path: Path) -> None:
     assert one["to_ns"] == 19_700 * MS
 
 
-def test_a_shortage_goes_on_through_states_that_follow_each_other(tmp_path: Path) -> None:
+def test_a_small_isr_window_spans_consecutive_states(tmp_path: Path) -> None:
     lines = [
         state(10_000, 1, [1, 2]),
         state(20_000, 2, [1], held_ms=19_700),
@@ -310,7 +310,7 @@ def test_a_deposed_leader_bounds_nothing_after_its_reign(tmp_path: Path) -> None
     assert max(one["to_ns"] for one in found) <= 30_000 * MS
 
 
-def test_an_epoch_that_nobody_knows_of_bounds_nothing(tmp_path: Path) -> None:
+def test_an_unknown_epoch_gives_no_bound(tmp_path: Path) -> None:
     assert ceilings(kraft(tmp_path, watermark(5000, 40, epoch=7)), STARTS) == []
     assert ceilings(kraft(tmp_path, watermark(5000, 40, epoch=None)), STARTS) == []
 
@@ -462,7 +462,7 @@ def test_times_of_a_fault_are_measured(tmp_path: Path) -> None:
     assert reactions(timeline, with_request_fault, META)["faults"] == told["faults"]
 
 
-def test_the_replica_that_was_furthest_behind_is_told() -> None:
+def test_the_replica_that_was_furthest_behind_is_reported() -> None:
     def end(at_s: int, broker: int, log_end: int, *, topic: str = "orders") -> Line:
         return {
             "sample": "replica", "asked_ns": at_s * S, "answered_ns": at_s * S, "broker": broker,

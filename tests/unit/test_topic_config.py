@@ -79,7 +79,7 @@ def test_a_retention_that_the_run_cannot_reach_suits_any_workload(workload):
         ([], {"workload": "compacted", "acks": "0"}, "needs the offset"),
     ],
 )  # fmt: skip
-def test_what_cannot_be_verified_is_rejected_before_the_start(config, flags, message):
+def test_unverifiable_topic_settings_are_rejected_before_the_start(config, flags, message):
     with pytest.raises(UsageError, match=message):
         run_of(*config, **flags)
 

@@ -197,7 +197,7 @@ def keeper(**more: Any) -> Document:
     return {"image": "zk", "environment": {"ZOOKEEPER_CLIENT_PORT": "2182"}, **more}
 
 
-def test_a_zookeeper_gets_a_port_and_an_id_and_the_brokers_tell_its_chroot() -> None:
+def test_zookeeper_gets_a_port_an_id_and_the_brokers_chroot() -> None:
     topology, changed, _ = arranged(document(kafka_1=old(1), kafka_2=old(2), zookeeper=keeper()))
 
     *brokers, zookeeper = topology.nodes
@@ -216,7 +216,7 @@ def test_a_zookeeper_gets_a_port_and_an_id_and_the_brokers_tell_its_chroot() -> 
     assert topology.ports_between(one, two, "controller") == ()
 
 
-def test_an_ensemble_is_asked_by_the_ports_that_it_publishes() -> None:
+def test_an_ensemble_is_queried_on_its_published_ports() -> None:
     ports = [{"target": 2181, "published": "12181"}]
     found = document(
         kafka_1=old(1), zoo1={"image": "zk", "ports": ports}, zk_2=keeper(),
@@ -289,7 +289,7 @@ def test_a_file_that_cannot_be_used_is_refused_in_one_sentence(
         find_nodes(found)
 
 
-def test_a_file_that_is_not_there_is_refused_before_any_program_is_asked(tmp_path: Path) -> None:
+def test_a_missing_file_is_rejected_before_any_program_runs(tmp_path: Path) -> None:
     with pytest.raises(UsageError, match=r"nowhere\.yaml does not exist"):
         read_compose_file(tmp_path / "nowhere.yaml")
 
@@ -315,7 +315,7 @@ def test_the_nodes_own_command_runs_below_our_supervisor() -> None:
         ({"entrypoint": None, "command": None}, ["/start", "serve", "$$HOME"]),
     ],
 )
-def test_what_the_service_says_counts_as_it_does_for_docker(
+def test_service_settings_override_the_image_as_in_docker(
     given: Document, words: list[str]
 ) -> None:
     _, changed, _ = arranged(document(kafka_1=service(1, **given)))
@@ -323,7 +323,7 @@ def test_what_the_service_says_counts_as_it_does_for_docker(
     assert changed["services"]["kafka-1"]["entrypoint"][2:] == words
 
 
-def test_flags_are_added_to_what_image_and_service_say_already() -> None:
+def test_flags_are_appended_to_those_of_the_image_and_service() -> None:
     given = service(1)
     given["environment"]["JDK_JAVA_OPTIONS"] = "-Dx=y"
 
@@ -368,7 +368,7 @@ def test_the_project_never_shares_anything_with_the_users_own() -> None:
     assert len(notes) == 8
 
 
-def test_what_a_node_does_not_say_is_learned_from_the_running_broker() -> None:
+def test_unstated_node_settings_come_from_the_running_broker() -> None:
     given = service(1)
     given["environment"] = {"KAFKA_NODE_ID": "1"}
     done, _, _ = arranged(document(kafka_1=given))
@@ -434,7 +434,7 @@ def test_the_version_is_the_one_in_the_jars_names() -> None:
         ("Pool overlaps with other one on this address space", "range of addresses"),
     ],
 )
-def test_a_collision_is_told_by_what_is_taken(words: str, what: str) -> None:
+def test_a_collision_names_the_resource_in_use(words: str, what: str) -> None:
     sentence = explain_collision(f"Error response from daemon: {words}")
 
     assert sentence is not None
@@ -461,7 +461,7 @@ def test_the_folders_of_a_broker_are_those_of_its_settings(
     assert data_folders(settings) == folders
 
 
-def test_ports_are_told_by_the_listeners_names() -> None:
+def test_ports_are_identified_by_listener_name() -> None:
     text = "PLAINTEXT://0.0.0.0:9092, CONTROLLER://:9093"
 
     assert listeners(text) == {"PLAINTEXT": ("0.0.0.0", 9092), "CONTROLLER": ("", 9093)}  # noqa: S104

@@ -52,7 +52,7 @@ class Answering:
         (KafkaError(KafkaError._STATE, "no transaction"), "replace"),
     ],
 )
-def test_a_call_that_fails_for_good_says_what_may_be_done(
+def test_a_permanently_failed_call_gives_its_recovery_action(
     error: KafkaError, remedy: Remedy
 ) -> None:
     library = Answering(error)

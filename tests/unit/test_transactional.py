@@ -58,7 +58,7 @@ def test_every_client_has_a_process_number_of_its_own_and_settings_in_json() -> 
     assert len(ids) == 4
 
 
-def test_only_the_final_read_and_those_who_say_so_are_kept_from_what_is_aborted() -> None:
+def test_only_the_final_read_and_read_committed_clients_skip_aborted_records() -> None:
     workload = Transactional(consumers=1, uncommitted=1, subscribers=1)
     clients = [*workload.clients(Contract()), *workload.readers(Contract())]
 
@@ -89,7 +89,7 @@ def test_librdkafka_takes_the_settings(contract: Contract) -> None:
             Consumer({"group.id": "unused", **client.settings["config"]}).close()
 
 
-def test_the_rate_is_shared_among_all_who_send() -> None:
+def test_the_rate_is_shared_among_all_producers() -> None:
     clients = Transactional(producers=3, transformers=1, rate_per_s=200).clients(Contract())
 
     assert [client.settings["rate_per_s"] for client in clients[:4]] == [50, 50, 50, 50]

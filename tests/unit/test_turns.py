@@ -46,17 +46,17 @@ def test_in_the_long_run_weights_decide() -> None:
     assert runs["new"] == pytest.approx(300, abs=8)
 
 
-def test_what_has_less_weight_has_its_turns_from_the_beginning() -> None:
+def test_lighter_choices_are_scheduled_from_the_beginning() -> None:
     runs = Counter(each["kafka"] for each in taken(8, weights={"new": 9}))
 
     assert 1 <= runs["old"] <= 2
 
 
-def test_what_was_run_before_waits_and_so_does_what_is_like_it() -> None:
+def test_earlier_choices_and_similar_ones_come_later() -> None:
     first, *_ = taken(1, run={0: 1})
 
     assert all(first[name] != EACH[0][name] for name in VALUES)
 
 
-def test_only_those_that_are_asked_about_are_chosen() -> None:
+def test_only_the_offered_candidates_are_chosen() -> None:
     assert WeightedRotation([(each, 1) for each in EACH], {}).next_of([5, 4]) == 5

@@ -18,7 +18,9 @@ from workloads.clients.txn_outcome import Remedy, remedy_of, txn_outcome
         ({}, "replace"),
     ],
 )
-def test_the_client_library_says_what_may_be_done(flags: dict[str, bool], remedy: Remedy) -> None:
+def test_the_librarys_error_flags_decide_the_recovery_action(
+    flags: dict[str, bool], remedy: Remedy
+) -> None:
     assert remedy_of(KafkaError(KafkaError._TIMED_OUT, "a reason", **flags)) == remedy
 
 

@@ -68,7 +68,7 @@ def test_sends_have_the_outcome_of_their_transaction(
     assert pq.read_schema(run_dir / "history" / "txn" / "3.parquet").equals(TXN_SCHEMA)
 
 
-def test_a_send_that_nobody_confirmed_is_in_doubt_even_if_its_transaction_is_not(
+def test_an_unacknowledged_send_is_unknown_even_if_its_transaction_is_not(
     run_dir: Path, client: TxnRecorder
 ) -> None:
     block = client.reserve()

@@ -74,7 +74,7 @@ def test_the_worst_kind_decides(
     assert bool(told) is (verdict is not Verdict.VALID)
 
 
-def test_what_leaves_a_verdict_unknown_is_said_in_one_line() -> None:
+def test_an_undecided_anomaly_is_reported_in_one_line() -> None:
     assert one_line_summary(DOUBTFUL) == "It is odd. Not a violation, but the verdict is UNKNOWN."
     ruling = DOUBTFUL.rule(None, Circumstances(contract=Contract(), kafka="4.3.1"))
     assert (ruling.permitted, ruling.undecided) == (False, True)

@@ -26,7 +26,7 @@ def test_it_holds_exactly_what_was_added_and_not_removed(steps: list[tuple[int, 
         assert dict(zip(left.tolist(), invoked.tolist(), strict=True)) == expected
 
 
-def test_what_was_withdrawn_can_be_added_anew() -> None:
+def test_a_withdrawn_send_can_be_added_again() -> None:
     under_way = InFlightSends(0)
     under_way.add(range(4), 10)
 
@@ -39,7 +39,7 @@ def test_what_was_withdrawn_can_be_added_anew() -> None:
 
 
 @pytest.mark.parametrize("value", [-1, 4, 100_000])
-def test_what_is_not_under_way_cannot_be_completed(value: int) -> None:
+def test_only_a_send_in_flight_can_be_completed(value: int) -> None:
     under_way = InFlightSends(0)
     under_way.add(range(4), 10)
 

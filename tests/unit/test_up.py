@@ -123,7 +123,7 @@ def test_without_faults_nothing_is_broken_and_no_client_is_ours(
     assert [topic.name for topic in run.topics(7)] == ["orders"]
 
 
-def test_faults_are_dealt_for_a_day_on_the_topic_that_is_named(
+def test_faults_are_sampled_for_a_day_on_the_topic_that_is_named(
     begun: Callable[..., tuple[OpenRun, Ended]],
 ) -> None:
     run, (code, out, err) = begun(
@@ -142,7 +142,7 @@ def test_faults_are_dealt_for_a_day_on_the_topic_that_is_named(
     assert "orders" not in str([step.target for step in steps])
 
 
-def test_evidence_that_nobody_saw_is_told_as_such(tmp_path: Path) -> None:
+def test_unconfirmed_evidence_is_marked(tmp_path: Path) -> None:
     journal = FaultJournal(tmp_path)
     unseen = {"phase": "inject", "observed": Evidence("inject", observed=False).observed}
     journal.append(FaultEvent(id="1", event="injected", evidence=unseen, time_ns=0))
@@ -151,7 +151,7 @@ def test_evidence_that_nobody_saw_is_told_as_such(tmp_path: Path) -> None:
     assert [row["observed"] for row in table(tmp_path)] == ["no"]
 
 
-def test_who_only_breaks_needs_no_spark() -> None:
+def test_up_does_not_need_spark() -> None:
     program = """
 import sys
 

@@ -29,7 +29,7 @@ __all__ = ["judged_as", "machine"]
 ACKS_1 = Variation(contract={"acks": "1"}, config={"replica.lag.time.max.ms": "3000"})
 
 
-def test_a_varied_claim_runs_with_what_was_asked_for_and_keeps_the_rest() -> None:
+def test_a_varied_claim_changes_only_the_requested_settings() -> None:
     config = {"replica.lag.time.max.ms": "60000", "replica.fetch.wait.max.ms": "15000"}
     claim = simple(config=lambda _: config)
 
@@ -45,7 +45,7 @@ def test_a_varied_claim_runs_with_what_was_asked_for_and_keeps_the_rest() -> Non
     assert ClaimRun(name="simple", claim=claim, kafka="4.3.1").described()["varied"] == {}
 
 
-def test_a_script_cannot_go_back_on_what_was_asked_for(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_script_cannot_override_a_variation(monkeypatch: pytest.MonkeyPatch) -> None:
     started: list[dict[str, Any]] = []
 
     def start_client(*given: Any) -> SimpleNamespace:
@@ -63,7 +63,7 @@ def test_a_script_cannot_go_back_on_what_was_asked_for(monkeypatch: pytest.Monke
     assert [config["acks"] for config in started] == ["1"]
 
 
-def test_what_a_varied_run_shows_is_told_and_counts_for_nothing(tmp_path: Path) -> None:
+def test_a_varied_runs_result_is_shown_but_not_counted(tmp_path: Path) -> None:
     recorded_run(tmp_path / "r", lines=[batch("x", 0, 10)], kafka="1.1.1")
     report = read_verdict(RunDir(tmp_path / "r"))
     judged = RunResult(run_dir=RunDir(tmp_path / "r"), report=report)
@@ -99,7 +99,7 @@ def test_a_matrix_says_what_was_varied(
         (["18", "--acks", "2"], "'2' is not one of '0', '1', 'all'"),
     ],
 )
-def test_what_cannot_be_varied_is_refused(
+def test_an_unsupported_variation_is_rejected(
     words: list[str], sentence: str, capfd: pytest.CaptureFixture[str],
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:  # fmt: skip

@@ -29,7 +29,7 @@ class Agent:
         return {1: {METRIC: 12.0}, 2: {METRIC: -1.0}, 5: {}}[container_pid]
 
 
-def test_a_stopped_voter_is_told_apart_from_one_that_cannot_be_queried():
+def test_a_stopped_voter_is_distinguished_from_one_that_cannot_be_queried():
     pids = {Node(node_id=n, service=f"broker-{n}", container="", port=None): n for n in range(1, 6)}
 
     voters = voter_states(pids, Agent()).voters

@@ -20,7 +20,7 @@ def watched(*outcomes: Exception | None) -> Watcher:
     return watcher
 
 
-def test_an_error_ends_one_repetition_and_is_told() -> None:
+def test_an_error_ends_one_repetition_and_is_reported() -> None:
     watcher = watched(None, ValueError("no such leader"), None, KeyError("later"), None)
 
     assert watcher.failure == (
@@ -28,7 +28,7 @@ def test_an_error_ends_one_repetition_and_is_told() -> None:
     )
 
 
-def test_a_watcher_without_errors_has_nothing_to_tell() -> None:
+def test_a_watcher_without_errors_has_no_failure() -> None:
     assert watched(None, None).failure is None
 
 
@@ -36,7 +36,7 @@ def test_a_watcher_that_was_never_started_can_be_stopped() -> None:
     assert Watcher("monitor", lambda: None, every_s=1.0).stop()
 
 
-def test_a_line_of_the_group_watch_that_is_no_answer_is_passed_over() -> None:
+def test_an_invalid_line_of_the_group_watch_is_skipped() -> None:
     answer = b'{"asked_ns": 1, "answered_ns": 2, "state": "EMPTY", "members": {}}\n'
     watch = GroupWatch.__new__(GroupWatch)
 

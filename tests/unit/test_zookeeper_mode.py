@@ -149,7 +149,7 @@ def test_without_zookeeper_ports_do_not_depend_on_the_nodes() -> None:
     assert topology.ports_between(one, two, "controller") == (9093,)
 
 
-def test_replicas_are_dealt_in_turn() -> None:
+def test_replicas_are_assigned_round_robin() -> None:
     assert round_robin([1, 2, 3], 4, 2) == [(1, 2), (2, 3), (3, 1), (1, 2)]
 
 
@@ -178,7 +178,7 @@ def test_the_last_configuration_in_a_log_counts() -> None:
     assert settings_in("nothing") == {}
 
 
-def test_a_partition_state_is_what_its_znode_says() -> None:
+def test_a_partition_state_matches_its_znode() -> None:
     text = '{"controller_epoch":1,"leader":-1,"version":1,"leader_epoch":4,"isr":[2]}'
 
     state = _partition_state(json.loads(text), (1, 2))
@@ -244,7 +244,7 @@ def test_the_image_has_the_modes_of_its_version(version: str, scala: str, modes:
     assert facts["has_kraft"] + facts["has_zookeeper"] == modes
 
 
-def test_what_is_missing_on_a_young_java_is_added_for_old_versions_only() -> None:
+def test_only_old_kafka_versions_get_jars_that_newer_java_lacks() -> None:
     assert "jaxb-api" in told("1.1.1")["additional"]
     assert "zookeeper:3.5.8" in told("2.0.1")["managed"]
     assert "zookeeper:3.5.8" in told("2.4.1")["managed"]
@@ -255,7 +255,7 @@ def test_what_is_missing_on_a_young_java_is_added_for_old_versions_only() -> Non
     assert "reload4j" in told("3.9.1")["logging"]
 
 
-def test_the_pom_asks_for_the_version_and_leaves_old_logging_out() -> None:
+def test_the_pom_has_the_version_and_excludes_old_logging() -> None:
     script: Path = compose_folder() / "broker" / "write-pom"
 
     done = subprocess.run([script, "2.0.1"], capture_output=True, text=True, check=True)
