@@ -9,7 +9,7 @@ SEED ?= 7
 SPARK_WORKERS ?= 2
 OLD_KAFKA := 0.10.2.2
 SCREENSHOT := chromium --headless --no-sandbox --hide-scrollbars --window-size=1280,1000 --screenshot
-BENCHES ?= segments verify verify-ops op-cycles verify-runs verify-compacted verify-app recording throughput faults start-up
+BENCHES ?= segments verify verify-ops op-cycles verify-runs verify-compacted verify-app recording throughput faults start-up scaling
 
 VENV := .venv
 BIN := $(VENV)/bin
@@ -19,7 +19,7 @@ LIMIT := $(shell command -v timeout >/dev/null 2>&1 && echo timeout 1800)
 # Tests start hundreds of processes; without cached bytecode, each would compile its imports.
 export PYTHONDONTWRITEBYTECODE :=
 
-.PHONY: run test quick night-test night-spark night-suites guest-test drawn mutants lint images unit clients spark stories suites benches pages contracts gallery doctor clean ready
+.PHONY: run test quick night-test night-spark night-suites guest-test random-histories drawn checker-cases lock mutants lint images unit clients spark stories suites benches pages contracts gallery doctor clean ready
 .DELETE_ON_ERROR:
 
 run: ready
@@ -41,11 +41,11 @@ background-%:
 
 # For development: no Docker, and one Spark job that covers every checker.
 quick: $(INSTALLED)
-	@$(MAKE) --no-print-directory --jobs=3 --output-sync=target lint unit stories
+	@$(MAKE) --no-print-directory --jobs=3 --output-sync=target lint unit checker-cases
 
 # Slow and randomised tests, for a release. All parts run even if one fails.
 night-test: ready
-	@$(MAKE) --no-print-directory --keep-going --jobs=1 night-spark night-suites drawn mutants benches
+	@$(MAKE) --no-print-directory --keep-going --jobs=1 night-spark night-suites random-histories mutants benches
 
 night-spark: $(INSTALLED)
 	@echo "== nightly: Spark and clients"
@@ -60,7 +60,7 @@ guest-test: ready
 	@echo "== the fault agent on a QEMU guest with systemd, cgroup v2 and AppArmor"
 	@$(BIN)/pytest --capture=no --verbose --durations=12 tests/guest
 
-drawn: $(INSTALLED)
+random-histories: $(INSTALLED)
 	@echo "== 5,000 random histories"
 	@DRAWN_HISTORIES=5000 DRAWN_SEED=$$(date +%s) \
 	  $(BIN)/pytest --hypothesis-profile=night -m "spark or not nightly" \
@@ -84,7 +84,7 @@ spark: $(INSTALLED)
 	@echo "== Spark tests"
 	@$(BIN)/pytest --quiet --numprocesses=$(SPARK_WORKERS) --dist=loadfile --no-loadscope-reorder tests/spark
 
-stories: $(INSTALLED)
+checker-cases: $(INSTALLED)
 	@echo "== every checker on every test case"
 	@$(BIN)/pytest --quiet tests/spark/test_stories.py
 
@@ -93,10 +93,10 @@ suites: $(INSTALLED)
 	@$(BIN)/pytest --durations=12 --chaos-seed=$(SEED) tests/suites examples/test_orders_survive.py
 
 benches: $(INSTALLED)
-	@echo "== benchmarks: each fails if it misses its goal"
+	@echo "== benchmarks: each fails on a regression from tests/bench/recorded.toml"
 	@missed=; for bench in $(BENCHES); do \
 	  echo "== $$bench"; $(BIN)/kafka-chaos bench $$bench || missed="$$missed $$bench"; \
-	done; test -z "$$missed" || { echo "Missed their goals:$$missed" >&2; exit 1; }
+	done; test -z "$$missed" || { echo "Failed benchmarks:$$missed" >&2; exit 1; }
 
 lint: $(INSTALLED)
 	@echo "== style, import direction, types"
@@ -106,7 +106,7 @@ lint: $(INSTALLED)
 	@$(BIN)/mypy
 
 # The generated pages. Tests check that they are up to date.
-pages contracts: $(INSTALLED)
+pages: $(INSTALLED)
 	@$(BIN)/python -m harness.configuration.fault_reference docs/faults.md
 	@$(BIN)/python -m harness.configuration.fault_reference docs/failpoints.md
 	@$(BIN)/python -m verifiers.checks.contracts docs/contracts.md
@@ -136,6 +136,11 @@ images: DOCTOR_FLAGS := --kafka $(OLD_KAFKA)
 ready images: $(INSTALLED)
 	@echo "== checking requirements: engine, images, agent, Java, Spark"
 	@$(BIN)/kafka-chaos doctor --fix --quick $(DOCTOR_FLAGS)
+
+# Earlier names.
+drawn: random-histories
+stories: checker-cases
+contracts: pages
 
 # Removes leftover containers and tool caches. Run folders and the environment are kept.
 clean:

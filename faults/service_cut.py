@@ -43,5 +43,5 @@ class ServiceCut(ServiceFault):
 
     def heal(self, cluster: Links, victims: Sequence[Broker]) -> Evidence:
         del victims
-        cluster.mend()
+        cluster.remove_filters()
         return recover(cluster)

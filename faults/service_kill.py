@@ -37,12 +37,12 @@ class ServiceKill(ServiceFault):
         dependency.cut(cluster.lease, resets=False)
         is_dumped = application_of(cluster).await_dump()
         stop(cluster, "kill", undo="start", state="exited")
-        cluster.mend()
+        cluster.remove_filters()
         details = observe(dependency) | {"dumped": is_dumped, KILLED_SERVICE: dependency.name}
         is_dead = details["container"] == "exited" and details["connection"] is not Answer.ANSWERED
         return Evidence("inject", observed=is_dead, details=details)
 
     def heal(self, cluster: Links, victims: Sequence[Broker]) -> Evidence:
         del victims
-        cluster.mend()
+        cluster.remove_filters()
         return recover(cluster)

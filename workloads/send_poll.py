@@ -133,10 +133,13 @@ class SendPoll(Load):
         if self.keyed and self.partitioning == "sticky":
             raise UsageError("Keyed records are partitioned by hash: choose keyed or sticky.")
         if self.quiet_s < 0:
-            raise UsageError(f"--quiet cannot be {self.quiet_s:g} s: choose 0 (never) or more.")
+            raise UsageError(
+                f"--idle-partitions cannot be {self.quiet_s:g} s: choose 0 (never) or more."
+            )
         if self.quiet_s and (self.keyed or self.partitioning != "turn"):
             raise UsageError(
-                "--quiet needs the producer to choose the partition: use --partitioning turn."
+                "--idle-partitions needs the producer to choose the partition: "
+                "use --partitioning turn."
             )
         if self.producer_life_s and self.producer_life_s < _MIN_LIFE_S:
             raise UsageError(

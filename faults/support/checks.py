@@ -10,6 +10,7 @@ from harness.core.errors import WaitTimeout
 from harness.core.fault import Evidence
 from harness.core.patience import Patience
 from harness.core.wait import wait_until
+from harness.deprecated.members import method_of
 
 PROBE_S = 1.0
 """Longer than a JVM on a busy machine needs to respond."""
@@ -171,7 +172,7 @@ class _Restart:
 
     def _kill_if_it_hangs(self, broker: Broker) -> None:
         self._checked_s[broker.node_id] = time.monotonic()
-        if self.cluster.ending([broker]):
+        if method_of(self.cluster, "shutting_down", old="ending")([broker]):
             killed(self.cluster, [broker])
             self.killed.append(broker.node_id)
             self.start(broker)
@@ -210,7 +211,7 @@ def mended(cluster: Links, pairs: Sequence[tuple[Broker, Broker]], *, probe_s: f
     A refused connection counts, because another fault may have killed the process.
     """
     dropped = cluster.dropped_packets()
-    cluster.mend()
+    method_of(cluster, "remove_filters", old="mend")()
     probes: dict[tuple[int, int], Answer] = {}
 
     def all_links_carry() -> bool:

@@ -36,7 +36,7 @@ def script(lab: Lab) -> None:
         lambda: lab.measured(a, _SESSIONS) >= FOLLOWERS, what="sessions of both followers with A"
     )
     lab.observe("sessions_after", lab.measured(a, _SESSIONS))
-    lab.observe("refused", sum(len(_REFUSED.findall(lab.cluster.said(x))) for x in (b, c)))
+    lab.observe("refused", sum(len(_REFUSED.findall(lab.cluster.server_log(x))) for x in (b, c)))
     flow.halt().settle()
 
 

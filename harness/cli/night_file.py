@@ -11,7 +11,7 @@ from harness.campaigns.nightly.run_titles import flag_text
 from harness.campaigns.nightly.user_matrix import Choice, NightMatrix
 from harness.cli.file_kinds import reject_compose_file
 from harness.cli.scenario_file import is_scenario_file, read_scenario_file
-from harness.cli.settings import BY_NAME, Flags, as_given, scenario_of
+from harness.cli.settings import BY_NAME, Flags, as_given, scenario_of, setting_name
 from harness.cli.single_values import (
     COMMANDS,
     QUOTE_RECORD,
@@ -54,9 +54,9 @@ def read_night(path: Path, *, below: Flags, seed: int | None) -> NightMatrix:
         if isinstance(parsed, Mistake):
             mistakes.append(parsed)
         elif _varies(name, value):
-            choices[_identifier(name)] = parsed
+            choices[setting_name(name)] = parsed
         else:
-            common[_identifier(name)] = parsed[0].value
+            common[setting_name(name)] = parsed[0].value
     values = {name: [value] for name, value in common.items()}
     values |= {name: [choice.value for choice in each] for name, each in choices.items()}
     exclude, wrong = _excluded(file, values)
@@ -107,7 +107,11 @@ def _choices(file: YamlFile, name: object, value: Any) -> tuple[Choice, ...] | M
         words = f"There is no setting {name}.{nearest(str(name), [*known, _SCENARIO, _EXCLUDE])}"
         return file.mistake((name,) if isinstance(name, str) else (), words)
     place: Place = (str(name),)
-    if _identifier(str(name)) == "app_record" and _varies(name, value) and not are_templates(value):
+    if (
+        setting_name(str(name)) == "app_record"
+        and _varies(name, value)
+        and not are_templates(value)
+    ):
         return file.mistake(place, QUOTE_RECORD)
     weighted: list[tuple[Any, Any]]
     if isinstance(value, dict):
@@ -155,7 +159,7 @@ def _check(name: str, given: Any) -> None:  # noqa: ANN401 (any flag's)
         if not is_scenario_file(given):
             SCENARIOS[registered_spelling(given, SCENARIOS)]
         return
-    BY_NAME[_identifier(name)].check(given)
+    BY_NAME[setting_name(name)].check(given)
 
 
 def _excluded(
@@ -172,13 +176,13 @@ def _excluded(
         read = dict[str, Any]()
         for name, value in entry.items():
             place: Place = (_EXCLUDE, number, name)
-            if _identifier(str(name)) not in values:
+            if setting_name(str(name)) not in values:
                 words = f"The file sets no {name}, so it excludes nothing."
                 mistakes.append(file.mistake(place, words))
                 continue
             try:
                 given_value = _given(str(name), _with_pairs(name, value))
-                read[_identifier(name)] = _matching(name, given_value, values[_identifier(name)])
+                read[setting_name(name)] = _matching(name, given_value, values[setting_name(name)])
             except UsageError as error:
                 mistakes.append(file.mistake(place, str(error)))
         entries.append(read)
@@ -197,7 +201,7 @@ def _matching(name: str, excluded: Any, values: list[Any]) -> Any:  # noqa: ANN4
 
 def _comparable(name: str, value: Any) -> object:  # noqa: ANN401 (any flag's)
     """Return a form in which spellings of one value are equal, such as 90s and 1m30s."""
-    setting = BY_NAME.get(_identifier(name))
+    setting = BY_NAME.get(setting_name(name))
     if setting is None:
         return value
     parsed = setting.parse(value)
@@ -222,7 +226,11 @@ def _settings_in(path: str) -> Flags:
 
 def _varies(name: object, value: Any) -> bool:  # noqa: ANN401 (what the file holds)
     """Return whether the setting has several values to combine."""
-    if isinstance(value, list) and _identifier(str(name)) in COMMANDS and cannot_be_commands(value):
+    if (
+        isinstance(value, list)
+        and setting_name(str(name)) in COMMANDS
+        and cannot_be_commands(value)
+    ):
         return False
     # A flat list of Compose files names alternatives; files to merge are a nested list.
     if isinstance(value, list) and _is_repeatable(str(name)) and name != "compose":
@@ -238,24 +246,20 @@ def _given(name: str, value: Any) -> Any:  # noqa: ANN401 (what the file holds)
         raise UsageError(f"{value!r} must be a plain value.")
     is_one_file = name == "compose" and len(plain) == 1
     given = as_given(value, repeatable=_is_repeatable(name) and not is_one_file, name=name)
-    given = hidden(_identifier(name), given)
+    given = hidden(setting_name(name), given)
     # The campaign compares workloads by name. Other values are stored as they were written.
     return BY_NAME[name].spell(given) if name == "workload" else given
 
 
 def _is_known(name: object) -> bool:
-    return isinstance(name, str) and (name == _SCENARIO or _identifier(name) in BY_NAME)
+    return isinstance(name, str) and (name == _SCENARIO or setting_name(name) in BY_NAME)
 
 
 def _takes_pairs(name: str) -> bool:
-    setting = BY_NAME.get(_identifier(name))
+    setting = BY_NAME.get(setting_name(name))
     return setting is not None and setting.syntax == "pairs"
 
 
 def _is_repeatable(name: str) -> bool:
-    setting = BY_NAME.get(_identifier(name))
+    setting = BY_NAME.get(setting_name(name))
     return setting is not None and setting.is_repeatable
-
-
-def _identifier(name: str) -> str:
-    return name.replace("-", "_")

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from harness.cli.settings import BY_NAME, flags_of
+from harness.cli.settings import BY_NAME, flags_of, setting_name
 from harness.cli.single_values import QUOTE_RECORD
 from harness.configuration.app_checklist import case_step
 from harness.configuration.descriptions import call, parse_event, parse_fault, parse_target
@@ -109,7 +109,7 @@ class ScenarioFile:
         """
         mistakes = list(self.mistakes)
         for name, (line, column) in self.places.items():
-            own = name.replace("-", "_")
+            own = setting_name(name)
             if own in self.settings:
                 try:
                     check(name, self.settings[own])
@@ -146,14 +146,14 @@ def read_scenario_file(path: Path) -> ScenarioFile:
     for name, written in document.items():
         if name == _STEPS:
             continue
-        setting = BY_NAME.get(str(name).replace("-", "_"))
+        setting = BY_NAME.get(setting_name(str(name)))
         is_mapping = isinstance(written, dict) and setting is not None and setting.syntax == "pairs"
         value = as_pairs(written) if is_mapping else written
         entries = value if isinstance(value, list) else [value]
         if any(str(entry).startswith(FILL_IN) for entry in entries):
             note((name,), f"Replace {FILL_IN} by the value of {name}, or remove the line.")
         elif all(isinstance(entry, (str, bool, int, float)) for entry in entries):
-            key = str(name).replace("-", "_")
+            key = setting_name(str(name))
             settings[key] = _beside(path.parent, key, value)
         elif setting is not None and setting.name == "app_record":
             note((name,), QUOTE_RECORD)

@@ -48,6 +48,15 @@ _CALL_PARSERS: Mapping[str, Callable[[str], object]] = {
     "patterns": parse_pattern,
 }
 
+_PLAIN_NAMES = {"quiet": "idle_partitions"}
+"""Both names of these settings are accepted. Stored campaigns have the first."""
+
+
+def setting_name(spelling: str) -> str:
+    """Return the name of the setting that a key of a file means."""
+    name = spelling.replace("-", "_")
+    return next((stored for stored, plain in _PLAIN_NAMES.items() if plain == name), name)
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Setting:
@@ -70,7 +79,7 @@ class Setting:
     @property
     def flag(self) -> str:
         """The spelling on the command line."""
-        return f"--{self.name.replace('_', '-')}"
+        return f"--{_PLAIN_NAMES.get(self.name, self.name).replace('_', '-')}"
 
     @property
     def type(self) -> Any:  # noqa: ANN401 (a type)
@@ -133,11 +142,12 @@ class Setting:
             "calls": f"{self.name.removeprefix('dense_').removesuffix('s').upper()},…",
             "files": "FILE", "names": "NAME",
         }.get(self.syntax, by_name.get(self.name))  # fmt: skip
+        flags = dict.fromkeys((self.flag, f"--{self.name.replace('_', '-')}"))
         # A path type splits an environment variable like PATH, instead of at spaces.
         more = {"click_type": TyperPath(readable=False)} if self.syntax == "files" else {}
         return Annotated[
             kind | None,
-            option(self.flag, help=help_, metavar=metavar, rich_help_panel=self.panel, **more),
+            option(*flags, help=help_, metavar=metavar, rich_help_panel=self.panel, **more),
         ]
 
     def spell(self, text: str) -> str:
@@ -227,10 +237,9 @@ def as_given(value: Any, *, repeatable: bool, name: str = "") -> Any:  # noqa: A
 
 def option(*names: str, help: str, **more: Any) -> Any:  # noqa: ANN401 (typer's own)
     """Return a typer option that KAFKA_CHAOS_<NAME> can also set."""
-    variable = names[0].removeprefix("--").replace("-", "_").upper()
-    return typer.Option(
-        *names, help=help, envvar=f"KAFKA_CHAOS_{variable}", show_envvar=False, **more
-    )
+    variables = [f"KAFKA_CHAOS_{name[2:].replace('-', '_').upper()}" for name in names]
+    envvar = variables if variables[1:] else variables[0]
+    return typer.Option(*names, help=help, envvar=envvar, show_envvar=False, **more)
 
 
 _FIELDS = {

@@ -15,7 +15,7 @@ import typer
 from harness.cli.commands import Command
 from harness.cli.file_kinds import kind_of_file, reject_compose_file
 from harness.cli.scenario_file import is_scenario_file, read_scenario_file
-from harness.cli.settings import BY_NAME, as_given
+from harness.cli.settings import BY_NAME, as_given, setting_name
 from harness.configuration.overrides import SCHEDULE_FLAGS
 from harness.configuration.yaml_file import nearest
 from harness.core.errors import UsageError
@@ -101,7 +101,7 @@ def _setting_validator(context: typer.Context) -> Callable[[str, Any], None]:
     known = [_flag(name) for name in _settings_of(_commands(context))]
 
     def check(name: str, value: Any) -> None:  # noqa: ANN401 (what the file holds)
-        key = name.replace("-", "_")
+        key = setting_name(name)
         if _flag(key) not in known:
             raise UsageError(f"There is no setting {name}.{nearest(name, known)}")
         if setting := BY_NAME.get(key):
@@ -145,16 +145,21 @@ def _reject_variables(context: typer.Context) -> None:
     """Reject unknown or inapplicable variables: a typo would silently change the run."""
     given = {name for name, value in os.environ.items() if name.startswith(_PREFIX) and value}
     settings = _settings_of(_commands(context)).values()
-    all_known = {_LOG_LEVEL, *(parameter.envvar for parameter in settings)}
+    all_known = {_LOG_LEVEL, *_variables(settings)}
     for variable in sorted(given - all_known):
         hint = nearest(variable, all_known)
         raise UsageError(f"{variable} is set, and there is no such setting.{hint}")
-    rejected = {parameter.envvar for parameter in _run_only(context).values()} & given
+    rejected = _variables(_run_only(context).values()) & given
     if rejected:
         raise UsageError(
             f"{', '.join(sorted(rejected))} is set, which `{context.command_path}` cannot honour: "
             "unset it."
         )
+
+
+def _variables(parameters: Iterable[Any]) -> set[str]:
+    names = (parameter.envvar for parameter in parameters)
+    return {name for own in names for name in ([own] if isinstance(own, str) else own)}
 
 
 def _run_only(context: typer.Context) -> dict[str, Any]:
@@ -213,4 +218,4 @@ def _validated(document: Any, where: str) -> dict[str, Any]:  # noqa: ANN401 (wh
             f"{where} must map each setting to a plain value or a list"
             f"{'; check ' + ', '.join(dict.fromkeys(keys)) if keys else ''}."
         ) from error
-    return {name.replace("-", "_"): value for name, value in settings.items()}
+    return {setting_name(name): value for name, value in settings.items()}

@@ -142,7 +142,7 @@ def _check_protocol(scenario: Scenario) -> "list[CheckResult] | None":
     client = scenario.client
     if client is None or client.kind in ("librdkafka", "java"):
         return None
-    from harness.core.cache import cache_folder
+    from harness.host.cache import cache_folder
     from harness.machine.client_packages import ensure_client, reject_unknown_client
     from workloads.clients.conformance.session import check_client, needed_ops
 

@@ -39,6 +39,7 @@ from harness.core.cluster import (
     ProcessState,
 )
 from harness.core.errors import ClusterBroken
+from harness.deprecated.members import renamed_methods
 from harness.journals.processes import PROCESSES
 from harness.journals.quorum import QUORUM
 from harness.journals.refusals import REFUSALS
@@ -54,6 +55,7 @@ _PROBE_TIMEOUT_S = 3.0
 _LOG_LINES = 100_000
 
 
+@renamed_methods(said="server_log", ending="shutting_down", mend="remove_filters")
 class DockerCluster(KafkaCluster):
     """A cluster of containers. `harness.cluster.launch.launch` starts one; `shut_down` removes it.
 
@@ -197,11 +199,11 @@ class DockerCluster(KafkaCluster):
     def running(self) -> tuple[Broker, ...]:
         return tuple(broker for broker in self.brokers if self.process_of(broker) is not None)
 
-    def ending(self, running: Sequence[Broker]) -> tuple[Broker, ...]:
+    def shutting_down(self, running: Sequence[Broker]) -> tuple[Broker, ...]:
         pairs = [(broker, broker) for broker in running]
         answers = self.probe(pairs, timeout_s=_PROBE_TIMEOUT_S) if running else {}
         refusing = [b for b in running if answers[b.node_id, b.node_id] is Answer.REFUSED]
-        return tuple(broker for broker in refusing if shuts_down(self.said(broker)))
+        return tuple(broker for broker in refusing if shuts_down(self.server_log(broker)))
 
     def exit_statuses(self, broker: Broker) -> tuple[int, ...]:
         return tuple(ended["status"] for ended in self.logs.exits(self.node(broker)))
@@ -330,7 +332,7 @@ class DockerCluster(KafkaCluster):
         lines = (line.partition(":") for line in text.decode().splitlines() if ":" in line)
         return sum(int(counts.split()[0]) for name, _, counts in lines if name.strip() != "lo")
 
-    def said(self, broker: Broker) -> str:
+    def server_log(self, broker: Broker) -> str:
         """Return a node's server log so far; empty if it has none."""
         return self.logs.server_log(self.node(broker)).decode(errors="replace")
 
@@ -349,10 +351,10 @@ class DockerCluster(KafkaCluster):
     def start(self, broker: Broker) -> None:
         if self.spec.is_ours:
             self._start_priority.raise_for_start(self.pid(broker))
-        self.agent.ask("wish", lease=self._lease, container_pid=self.pid(broker), wish="up")
+        self.agent.ask("start_process", lease=self._lease, container_pid=self.pid(broker))
 
     def hold_down(self, broker: Broker) -> None:
-        self.ask_agent(broker, "wish", wish="down")
+        self.ask_agent(broker, "hold_down")
 
     def cut(
         self,
@@ -382,7 +384,7 @@ class DockerCluster(KafkaCluster):
         ]
         self.agent.ask("cut", lease=self.lease, rules=rules)
 
-    def mend(self) -> None:
+    def remove_filters(self) -> None:
         self.agent.ask("mend", lease=self.lease)
 
     def dropped_packets(self) -> int:

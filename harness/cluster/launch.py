@@ -259,7 +259,7 @@ def internal_topics(spec: ClusterSpec) -> tuple[TopicSpec, ...]:
 def _broker_config(cluster: DockerCluster, broker: Broker) -> dict[str, str]:
     if cluster.spec.has_compose_brokers or numbers(cluster.spec.kafka) >= FIRST_IDEMPOTENCE:
         return cluster.admin.broker_config(broker.node_id)
-    return settings_in(cluster.said(broker))
+    return settings_in(cluster.server_log(broker))
 
 
 def _complete_topology(

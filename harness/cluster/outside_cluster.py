@@ -11,6 +11,7 @@ from harness.core.cluster import Answer, Broker, ClusterSpec, TopicSpec
 from harness.core.errors import ClusterBroken, UsageError
 from harness.core.progress import Say
 from harness.core.wait import wait_until
+from harness.deprecated.members import renamed_methods
 from harness.journals.replicas import REPLICA_LIMIT_BYTES
 from harness.security.access import Access
 
@@ -24,6 +25,7 @@ def _needs_container(self: "OutsideCluster", *_: Any, **__: Any) -> Any:  # noqa
     )
 
 
+@renamed_methods(ending="shutting_down")
 class OutsideCluster(KafkaCluster):
     """Brokers known only by their listeners.
 
@@ -75,7 +77,7 @@ class OutsideCluster(KafkaCluster):
         answers = self.probe_from_outside(self.brokers, timeout_s=_PROBE_TIMEOUT_S)
         return tuple(b for b in self.brokers if answers[b.node_id] is Answer.ANSWERED)
 
-    def ending(self, running: Sequence[Broker]) -> tuple[Broker, ...]:
+    def shutting_down(self, running: Sequence[Broker]) -> tuple[Broker, ...]:
         del running
         return ()
 

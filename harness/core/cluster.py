@@ -24,6 +24,7 @@ from harness.core.version import (
     numbers,
     without_patch,
 )
+from harness.deprecated.members import renamed_methods
 
 if TYPE_CHECKING:
     from harness.operations.client import OperationsClient
@@ -497,6 +498,7 @@ class TopicSpec:
     delete_records_s: float = 0.0
 
 
+@renamed_methods(ending="shutting_down")
 class Nodes(Protocol):
     """The nodes of a running cluster, and the operations that any fault is built from.
 
@@ -514,7 +516,7 @@ class Nodes(Protocol):
     def running(self) -> tuple[Broker, ...]:
         """Return the brokers with a process, even frozen; outside Docker, those that respond."""
 
-    def ending(self, running: Sequence[Broker]) -> tuple[Broker, ...]:
+    def shutting_down(self, running: Sequence[Broker]) -> tuple[Broker, ...]:
         """Return the running brokers that have logged a shutdown and refuse connections.
 
         Before Kafka 0.11, a follower that hits a fatal error deadlocks in shutdown (KAFKA-4039).
@@ -572,6 +574,7 @@ class Processes(Nodes, ProcessAliases, Protocol):
         """Return the exit status of each past JVM, oldest first; 128 + n means signal n."""
 
 
+@renamed_methods(mend="remove_filters")
 class Links(Nodes, LinkAliases, Protocol):
     """Packet filtering between nodes, and between brokers and clients."""
 
@@ -591,7 +594,7 @@ class Links(Nodes, LinkAliases, Protocol):
     def cut_clients(self, brokers: Sequence[Broker], *, direction: ClientDirection) -> None:
         """Drop packets between each broker's client listener and hosts outside the cluster."""
 
-    def mend(self) -> None:
+    def remove_filters(self) -> None:
         """Remove this lease's packet filter rules, if any."""
 
     def dropped_packets(self) -> int:

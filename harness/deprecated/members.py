@@ -59,6 +59,32 @@ def renamed_members(**new_by_old: str) -> Callable[[T], T]:
     return decorate
 
 
+def renamed_methods(**new_by_old: str) -> Callable[[T], T]:
+    """Like `renamed_members`, but each alias is a method with the signature of the new one."""
+
+    def alias(cls: type, old: str, new: str) -> Callable[..., object]:
+        @functools.wraps(getattr(cls, new))
+        def call(self: object, *args: object, **keywords: object) -> object:
+            warn(f"{cls.__name__}.{old}", new)
+            return getattr(self, new)(*args, **keywords)
+
+        return call
+
+    def decorate(cls: T) -> T:
+        for old, new in new_by_old.items():
+            setattr(cls, old, alias(cls, old, new))
+        return cls
+
+    return decorate
+
+
+def method_of(cluster: object, new: str, *, old: str) -> Any:  # noqa: ANN401 (any method)
+    """Return a method of a cluster. A user's test double may implement it under its old name."""
+    earlier = getattr(type(cluster), old, None)
+    is_own = earlier is not None and getattr(earlier, "__name__", old) != new
+    return getattr(cluster, old if is_own or not hasattr(cluster, new) else new)
+
+
 class ClusterAliases:
     """Deprecated methods of a running cluster."""
 

@@ -137,7 +137,7 @@ class ClusterQueries(ScriptContext):
 
     def isr_changes(self, leader: Broker) -> list[IsrChange]:
         """Return the changes to the topic's ISRs in a leader's server log."""
-        changes = isr_changes_in(self.cluster.said(leader))
+        changes = isr_changes_in(self.cluster.server_log(leader))
         return [change for change in changes if change.topic == self.topic]
 
     def polled_states(self) -> list[PolledState]:

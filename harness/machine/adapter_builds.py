@@ -9,11 +9,11 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from pathlib import Path
 
-from harness.core.cache import cache_folder
 from harness.core.client_adapters import Adapter
 from harness.core.client_library import ClientLibrary, ClientRuntime
 from harness.core.errors import EnvironmentBroken, UsageError
 from harness.core.progress import Say
+from harness.host.cache import cache_folder
 from harness.machine import python_packages
 from harness.machine.build_lock import build_lock
 from harness.machine.programs import run_checked, run_logged

@@ -5,9 +5,9 @@ import re
 import shutil
 from collections.abc import Sequence
 
-from harness.core.cache import cache_folder
 from harness.core.errors import EnvironmentBroken
 from harness.core.progress import Say
+from harness.host.cache import cache_folder
 from harness.machine.programs import last_error_line, run, run_logged
 
 TIMEOUT_S = 900

@@ -4,9 +4,9 @@ import fcntl
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from harness.core.cache import cache_folder
 from harness.core.errors import EnvironmentBroken, WaitTimeout
 from harness.core.wait import wait_until
+from harness.host.cache import cache_folder
 
 
 @contextmanager

@@ -9,10 +9,10 @@ import shutil
 import sys
 from pathlib import Path
 
-from harness.core.cache import cache_folder
 from harness.core.client_library import ClientLibrary, ClientRuntime
 from harness.core.errors import UsageError
 from harness.core.progress import Say
+from harness.host.cache import cache_folder
 from harness.machine import python_packages
 from harness.machine.adapter_builds import ensure_adapter, reject_unbuildable
 from harness.machine.build_lock import build_lock

@@ -14,10 +14,10 @@ from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
-from harness.core.cache import cache_folder
 from harness.core.errors import EnvironmentBroken, WaitTimeout
 from harness.core.progress import Say
 from harness.core.version import DEFAULT_KAFKA
+from harness.host.cache import cache_folder
 from harness.machine import engine, images, install
 from harness.machine.agent_check import try_agent
 from harness.machine.programs import in_parallel, last_error_line, run, run_checked

@@ -16,10 +16,10 @@ import time
 from collections.abc import Callable, Sequence
 from pathlib import Path
 
-from harness.core.cache import cache_folder
 from harness.core.errors import EnvironmentBroken, UsageError
 from harness.core.progress import Say
 from harness.core.version import DEFAULT_KAFKA, numbers
+from harness.host.cache import cache_folder
 from harness.machine.build_lock import build_lock
 from harness.machine.programs import last_error_line, run, run_checked, run_logged
 

@@ -6,10 +6,10 @@ import subprocess
 import tempfile
 from pathlib import Path
 
-from harness.core.cache import cache_folder
 from harness.core.errors import EnvironmentBroken, WaitTimeout
 from harness.core.progress import Say
 from harness.core.wait import wait_until
+from harness.host.cache import cache_folder
 from harness.machine import apt, engine
 from harness.machine.programs import last_error_line, run, run_checked, run_logged, tail
 

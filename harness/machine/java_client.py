@@ -7,8 +7,8 @@ agent's image, which has a compiler.
 import shutil
 from pathlib import Path
 
-from harness.core.cache import cache_folder
 from harness.core.progress import Say
+from harness.host.cache import cache_folder
 from harness.machine.build_lock import build_lock
 from harness.machine.images import compose_folder, ensure_agent_image, ensure_broker_image
 from harness.machine.programs import run_checked, run_logged

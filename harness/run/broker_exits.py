@@ -73,7 +73,7 @@ class BrokerExits:
             return False
         self._polled_s = now_s
         running = self._cluster.running()
-        ending = self._cluster.ending(running)
+        ending = self._cluster.shutting_down(running)
         accounted_for = {
             broker.node_id for broker in running if broker not in ending
         } | self._left_down

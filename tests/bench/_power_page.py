@@ -65,7 +65,7 @@ Each trial is one line of `power.jsonl` in `--store`, and the table counts all t
 that used the current flags. Use an empty store for a new series.
 
     kafka-chaos bench power --resume --page docs/power.md                 # measure; takes hours
-    kafka-chaos bench power --goes 0 --store docs --page docs/power.md    # only regenerate the page
+    kafka-chaos bench power --trials 0 --store docs --page docs/power.md    # only regenerate the page
 
 ## Results on the known bugs
 

@@ -19,7 +19,6 @@ from typing import Any
 from harness.cli.console import say
 from harness.cli.process import INTERRUPTED
 from harness.configuration.overrides import Overrides, configure
-from harness.core.cache import cache_folder
 from harness.core.client_library import ClientLibrary
 from harness.core.cluster import ClusterSpec
 from harness.core.errors import (
@@ -32,6 +31,7 @@ from harness.core.errors import (
 from harness.core.fault import describe, phrase
 from harness.core.schedule import Mix
 from harness.core.verdict import Verdict
+from harness.host.cache import cache_folder
 from harness.journals.run_dir import canonical_json, write_atomically
 from harness.machine.client_packages import ensure_client
 from harness.machine.derived_images import ensure_cluster_image

@@ -64,7 +64,7 @@ def _measure(cluster: DockerCluster, rounds: int) -> list[Goal]:
         timed("pause healed", lambda there=there: there.signal(victim, "SIGCONT"))  # type: ignore[misc]
         there = leased()
         timed("partition injected", lambda there=there: there.cut(pairs, listener="all"))  # type: ignore[misc]
-        timed("partition healed", there.mend)
+        timed("partition healed", there.remove_filters)
     for _ in range(max(1, rounds // 3)):
         there = leased()
         timed("kill injected", lambda there=there: there.signal(victim, "SIGKILL"))  # type: ignore[misc]

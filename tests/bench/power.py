@@ -1,6 +1,6 @@
 """Measure which known or seeded bugs an unscripted search finds, how quickly, and its false alarms.
 
-    kafka-chaos bench power [--set known|tuning|held-out] [--bug ID …] [--budget 10m] [--goes N]
+    kafka-chaos bench power [--set known|tuning|held-out] [--bug ID …] [--budget 10m] [--trials N]
         [--without PATTERN …] [--resume] [--page docs/power.md] [--json] [--store runs/power]
 
 A trial runs `kafka-chaos search` with one seed in a separate process. On the affected version it
@@ -74,13 +74,18 @@ def _arguments(arguments: list[str]) -> argparse.Namespace:
         "plus one run",
     )
     parser.add_argument(
+        "--trials",
         "--goes",
         type=int,
         help="trials on the affected version; 0 only shows stored results; default: 3, or 1 for "
         "seeded bugs",
     )
     parser.add_argument(
-        "--fixed-goes", type=int, default=1, help="trials on the fixed version, at most --goes"
+        "--fixed-trials",
+        "--fixed-goes",
+        type=int,
+        default=1,
+        help="trials on the fixed version, at most --trials",
     )
     parser.add_argument("--seed", type=int, default=1, help="seed of the first trial")
     parser.add_argument(
@@ -94,8 +99,8 @@ def _arguments(arguments: list[str]) -> argparse.Namespace:
     parser.add_argument("--json", action="store_true", help="print one JSON document on stdout")
     parser.add_argument("--store", type=Path, default=Path("runs/power"), help="folder for trials")
     given = parser.parse_args(arguments)
-    if min(given.goes or 0, given.fixed_goes, given.seed) < 0:
-        raise UsageError("--goes, --fixed-goes and --seed must be 0 or more.")
+    if min(given.trials or 0, given.fixed_trials, given.seed) < 0:
+        raise UsageError("--trials, --fixed-trials and --seed must be 0 or more.")
     return given
 
 
@@ -128,16 +133,16 @@ def main(arguments: list[str]) -> int:
     given = _arguments(arguments)
     bugs = _chosen_bugs(given.bug, given.set)
     is_seeded, is_held_out = bugs[0].is_seeded, bugs[0].bug_set == "held-out"
-    goes = given.goes if given.goes is not None else 1 if is_seeded else 3
+    goes = given.trials if given.trials is not None else 1 if is_seeded else 3
     if is_held_out and (goes > 1 or given.without):
-        raise UsageError("A held-out bug gets one trial: leave out --goes and --without.")
+        raise UsageError("A held-out bug gets one trial: leave out --trials and --without.")
     _reject_unused_patterns(given.without, bugs)
     bench = Bench(
         store=given.store.resolve(),
         budget_s=parse_duration_s(given.budget),
         min_fixed_s=parse_duration_s(given.fixed_budget) if given.fixed_budget else 0.0,
         seeds=range(given.seed, given.seed + goes),
-        fixed_trials=given.fixed_goes,
+        fixed_trials=given.fixed_trials,
         resume=given.resume,
     )
     with stoppable() as stop:

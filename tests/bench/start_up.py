@@ -13,8 +13,8 @@ import time
 from pathlib import Path
 
 from harness.cluster.launch import launch
-from harness.core.cache import cache_folder
 from harness.core.cluster import ClusterSpec
+from harness.host.cache import cache_folder
 from harness.machine.images import broker_image, ensure_broker_image, image_exists
 from harness.machine.programs import run
 from tests.bench._goals import against_record, exit_code

@@ -33,7 +33,7 @@ from harness.cluster.launch import launch
 from harness.core.cluster import ClusterSpec
 from harness.core.contract import Contract
 from harness.core.errors import EnvironmentBroken
-from harness.core.niceness import lower_priority
+from harness.host.niceness import lower_priority
 from harness.machine.images import broker_image
 from tests.bench._goals import against_record, exit_code
 from tests.bench.recording import BATCH, open_recorded

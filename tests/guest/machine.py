@@ -15,9 +15,9 @@ from pathlib import Path
 
 import docker
 
-from harness.core.cache import cache_folder
 from harness.core.errors import EnvironmentBroken
 from harness.core.wait import wait_until
+from harness.host.cache import cache_folder
 from harness.machine import apt
 from harness.machine.engine import ENGINE_ERRORS
 from harness.machine.programs import run_logged

@@ -19,8 +19,8 @@ from xml.sax.saxutils import escape
 
 import pyspark
 
-from harness.core.cache import cache_folder
 from harness.core.wait import wait_until
+from harness.host.cache import cache_folder
 from harness.machine import apt
 from tests.spark.judging import environment
 from verifiers.spark.session import find_java

@@ -160,7 +160,7 @@ def test_a_failed_directory_goes_offline_and_the_broker_keeps_the_other(
             what="another leader",
         )
         assert cluster.process_of(victim).pid == before.pid
-        assert f"Stopping serving logs in dir {failing}" in cluster.said(victim)
+        assert f"Stopping serving logs in dir {failing}" in cluster.server_log(victim)
 
     assert write_error(victim.container, failing) == ""
     assert_replicated_again(cluster, topic, RECORDS + 1)
@@ -183,7 +183,7 @@ def test_log_recovery_truncates_at_a_corrupt_batch(cluster, victim, topic):
         assert digest(victim, topic) != digest(cluster.brokers[1], topic)
 
     assert f"Found invalid messages in log segment {log_dir_of(victim, topic)}/{topic}-0" in (
-        cluster.said(victim)
+        cluster.server_log(victim)
     )
     assert_replicated_again(cluster, topic)
 

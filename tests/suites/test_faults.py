@@ -587,7 +587,7 @@ def test_a_gc_storm_larger_than_the_heap_leaves_the_broker_alive(
     assert before is not None
     assert after is not None
     assert (after.pid, after.start_ticks) == (before.pid, before.start_ticks)
-    assert "OutOfMemoryError" not in cluster.said(victim)
+    assert "OutOfMemoryError" not in cluster.server_log(victim)
     await_connects(victim.container, "localhost")
 
 

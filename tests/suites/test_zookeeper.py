@@ -270,7 +270,9 @@ def test_an_old_broker_that_hangs_once_started_is_killed_to_heal_it(
         loss.heal(leased, [leader])
     # It holds more than its leader, gives up, and waits in its shutdown for itself (KAFKA-4039).
     leased.start(victim)
-    wait_until(lambda: cluster.ending([victim]), timeout_s=60, what="the shutdown that hangs")
+    wait_until(
+        lambda: cluster.shutting_down([victim]), timeout_s=60, what="the shutdown that hangs"
+    )
     healed = BrokerKill().heal(leased, [victim])
 
     assert healed.observed

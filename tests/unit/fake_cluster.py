@@ -124,7 +124,7 @@ class FakeCluster(FaultMethodAliases):
     def running(self) -> tuple[Broker, ...]:
         return tuple(broker for broker in self.brokers if self.process_of(broker) is not None)
 
-    def ending(self, running: Sequence[Broker]) -> tuple[Broker, ...]:
+    def shutting_down(self, running: Sequence[Broker]) -> tuple[Broker, ...]:
         return tuple(broker for broker in running if broker.node_id in self.shutting_down)
 
     @witness
@@ -243,7 +243,7 @@ class FakeCluster(FaultMethodAliases):
         if not self.ignores_damage:
             self.deaf |= {broker.node_id for broker in brokers}
 
-    def mend(self) -> None:
+    def remove_filters(self) -> None:
         self.log.append("mend")
         if not self.fails_to_heal:
             self.cuts.clear()

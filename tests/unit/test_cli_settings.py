@@ -288,3 +288,17 @@ def test_the_version_is_that_of_the_package(invoke: Invoke) -> None:
     from importlib.metadata import version
 
     assert invoke("--version")[:2] == (0, f"kafka-chaos {version('kafka-chaos')}\n")
+
+
+@pytest.mark.parametrize("name", ["idle-partitions", "quiet"])
+@pytest.mark.parametrize("source", ["flag", "variable", "file"])
+def test_a_renamed_setting_has_both_names(name, source, invoke, monkeypatch, tmp_path):
+    (tmp_path / "idle.yaml").write_text(f"{name}: 3s\n")
+    if source == "variable":
+        monkeypatch.setenv(f"KAFKA_CHAOS_{name.replace('-', '_').upper()}", "3s")
+    words = {"flag": [f"--{name}", "3s"], "file": ["idle.yaml"]}.get(source, [])
+
+    code, _, error = invoke("plan", *words, "--partitioning", "hash")
+
+    assert code == 2
+    assert "--idle-partitions needs the producer to choose" in error

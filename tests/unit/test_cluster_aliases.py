@@ -3,8 +3,9 @@
 import pytest
 
 from harness.cluster.kafka_cluster import KafkaCluster
-from harness.core.cluster import Broker, Lease
+from harness.core.cluster import Broker, Lease, Links
 from harness.deprecated.fault_methods import FaultMethodAliases
+from harness.deprecated.members import method_of
 from tests.unit.fake_cluster import FakeCluster
 
 ONE, TWO = Broker(1, "broker-1"), Broker(2, "broker-2")
@@ -32,3 +33,20 @@ def test_each_alias_works_and_warns_its_caller():
     assert cluster.pauses_wanted_s == {1: 1.5}
     assert [warning.filename for warning in warned] == [__file__] * 7
     assert issubclass(KafkaCluster, FaultMethodAliases)
+
+
+def test_renamed_methods_work_for_old_callers_and_for_old_test_doubles():
+    class New(Links):
+        def remove_filters(self):
+            return "new"
+
+    class Old(Links):
+        def mend(self):
+            return "old"
+
+    with pytest.deprecated_call(match="use remove_filters"):
+        assert New().mend() == "new"
+    assert [method_of(each(), "remove_filters", old="mend")() for each in (New, Old)] == [
+        "new",
+        "old",
+    ]

@@ -18,11 +18,11 @@ from harness.campaigns.search.campaign import SearchSummary
 from harness.campaigns.shared.scenario_result import HEADLINES, AnomalyCount, ScenarioResult
 from harness.cli import console
 from harness.cli.settings import scenario_of
-from harness.core import markdown
 from harness.core.text import visible
 from harness.core.verdict import Verdict
 from harness.journals.claim import ClaimResult
 from harness.lab.finding import Outcome
+from harness.outputs import markdown
 from tests.unit import report_fixture
 from verifiers.report import write_report
 from verifiers.report.templates import page_template

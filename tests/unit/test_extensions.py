@@ -63,7 +63,7 @@ class LostHost:
         return Evidence("inject", observed=set(seen.values()) == {Answer.UNREACHABLE})
 
     def heal(self, cluster: Machines, victims):
-        cluster.mend()
+        cluster.remove_filters()
         for broker in victims:
             cluster.signal(broker, "SIGCONT")
         seen = cluster.probe([(v, v) for v in victims], timeout_s=1.0)

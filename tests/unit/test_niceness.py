@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from harness.core.niceness import lower_priority
+from harness.host.niceness import lower_priority
 
-TOLD = "import os, sys; from harness.core.niceness import lower_priority; lower_priority(7); "
+TOLD = "import os, sys; from harness.host.niceness import lower_priority; lower_priority(7); "
 NICENESS = TOLD + "print(os.nice(0))"
 AUTOGROUP = TOLD + "print(open('/proc/self/autogroup').read())"
 

@@ -364,7 +364,7 @@ def bench(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> Callable[..., A
 def test_the_fixed_version_has_the_median_of_the_affected_one_and_the_time_of_a_run(
     searches: Searches, bench: Callable[..., Any]
 ) -> None:
-    code, said = bench("--bug", "kip101-loss", "--budget", "20m", "--fixed-goes", "3")
+    code, said = bench("--bug", "kip101-loss", "--budget", "20m", "--fixed-trials", "3")
 
     assert [(each.side, each.seed, each.budget_s) for each in searches] == [
         *(("affected", seed, 1200.0) for seed in (1, 2, 3)),
@@ -386,7 +386,7 @@ def test_by_default_a_bug_gets_three_trials_of_ten_minutes_and_one_when_fixed(se
 def test_the_fixed_version_may_be_given_more_time(
     searches: Searches, bench: Callable[..., Any]
 ) -> None:
-    bench("--bug", "kip101-loss", "--goes", "1", "--fixed-budget", "30m")
+    bench("--bug", "kip101-loss", "--trials", "1", "--fixed-budget", "30m")
 
     assert searches[-1].budget_s == 1800.0
 
@@ -394,7 +394,7 @@ def test_the_fixed_version_may_be_given_more_time(
 def test_a_bug_that_is_not_found_misses_and_its_fixed_version_gets_the_budget(
     searches: Searches, bench: Callable[..., Any]
 ) -> None:
-    code, _ = bench("--bug", "kip101-loss", "--goes", "1", "--seed", "8", "--budget", "5m")
+    code, _ = bench("--bug", "kip101-loss", "--trials", "1", "--seed", "8", "--budget", "5m")
 
     assert code == 1
     assert searches[-1].side == "fixed"
@@ -404,23 +404,23 @@ def test_a_bug_that_is_not_found_misses_and_its_fixed_version_gets_the_budget(
 def test_sessions_add_up_and_what_was_measured_is_not_measured_again(
     searches: Searches, bench: Callable[..., Any], tmp_path: Path
 ) -> None:
-    bench("--bug", "kafka17754", "--goes", "2", "--budget", "20m")
+    bench("--bug", "kafka17754", "--trials", "2", "--budget", "20m")
     with (tmp_path / "power.jsonl").open("a") as file:
         file.write('{"bug": "kafka1')
-    _, said = bench("--bug", "kafka17754", "--goes", "3", "--budget", "20m", "--resume")
+    _, said = bench("--bug", "kafka17754", "--trials", "3", "--budget", "20m", "--resume")
 
     assert [each.seed for each in searches if each.side == "affected"] == [1, 2, 3]
     assert said["bugs"][0]["goes"] == 3
     assert len(read_trials(tmp_path / "power.jsonl")) == len(searches)
-    bench("--bug", "kafka17754", "--goes", "1", "--budget", "20m")
+    bench("--bug", "kafka17754", "--trials", "1", "--budget", "20m")
     assert [each.seed for each in searches if each.side == "affected"] == [1, 2, 3, 1]
 
 
 def test_a_trial_with_a_smaller_budget_is_repeated(
     searches: Searches, bench: Callable[..., Any]
 ) -> None:
-    bench("--bug", "kafka17754", "--goes", "1", "--budget", "10m")
-    bench("--bug", "kafka17754", "--goes", "1", "--budget", "20m", "--resume")
+    bench("--bug", "kafka17754", "--trials", "1", "--budget", "10m")
+    bench("--bug", "kafka17754", "--trials", "1", "--budget", "20m", "--resume")
 
     assert [each.budget_s for each in searches if each.side == "affected"] == [600.0, 1200.0]
 
@@ -428,7 +428,9 @@ def test_a_trial_with_a_smaller_budget_is_repeated(
 def test_a_pattern_that_is_left_out_is_measured_on_the_affected_version_alone(
     searches: Searches, bench: Callable[..., Any]
 ) -> None:
-    code, said = bench("--bug", "kip101-loss", "--goes", "1", "--without", "returned", "successor")
+    code, said = bench(
+        "--bug", "kip101-loss", "--trials", "1", "--without", "returned", "successor"
+    )
 
     assert [(each.side, each.without) for each in searches] == [
         ("affected", "returned"), ("affected", "successor"),
@@ -443,7 +445,7 @@ def test_a_pattern_that_is_left_out_is_measured_on_the_affected_version_alone(
 def test_a_pattern_is_left_out_only_where_the_workload_has_it(
     searches: Searches, bench: Callable[..., Any]
 ) -> None:
-    bench("--bug", "kip101-loss", "kafka12890", "--goes", "1", "--without", "late")
+    bench("--bug", "kip101-loss", "kafka12890", "--trials", "1", "--without", "late")
 
     assert [each.bug.id for each in searches] == ["kafka12890"]
 
@@ -461,7 +463,7 @@ def test_an_interrupted_bench_keeps_what_it_has(
 
     monkeypatch.setattr(power, "search", search)
 
-    code, said = bench("--bug", "kip101-loss", "--goes", "3")
+    code, said = bench("--bug", "kip101-loss", "--trials", "3")
 
     assert code == 130
     assert said["bugs"][0]["goes"] == 1
@@ -472,7 +474,7 @@ def test_an_interrupted_bench_keeps_what_it_has(
     [
         (("--bug", "kip102"), "There is no bug kip102"),
         (("--without", "return"), "no pattern return; it uses successor"),
-        (("--goes", "-1"), "must be 0 or more"),
+        (("--trials", "-1"), "must be 0 or more"),
         (("--budget", "20"), "is not a duration"),
     ],
 )
@@ -689,7 +691,7 @@ def test_the_published_page_is_generated_from_the_published_trials(tmp_path):
     path = tmp_path / "power.md"
     path.write_text(published, encoding="utf-8")
 
-    power.main(["--goes", "0", "--store", str(DOCS), "--page", str(path)])
+    power.main(["--trials", "0", "--store", str(DOCS), "--page", str(path)])
 
     assert path.read_text(encoding="utf-8") == published
 

@@ -30,7 +30,7 @@ class Service:
         if self.obeys:
             self.link = Answer.REFUSED if resets else Answer.UNREACHABLE
 
-    def mend(self):
+    def remove_filters(self):
         if self.obeys:
             self.link = Answer.ANSWERED
 
@@ -53,7 +53,9 @@ def cluster(monkeypatch):
         await_dump=lambda: True,
     )
     lease = Lease(fault_id="1", hold_s=1, limit_s=60)
-    return SimpleNamespace(fault_state={APP: app}, lease=lease, mend=service.mend, service=service)
+    return SimpleNamespace(
+        fault_state={APP: app}, lease=lease, remove_filters=service.remove_filters, service=service
+    )
 
 
 @pytest.mark.parametrize("fault", FAULTS)

@@ -122,8 +122,8 @@ def test_every_sample_is_a_valid_value_of_a_setting():
 @pytest.mark.parametrize(
     ("flag", "message"),
     [
-        (Flag("quiet", "Same name.", field="pause_s"), "--quiet of the workload other"),
-        (Flag("pause", "Same field.", field="quiet_s"), "conflicts with --quiet"),
+        (Flag("quiet", "Same name.", field="pause_s"), "--idle-partitions of the workload other"),
+        (Flag("pause", "Same field.", field="quiet_s"), "conflicts with --idle-partitions"),
         (Flag("duration", "A general setting.", field="pause_s"), "conflicts with --duration"),
         (Flag("pause", "No such field."), "has no field pause"),
     ],

@@ -7,7 +7,7 @@ from pathlib import Path
 from urllib.parse import quote
 
 from harness.core.contract import Contract
-from harness.core.markdown import Markdown, code, escape
+from harness.outputs.markdown import Markdown, code, escape
 from verifiers.checks.checker import CHECKERS
 from verifiers.oracle.circumstances import Circumstances
 from verifiers.oracle.rules import ContractRule, RuleSet

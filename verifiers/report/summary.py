@@ -4,9 +4,9 @@ import shlex
 from collections.abc import Iterator
 
 from harness.core.grouping import by_key
-from harness.core.markdown import code, escape
 from harness.core.verdict import Verdict
 from harness.journals.verdict import AnomalyFinding, ViolationExample
+from harness.outputs.markdown import code, escape
 from verifiers.report import app_checklist, app_sentences, sentences, units
 from verifiers.report.hits import preceding_hit
 from verifiers.report.invariants import invariants_line

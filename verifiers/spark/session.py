@@ -26,8 +26,8 @@ from pyspark import SparkConf, SparkContext
 from pyspark.java_gateway import launch_gateway
 from pyspark.sql import SparkSession
 
-from harness.core.cache import cache_folder
 from harness.core.errors import EnvironmentBroken, SparkEnded
+from harness.host.cache import cache_folder
 from verifiers.spark import storage
 from verifiers.spark.errors import first_line
 from verifiers.spark.hadoop import hadoop_files

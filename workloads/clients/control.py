@@ -19,9 +19,9 @@ from pathlib import Path
 from typing import Any, NoReturn, TypeVar
 
 from harness.core.errors import KafkaChaosError
-from harness.core.niceness import lower_priority
 from harness.core.wait import pause
 from harness.history.recorder import RawRecorder
+from harness.host.niceness import lower_priority
 from workloads.clients.settings import ClientSettings, read_settings
 
 S = TypeVar("S", bound=ClientSettings)

@@ -61,20 +61,30 @@ def signal(container_pid: int, signal: str, lease: object = None) -> Response:
 
 
 @command
-def wish(container_pid: int, wish: str, lease: object = None) -> Response:
-    """Have the supervisor start the JVM ("up") or keep it from starting ("down")."""
-    if wish == "up":
-        for action in actions.recorded(lease, "start") if lease is not None else ():
-            if action.container_pid == container_pid:
-                _require_exited(action)
-        started = start_jvm(container_pid)
-        actions.discard(lease, "start", container_pid)
-        return {"process": process_fields(started)}
-    if wish != "down":
-        raise AgentError(f"The wish {wish!r} is neither 'up' nor 'down'.")
+def start_process(container_pid: int, lease: object = None) -> Response:
+    """Have the supervisor start the JVM."""
+    for action in actions.recorded(lease, "start") if lease is not None else ():
+        if action.container_pid == container_pid:
+            _require_exited(action)
+    started = start_jvm(container_pid)
+    actions.discard(lease, "start", container_pid)
+    return {"process": process_fields(started)}
+
+
+@command
+def hold_down(container_pid: int, lease: object = None) -> Response:
+    """Keep the supervisor from starting the JVM."""
     actions.record(lease, "start", container_pid)
     tell_supervisor(container_pid, "down")
     return {"process": process_fields(jvm_of(container_pid))}
+
+
+@command
+def wish(container_pid: int, wish: str, lease: object = None) -> Response:
+    """The earlier name of `start_process` ("up") and `hold_down` ("down")."""
+    if wish not in ("up", "down"):
+        raise AgentError(f"The wish {wish!r} is neither 'up' nor 'down'.")
+    return (start_process if wish == "up" else hold_down)(container_pid, lease)
 
 
 @undoes("continue")

@@ -7,10 +7,10 @@ import threading
 from dataclasses import replace
 from pathlib import Path
 
-from harness.core.niceness import VERIFIER_NICENESS, lower_thread_priority
 from harness.core.progress import Progress
 from harness.core.scenario import Scenario
 from harness.core.workload_hooks import workload_hooks
+from harness.host.niceness import VERIFIER_NICENESS, lower_thread_priority
 from verifiers.spark.session import TINY_ROWS, open_session
 from verifiers.verdict.job import verify_all
 from verifiers.verdict.warm_up import write_run

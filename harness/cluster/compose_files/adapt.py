@@ -38,10 +38,10 @@ from harness.cluster.compose_files.roles import chroot_of, looks_like_zookeeper
 from harness.cluster.compose_files.services import AGENT_SERVICE, Service
 from harness.cluster.compose_files.stages import DEPENDENCIES, JOBS, add_stages
 from harness.cluster.topology import Node, Topology, free_ports
-from harness.core.cache import cache_folder
 from harness.core.errors import EnvironmentBroken
 from harness.core.progress import Say
 from harness.core.version import numbers
+from harness.host.cache import cache_folder
 from harness.machine.images import compose_folder
 from harness.machine.programs import last_error_line, run, run_logged
 from harness.machine.templates import agent_service

@@ -7,8 +7,8 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from harness.cluster.compose_files.read import ComposeFile, compose_command
-from harness.core.cache import cache_folder
 from harness.core.progress import Say
+from harness.host.cache import cache_folder
 from harness.machine.images import builder_environment
 from harness.machine.programs import run_logged
 

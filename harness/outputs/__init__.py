@@ -1,0 +1,1 @@
+"""Formats that campaigns and reports share."""
