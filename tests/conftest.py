@@ -1,4 +1,4 @@
-"""What all tests share: how examples are drawn, which tests run where, waits that do not wait."""
+"""Hypothesis profiles, the selection of tiers, and fixtures for all tests."""
 
 import re
 import threading
@@ -9,8 +9,8 @@ from hypothesis import HealthCheck, settings
 
 from kafka_chaos.pytest_plugin import require_engine
 
-# How fast examples come says how busy the machine is, and nothing about what is tested. And a gate
-# asks of each change the same: what is drawn anew each time is drawn at night.
+# Deadlines would only measure the machine's load. The gate uses the same examples for every
+# change, and the nightly tier uses new ones.
 settings.register_profile(
     "gate",
     deadline=None,
@@ -25,7 +25,7 @@ settings.load_profile("gate")
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    """Leave out what is marked nightly, unless -m names that mark or -k names its file."""
+    """Deselect nightly tests, unless -m names that mark or -k names their file."""
     if "nightly" in (config.getoption("-m") or ""):
         return
     named = set(re.findall(r"\w+", config.getoption("-k") or ""))
@@ -47,7 +47,7 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
 
 @pytest.fixture
 def instant_time(monkeypatch: pytest.MonkeyPatch) -> list[float]:
-    """Let every wait pass at once, on a clock of the test's own; returns the clock, in seconds."""
+    """Make every wait advance a fake clock instead of blocking. Returns that clock, in seconds."""
     clock = [1000.0]
     real_wait = threading.Event.wait
 
@@ -56,7 +56,7 @@ def instant_time(monkeypatch: pytest.MonkeyPatch) -> list[float]:
             # It waits for another thread, as `Thread.start` does, and not for time to pass.
             return real_wait(self)
         if not self.is_set():
-            # A rest that is too small for the clock's last digit would never pass.
+            # A timeout below the clock's precision would never expire.
             clock[0] += max(timeout, 1e-6)
         return self.is_set()
 

@@ -18,7 +18,7 @@ from harness.core.op import OpType
 from harness.core.wait import wait_until
 from harness.history.format import SEND_TYPES
 from harness.run.app.endpoint import RecordingEndpoint
-from tests.unit.test_app_clients import CLIENT, rows
+from tests.unit.workloads.test_app_clients import CLIENT, rows
 from workloads.clients.app_http_feeder import HttpFeeder, HttpFeederSettings
 from workloads.clients.control import Control
 

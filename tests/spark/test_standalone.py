@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.spark.judging import DAMAGED, HISTORIES, ROOT, VERIFY_S, damaged, judged
 from tests.spark.standalone import standalone
+from tests.spark.verifying import DAMAGED, HISTORIES, ROOT, VERIFY_S, damaged, judged
 
 # What a cluster adds to local[*], shipping and settings, changes with verifiers/spark alone.
 pytestmark = pytest.mark.nightly

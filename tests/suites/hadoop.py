@@ -22,7 +22,7 @@ import pyspark
 from harness.core.wait import wait_until
 from harness.host.cache import cache_folder
 from harness.machine import apt
-from tests.spark.judging import environment
+from tests.spark.verifying import environment
 from verifiers.spark.session import find_java
 
 SPARK_JARS = Path(pyspark.__file__).parent / "jars"

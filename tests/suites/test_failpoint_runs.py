@@ -8,7 +8,7 @@ import pytest
 
 import kafka_chaos
 from harness.core.verdict import Verdict
-from tests.unit.test_failpoint_plans import documented
+from tests.unit.faults.test_failpoint_plans import documented
 
 pytestmark = [pytest.mark.docker, pytest.mark.nightly]
 

@@ -11,7 +11,7 @@ import pytest
 
 from harness.core.wait import wait_until
 from tests.bench._runs import Shape, write_run
-from tests.spark.judging import (
+from tests.spark.verifying import (
     HISTORIES,
     RESULTS,
     ROOT,

@@ -12,8 +12,8 @@ from harness.campaigns.nightly.index_page import write_index
 from harness.campaigns.nightly.known_findings import KnownFindings
 from harness.machine import apt
 from tests.unit import report_fixture as fixture
-from tests.unit.test_known import LOSS, OTHER, TODAY, nights_before
-from tests.unit.test_night_index import ran
+from tests.unit.harness.campaigns.test_known import LOSS, OTHER, TODAY, nights_before
+from tests.unit.harness.campaigns.test_night_index import ran
 from verifiers.report import write_report
 
 pytestmark = pytest.mark.nightly

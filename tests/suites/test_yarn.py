@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.spark.judging import RESULTS, stored
+from tests.spark.verifying import RESULTS, stored
 from tests.suites.hadoop import SPARK_JARS, Hdfs, hdfs, yarn
 
 pytestmark = pytest.mark.nightly
