@@ -107,10 +107,10 @@ lint: $(INSTALLED)
 
 # The generated pages. Tests check that they are up to date.
 pages: $(INSTALLED)
-	@$(BIN)/python -m harness.configuration.fault_reference docs/faults.md
-	@$(BIN)/python -m harness.configuration.fault_reference docs/failpoints.md
-	@$(BIN)/python -m verifiers.checks.contracts docs/contracts.md
-	@$(BIN)/python -m verifiers.checks.frame_reference docs/frames.md
+	@$(BIN)/python -m harness.configuration.fault_reference docs/reference/faults.md
+	@$(BIN)/python -m harness.configuration.fault_reference docs/reference/failpoints.md
+	@$(BIN)/python -m verifiers.checks.contracts docs/reference/contracts.md
+	@$(BIN)/python -m verifiers.checks.frame_reference docs/reference/frames.md
 
 # The sample reports, each from a real run. Takes about six minutes; the screenshot needs Chromium.
 gallery: ready
@@ -120,12 +120,12 @@ gallery: ready
 	@$(call sample_report,divergence,claims run kip101-divergence --kafka $(OLD_KAFKA))
 	@$(call sample_report,green,run --seed 7)
 	@$(call sample_report,unknown,run --faults partition --hold 1s-2s --rate 1 --producers 1 --duration 30s --seed 3)
-	@$(SCREENSHOT)=docs/report.png "file://$(CURDIR)/docs/gallery/loss-with-acks-1.html"
+	@$(SCREENSHOT)=docs/report.png "file://$(CURDIR)/docs/results/gallery/loss-with-acks-1.html"
 
 # Copies the report of the store's only run, whatever its verdict.
 define sample_report
 echo "== $(1)"; $(BIN)/kafka-chaos $(2) --store build/gallery/$(1) || true; \
-  find build/gallery/$(1) -name report.html -exec cp {} docs/gallery/$(1).html \;
+  find build/gallery/$(1) -name report.html -exec cp {} docs/results/gallery/$(1).html \;
 endef
 
 doctor: $(INSTALLED)

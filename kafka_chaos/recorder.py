@@ -40,7 +40,7 @@ C = TypeVar("C", bound=Consumer)
 
 
 class Recorder:
-    """A context manager that records clients as an op history (docs/op-history.md).
+    """A context manager that records clients as an op history (docs/reference/op-history.md).
 
     Wrap each client: `producer = recorder.producer(Producer(config))`. Every record gets a
     `kafka-chaos-id` header of up to 19 digits, which identifies it when it is read. Headers need
@@ -202,9 +202,9 @@ class Recorder:
     ) -> "HistoryVerdict":
         """Close the recording and verify it. The arguments are those of `kafka_chaos.verify`.
 
-        The contract uses the recorded producers' settings (docs/python.md). Without `contract`, the
-        topic is assumed to have the defaults of `Contract`. With `identify`, each example's
-        `record` is the string that it returned.
+        The contract uses the recorded producers' settings (docs/guides/python.md). Without
+        `contract`, the topic is assumed to have the defaults of `Contract`. With `identify`, each
+        example's `record` is the string that it returned.
 
         Raises:
             UsageError: the contract contradicts the settings of a recorded producer.

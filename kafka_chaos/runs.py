@@ -50,7 +50,7 @@ def run(
         say: receives progress messages.
         overrides: changes to a registered scenario, as fields of
             `harness.configuration.overrides.Overrides`, such as cluster, contract, workload, faults
-            and duration_s. docs/python.md lists them all. Unless `contract` sets them,
+            and duration_s. docs/guides/python.md lists them all. Unless `contract` sets them,
             replication, minimum ISR and unclean election are those that the cluster's Compose file
             or `config`, or `topic_config`, state. The fields of the workload `App`, such as app,
             app_input and guarantee, may be given directly.
@@ -119,8 +119,8 @@ def verify(  # noqa: PLR0913 (what may be verified, and how)
     For a run folder, the verdict and report files are rewritten.
 
     Args:
-        path: a run folder, or a history in a format of docs/op-history.md. A string may be a URI
-            (docs/verifier.md).
+        path: a run folder, or a history in a format of docs/reference/op-history.md. A string may
+            be a URI (docs/reference/verifier.md).
         sent: instead of a path, all records sent to some topics, in each producer's order. A value
             that is sent twice to one partition makes the verdict UNKNOWN.
         read: with `sent`, the records read, in each consumer's order. Any other record counts as

@@ -29,8 +29,9 @@ _FIRST_RATE_PER_S = 25.0
 class App(AppSettings):
     """Feed numbered records to your own program, and find them again in its output.
 
-    The fields are the flags of docs/applications.md. `topic` is always the first input or, with a
-    feed, the first output. `app_record` may be a function of the id and the key that returns bytes.
+    The fields are the flags of docs/guides/applications.md. `topic` is always the first input or,
+    with a feed, the first output. `app_record` may be a function of the id and the key that returns
+    bytes.
     """
 
     cli_flags: ClassVar[tuple[Flag, ...]] = APP_FLAGS

@@ -313,7 +313,8 @@ class ConsumerGroup(Load):
                 **self._member_settings(config),
                 "mode": "subscribe",
                 "member": number,
-                # Kafka 4.4 cannot convert a group during its first rebalance (docs/findings.md).
+                # Kafka 4.4 cannot convert a group during its first rebalance
+                # (docs/results/findings.md).
                 "awaits_commit": is_kip_848,
             },
         )

@@ -1,4 +1,4 @@
-"""A minimal confluent-kafka client for the client protocol of docs/workloads.md.
+"""A minimal confluent-kafka client for the client protocol of docs/reference/workloads.md.
 
 kafka-chaos run --client-cmd "python examples/clients/reference.py"
 """

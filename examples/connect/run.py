@@ -72,7 +72,7 @@ def main() -> int:
     subprocess.run(["mvn", "-q", "dependency:copy-dependencies"], cwd=HERE, check=True)
     worker = shlex.quote(str(HERE / "worker.sh"))
     support = "enabled" if arguments.exactly_once_source else "disabled"
-    # Only exactly-once source support fences a zombie: see finding 27 in docs/findings.md.
+    # Only exactly-once source support fences a zombie: see finding 27 in docs/results/findings.md.
     freezes = ["app_pause"] if arguments.exactly_once_source or arguments.freeze else []
     with postgres() as port:
         result = kafka_chaos.run(

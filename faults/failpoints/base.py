@@ -47,7 +47,10 @@ LABELS: EvidenceLabels = {
 
 @dataclass(frozen=True, slots=True)
 class FailpointFault(ABC):
-    """A fault that fires once in each victim. docs/failpoints.md describes the parameters."""
+    """A fault that fires once in each victim.
+
+    docs/reference/failpoints.md describes the parameters.
+    """
 
     action: ClassVar[str]
     """For the agent command `failpoint_arm`."""

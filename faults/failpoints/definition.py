@@ -1,4 +1,7 @@
-"""The definition of a failpoint, and its validation. docs/failpoints.md describes the keys."""
+"""The definition of a failpoint, and its validation.
+
+docs/reference/failpoints.md describes the keys.
+"""
 
 import difflib
 import re

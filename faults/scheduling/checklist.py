@@ -1,4 +1,7 @@
-"""The checklist for a user's program. docs/checklist.md has the bug that each case shows."""
+"""The checklist for a user's program.
+
+docs/reference/checklist.md has the bug that each case shows.
+"""
 
 from collections.abc import Iterable
 from random import Random

@@ -24,7 +24,10 @@ _INTERNAL_APIS = {"replication": ("Fetch",), "controller": ("BrokerHeartbeat",)}
 
 @dataclass(frozen=True, slots=True)
 class RequestFault(ProxyFault):
-    """A fault that hits some requests of one API. docs/faults.md describes the parameters."""
+    """A fault that hits some requests of one API.
+
+    docs/reference/faults.md describes the parameters.
+    """
 
     api: str | None = None
     listener: ProxiedListener | None = field(default=None, kw_only=True)

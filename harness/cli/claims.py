@@ -248,7 +248,7 @@ def _wait_for_key(lab: "Lab", what: str) -> None:
 
 @claims.command("page", cls=ConfiguredCommand)
 def page(
-    markdown: Annotated[Path, typer.Argument(help="The page to write, as docs/claims.md.")],
+    markdown: Annotated[Path, typer.Argument(help="The page to write, as docs/results/claims.md.")],
     measured: Annotated[
         Path | None,
         typer.Option(help="JSON lines of earlier results; new ones are added.", show_default=False),

@@ -125,7 +125,7 @@ HELP_PAGES = {
             "--all": "test every claim",
         }
     ),
-    "claims page": HelpPage({"docs/claims.md": "write the table of claims"}),
+    "claims page": HelpPage({"docs/results/claims.md": "write the table of claims"}),
     "index": HelpPage({"": "write runs/index.html", "shard-1 shard-2": "merge other stores first"}),
     "prune": HelpPage(
         {

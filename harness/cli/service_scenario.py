@@ -43,7 +43,7 @@ def service_scenario(paths: Sequence[Path], name: str, destination: Path) -> str
         file = _read(paths, name, undeclared)
     services, files = file.other_services, [_relative(path, folder) for path in paths]
     lines = [
-        f"# Replace each {FILL_IN}. docs/services.md describes these settings, and the rare ones.",
+        f"# Replace each {FILL_IN}. docs/guides/services.md describes all settings.",
         _line("compose", files if files[1:] else files[0]),
         _line("app-service", name),
     ]

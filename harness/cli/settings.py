@@ -375,7 +375,7 @@ _GENERAL_SETTINGS: tuple[Setting, ...] = (
         client=CLIENT_HELP,
         client_cmd=(
             "Command that starts a custom client to use as the client library; see "
-            "docs/workloads.md."
+            "docs/reference/workloads.md."
         ),
     ),
 )

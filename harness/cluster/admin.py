@@ -136,7 +136,7 @@ class Admin:
         requested = [TopicPartition(topic, partition) for partition in partitions]
         if group not in self._consumers:
             # The admin client cannot be used: librdkafka 2.16 aborts the process when
-            # ListConsumerGroupOffsets times out (docs/findings.md).
+            # ListConsumerGroupOffsets times out (docs/results/findings.md).
             config = {**self._config, "group.id": group}
             self._consumers[group] = Consumer(config, logger=log)
         try:

@@ -58,7 +58,7 @@ def conflicting(
 ) -> list[Partition]:
     """Return the reassignments in progress that lead elsewhere, and must be cancelled first.
 
-    KRaft accepts a new target for them, but may then never complete it (docs/findings.md).
+    KRaft accepts a new target for them, but may then never complete it (docs/results/findings.md).
     """
     return [
         partition

@@ -26,7 +26,10 @@ def processes(
     agent: Agent,
     logs: ClusterLogs,
 ) -> Processes:
-    """Return the content of processes.json (docs/run-folder.md); per-node errors go in `why`."""
+    """Return the content of processes.json; per-node errors go in `why`.
+
+    See docs/reference/run-folder.md.
+    """
     asked_ns = time.monotonic_ns()
     up_ns = agent.ask("clock")["up_ns"]
     answered_ns = time.monotonic_ns()

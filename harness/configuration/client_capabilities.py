@@ -125,7 +125,8 @@ def _reported_defaults(client: ClientLibrary) -> ProducerGuarantees:
     names = {field.name for field in fields(ProducerGuarantees)}
     if not isinstance(reported, Mapping) or reported.keys() != names:
         raise UsageError(
-            f"The client {client} does not report its `defaults` (docs/workloads.md): leave out "
+            f"The client {client} does not report its `defaults` (docs/reference/workloads.md): "
+            "leave out "
             "--client-defaults."
         )
     owner = f"The defaults of {client}"

@@ -15,7 +15,7 @@ from harness.core.fault import FAULTS, TARGETS
 from harness.core.pattern import PATTERNS
 from harness.core.registry import Registry, first_sentence
 
-COMMAND = "python -m harness.configuration.fault_reference docs/faults.md"
+COMMAND = "python -m harness.configuration.fault_reference docs/reference/faults.md"
 
 _GENERATED = re.compile(r"(<!-- generated: (\w+) -->\n).*?(<!-- end -->)", re.DOTALL)
 _ATTRIBUTE = re.compile(r"^    (\w+): (.*(?:\n        .*)*)", re.MULTILINE)

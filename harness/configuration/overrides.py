@@ -87,7 +87,7 @@ class Overrides:
         available_within_s: maximum time without an acknowledgement.
         lease_margin_s: the agent heals a fault itself this long after its planned end.
         client: a client library, in the syntax of `ClientLibrary.parse`.
-        client_cmd: instead of `client`, a command that implements docs/workloads.md.
+        client_cmd: instead of `client`, a command that implements docs/reference/workloads.md.
     """
 
     cluster: Mapping[str, Any] = field(default_factory=dict)

@@ -1,4 +1,7 @@
-"""What each built-in adapter and its library support. docs/clients.md has the same as tables."""
+"""What each built-in adapter and its library support.
+
+docs/reference/clients.md has the same as tables.
+"""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, replace

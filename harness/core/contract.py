@@ -27,7 +27,7 @@ class Contract:
             after NOT_LEADER_OR_FOLLOWER even with 0.
         max_in_flight: `max.in.flight.requests.per.connection`.
         delivery_timeout_ms: defaults to Kafka's default. If a shorter one expires, librdkafka's
-            idempotent producer can write duplicates (docs/findings.md).
+            idempotent producer can write duplicates (docs/results/findings.md).
         request_timeout_ms: None means a quarter of the delivery timeout and at most 5 s, so that a
             record is tried at several leaders before it fails.
         unclean_election: the topic's `unclean.leader.election.enable`.

@@ -1,7 +1,7 @@
 """Upper limits on user input, and a file reader that enforces them.
 
 Each limit is far above real use. Without it, a mistyped value or a malformed file would exhaust
-the stack, the memory or the user's patience. docs/cli.md lists the limits.
+the stack, the memory or the user's patience. docs/reference/cli.md lists the limits.
 """
 
 from collections.abc import Mapping

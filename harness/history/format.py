@@ -65,7 +65,7 @@ SEND_SCHEMA = pa.schema(
         _TXN,
     ]
 )
-"""Sealed sends; see docs/run-folder.md.
+"""Sealed sends; see docs/reference/run-folder.md.
 
 For a send that never completed, `complete_ns` is the last time its client is known to have run.
 """
@@ -125,7 +125,10 @@ OUTPUT_SCHEMA = pa.schema(
         _field("time_ns", pa.int64()),
     ]
 )
-"""The records that a user's application wrote, or the lines of its dump; see docs/run-folder.md."""
+"""The records that a user's application wrote, or the lines of its dump.
+
+See docs/reference/run-folder.md.
+"""
 
 SEND_TYPES = (OpType.OK, OpType.FAIL, OpType.INFO)
 """Raw sends and transactions store their type as an index into this tuple."""

@@ -1,4 +1,7 @@
-"""Op histories in JSON lines (docs/op-history.md): writing them while clients run, and merging."""
+"""Op histories in JSON lines: writing them while clients run, and merging.
+
+See docs/reference/op-history.md.
+"""
 
 import os
 import threading

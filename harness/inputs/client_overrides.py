@@ -185,7 +185,7 @@ def _why_not(side: Side, name: str) -> str:
         return f"{name}: use --{other}-config."
     aliases = [alias for alias, own in _ALIASES.items() if own in names[side]]
     near = difflib.get_close_matches(name, [*names[side], *aliases], n=1, cutoff=0.8)
-    hint = f"Did you mean {near[0]}?" if near else "docs/workloads.md lists the keys."
+    hint = f"Did you mean {near[0]}?" if near else "docs/reference/workloads.md lists the keys."
     return f"{name}: it is not a supported {side} setting. {hint}"
 
 
@@ -208,5 +208,5 @@ def reject_keys_except(side: Side, pairs: Pairs, keys: Iterable[str], *, library
         if _ALIASES.get(name, name) not in known:
             raise UsageError(
                 f"--{side}-config {name} cannot be passed to {library}: remove it. "
-                "docs/clients.md lists the settings of each library."
+                "docs/reference/clients.md lists the settings of each library."
             )

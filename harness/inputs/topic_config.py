@@ -74,7 +74,7 @@ def parse_topic_config(pairs: Pairs) -> dict[str, str]:
             raise UsageError(f"--topic-config cannot set {key}: use {_FLAG_OF_KEY[key]}.")
         if key not in _KEYS:
             similar = difflib.get_close_matches(key, _KEYS, n=1, cutoff=0.8)
-            hint = f"did you mean {similar[0]}?" if similar else "see docs/workloads.md."
+            hint = f"did you mean {similar[0]}?" if similar else "see docs/reference/workloads.md."
             raise UsageError(f"--topic-config does not support {key}: {hint}")
         value = _valid_value(key, given.replace(" ", ""))
         if config.setdefault(key, value) != value:

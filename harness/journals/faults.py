@@ -24,7 +24,7 @@ _TICK_NS = 10_000_000
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class FaultEvent:
-    """One line of the journal. docs/run-folder.md says which keys each `event` has.
+    """One line of the journal. docs/reference/run-folder.md says which keys each `event` has.
 
     Only a `failed` event may lack a time.
     """

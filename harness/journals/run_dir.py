@@ -1,4 +1,4 @@
-"""Create, open and update a run folder. The formats are in docs/run-folder.md."""
+"""Create, open and update a run folder. The formats are in docs/reference/run-folder.md."""
 
 import json
 import os

@@ -1,4 +1,4 @@
-"""run.json as a typed record. docs/run-folder.md describes its keys.
+"""run.json as a typed record. docs/reference/run-folder.md describes its keys.
 
 Times ending in `_ns` are on the harness's monotonic clock. A key has a default if an older format
 or a run that ended early lacks it.

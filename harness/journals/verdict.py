@@ -357,7 +357,7 @@ class Report:
         return next((cause for cause in self.loss_causes if str(cause.id) == cause_id), None)
 
     def to_json(self) -> dict[str, Any]:
-        """Return the document of verdict.json (docs/run-folder.md)."""
+        """Return the document of verdict.json (docs/reference/run-folder.md)."""
         document = {"schema": SCHEMA, **asdict(self), "verdict": self.verdict.name}
         for name, finding in self.anomalies.items():
             document["anomalies"][name] |= {

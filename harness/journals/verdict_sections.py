@@ -1,4 +1,6 @@
-"""The sections of verdict.json that `Report` offers as mappings. docs/run-folder.md has the keys.
+"""The sections of verdict.json that `Report` offers as mappings.
+
+docs/reference/run-folder.md has the keys.
 
 The verdicts of earlier releases, and that of a run that was never verified, lack some keys.
 """

@@ -1,8 +1,8 @@
 """Polls the coordinator of a consumer group or share group for the group's members.
 
 Polling runs in a separate process that is restarted on failure. librdkafka aborts the process when
-a describe request times out (librdkafka issue 4605, docs/findings.md), and its requests can keep
-failing for minutes after all brokers were down.
+a describe request times out (librdkafka issue 4605, docs/results/findings.md), and its requests can
+keep failing for minutes after all brokers were down.
 """
 
 import json

@@ -125,7 +125,7 @@ _ALL = (
     Bug(
         id="kip966",
         meaning="the last in-sync replica stays leader after losing unflushed records",
-        # The kind `last-known` is a defect of the fix: finding 1 in docs/findings.md.
+        # The kind `last-known` is a defect of the fix: finding 1 in docs/results/findings.md.
         anomalies=("lost-write(partly-destroyed)",),
         affected=Version(kafka="3.9.1"),
         fixed=Version(kafka="4.1.2"),

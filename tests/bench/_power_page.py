@@ -1,4 +1,4 @@
-"""Generate docs/power.md from the trials of `bench power`, keeping the page's notes."""
+"""Generate docs/results/power.md from the trials of `bench power`, keeping the page's notes."""
 
 from collections.abc import Iterator, Sequence
 from pathlib import Path
@@ -19,7 +19,7 @@ _INTRODUCTION = """\
 # Detection power
 
 `kafka-chaos bench power` measures which bugs `kafka-chaos search`
-([campaigns.md](campaigns.md)) finds without a script for them, and how quickly. It has
+([campaigns.md](../guides/campaigns.md)) finds without a script for them, and how quickly. It has
 [bugs seeded into Kafka 4.4.0](#seeded-bugs) and known bugs of earlier releases.
 
 **Release 1.0.0 found 2 of 5 seeded bugs that the search's author had not seen**, in one search of
@@ -30,8 +30,9 @@ nine minutes each. That is the only figure for new bugs: all bugs below were kno
 _SEEDED_METHOD = """\
 ## Seeded bugs
 
-Each seeded bug is an [edit of a few lines](../tests/patches/README.md) that breaks a documented
-guarantee, and runs as a [patch](upgrades.md#patches). A seeded draw within each area split them
+Each seeded bug is an [edit of a few lines](../../tests/patches/README.md) that breaks a documented
+guarantee, and runs as a [patch](../guides/upgrades.md#patches). A seeded draw within each area
+split them
 into two sets before any search. **The `held-out` set is no longer held out:** the invariants and
 the tours were developed with those bugs in view, so neither set estimates what the search finds in
 new code. Each bug of that set still gets one trial per store.
@@ -43,7 +44,7 @@ bug. An UNKNOWN replay confirms nothing, and the next command repeats it.
 
     kafka-chaos bench power --bug ID --resume                             # one tuning bug
     kafka-chaos bench power --set tuning --resume
-    kafka-chaos bench power --set held-out --page docs/power.md
+    kafka-chaos bench power --set held-out --page docs/results/power.md
 
 """
 
@@ -62,10 +63,11 @@ Time to detection runs from the start of the search to the verdict of the run th
 It excludes building images and clients. A trial that finds nothing counts as the whole budget.
 
 Each trial is one line of `power.jsonl` in `--store`, and the table counts all trials in that file
-that used the current flags. Use an empty store for a new series.
+that used the current flags. Use an empty store for a new series. The first command measures, which
+takes hours. The second only regenerates the page.
 
-    kafka-chaos bench power --resume --page docs/power.md                 # measure; takes hours
-    kafka-chaos bench power --trials 0 --store docs --page docs/power.md    # only regenerate the page
+    kafka-chaos bench power --resume --page docs/results/power.md
+    kafka-chaos bench power --trials 0 --store docs/results --page docs/results/power.md
 
 ## Results on the known bugs
 

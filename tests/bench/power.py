@@ -1,7 +1,8 @@
 """Measure which known or seeded bugs an unscripted search finds, how quickly, and its false alarms.
 
     kafka-chaos bench power [--set known|tuning|held-out] [--bug ID …] [--budget 10m] [--trials N]
-        [--without PATTERN …] [--resume] [--page docs/power.md] [--json] [--store runs/power]
+        [--without PATTERN …] [--resume] [--page docs/results/power.md] [--json]
+        [--store runs/power]
 
 A trial runs `kafka-chaos search` with one seed in a separate process. On the affected version it
 runs until the bug is found or the budget is spent. One trial on the fixed version runs for the

@@ -29,7 +29,7 @@ _WAYS = ("before-processing", "after-processing", "auto-stored", "transactional"
 
 @dataclass(kw_only=True)
 class Drawn:
-    """The rows of one history, as docs/run-folder.md has them but for the topic."""
+    """The rows of one history, as docs/reference/run-folder.md has them but for the topic."""
 
     send: list[Row] = field(default_factory=list)
     txn: list[Row] = field(default_factory=list)

@@ -1,4 +1,4 @@
-"""The declared columns are those of docs/run-folder.md."""
+"""The declared columns are those of docs/reference/run-folder.md."""
 
 import re
 from pathlib import Path
@@ -7,7 +7,7 @@ import pytest
 
 from verifiers.run_folder.schema import HISTORY_SCHEMAS
 
-DOCUMENT = Path(__file__).parents[2] / "docs" / "run-folder.md"
+DOCUMENT = Path(__file__).parents[2] / "docs/reference/run-folder.md"
 KINDS = {
     "integer": "int32", "long": "int64", "string": "string", "boolean": "bool", "binary": "binary",
     "array": "list",

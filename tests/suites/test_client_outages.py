@@ -1,4 +1,7 @@
-"""Client libraries and their adapters while one real broker is down or slow (docs/findings.md)."""
+"""Client libraries and their adapters while one real broker is down or slow.
+
+See docs/results/findings.md.
+"""
 
 import queue
 import subprocess

@@ -1,4 +1,4 @@
-"""Reproducers of docs/findings.md that need exact steps."""
+"""Reproducers of docs/results/findings.md that need exact steps."""
 
 import json
 import subprocess

@@ -53,7 +53,7 @@ def test_a_run_on_a_secured_cluster_keeps_no_secret(tmp_path: Path, flags: tuple
         document, _ = run.communicate(timeout=600)
 
     verdict = json.loads(document)
-    # Transactions meet known defects of Kafka now and then (docs/findings.md).
+    # Transactions meet known defects of Kafka now and then (docs/results/findings.md).
     due = assert_nothing_new(store / "latest") if "transactional" in flags else Verdict.VALID
     assert (run.returncode, verdict["verdict"]) == (due.exit_code, due.name), verdict["reasons"]
     assert verdict["counts"]["acked"] > 100

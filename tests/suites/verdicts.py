@@ -1,4 +1,4 @@
-"""Assertions on the verdict of a real run, which may meet a defect of docs/findings.md."""
+"""Assertions on the verdict of a real run, which may meet a defect of docs/results/findings.md."""
 
 from harness.core.verdict import Verdict
 from harness.journals.reasons import ReasonCode

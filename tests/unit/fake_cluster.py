@@ -68,7 +68,7 @@ class FakeCluster(FaultMethodAliases):
     pauses_wanted_s: dict[int, float] = field(default_factory=dict)
     exits: dict[int, list[int]] = field(default_factory=dict)
     deaf: set[int] = field(default_factory=set)
-    shutting_down: set[int] = field(default_factory=set)
+    exiting: set[int] = field(default_factory=set)
     passes_short: bool = False
     sizes: dict[int, dict[tuple[str, int], int]] = field(default_factory=dict)
     answers: dict[str, Mapping[str, Any]] = field(default_factory=dict)
@@ -125,7 +125,7 @@ class FakeCluster(FaultMethodAliases):
         return tuple(broker for broker in self.brokers if self.process_of(broker) is not None)
 
     def shutting_down(self, running: Sequence[Broker]) -> tuple[Broker, ...]:
-        return tuple(broker for broker in running if broker.node_id in self.shutting_down)
+        return tuple(broker for broker in running if broker.node_id in self.exiting)
 
     @witness
     def exit_statuses(self, broker: Broker) -> tuple[int, ...]:

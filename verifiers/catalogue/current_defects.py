@@ -1,4 +1,4 @@
-"""The numbered findings of docs/findings.md, except those of tiered storage."""
+"""The numbered findings of docs/results/findings.md, except those of tiered storage."""
 
 from harness.core.version import Versions
 from verifiers.catalogue.defect import JIRA, KIPS, LIBRDKAFKA, Defect

@@ -20,7 +20,8 @@ class Defect:
     """A defect of Kafka or of a client.
 
     Attributes:
-        id: an upstream id, or `finding-N` after its number in docs/findings.md. It never changes.
+        id: an upstream id, or `finding-N` after its number in docs/results/findings.md. It never
+            changes.
         finding: that number; 0 for a row of the table of old versions.
         versions: the broker versions on which it can match.
         of_protocol: an upgrade changes this behaviour only once it is finalized.

@@ -1,4 +1,7 @@
-"""The defects of old versions in docs/findings.md that the evidence of a run can identify."""
+"""The defects of old versions that the evidence of a run can identify.
+
+See docs/results/findings.md.
+"""
 
 from harness.core.version import Versions
 from verifiers.catalogue.defect import JIRA, KIPS, Defect

@@ -1,4 +1,7 @@
-"""The findings of docs/findings.md in which tiered storage overestimates the size of a log."""
+"""The findings in which tiered storage overestimates the size of a log.
+
+See docs/results/findings.md.
+"""
 
 import re
 from collections import Counter

@@ -1,6 +1,6 @@
 """The checker API: registration, and the rows that a checker returns.
 
-A checker requests frames by naming its parameters after them. docs/frames.md lists them.
+A checker requests frames by naming its parameters after them. docs/reference/frames.md lists them.
 """
 
 import inspect

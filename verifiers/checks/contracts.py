@@ -1,4 +1,4 @@
-"""Renders the oracle as docs/contracts.md and for `kafka-chaos list contracts`."""
+"""Renders the oracle as docs/reference/contracts.md and for `kafka-chaos list contracts`."""
 
 import re
 import sys
@@ -13,7 +13,7 @@ from verifiers.oracle.circumstances import Circumstances
 from verifiers.oracle.rules import ContractRule, RuleSet
 from verifiers.oracle.table import TABLE
 
-COMMAND = "python -m verifiers.checks.contracts docs/contracts.md"
+COMMAND = "python -m verifiers.checks.contracts docs/reference/contracts.md"
 
 _NEW = "4.3.1"
 _SAFE = Contract(idempotence=True)
@@ -58,7 +58,7 @@ Each anomaly has a rule set, and the first matching rule applies:
 | UNKNOWN | UNKNOWN: the evidence does not show whether Kafka violated the contract |
 
 A rule whose condition has *after* applies only to the violations that such an event explains
-([verdicts.md](verdicts.md#every-permission-needs-an-event)). The others go on to the next rule.
+([verdicts.md](evidence.md#every-permission-needs-an-event)). The others go on to the next rule.
 
 An anomaly without rules is forbidden. A known defect of a Kafka version is still forbidden: its rule
 states the guarantee, and only a match in the catalogue names the defect.

@@ -1,4 +1,4 @@
-"""Generates docs/frames.md and the output of `list frames` from the registry."""
+"""Generates docs/reference/frames.md and the output of `list frames` from the registry."""
 
 import inspect
 import re
@@ -11,7 +11,7 @@ from verifiers.checks.checker import CHECKERS
 from verifiers.checks.frame import FRAMES, Frame, Input, is_built_in, requested_by
 from verifiers.facts.features.feature import FEATURES
 
-COMMAND = "python -m verifiers.checks.frame_reference docs/frames.md"
+COMMAND = "python -m verifiers.checks.frame_reference docs/reference/frames.md"
 
 _INTRODUCTION = """\
 # Frames

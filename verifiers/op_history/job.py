@@ -33,7 +33,8 @@ def verify_histories(
     A malformed file is UNKNOWN, with the line number in the reason. It does not affect other files.
 
     Args:
-        paths: paths or URIs of files in a format of docs/op-history.md, or sets of tool logs.
+        paths: paths or URIs of files in a format of docs/reference/op-history.md, or sets of tool
+            logs.
         master: a Spark master; None uses all local cores.
         say: receives progress messages.
         exact: skip screening, and run every checker on every key.

@@ -32,7 +32,7 @@ class HistoryMetrics:
     crashes: Mapping[str, str] = field(default_factory=dict)
 
     def to_json(self) -> dict[str, Any]:
-        """Return `metrics` of the document (docs/op-history.md)."""
+        """Return `metrics` of the document (docs/reference/op-history.md)."""
         document: dict[str, Any] = {
             WORST: _with_seconds(self._worst or _NO_LAG),
             LAGS: {

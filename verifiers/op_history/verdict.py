@@ -167,7 +167,7 @@ class HistoryVerdict:
         return replace(self, anomalies=named)
 
     def to_json(self) -> dict[str, Any]:
-        """Return the JSON document described in docs/op-history.md."""
+        """Return the JSON document described in docs/reference/op-history.md."""
         anomalies = {name: self.anomalies[name].to_json() for name in sorted(self.anomalies)}
         return {
             "schema": SCHEMA,

@@ -19,7 +19,7 @@ _MAY_BE_KAFKA = undecided(
 _MAY_BE_STORE = undecided(
     "A killed service may have lost the program's data, so this cannot be attributed to the "
     "program. The case dependency-reset shows the same outage without that doubt.",
-    source="service_kill in docs/faults.md",
+    source="service_kill in docs/reference/faults.md",
 )
 _UNFINISHED = undecided(
     "The run ended while the program was still working, the cluster was unhealthy, or the output "
@@ -47,7 +47,7 @@ APPLICATIONS = (
         permitted(
             "The dump had the output, and the store lost it when it was killed.",
             "vanished",
-            source="service_kill in docs/faults.md",
+            source="service_kill in docs/reference/faults.md",
             by="the store's settings",
         ).only_after(Cause.SERVICE_KILL),
         permitted(

@@ -9,7 +9,7 @@ class Cause(StrEnum):
     """A type of event. The values are stored as `cause_code` in a violation's detail."""
 
     words: str
-    """Describes it in docs/contracts.md."""
+    """Describes it in docs/reference/contracts.md."""
 
     def __new__(cls, code: str, words: str = "") -> "Cause":
         """Create a member from its code and its description."""

@@ -122,7 +122,10 @@ class Circumstances:
 
 @dataclass(frozen=True, slots=True)
 class Condition:
-    """A rule's condition. `words` describes it in docs/contracts.md, and is empty for ALWAYS."""
+    """A rule's condition.
+
+    `words` describes it in docs/reference/contracts.md, and is empty for ALWAYS.
+    """
 
     words: str
     holds: Callable[[Circumstances], bool]

@@ -88,7 +88,7 @@ def _rules(
             f"The run folder lacks the settings or the ISRs of {topic}, so it does not show "
             f"whether the cluster was allowed to lose {contents}.",
             *kinds,
-            source="internal_topics in run.json; docs/run-folder.md",
+            source="internal_topics in run.json; docs/reference/run-folder.md",
             given=Condition(
                 f"the settings of `{topic}` are unknown, or faults truncated it and its ISRs are "
                 "unknown",

@@ -107,7 +107,7 @@ ADVICE = (
         },
     ),
     Advice(
-        cases=_OUTAGES, anomaly="app-stuck", source="docs/services.md",
+        cases=_OUTAGES, anomaly="app-stuck", source="docs/guides/services.md",
         cause="The program does not recover after a call has failed.",
         fix="Give each call a timeout, and reconnect or exit after an error.",
     ),
@@ -144,7 +144,7 @@ ADVICE = (
     ),
     Advice(
         cases=("group-coordinator-killed", "txn-coordinator-killed", "leader-deposed"),
-        anomaly="app-stuck", source="docs/findings.md, finding 12",
+        anomaly="app-stuck", source="docs/results/findings.md, finding 12",
         cause="librdkafka's send_offsets_to_transaction can hang after a broker has died.",
         fix="It ignores its timeout, so let a watchdog restart the program.",
         given=lambda seen: _family(seen) == "librdkafka" and "TxnOffsetCommit" in seen.apis,

@@ -22,7 +22,7 @@ Partition = tuple[str, int]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Phase:
-    """One phase of the run. docs/run-folder.md lists the names."""
+    """One phase of the run. docs/reference/run-folder.md lists the names."""
 
     name: str
     from_s: float

@@ -89,7 +89,7 @@ def _require_columns(file: str, dataset: str, columns: Sequence[str]) -> None:
     if missing:
         raise HistoryUnreadable(
             f"{file} has no column {', '.join(missing)}: it was not written as "
-            "docs/run-folder.md says; seal the raw history again."
+            "docs/reference/run-folder.md says; seal the raw history again."
         )
 
 

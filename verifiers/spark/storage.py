@@ -168,7 +168,7 @@ def _hdfs(authority: str) -> pafs.FileSystem:
 def _unreachable(name: str, error: BaseException) -> EnvironmentBroken:
     return EnvironmentBroken(
         f"{name} cannot be used ({first_line(error)}). Check that it exists, is reachable, and is "
-        "readable and writable by this user. See docs/verifier.md for the requirements."
+        "readable and writable by this user. See docs/reference/verifier.md for the requirements."
     )
 
 

@@ -35,7 +35,7 @@ PRODUCER_NICENESS = 10
 """Gives brokers about 90% of a CPU that they share with a producer.
 
 With five requests in flight and more records queued, librdkafka busy-polls for a response. That
-uses a core per slow broker and slows the brokers further (docs/findings.md).
+uses a core per slow broker and slows the brokers further (docs/results/findings.md).
 """
 
 _TIMEOUT_SETTINGS = (

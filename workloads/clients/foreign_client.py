@@ -1,7 +1,7 @@
 """Replacements for confluent-kafka's Producer and Consumer that drive a client in any language.
 
 Each instance starts the command in the `CLIENT_COMMAND` variable, and exchanges JSON lines with it
-(docs/workloads.md). To run a client module with them:
+(docs/reference/workloads.md). To run a client module with them:
 
     python -m workloads.clients.foreign_client MODULE SETTINGS_FILE
 """

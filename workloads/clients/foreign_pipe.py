@@ -1,4 +1,4 @@
-"""JSON-lines transport to an external client process (docs/workloads.md)."""
+"""JSON-lines transport to an external client process (docs/reference/workloads.md)."""
 
 import base64
 import json

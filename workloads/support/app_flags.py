@@ -5,7 +5,7 @@ from harness.core.workload_settings import Flag
 APP_FLAGS = (
     Flag(
         "app",
-        "Test your own program, started by this shell command; see docs/applications.md.",
+        "Test your own program, started by this shell command; see docs/guides/applications.md.",
         metavar="COMMAND",
     ),
     Flag("app_service", "Instead of --app, a service of the --compose file.", metavar="NAME"),

@@ -14,7 +14,7 @@ import org.apache.kafka.common.errors.UnknownServerException;
 import org.apache.kafka.common.errors.UnsupportedVersionException;
 import org.apache.kafka.common.protocol.Errors;
 
-/** Converts exceptions of the Java clients to the errors of docs/workloads.md. */
+/** Converts exceptions of the Java clients to the errors of docs/reference/workloads.md. */
 final class ClientErrors {
     /** How the consumer reports a batch that fails its checksum or cannot be parsed. */
     private static final Pattern UNREADABLE_BATCH =

@@ -38,7 +38,7 @@ import org.apache.kafka.common.header.Header;
 import org.apache.kafka.common.serialization.ByteArrayDeserializer;
 import org.apache.kafka.common.serialization.ByteArraySerializer;
 
-/** Kafka's own Java clients as a client under test: docs/workloads.md. */
+/** Kafka's own Java clients as a client under test: docs/reference/workloads.md. */
 public final class KafkaChaosClient {
     private static final ObjectMapper JSON = new ObjectMapper();
     private static final PrintStream OUT = new PrintStream(System.out, false);

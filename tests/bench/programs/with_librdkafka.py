@@ -100,7 +100,7 @@ def offsets_outside_transaction(is_wrong):
             if (record := consumer.poll(0.05)) and not record.error():
                 records.append(record)
         if records:
-            # Ends the process if librdkafka hangs: finding 12 in docs/findings.md.
+            # Ends the process if librdkafka hangs: finding 12 in docs/results/findings.md.
             signal.alarm(30)
             producer.begin_transaction()
             send(producer, records)

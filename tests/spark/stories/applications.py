@@ -19,7 +19,7 @@ from tests.spark.removal_runs import at
 from tests.spark.run_events import FULL, Fault, journals, ns, unclean, under
 from tests.spark.story import Story, row
 
-WHY = "docs/applications.md"
+WHY = "docs/guides/applications.md"
 FORBIDDEN, PERMITTED, UNDECIDED = [("forbidden", "")], [("permitted", "")], [("unknown", "")]
 EXACTLY, AT_MOST = spec("exactly-once"), spec("at-most-once")
 ORDERED = spec(ordered=True)

@@ -24,7 +24,7 @@ from harness.run.nemesis import plan, plan_json
 from harness.run.scenario_run import settings_of
 from tests.documented import ROOT
 
-PAGE = ROOT / "docs" / "failpoints.md"
+PAGE = ROOT / "docs/reference/failpoints.md"
 POINTS = built_in_failpoints()
 ALL = ("crash_at", "pause_at", "io_error_at")
 MINORS = ["0.10.2", "0.11.0", "1.0", "1.1"] + [

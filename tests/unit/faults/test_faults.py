@@ -483,10 +483,10 @@ def test_a_broker_that_gives_up_once_started_and_hangs_is_killed_to_heal_it(
         def start(self, broker: Broker) -> None:
             super().start(broker)
             hangs = broker.node_id == 1 and self.log.count("SIGKILL 1") == 1
-            (self.shutting_down.add if hangs else self.shutting_down.discard)(broker.node_id)
+            (self.exiting.add if hangs else self.exiting.discard)(broker.node_id)
 
         def _answer(self, source: Broker, target: Broker) -> Answer:
-            hangs = target.node_id in self.shutting_down
+            hangs = target.node_id in self.exiting
             return Answer.REFUSED if hangs else super()._answer(source, target)
 
     cluster = GivingUp()
@@ -570,7 +570,7 @@ def test_a_broker_that_answers_for_a_moment_only_is_seen_to_while_another_starts
     cluster = Brief()
     leased = cluster.leased(LEASE)
     BrokerKill().inject(leased, cluster.brokers[:2])
-    cluster.shutting_down.add(2)
+    cluster.exiting.add(2)
 
     healed = BrokerKill().heal(leased, cluster.brokers[:2])
 

@@ -134,12 +134,12 @@ def test_examples_import_the_public_package_alone(document: Path) -> None:
 
 
 def _load_example(decorator: str, registry: Registry[Any], monkeypatch: pytest.MonkeyPatch) -> None:
-    """Register the example of docs/extending.md that has this decorator, for one test."""
+    """Register the example of docs/reference/extending.md that has this decorator, for one test."""
     registry.load()
     monkeypatch.setattr(registry, "_entries", dict(registry._entries))
-    blocks = _python_blocks((ROOT / "docs" / "extending.md").read_text(encoding="utf-8"))
+    blocks = _python_blocks((ROOT / "docs/reference/extending.md").read_text(encoding="utf-8"))
     (block,) = (each for each in blocks if decorator in each)
-    exec(compile(block, "docs/extending.md", "exec"), {"__name__": "my_chaos.example"})  # noqa: S102 (the page is ours)
+    exec(compile(block, "docs/reference/extending.md", "exec"), {"__name__": "my_chaos.example"})  # noqa: S102 (the page is ours)
 
 
 def test_the_workload_of_the_documents_adapts_the_cluster(monkeypatch: pytest.MonkeyPatch) -> None:

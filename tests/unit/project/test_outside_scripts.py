@@ -1,4 +1,7 @@
-"""The example scripts of docs/clusters.md, run against a local process that looks like a broker."""
+"""The example scripts, run against a local process that looks like a broker.
+
+See docs/reference/clusters.md.
+"""
 
 import os
 import re
@@ -13,7 +16,7 @@ import pytest
 
 from tests.documented import ROOT
 
-PAGE = ROOT / "docs" / "clusters.md"
+PAGE = ROOT / "docs/reference/clusters.md"
 
 pytestmark = pytest.mark.skipif(not shutil.which("pgrep"), reason="needs procps")
 

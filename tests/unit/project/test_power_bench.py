@@ -684,7 +684,7 @@ def test_notes_between_the_markers_of_an_older_page_are_kept():
     assert notes_of(old) == "Two cores."
 
 
-DOCS = ROOT / "docs"
+DOCS = ROOT / "docs/results"
 
 
 def test_the_published_page_is_generated_from_the_published_trials(tmp_path):

@@ -153,7 +153,7 @@ def test_the_default_version_of_a_go_library_is_that_of_the_module(name):
 @pytest.mark.parametrize("name", ADAPTERS)
 def test_the_manual_has_the_declared_versions_and_settings(name):
     adapter = ADAPTERS[name]
-    lines = (ROOT / "docs" / "clients.md").read_text().splitlines()
+    lines = (ROOT / "docs/reference/clients.md").read_text().splitlines()
     rows = "".join(line for line in lines if line.startswith((f"| `{name}`", "| all five")))
 
     oldest = ".".join(map(str, adapter.oldest))

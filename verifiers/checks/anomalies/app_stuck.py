@@ -25,7 +25,7 @@ def app_stuck(app_absent: DataFrame) -> DataFrame:
     for `still_s` seconds while new inputs arrived, and otherwise "unfinished". A stalled program
     that keeps committing also has `app-missing`.
 
-    Source: --app-stuck-after in docs/applications.md.
+    Source: --app-stuck-after in docs/guides/applications.md.
     """
     is_stalled = (F.col("wait") == "stalled") & F.col("is_read")
     is_unreached = F.col("kind").isNull() | (

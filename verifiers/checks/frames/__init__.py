@@ -1,1 +1,1 @@
-"""The declarations of the built-in frames, from which docs/frames.md is generated."""
+"""The declarations of the built-in frames, from which docs/reference/frames.md is generated."""

@@ -1,4 +1,7 @@
-"""The frames of a run with a user's application. docs/applications.md describes the public ones."""
+"""The frames of a run with a user's application.
+
+docs/guides/applications.md describes the public ones.
+"""
 
 from collections.abc import Sequence
 

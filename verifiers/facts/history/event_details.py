@@ -1,4 +1,7 @@
-"""Decodes the text in a client event's `detail` (docs/run-folder.md) into typed columns."""
+"""Decodes the text in a client event's `detail` into typed columns.
+
+See docs/reference/run-folder.md.
+"""
 
 from collections.abc import Mapping
 from dataclasses import dataclass

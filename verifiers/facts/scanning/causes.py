@@ -24,7 +24,7 @@ Unknown = Mapping[str | None, int]
 
 
 def causes(sends: Unknown, txns: Unknown) -> UnknownCauses:
-    """Return one run's metric for verdict.json (docs/run-folder.md).
+    """Return one run's metric for verdict.json (docs/reference/run-folder.md).
 
     Returns:
         `distinct`: the number of causes. `causes`: the most frequent ones, each with its `error`

@@ -150,7 +150,7 @@ class Consumer:
     def subscribe(self, topics: Sequence[str], on_rebalance: OnRebalance) -> None:
         self._consumer.subscribe(list(topics), listener=self._listener(on_rebalance))
         # If the first metadata arrives after the join, the leader rejoins, and a poll that times
-        # out meanwhile leaves it outside the group for good (docs/clients.md).
+        # out meanwhile leaves it outside the group for good (docs/reference/clients.md).
         with suppress(KafkaError):
             self._consumer.topics()
 

@@ -1,4 +1,4 @@
-"""Serve the client protocol (docs/workloads.md) for a Python library."""
+"""Serve the client protocol (docs/reference/workloads.md) for a Python library."""
 
 import base64
 import json

@@ -1,4 +1,4 @@
-"""What a program must do for each op of the client protocol (docs/workloads.md).
+"""What a program must do for each op of the client protocol (docs/reference/workloads.md).
 
 The checks of a group run in order, and share a topic and a client. librdkafka writes what the
 program must read, and reads what it has written.

@@ -56,7 +56,7 @@ def test_every_library_gets_the_same_plan(name):
 
 
 def test_every_anomaly_of_a_guarantee_exists():
-    manual = (ROOT / "docs" / "anomalies.md").read_text()
+    manual = (ROOT / "docs/reference/anomalies.md").read_text()
 
     names = {name for guarantee in GUARANTEES.values() for name in guarantee.anomalies}
 

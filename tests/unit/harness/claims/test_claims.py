@@ -264,7 +264,7 @@ def test_the_page_says_what_changed_between_versions_that_did_what_was_expected(
 
 
 def test_a_reworded_expectation_is_not_a_change_between_versions() -> None:
-    docs = ROOT / "docs"
+    docs = ROOT / "docs/results"
     results = merge_results(docs, docs / "claims.jsonl")
     reworded = [replace(result, expected=f"as worded for {result.kafka}") for result in results]
 
@@ -278,7 +278,7 @@ def test_a_reworded_expectation_is_not_a_change_between_versions() -> None:
 
 
 def test_the_page_lists_every_claim_by_subject() -> None:
-    docs = ROOT / "docs"
+    docs = ROOT / "docs/results"
     matrix = ClaimMatrix(merge_results(docs, docs / "claims.jsonl"))
     gone = replace(matrix.results[0], claim="a-claim-that-was-taken-out", number=9000)
 
@@ -298,7 +298,7 @@ def test_a_matrix_without_cells_is_refused(tmp_path: Path) -> None:
 
 
 def test_the_page_of_the_catalogue_is_what_was_measured() -> None:
-    docs = ROOT / "docs"
+    docs = ROOT / "docs/results"
 
     results = merge_results(docs, docs / "claims.jsonl")
 

@@ -159,7 +159,7 @@ def test_an_endless_properties_file_is_rejected():
 
 
 def test_the_docs_state_the_limits():
-    page = (ROOT / "docs" / "cli.md").read_text()
+    page = (ROOT / "docs/reference/cli.md").read_text()
     numbers = set(re.findall(r"\d+", page.partition("## Input limits")[2].replace(",", "")))
     units = {"BYTES": limits.MIB, "S": limits.DAY_S}
     stated = {

@@ -1,4 +1,4 @@
-"""The generated sections of docs/faults.md."""
+"""The generated sections of docs/reference/faults.md."""
 
 import re
 from dataclasses import dataclass
@@ -8,7 +8,7 @@ import pytest
 from harness.configuration.fault_reference import COMMAND, fault_section, main, updated_page
 from tests.documented import ROOT
 
-PAGE = ROOT / "docs" / "faults.md"
+PAGE = ROOT / "docs/reference/faults.md"
 
 
 @dataclass(frozen=True)

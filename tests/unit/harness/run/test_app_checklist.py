@@ -157,7 +157,7 @@ def test_advice_fits_the_library_and_needs_the_setting_that_it_blames(acks, libr
 
 
 def test_the_advice_and_the_manual_name_the_cases_of_the_checklist():
-    page = (ROOT / "docs" / "checklist.md").read_text()
+    page = (ROOT / "docs/reference/checklist.md").read_text()
 
     assert {name for advice in ADVICE for name in advice.cases} <= set(CHECKLIST)
     assert [name for name in CHECKLIST if f"`{name}`" not in page] == []

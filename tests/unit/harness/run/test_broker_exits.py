@@ -43,7 +43,7 @@ def test_a_broker_that_never_comes_to_the_end_of_its_shutdown_is_not_waited_for(
     instant_time: list[float],
 ) -> None:
     cluster = FakeCluster()
-    cluster.shutting_down = {3}
+    cluster.exiting = {3}
     ended = BrokerExits(cluster)
 
     looks = []

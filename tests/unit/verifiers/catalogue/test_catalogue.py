@@ -98,7 +98,7 @@ def test_a_run_on_remote_storage_is_matched_there(tmp_path, monkeypatch):
 
 
 def test_every_documented_finding_is_in_the_catalogue():
-    text = (ROOT / "docs/findings.md").read_text()
+    text = (ROOT / "docs/results/findings.md").read_text()
     numbers = [int(number) for number in re.findall(r"^#+ (\d+)\. ", text, re.MULTILINE)]
 
     assert sorted(d.finding for d in DEFECTS.values() if d.finding) == sorted(numbers)

@@ -84,6 +84,6 @@ def test_list_frames_shows_built_in_and_custom_frames():
 
 
 def test_the_page_is_up_to_date():
-    page = ROOT / "docs" / "frames.md"
+    page = ROOT / "docs/reference/frames.md"
 
     assert page.read_text(encoding="utf-8") == markdown_page(), "Run `make pages`."

@@ -268,7 +268,7 @@ def test_every_situation_has_a_one_sentence_description() -> None:
 
 
 def test_every_situation_is_documented() -> None:
-    file = ROOT / "docs" / "verdicts.md"
+    file = ROOT / "docs/reference/evidence.md"
     page = " ".join(file.read_text("utf-8").split())
 
     for name, recognise in SITUATIONS.items():

@@ -212,7 +212,7 @@ def test_a_single_replica_loses_nothing_by_a_kill_even_under_acks_1() -> None:
 
 
 def test_the_page_is_up_to_date() -> None:
-    text = (ROOT / "docs" / "contracts.md").read_text(encoding="utf-8")
+    text = (ROOT / "docs/reference/contracts.md").read_text(encoding="utf-8")
 
     assert text == markdown_page(), "`make contracts` writes it anew."
 

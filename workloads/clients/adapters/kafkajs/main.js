@@ -1,4 +1,4 @@
-// The adapter for KafkaJS: serves the client protocol of docs/workloads.md.
+// The adapter for KafkaJS: serves the client protocol of docs/reference/workloads.md.
 'use strict'
 
 const readline = require('node:readline')

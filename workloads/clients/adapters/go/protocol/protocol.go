@@ -1,4 +1,4 @@
-// Package protocol reads and writes the client protocol of docs/workloads.md.
+// Package protocol reads and writes the client protocol of docs/reference/workloads.md.
 package protocol
 
 import (
