@@ -7,6 +7,8 @@ ARGS ?=
 SEED ?= 7
 # Worker processes of `spark`, each with its own JVM; 0 runs the tests in pytest's own process.
 SPARK_WORKERS ?= 2
+# The versions of the Python packages. `make lock` updates them, and LOCK= installs the newest.
+LOCK ?= constraints.txt
 OLD_KAFKA := 0.10.2.2
 SCREENSHOT := chromium --headless --no-sandbox --hide-scrollbars --window-size=1280,1000 --screenshot
 BENCHES ?= segments verify verify-ops op-cycles verify-runs verify-compacted verify-app recording throughput faults start-up scaling
@@ -112,12 +114,13 @@ pages: $(INSTALLED)
 	@$(BIN)/python -m verifiers.checks.contracts docs/reference/contracts.md
 	@$(BIN)/python -m verifiers.checks.frame_reference docs/reference/frames.md
 
-# The sample reports, each from a real run. Takes about six minutes; the screenshot needs Chromium.
+# The sample reports, each from a real run. Takes about ten minutes; the screenshot needs Chromium.
 gallery: ready
 	@rm -rf build/gallery
 	@$(call sample_report,loss-with-acks-1,run leader_cut_and_kill --acks 1 --seed 11)
 	@$(call sample_report,kip-101,claims run kip101-hw-truncation-loss --kafka $(OLD_KAFKA))
 	@$(call sample_report,divergence,claims run kip101-divergence --kafka $(OLD_KAFKA))
+	@$(call sample_report,application,run --app '$(BIN)/python examples/billing/billing.py --auto-commit' --app-input orders --app-output invoices --seed 1)
 	@$(call sample_report,green,run --seed 7)
 	@$(call sample_report,unknown,run --faults partition --hold 1s-2s --rate 1 --producers 1 --duration 30s --seed 3)
 	@$(SCREENSHOT)=docs/report.png "file://$(CURDIR)/docs/results/gallery/loss-with-acks-1.html"
@@ -127,6 +130,12 @@ define sample_report
 echo "== $(1)"; $(BIN)/kafka-chaos $(2) --store build/gallery/$(1) || true; \
   find build/gallery/$(1) -name report.html -exec cp {} docs/results/gallery/$(1).html \;
 endef
+
+# One file for all supported versions of Python. It names no package index.
+lock: | $(BIN)/python
+	@$(LIMIT) $(BIN)/python -m pip install --quiet uv
+	@$(LIMIT) $(BIN)/uv pip compile --quiet --system-certs --upgrade --universal --python-version 3.11 --no-annotate \
+	  --custom-compile-command 'make lock' --all-extras --group dev pyproject.toml --output-file constraints.txt
 
 doctor: $(INSTALLED)
 	@$(BIN)/kafka-chaos doctor --fix $(ARGS)
@@ -166,8 +175,8 @@ $(BIN)/python:
 	@$(PYTHON) -m venv $(VENV)
 
 # Dependency groups need pip 25.1. Most installed modules are never imported, so pip compiles none.
-$(INSTALLED): pyproject.toml | $(BIN)/python
+$(INSTALLED): pyproject.toml $(LOCK) | $(BIN)/python
 	@echo "== Python packages (a minute the first time)"
 	@$(LIMIT) $(BIN)/python -m pip install --quiet --upgrade 'pip>=25.1'
-	@$(LIMIT) $(BIN)/python -m pip install --quiet --no-compile --editable . --group dev
+	@$(LIMIT) $(BIN)/python -m pip install --quiet --no-compile --editable . --group dev $(LOCK:%=--constraint %)
 	@touch $@

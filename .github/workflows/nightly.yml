@@ -28,19 +28,11 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 350
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-python@v5
-        with:
-          python-version: "3.11"
-          cache: pip
-          cache-dependency-path: pyproject.toml
-      - uses: actions/setup-java@v4
-        with:
-          distribution: temurin
-          java-version: "17"
+      - uses: actions/checkout@v7
+      - uses: ./.github/actions/set-up
       - run: make ready
       # Findings of earlier campaigns. A cache is immutable, so each campaign saves a new one.
-      - uses: actions/cache/restore@v4
+      - uses: actions/cache/restore@v5
         with:
           path: runs/nights.jsonl
           key: nights-${{ github.run_id }}
@@ -59,7 +51,7 @@ jobs:
       - name: summary
         if: ${{ !cancelled() }}
         run: cat runs/*-nightly-*/summary.md >> "$GITHUB_STEP_SUMMARY"
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         if: ${{ !cancelled() }}
         with:
           name: shard-${{ matrix.shard }}
@@ -77,22 +69,18 @@ jobs:
     if: ${{ !cancelled() }}
     runs-on: ubuntu-latest
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-python@v5
-        with:
-          python-version: "3.11"
-          cache: pip
-          cache-dependency-path: pyproject.toml
-      - run: pip install .
-      - uses: actions/download-artifact@v4
+      - uses: actions/checkout@v7
+      - uses: ./.github/actions/set-up
+      - run: pip install --constraint constraints.txt .
+      - uses: actions/download-artifact@v8
         with:
           pattern: shard-*
       - run: kafka-chaos index --known builtin shard-*/runs
-      - uses: actions/cache/save@v4
+      - uses: actions/cache/save@v5
         with:
           path: runs/nights.jsonl
           key: nights-${{ github.run_id }}-${{ github.run_attempt }}
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: night
           path: runs/
@@ -103,29 +91,25 @@ jobs:
           GH_TOKEN: ${{ github.token }}
         run: for result in shard-*/nightly.json; do examples/github_issue.py < "$result"; done
 
-  # Slow tests, random histories, mutants and benchmarks.
+  # The parts of `make night-test`, and the gate with the newest packages instead of the locked ones.
   tests:
+    strategy:
+      fail-fast: false
+      matrix:
+        goal: [night-spark, night-suites, random-histories, mutants, benches, test LOCK=]
     runs-on: ubuntu-latest
     timeout-minutes: 350
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-python@v5
-        with:
-          python-version: "3.11"
-          cache: pip
-          cache-dependency-path: pyproject.toml
-      - uses: actions/setup-java@v4
-        with:
-          distribution: temurin
-          java-version: "17"
-      - run: make night-test
+      - uses: actions/checkout@v7
+      - uses: ./.github/actions/set-up
+      - run: make ready ${{ matrix.goal }}
         env:
           # Per-test clusters write their logs to pytest's temporary directory.
           PYTEST_DEBUG_TEMPROOT: ${{ runner.temp }}
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         if: failure()
         with:
-          name: tests
+          name: tests-${{ strategy.job-index }}
           path: |
             runs/
             !runs/latest

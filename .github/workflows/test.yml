@@ -14,28 +14,25 @@ concurrency:
 
 jobs:
   test:
+    strategy:
+      fail-fast: false
+      matrix:
+        python: ["3.11", "3.14"]
     runs-on: ubuntu-latest
     timeout-minutes: 45
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-python@v5
+      - uses: actions/checkout@v7
+      - uses: ./.github/actions/set-up
         with:
-          python-version: "3.11"
-          cache: pip
-          cache-dependency-path: pyproject.toml
-      # Spark needs Java 17 or 21, and the runner's default may change.
-      - uses: actions/setup-java@v4
-        with:
-          distribution: temurin
-          java-version: "17"
+          python: ${{ matrix.python }}
       - run: make test
         env:
           # Per-test clusters write their logs to pytest's temporary directory.
           PYTEST_DEBUG_TEMPROOT: ${{ runner.temp }}
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         if: failure()
         with:
-          name: runs
+          name: runs-${{ matrix.python }}
           # Following the link would upload the newest run twice.
           path: |
             runs/
