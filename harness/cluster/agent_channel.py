@@ -109,7 +109,10 @@ class _Connection:
             self._waiting.clear()
         for response in waiting:
             response.set_exception(ConnectionError("The connection to the agent is closed."))
-        # Both wrap the same descriptor.
+        # All wrap the same descriptor. An HTTP response that outlives its stream fails when it is
+        # collected, which Python prints since 3.13.
+        if (http_response := getattr(self._stream, "_response", None)) is not None:
+            http_response.close()
         self._stream.close()
         self._socket.close()
 
