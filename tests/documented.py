@@ -8,7 +8,7 @@ from pathlib import Path
 from tests import tool_logs
 
 ROOT = Path(__file__).resolve().parents[1]
-DOCUMENTS = (ROOT / "README.md", ROOT / "CONTRIBUTING.md", *sorted((ROOT / "docs").glob("*.md")))
+DOCUMENTS = (ROOT / "README.md", ROOT / "CONTRIBUTING.md", *sorted((ROOT / "docs").rglob("*.md")))
 
 HOURS = "takes too long; tests/suites has a shorter version"
 THEIRS = "needs the reader's cluster or build; tests/suites has a substitute"
@@ -45,6 +45,7 @@ NOT_RUN: Mapping[str, str] = {
     r"kafka-chaos run .*--faults disk_full .*--seed 1": FINDING,
     r"kafka-chaos run search --delivery-timeout .*": FINDING,
     r"kafka-chaos search .* --seed .*": FINDING,
+    r"kafka-chaos run docs/results/upstream/.*": FINDING,
     r"kafka-chaos run missed_tombstones": "tests/suites/test_removals.py runs it",
     r"kafka-chaos claims run .*--step.*": "waits for a key before each step",
     r"kafka-chaos claims (run|show) orderly-handover": "needs the claim that the tutorial writes",
@@ -54,6 +55,18 @@ NOT_RUN: Mapping[str, str] = {
     r"kafka-chaos clean": "would remove what other tests use",
 }
 """Why a command is not run, by a pattern that matches the whole command."""
+
+EXIT_CODES: Mapping[str, int] = {
+    # Finding 10 loses a committed record.
+    r"kafka-chaos run .*retry\.backoff\.ms=6000 .*": 1,
+    # A run without faults is never VALID.
+    r"kafka-chaos run undisturbed .*": 3,
+}
+"""The commands that must not exit with 0."""
+
+
+def expected_exit_code(command: str) -> int:
+    return next((code for each, code in EXIT_CODES.items() if re.fullmatch(each, command)), 0)
 
 
 def shown() -> Iterator[str]:
@@ -85,7 +98,7 @@ def write_inputs(folder):
     """Give a folder the files that the commands read, and the checkout's `examples` and `tests`."""
     for name in ("examples", "tests"):
         (folder / name).symlink_to(ROOT / name)
-    history = min((ROOT / "tests" / "spark" / "histories").glob("*.jsonl"))
+    history = ROOT / "tests" / "spark" / "histories" / "clean.jsonl"
     for name in ("history", "a", "b"):
         shutil.copyfile(history, folder / f"{name}.jsonl")
     produced = tool_logs.whole(*tool_logs.same(tool_logs.acked, 0, 1, 2))

@@ -1,4 +1,4 @@
-"""Each built-in adapter against real brokers without faults, where it must cause no anomaly."""
+"""Each built-in adapter against real brokers, without faults and while its leaders fail."""
 
 from dataclasses import replace
 
@@ -11,7 +11,7 @@ from harness.core.client_adapters import ADAPTERS
 from harness.journals.reasons import ReasonCode
 from harness.run.runner import Runner
 from harness.run.scenario_run import ScenarioRun
-from tests.suites.verdicts import kinds_ruled
+from tests.suites.verdicts import assert_nothing_new, kinds_ruled
 
 pytestmark = [pytest.mark.docker, pytest.mark.nightly]
 
@@ -76,11 +76,24 @@ def test_an_adapter_passes_a_workload(passes, name, workload):
     passes(name, workload, **({"producers": 1, "transformers": 0} if is_single else {}))
 
 
+@pytest.mark.parametrize("name", ADAPTERS)
+def test_an_adapter_keeps_its_contract_while_leaders_fail(run, name):
+    faults = {"faults": "broker_kill,partition", "targets": "leader_of", "hold": "5s-6s"}
+
+    result = run(name, "send_poll", scenario="mixed", duration="30s", patterns="alone", **faults)
+
+    assert_nothing_new(result.run_dir.path)
+    assert {each.name for each in result.report.faults if each.proven} == {
+        "broker_kill",
+        "partition",
+    }
+
+
 def test_kafkajs_violates_only_isolation_if_transactions_overlap_and_poll(run):
     """`test_findings.py` shows without the adapter that the library returns aborted records."""
     report = run("kafkajs", "transactional").report
 
-    assert kinds_ruled(report, "forbidden") <= {("G1a", "read_committed"), ("dirty-read", "")}
+    assert kinds_ruled(report, "forbidden") - {("dirty-read", "")} == {("G1a", "read_committed")}
     doubts = {each.code for each in report.reason_details} - {ReasonCode.FORBIDDEN_ANOMALY}
     assert doubts == {ReasonCode.NO_FAULT}, report.reasons
 

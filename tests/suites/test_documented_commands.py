@@ -9,12 +9,13 @@ from pathlib import Path
 
 import pytest
 
+from harness.core.verdict import Verdict
+from harness.journals.run_dir import RunDir
+from harness.journals.verdict import read_verdict
 from tests import documented
+from tests.suites.verdicts import assert_nothing_new
 
 pytestmark = [pytest.mark.docker, pytest.mark.nightly]
-
-JUDGED = {0, 1, 3}
-"""VALID, INVALID and UNKNOWN: short runs, and those of findings, end in any of them."""
 
 
 @pytest.fixture(scope="module")
@@ -24,8 +25,16 @@ def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return folder
 
 
+def stored_exit_code(command, folder):
+    """`verify` must repeat the verdicts that its runs have. Returns 0 for other commands."""
+    is_plain = command.startswith("kafka-chaos verify") and "--self-test" not in command
+    runs = (run for each in re.findall(r"runs/\S+", command) for run in folder.glob(each))
+    codes = {read_verdict(RunDir(run)).verdict.exit_code for run in runs if is_plain}
+    return min(codes - {0}, default=0)
+
+
 @pytest.mark.parametrize("command", documented.run())
-def test_a_command_that_a_document_shows_does_what_it_is_for(
+def test_a_documented_command_gives_its_expected_verdict(
     command: str, folder: Path, foreign_image: str
 ) -> None:
     if "| jq" in command and shutil.which("jq") is None:
@@ -38,10 +47,17 @@ def test_a_command_that_a_document_shows_does_what_it_is_for(
         # A minute of each would be too long.
         variables["KAFKA_CHAOS_DURATION"] = "20s"
 
+    stored = stored_exit_code(command, folder)
+
     done = subprocess.run(
         ["/bin/sh", "-c", command], cwd=folder, env=variables, stdin=subprocess.DEVNULL,
         capture_output=True, text=True, timeout=1800, check=False,
     )  # fmt: skip
 
-    assert done.returncode in JUDGED, done.stderr[-3000:] + done.stdout[-3000:]
     assert "Traceback" not in done.stderr
+    expected = documented.expected_exit_code(command)
+    if command.startswith("kafka-chaos run") and done.returncode == Verdict.INVALID.exit_code:
+        # Whether a run meets a known defect of Kafka depends on its timing.
+        assert assert_nothing_new((folder / "runs" / "latest").resolve()) is Verdict.INVALID
+    else:
+        assert done.returncode == (stored or expected), done.stderr[-3000:] + done.stdout[-3000:]

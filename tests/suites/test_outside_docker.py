@@ -1,4 +1,4 @@
-"""Brokers that are not ours: a cluster that somebody else has started, broken by commands."""
+"""External brokers: a cluster that the run has not started, with faults from commands."""
 
 import json
 import os
@@ -19,7 +19,10 @@ from kafka_chaos import ClusterSpec, launch
 pytestmark = [pytest.mark.docker, pytest.mark.nightly]
 
 FLAGS = ("--rate", "200", "--seed", "5", "--json")
-FREEZE, THAW = "for id; do kill -STOP $(cat pid-$id) || exit 1; done", "kill -CONT $(cat pid-*)"
+# The brokers run as root, so an ordinary user signals them from a container that shares their pids.
+KILL = """docker exec $(cat agent) sh -c 'kill "$@"' -"""
+FREEZE = f"for id; do {KILL} -STOP $(cat pid-$id) || exit 1; done"
+THAW = f"{KILL} -CONT $(cat pid-*)"
 LOOK = "for id; do grep '^State:.*stopped' /proc/$(cat pid-$id)/status || exit 1; done"
 
 
@@ -31,7 +34,8 @@ def cluster() -> Iterator[DockerCluster]:
 
 @pytest.fixture
 def commands(cluster: DockerCluster, tmp_path: Path) -> str:
-    """Return a fault that freezes brokers, as somebody would write it who knows their pids."""
+    """Return a fault that freezes brokers, given their pids."""
+    (tmp_path / "agent").write_text(cluster.agent.name, encoding="utf-8")
     for broker in cluster.brokers:
         process = cluster.process_of(broker)
         assert process is not None

@@ -1,4 +1,4 @@
-"""The invariants, from the files of a run. tests/unit/verifiers/facts/test_invariants.py has the near misses."""
+"""The invariants, from the files of a run. Their unit tests have the near misses."""
 
 from harness.journals.replica_states import ReplicaState
 from tests.spark.story import Story, row

@@ -3,11 +3,14 @@
 import ast
 import re
 import shlex
+import tomllib
+from functools import cache
 from pathlib import Path
 from typing import Any
 
 import pytest
 import typer
+from packaging.requirements import Requirement
 
 import kafka_chaos
 from harness.cli.main import app
@@ -47,21 +50,73 @@ def _python_blocks(text: str) -> list[str]:
 
 
 def test_the_readme_is_short() -> None:
-    assert len((ROOT / "README.md").read_text(encoding="utf-8").splitlines()) <= 130
+    assert len((ROOT / "README.md").read_text(encoding="utf-8").splitlines()) <= 110
 
 
-@each_document
-def test_every_link_has_a_target(document: Path) -> None:
-    text = document.read_text(encoding="utf-8")
-    targets = [link.partition("#")[0] for link in re.findall(r"\]\(([^)\s]+)\)", text)]
+def test_the_guides_have_at_most_12000_words() -> None:
+    assert sum(len(page.read_text().split()) for page in ROOT.glob("docs/guides/*.md")) <= 12_000
 
-    missing = [
-        target
-        for target in targets
-        if target and "://" not in target and not (document.parent / target).exists()
+
+def test_the_index_lists_every_page() -> None:
+    index = (ROOT / "docs" / "README.md").read_text()
+    pages = [page.relative_to(ROOT / "docs") for page in ROOT.glob("docs/*/*.md")]
+
+    assert [page for page in pages if f"]({page})" not in index] == []
+
+
+@cache
+def _anchors(page: Path) -> set[str]:
+    """Return the anchors that GitHub gives the headings."""
+    headings = re.findall(r"^#+ (.*)", page.read_text(encoding="utf-8"), re.MULTILINE)
+    return {re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-") for heading in headings}
+
+
+def _leads_somewhere(link: str, folder: Path, page: Path) -> bool:
+    name, _, anchor = link.partition("#")
+    target = folder / name if name else page
+    return target.exists() and (not anchor or anchor in _anchors(target))
+
+
+def test_every_link_leads_to_a_file_and_its_heading() -> None:
+    folders = [ROOT / name for name in FOLDERS.split("|")]
+    files = [
+        file
+        for folder in folders
+        for file in folder.rglob("*")
+        if file.suffix in (".md", ".py", ".j2")
     ]
+    broken = []
+    for file in (*ROOT.glob("*.md"), *files):
+        is_page = file.suffix == ".md"
+        pattern = r"\]\(([^)\s:]+)\)" if is_page else r"(?<![\w/])docs/[\w/-]+\.md(?:#[a-z][\w-]+)?"
+        broken += [
+            (str(file.relative_to(ROOT)), link)
+            for link in re.findall(pattern, file.read_text(encoding="utf-8"))
+            if not _leads_somewhere(link, file.parent if is_page else ROOT, file)
+        ]
 
-    assert missing == []
+    assert broken == []
+
+
+def test_an_upstream_report_stands_alone() -> None:
+    reports = [page for page in ROOT.glob("docs/results/upstream/*.md") if page.stem != "README"]
+
+    assert len(reports) == 5
+    for text in map(Path.read_text, reports):
+        assert re.findall(r"\]\((?!https://)|\bdocs/", text) == []
+        assert "```java" in text.partition("## Fix")[2]
+
+
+def test_the_lock_pins_every_dependency_and_names_no_index() -> None:
+    lock = (ROOT / "constraints.txt").read_text()
+    project = tomllib.loads((ROOT / "pyproject.toml").read_text())
+
+    assert "://" not in lock
+    for line in (*project["project"]["dependencies"], *project["dependency-groups"]["dev"]):
+        wanted = Requirement(line)
+        versions = re.findall(rf"^{wanted.name.lower()}==(\S+)", lock, re.MULTILINE)
+        assert versions, f"Run make lock for {line}"
+        assert all(map(wanted.specifier.contains, versions)), f"Run make lock for {line}"
 
 
 @each_document
