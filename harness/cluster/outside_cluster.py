@@ -25,7 +25,7 @@ def _needs_container(self: "OutsideCluster", *_: Any, **__: Any) -> Any:  # noqa
     )
 
 
-@renamed_methods(ending="shutting_down")
+@renamed_methods(ending="shutting_down", mend="remove_filters")
 class OutsideCluster(KafkaCluster):
     """Brokers known only by their listeners.
 
@@ -120,7 +120,7 @@ class OutsideCluster(KafkaCluster):
 
     exit_statuses = process_of = signal = start = hold_down = _needs_container
     ask_agent = record_address = probe = layout_of = writable_log_dirs = _needs_container
-    cut = cut_clients = drop_requests = mend = dropped_packets = _needs_container
+    cut = cut_clients = drop_requests = remove_filters = dropped_packets = _needs_container
     admit = retire = host_clock_ns = replica_ends = jmx = _needs_container
 
 

@@ -68,6 +68,7 @@ def renamed_methods(**new_by_old: str) -> Callable[[T], T]:
             warn(f"{cls.__name__}.{old}", new)
             return getattr(self, new)(*args, **keywords)
 
+        call.__name__ = new
         return call
 
     def decorate(cls: T) -> T:

@@ -258,7 +258,7 @@ def _highest_so_far(group: Longs, number: Longs, counts: Flags) -> Longs:
     distinct, rank = np.unique(number, return_inverse=True)
     ranked = group * (len(distinct) + 1) + np.where(counts, rank + 1, 0)
     highest = np.maximum.accumulate(ranked) - group * (len(distinct) + 1)
-    return np.append(_NOWHERE, distinct)[highest]
+    return np.asarray(np.append(_NOWHERE, distinct)[highest], np.int64)
 
 
 def _known_since(known: tuple[Longs, Longs, Longs], key: Longs, position: Longs) -> Longs:

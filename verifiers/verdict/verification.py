@@ -34,7 +34,7 @@ from verifiers.facts.features.feature import (
     FeatureInputs,
     build_features,
 )
-from verifiers.facts.features.topic_limits import compacted_topics, expiring_topics, removals_of
+from verifiers.facts.features.topic_limits import removals_of
 from verifiers.facts.history.recorded import ANY_PARTITION, History
 from verifiers.facts.history.transactions import aborted_reads, committed_reads
 from verifiers.facts.replicas.batches import BATCH_SCHEMA
@@ -48,6 +48,7 @@ from verifiers.facts.timeline.builder import merged_rows
 from verifiers.run_folder.folder import RunInput
 from verifiers.run_folder.large_files import LargeFiles
 from verifiers.run_folder.merged_histories import distribute
+from verifiers.run_folder.retention import compacted_topics, expiring_topics
 from verifiers.run_folder.schema import ABORTED_READS_SCHEMA, ENDS_SCHEMA, HISTORY_SCHEMAS
 from verifiers.run_folder.sealed import Files
 from verifiers.run_folder.shared_job import MEMBER, JobRun, assigned_to_members

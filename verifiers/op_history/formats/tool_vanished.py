@@ -80,7 +80,7 @@ def _passed_over(records: ToolRecords, matching: Matching, lines: Columns) -> tu
     # Retention moves a slow consumer forward, and then the log starts above the gap.
     log_start = np.zeros(len(records.partitions), np.int64)
     for each in records.ends:
-        log_start[each.partition] = max(log_start[each.partition], each.first)
+        log_start[each.partition] = max(int(log_start[each.partition]), each.first)
     may_have_expired = (log_start[gaps.partition] > gaps.last)[gap]
     is_read_later = _last_lines(matching, lines, row, gaps.consumer[gap]) > gaps.where[gap]
 
