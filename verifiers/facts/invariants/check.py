@@ -1,7 +1,9 @@
 """Applies each invariant to a run, as far as its version and settings promise it."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from functools import partial
+from itertools import zip_longest
 
 from harness.core.grouping import by_key
 from harness.core.version import FIRST_STRICT_MIN_ISR, numbers
@@ -25,8 +27,10 @@ def check_invariants(events: RunEvents) -> Findings:
     changes = by_key(timeline.log.changes if timeline.log else (), lambda c: (c.topic, c.partition))
     confirmed = (line for line in read_log_starts(run.path) if line.event == "delete-confirmed")
     deletions = by_key(confirmed, lambda line: (line.topic, line.partition))
+    metadata = history_of(METADATA_LOG, events, evidence)
     for tp in (tp for tp in timeline.states if tp[0] in (*events.tested, *INTERNAL_TOPICS)):
         history, name = history_of(tp, events, evidence), partition_name(tp)
+        history = with_append_times(history, [c.late_offset for c in changes.get(tp, ())], metadata)
         offsets.check_members(history, findings)
         if numbers(run.info.kafka) >= FIRST_STRICT_MIN_ISR:
             offsets.check_min_isr(history, findings)
@@ -61,6 +65,21 @@ def history_of(tp: TopicPartition, events: RunEvents, evidence: Evidence) -> Par
         },
         damage=list(_damage(events)),
     )
+
+
+def with_append_times(
+    history: PartitionHistory, late_offsets: Sequence[int | None], metadata: PartitionHistory
+) -> PartitionHistory:
+    """Delay each state whose record may have been added to a batch that had already begun.
+
+    Such a record has the batch's timestamp, which can precede the leader's request for the change.
+    """
+    states, from_ns = [], 0
+    for state, offset in zip_longest(history.states, late_offsets[: len(history.states)]):
+        written_ns = None if offset is None else metadata.written_ns(offset, state.after_ns)
+        from_ns = max(from_ns, state.from_ns, written_ns or 0)
+        states.append(replace(state, from_ns=from_ns))
+    return replace(history, states=states)
 
 
 def _damage(events: RunEvents) -> Iterator[Damage]:

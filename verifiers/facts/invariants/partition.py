@@ -56,6 +56,16 @@ class PartitionHistory:
         count = bisect_right(self.states, time_ns, key=attrgetter("after_ns"))
         return (self.states[n] for n in reversed(range(count)))
 
+    def written_ns(self, offset: int, since_ns: int) -> int | None:
+        """Return when a replica certainly had an offset that was appended after `since_ns`."""
+        later = (
+            (r for r in self.since(node, since_ns) if r.end > offset) for node in self.readings
+        )
+        firsts = filter(None, (next(readings, None) for readings in later))
+        return min(
+            (each.reached_ns for each in firsts if each.reached_ns >= since_ns), default=None
+        )
+
     def snapshot(self, time_ns: int, *shown: ReplicaState) -> Iterator[Step]:
         """Yield the latest reading of each replica besides those that are shown."""
         for broker in sorted(self.readings.keys() - {each.broker for each in shown}):

@@ -40,9 +40,10 @@ _FENCED, _SHUTTING_DOWN = 0, 1
 class PartitionChange:
     """The state of a partition after one record.
 
-    `at_ms` is when the active controller appended the record, in milliseconds since the epoch on
-    its clock; it was committed later. `replicas` start with the preferred leader, and `elr` are the
-    eligible leader replicas (KIP-966). `fenced` has all brokers that were fenced at that record.
+    `at_ms` is when the active controller began the record's batch, in milliseconds since the epoch
+    on its clock; it was committed later. `replicas` start with the preferred leader, and `elr` are
+    the eligible leader replicas (KIP-966). `fenced` has all brokers that were fenced at that
+    record. `late_offset` is its offset if it follows another record of that time.
     """
 
     topic: str
@@ -54,6 +55,7 @@ class PartitionChange:
     elr: tuple[int, ...]
     leader_epoch: int
     fenced: frozenset[int] = field(default=frozenset(), compare=False)
+    late_offset: int | None = field(default=None, compare=False)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -176,7 +178,8 @@ def _add(
             else _changed(states[topic, number], fields.tagged(), record.timestamp_ms)
         )
         states[topic, number] = state
-        log.changes.append(replace(state, fenced=log.fenced))
+        late_offset = record.offset if log.times_ms[-2:-1] == [record.timestamp_ms] else None
+        log.changes.append(replace(state, fenced=log.fenced, late_offset=late_offset))
     elif kind in (*_STATES, _REGISTRATION_CHANGE):
         node_id = fields.integer()
         for new in _states_of_broker(kind, fields):

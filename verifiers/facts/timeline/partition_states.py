@@ -33,7 +33,7 @@ class CommittedState:
         replicas: the preferred leader first; empty if unknown.
         elr: the eligible leader replicas (KIP-966).
         after_ns: the earliest time it can have begun, on the harness's clock.
-        from_ns: the time by which it had been appended, though perhaps not committed.
+        from_ns: the time by which its batch had begun. It was committed later.
         to_ns: the last time at which it certainly held.
         joins_next: whether the next state follows directly, with none missed in between.
     """

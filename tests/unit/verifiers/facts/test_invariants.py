@@ -8,6 +8,7 @@ from harness.core.errors import HistoryUnreadable
 from harness.journals.log_starts import LogStart
 from harness.journals.replica_states import DerivedState, ReplicaState, read_replica_states
 from verifiers.facts.invariants import derived_state, membership, offsets, quorum, removals
+from verifiers.facts.invariants.check import with_append_times
 from verifiers.facts.invariants.evidence import Logged, Vote
 from verifiers.facts.invariants.findings import Findings
 from verifiers.facts.invariants.partition import Damage, PartitionHistory
@@ -204,3 +205,18 @@ def test_a_line_that_a_kill_has_cut_is_ignored_and_a_damaged_one_is_an_error(tmp
     file.write_text(line.replace(" 5 ", " x "))
     with pytest.raises(HistoryUnreadable, match="Line 1"):
         read_replica_states(file, 1)
+
+
+@pytest.mark.parametrize(
+    ("late_offset", "lags_at_s", "expected"),
+    [(7, 20.02, ""), (7, 20.1, "joined"), (None, 20.02, "joined")],
+)
+def test_a_join_late_in_its_batch_counts_once_the_batch_is_written(
+    late_offset, lags_at_s, expected
+):
+    joined = history(*FIVE_COMMITTED, state(20, 1, (1, 2, 3)), read(3, lags_at_s, 4))
+    metadata, findings = history(read(1, 19, 6, until_s=20.01), read(1, 20.05, 8)), Findings()
+
+    offsets.check_members(with_append_times(joined, [None, late_offset], metadata), findings)
+
+    assert " ".join(each.kind for each in findings.violations.values()) == expected
