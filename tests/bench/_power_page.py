@@ -32,10 +32,9 @@ _SEEDED_METHOD = """\
 
 Each seeded bug is an [edit of a few lines](../../tests/patches/README.md) that breaks a documented
 guarantee, and runs as a [patch](../guides/upgrades.md#patches). A seeded draw within each area
-split them
-into two sets before any search. **The `held-out` set is no longer held out:** the invariants and
-the tours were developed with those bugs in view, so neither set estimates what the search finds in
-new code. Each bug of that set still gets one trial per store.
+split them into two sets before any search. **The `held-out` set is no longer held out:** the
+invariants and the tours were developed with those bugs in view, so neither set estimates what the
+search finds in new code. Each bug of that set still gets one trial per store.
 
 A trial is `search --known builtin` with the bug's workload. `--stop-at` ends it at a new finding of
 one of the bug's anomalies, and turns off the repetitions of other findings. That run is then

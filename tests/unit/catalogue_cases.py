@@ -216,6 +216,12 @@ FINDING_1 = Case(
 )
 KIP_966 = replace(FINDING_1, anomaly="lost-write(partly-destroyed)", states=ALONE, kafka="3.9.1")
 ISR_REJECTED = line(50, "[Controller id=3] Failed to update ISR for partition orders-1 (k)", 3)
+ISR_UPDATED = "[Partition orders-1 broker=1] ISR updated to 1,2 and version updated to {}"
+APPLIED_TWICE = (
+    *line(49, ISR_UPDATED.format(19)),
+    *line(50, "Skipped the become-leader state change for orders-1 with (partitionEpoch=19) since "
+          "it is already the leader. Current high watermark 10, ISR [1,2], adding replicas []"),
+)  # fmt: skip
 OTHER_LOSSES = [
     {"faults": ()}, {"faults": (power_loss(50, 2),)}, {"states": HEALTHY},
     {"faults": (power_loss(50, 1, log="orders-0"),)}, {"faults": (power_loss(50, 1, to=11),)},
@@ -256,6 +262,16 @@ REPLICA_CASES = [
      Case("isr-not-whole(caught-up)", one(at_s=90, leader=1), kafka="2.8.2", logged=ISR_REJECTED),
      [{"logged": (*ISR_REJECTED, *line(60, "[Partition orders-1 broker=1] ISR updated to 1,2"))},
       {"kafka": "3.0.0"}]),
+    ("finding-32",
+     Case("unsafe-high-watermark(past-isr)", one(10, at_s=51, broker=3), logged=APPLIED_TWICE),
+     [{"logged": APPLIED_TWICE[1:]}, {"violations": one(9, at_s=51, broker=3)},
+      {"violations": one(10, at_s=51, broker=2)}, {"violations": one(10, at_s=60, broker=3)},
+      {"logged": (*APPLIED_TWICE, *line(52, ISR_UPDATED.format(20)))}]),
+    ("finding-33",
+     Case("client-gave-up(fatal)", one(at_s=51, error="GROUP_ID_NOT_FOUND"),
+          logged=line(50, "[GroupId g] Converted the consumer group to a classic group.")),
+     [{"logged": ()}, {"violations": one(at_s=51, error="INVALID_REQUEST")},
+      {"violations": one(at_s=80, error="GROUP_ID_NOT_FOUND")}]),
     # The record was acknowledged under the old version, which decides nothing.
     ("KIP-966", replace(KIP_966, violations=one(at_s=5, invoke_ns=ns(4)), upgrade=("4.4.0", 70)),
      [{"upgrade": ("4.4.0", 10)}]),

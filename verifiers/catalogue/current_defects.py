@@ -257,4 +257,29 @@ CURRENT_DEFECTS = (
         advice="Create a new producer, and treat the outcome of the transaction as unknown.",
         signs={"client-gave-up(client-side)": producers.timeout_was_fatal},
     ),
+    Defect(
+        id="finding-32",
+        finding=32,
+        title="A leader forgets a pending ISR expansion",
+        versions=Versions(since="3.3"),
+        advice="No workaround is known. It needs a leader whose metadata lags, so avoid overload.",
+        signs=dict.fromkeys(
+            ("unsafe-high-watermark(past-isr)", "incomplete-replica(joined)"),
+            replication.expansion_was_forgotten,
+        ),
+    ),
+    Defect(
+        id="finding-33",
+        finding=33,
+        title="A fenced KIP-848 member fails when its group becomes classic",
+        versions=Versions(since="4.0"),
+        advice="While a group has members of both protocols, replace a consumer that fails.",
+        signs={"client-gave-up(fatal)": groups.group_was_downgraded},
+    ),
+    Defect(
+        id="finding-34",
+        finding=34,
+        title="An aborted record is read from a remote segment that is being deleted",
+        advice="Keep read_committed consumers well ahead of the retention limit.",
+    ),
 )

@@ -113,3 +113,11 @@ def fenced_after_own_timeout(evidence: RunEvidence, violation: ViolationExample)
         for rejection in shortly_before(logged(evidence, message.format(instance)), violation)
         if rejection.at_ns >= timeout.at_ns - timeout.margin_ns
     )
+
+
+def group_was_downgraded(evidence: RunEvidence, violation: ViolationExample) -> Event | None:
+    """A heartbeat found no group just after a coordinator had converted one to a classic group."""
+    if violation.detail.get("error") != "GROUP_ID_NOT_FOUND" or violation.time_ns is None:
+        return None
+    lines = logged(evidence, "Converted the consumer group to a classic group")
+    return first(between(lines, violation.time_ns - _STEP_DOWN_NS, violation.time_ns))

@@ -21,6 +21,11 @@ from verifiers.catalogue.logs import logged_about
 from verifiers.catalogue.signs.destroyed_data import destroyed_copies
 from verifiers.facts.situations.situation import SITUATIONS
 
+_ISR_UPDATED = re.compile(r"ISR updated to .* version updated to (\d+)")
+_SAME_LEADER = re.compile(
+    r"partitionEpoch=(\d+).*already the leader.*high watermark (\d+), ISR \[(.*?)\]"
+)
+_EXPANSION_NS = 3 * SECOND_NS
 _NEW_ENTRY = re.compile(r"New epoch entry EpochEntry[(\[]epoch=(\d+), startOffset=(\d+)")
 """Square brackets are the format of a Java record, which EpochEntry is in Kafka 4.4."""
 _SKIPPING_EPOCHS = ("two-leader-changes-before-catch-up", "unclean-election")
@@ -130,3 +135,27 @@ def refused_to_truncate(_: RunEvidence, violation: ViolationExample) -> Event | 
     if not is_refusal or violation.time_ns is None:
         return None
     return Event(at_ns=violation.time_ns, node=number(violation, "node"))
+
+
+def expansion_was_forgotten(evidence: RunEvidence, violation: ViolationExample) -> Event | None:
+    """The leader applied an ISR twice, the second time when this follower had caught up.
+
+    It then ignored the response to its next change.
+    """
+    lines, time_ns = logged_about(evidence, "ISR", place_of(violation)), violation.time_ns or 0
+    updated_ns = {
+        (line.node, int(update[1])): line.at_ns
+        for line in lines
+        if (update := _ISR_UPDATED.search(line.text))
+    }
+    for line in between(lines, time_ns - _EXPANSION_NS, time_ns):
+        if state := _SAME_LEADER.search(line.text):
+            epoch, watermark = int(state[1]), int(state[2])
+            if (
+                updated_ns.get((line.node, epoch), FOR_EVER_NS) <= line.at_ns
+                and (line.node, epoch + 1) not in updated_ns
+                and watermark <= (violation.offset or 0)
+                and str(number(violation, "broker")) not in re.findall(r"\d+", state[3])
+            ):
+                return line
+    return None
