@@ -56,10 +56,10 @@ def test_a_reset_removes_what_a_program_left_and_refuses_changed_brokers(kafka_c
 @pytest.mark.nightly
 def test_watch_repeats_the_run_on_the_same_cluster_with_the_failed_case_first(tmp_path):
     correct, program = (EXAMPLES / "billing" / "billing.py").read_text(), tmp_path / "billing.py"
-    program.write_text(correct.replace('"--auto-commit" in sys.argv', "True"))
+    program.write_text(correct.replace('"enable.idempotence": True', '"acks": 1'))
     command = [
         *CLI, "run", "--watch", "--app", f"{sys.executable} billing.py", *TOPICS,
-        "--app-cases", "kill-after-end-txn,kill-before-produce,leader-deposed",
+        "--app-cases", "kill-before-produce,leader-deposed",
         "--app-stuck-after", "20s",
     ]  # fmt: skip
 
@@ -84,8 +84,8 @@ def test_watch_repeats_the_run_on_the_same_cluster_with_the_failed_case_first(tm
 
     before, after = read_verdict(RunDir(first)), read_verdict(RunDir(second))
     assert (before.verdict, after.verdict) == (Verdict.INVALID, Verdict.VALID)
-    assert before.app["cases"][0]["state"] != "failed"
-    assert after.app["cases"][0]["name"] == "kill-before-produce"
+    assert [case["state"] for case in before.app["cases"]] == ["passed", "failed"]
+    assert after.app["cases"][0]["name"] == "leader-deposed"
     assert labels_of(second) == labels_of(first)
     assert (watch.returncode, left_behind(second)) == (130, [])
 
