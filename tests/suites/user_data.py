@@ -34,7 +34,7 @@ def write_kafka_log(image, folder):
         broker = engine.containers.run(
             image, detach=True, environment=settings, user=f"{os.getuid()}:{os.getgid()}",
             ports={"9092/tcp": ("127.0.0.1", port)}, volumes=[f"{folder}:{LOG_DIR}"],
-            tmpfs={"/etc/kafka": "mode=0777"},
+            tmpfs={"/etc/kafka": f"uid={os.getuid()}"},
         )  # fmt: skip
         try:
             producer = Producer({
