@@ -1,5 +1,6 @@
 """Provide a cluster for each run: a new one, or the previous run's."""
 
+import gc
 import operator
 from collections.abc import Callable, Collection, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
@@ -53,6 +54,9 @@ class ClusterPool:
 
     def acquire(self, spec: ClusterSpec, run_dir: RunDir, *, say: Say) -> RunCluster:
         """Return a ready cluster: the kept one if it is reusable, otherwise a new one."""
+        # The admin clients of earlier runs have no close(). They keep their threads and sockets
+        # until a full collection, which Python rarely starts by itself.
+        gc.collect()
         if spec.bootstrap is not None:
             return connect(spec, folder=run_dir.path, say=say)
         kept, self._kept = self._kept, None

@@ -129,7 +129,7 @@ def checks(versions: Sequence[str] = ()) -> tuple[Check, ...]:
             remedy="a registry or debootstrap (apt-get install debootstrap) for the base; "
             "Maven Central and a Debian mirror for the rest",
             attempt=lambda say: _try_images(versions, say),
-            usual_s=120,
+            usual_s=130,
             repair=lambda say: install.provide_debootstrap(say=say),
             needs=("Docker engine",),
             quick=True,
@@ -155,6 +155,7 @@ def checks(versions: Sequence[str] = ()) -> tuple[Check, ...]:
             cost="no run can be verified",
             remedy="a Java that PySpark accepts (17 or 21), and `pip install pyspark` again",
             attempt=_try_spark,
+            usual_s=20,
             needs=("Java",),
         ),
         Check(
@@ -162,7 +163,7 @@ def checks(versions: Sequence[str] = ()) -> tuple[Check, ...]:
             cost="each verification takes a few seconds longer",
             remedy="200 MB of free space in the cache folder",
             attempt=_try_archive,
-            usual_s=60,
+            usual_s=70,
             needs=("Java", "Spark"),
         ),
     )

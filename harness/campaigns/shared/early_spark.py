@@ -9,6 +9,7 @@ from pathlib import Path
 
 from harness.core.progress import Progress
 from harness.core.scenario import Scenario
+from harness.core.schedule import Checklist
 from harness.core.workload_hooks import workload_hooks
 from harness.host.niceness import VERIFIER_NICENESS, lower_thread_priority
 from verifiers.spark.session import TINY_ROWS, open_session
@@ -21,6 +22,7 @@ _DELAY_S = 3.0
 """A run that cannot start fails within this time, and needs no Spark."""
 _REHEARSAL_S = 45.0
 """A shorter run would end before the verification of a synthetic run does."""
+_CASE_S = 10.0
 
 
 class EarlySpark:
@@ -31,7 +33,10 @@ class EarlySpark:
     """
 
     def __init__(self, scenario: Scenario) -> None:
-        self._rehearses = scenario.duration_s >= _REHEARSAL_S
+        length_s = scenario.duration_s
+        if isinstance(scenario.schedule, Checklist):
+            length_s = min(length_s, _CASE_S * len(scenario.schedule.cases))
+        self._rehearses = length_s >= _REHEARSAL_S
         self._has_program = workload_hooks(scenario.workload).application is not None
         self._is_open, self._has_load = threading.Event(), threading.Event()
         self._is_cancelled = threading.Event()
