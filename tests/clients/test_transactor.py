@@ -93,7 +93,7 @@ def test_a_killed_client_leaves_its_transaction_and_its_sends_in_doubt(run: Run)
     assert not committed & {row["txn"] for row in sends if row["type"] == "info"}
 
 
-def test_the_seed_draws_what_transactions_do(run: Run) -> None:
+def test_the_seed_determines_the_transactions(run: Run) -> None:
     fates = []
     for process in (0, 1):
         client = run.start(SENDING, process=0, history=str(run.folder / f"{process}.frames"))

@@ -38,7 +38,7 @@ def in_doubt(history: History) -> int:
     return digests.count_suspects(log, digests.suspect_value_blocks(history)).records
 
 
-def test_a_history_in_order_leaves_nothing_in_doubt(spark: SparkSession) -> None:
+def test_a_correct_history_has_no_suspects(spark: SparkSession) -> None:
     assert in_doubt(to_history(spark, in_order(), ends=whole())) == 0
 
 
@@ -122,7 +122,7 @@ def test_digests_find_the_same_suspect_values_as_the_full_check(spark: SparkSess
     assert 0 < looked_at < 4 * 3 * LENGTH
 
 
-def test_a_scan_tallies_what_spark_aggregates(spark: SparkSession) -> None:
+def test_the_scan_equals_sparks_aggregation(spark: SparkSession) -> None:
     chance = random.Random(5)
     damaged = [op for damage in DAMAGES for op in damage(chance.randrange(LENGTH - 8))]
     history = to_history(spark, in_order() + damaged, ends=whole())

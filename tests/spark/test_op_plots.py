@@ -85,7 +85,7 @@ def test_unknown_sends_and_failed_polls_do_not_count(
     )
 
 
-def test_a_poll_that_did_not_get_what_was_known_is_behind(stored: Mapping[str, Series]) -> None:
+def test_a_poll_that_misses_known_records_has_a_lag(stored: Mapping[str, Series]) -> None:
     # Offset 2 was known at 3 ms; process 1 polled at 4 ms, and got offset 0 alone.
     behind = LagInterval(
         from_ns=4_000_000, to_ns=4_000_000, lag_ns=1_000_000, process=1, key="0", op=5

@@ -71,7 +71,7 @@ def test_a_file_in_many_splits_reads_as_one_in_one(
     assert len(mops) == 6 * 2 * 2 + 2
 
 
-def test_a_bad_file_is_described_and_spoils_no_other(
+def test_a_bad_file_is_described_and_does_not_affect_the_others(
     spark: SparkSession, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(splits, "SPLIT_BYTES", 300)

@@ -134,7 +134,7 @@ def diverging(path: Path) -> Path:
 # By day test_stories expects every row of two hundred histories that are judged together.
 @pytest.mark.nightly
 @pytest.mark.usefixtures("spark")
-def test_together_they_come_to_what_each_comes_to_alone(tmp_path: Path) -> None:
+def test_runs_verified_together_get_their_individual_results(tmp_path: Path) -> None:
     paths = {
         kind: {**write(RUNS, tmp_path / kind), DIVERGING: diverging(tmp_path / kind / DIVERGING)}
         for kind in ("alone", "together")

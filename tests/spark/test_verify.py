@@ -88,7 +88,7 @@ def judged(spark: SparkSession, tmp_path_factory: pytest.TempPathFactory) -> Map
     return found
 
 
-def test_a_run_in_order_with_a_proven_fault_is_valid(judged: Mapping[str, Judged]) -> None:
+def test_a_correct_run_with_a_confirmed_fault_is_valid(judged: Mapping[str, Judged]) -> None:
     report = judged["good"].report
 
     assert (report.verdict, report.reasons) == (Verdict.VALID, ())

@@ -283,7 +283,7 @@ def test_a_link_that_drops_long_packets_carries_short_ones(
 
 
 @pytest.mark.nightly
-def test_brokers_that_cannot_fetch_from_each_other_hear_everything_else(
+def test_a_fetch_stall_leaves_other_requests_working(
     cluster: DockerCluster, victim: Broker, leased: Leased
 ) -> None:
     leader, follower = ends(cluster, victim)
@@ -383,7 +383,7 @@ def test_clients_that_are_cut_off_get_no_acknowledgement_and_brokers_notice_noth
         )
 
 
-def test_a_stopped_broker_has_ended_in_order_with_its_log_flushed_and_comes_back(
+def test_a_stopped_broker_shuts_down_cleanly_and_restarts(
     cluster: DockerCluster, victim: Broker, leased: Leased
 ) -> None:
     produce(cluster, READY, records=5)
@@ -417,7 +417,7 @@ def test_a_stopped_broker_has_ended_in_order_with_its_log_flushed_and_comes_back
     cluster.await_full_isr([READY], timeout_s=90)
 
 
-def test_a_power_loss_takes_what_was_not_flushed_and_other_replicas_give_it_back(
+def test_a_power_loss_removes_unflushed_records_and_replication_restores_them(
     cluster: DockerCluster, victim: Broker, leased: Leased
 ) -> None:
     produce(cluster, READY, records=50)

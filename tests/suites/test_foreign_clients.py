@@ -73,7 +73,7 @@ def test_a_client_in_go_is_verified_too(tmp_path: Path, workload: str) -> None:
     assert verdict["counts"]["acked"] > 300
 
 
-def test_a_member_with_the_java_client_leaves_its_group_in_order(tmp_path: Path) -> None:
+def test_a_java_member_leaves_its_group_cleanly(tmp_path: Path) -> None:
     run(tmp_path, "--client", f"java:{DEFAULT_KAFKA}", "--workload", "consumer_group")
 
     moves = (tmp_path / "latest" / "members.jsonl").read_text().splitlines()

@@ -224,7 +224,7 @@ def test_a_power_loss_cuts_message_sets_at_their_boundaries(
     )
 
 
-def test_an_old_broker_is_stopped_in_order(cluster: DockerCluster, leased: Any) -> None:
+def test_an_old_broker_does_a_controlled_shutdown(cluster: DockerCluster, leased: Any) -> None:
     victim = cluster.brokers[0]
 
     injected = BrokerStop().inject(leased, (victim,))

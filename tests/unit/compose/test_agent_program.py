@@ -218,7 +218,7 @@ def test_the_watch_leaves_a_lease_alone_that_has_time_left(leases: Leases, tmp_p
     assert (tmp_path / "run" / "healed.jsonl").read_text().count("\n") == 1
 
 
-def test_the_watch_tries_again_what_could_not_be_healed(
+def test_the_watch_retries_a_failed_heal(
     leases: Leases, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     clock = [1000.0]
@@ -494,7 +494,9 @@ def test_a_closed_port_is_reported_as_refused(listener: socket.socket) -> None:
         ("read", '{"container_pid": 7, "path": "/etc/hosts"}', "gone"),
     ],
 )
-def test_nonsense_is_answered_with_a_sentence(proc: Path, verb: str, text: str, words: str) -> None:
+def test_an_invalid_request_gets_an_error_message(
+    proc: Path, verb: str, text: str, words: str
+) -> None:
     assert list(proc.iterdir()) == []
 
     answer = program.perform(verb, text)

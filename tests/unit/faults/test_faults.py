@@ -407,7 +407,7 @@ def test_a_killed_broker_does_not_confirm_a_controlled_shutdown() -> None:
     assert not BrokerStop().inject(Killed().leased(LEASE), ONE).observed
 
 
-def test_a_broker_that_ends_with_an_error_has_not_been_stopped_in_order() -> None:
+def test_an_exit_with_an_error_is_not_a_controlled_shutdown() -> None:
     class Failing(FakeCluster):
         def exit_statuses(self, broker: Broker) -> tuple[int, ...]:
             return tuple(1 for _ in super().exit_statuses(broker))

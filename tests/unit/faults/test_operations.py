@@ -188,7 +188,7 @@ def test_no_time_counts_as_healthy_while_a_fault_is_active(cluster, tmp_path):
     assert [check.healthy_s for check in history(tmp_path)[0].checks] == [0]
 
 
-def test_the_end_of_a_run_reads_back_what_must_last(cluster, tmp_path):
+def test_lasting_changes_are_read_back_at_the_end_of_a_run(cluster, tmp_path):
     perform(LeaderElection(), cluster)
 
     change_checks.check_at_end(cluster.operations, timeout_s=1, stop=threading.Event())

@@ -189,7 +189,7 @@ def test_trials_without_a_pattern_are_counted_apart() -> None:
     assert len(patterns[1].split(",")) == len(mix(LOSS)) - 1
 
 
-def test_a_contribution_compares_what_was_found_in_the_time_of_the_shortest_go_without() -> None:
+def test_contributions_are_compared_over_the_shortest_trial() -> None:
     without = wanted(without="returned")
     shorter, longer = (
         go(settings=without.settings, budget_s=budget_s) for budget_s in (480.0, 600.0)
@@ -580,7 +580,7 @@ def test_a_search_without_a_verified_run_gives_no_result(
         _power_trial.search(wanted(), tmp_path, threading.Event())
 
 
-def test_an_interrupt_ends_the_search_in_order(
+def test_an_interrupt_stops_the_search_cleanly(
     child: Callable[[str], None], tmp_path: Path
 ) -> None:
     healing = """

@@ -54,7 +54,7 @@ LOG = [
         ("healed", 1040, None, None),
     ],
 )
-def test_the_last_change_that_makes_the_event_is_what_was_noticed(
+def test_the_last_change_that_causes_the_event_is_the_one_detected(
     event: str,
     came_ms: int,
     noticed_ms: int | None,

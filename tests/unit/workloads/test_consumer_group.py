@@ -135,7 +135,7 @@ def test_the_group_size_stays_within_its_bounds(seed: int, subscribers: int) -> 
     assert max(there) <= subscribers + 2
 
 
-def test_a_group_is_left_by_all_in_order_and_by_force() -> None:
+def test_members_leave_both_cleanly_and_by_being_killed() -> None:
     all_at_once = {move.kind for seed in range(10) for move in moves(seed) if move.everyone}
 
     assert all_at_once == {"leave", "crash"}

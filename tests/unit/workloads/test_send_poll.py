@@ -142,7 +142,7 @@ def test_the_contract_decides_acks_and_idempotence() -> None:
         ConsumerGroup(topic="t", partitions=4, consumers=3, compression="lz4", read_limit_s=9),
     ],
 )
-def test_the_plain_workload_takes_over_what_it_has_too(other: object) -> None:
+def test_send_poll_inherits_the_settings_that_it_shares(other: object) -> None:
     assert SendPoll.like(other, subscribers=2, producers=1, seek_s=1.5, rate_per_s=7) == SendPoll(
         topic="t", partitions=4, consumers=3, compression="lz4", read_limit_s=9,
         subscribers=2, producers=1, seek_s=1.5, rate_per_s=7,

@@ -37,7 +37,7 @@ def test_the_librarys_error_flags_decide_the_recovery_action(
         ({"committed": True, "commit_tried": True, "taken_over": True}, OpType.OK),
     ],
 )
-def test_only_what_is_certain_has_failed(known: dict[str, bool], outcome: OpType) -> None:
+def test_only_a_definite_error_counts_as_failed(known: dict[str, bool], outcome: OpType) -> None:
     nothing = {
         "committed": False, "commit_tried": False, "send_failed": False, "taken_over": False,
     }  # fmt: skip

@@ -408,7 +408,7 @@ def test_a_result_says_by_which_patterns_a_situation_was_reached(tmp_path: Path)
     assert {name for name, by in again.reached_by.items() if by == ("alone",)} == set(reached)
 
 
-def test_a_stored_run_is_what_a_campaign_would_have_kept_of_it(tmp_path: Path) -> None:
+def test_a_stored_run_gives_the_same_result_as_a_campaigns_run(tmp_path: Path) -> None:
     run_dir, kept = stored(tmp_path)
 
     found = read_side(str(tmp_path / "latest"), tmp_path)
@@ -525,7 +525,7 @@ def test_the_page_needs_no_network_and_escapes_what_it_shows(
     assert invoke("compare", "3.9.1", "4.3.1", "--page", "nowhere/page.html")[0] == 2
 
 
-def test_the_command_refuses_what_is_not_there(
+def test_the_command_rejects_a_missing_path(
     invoke: Callable[..., tuple[int, str, str]], tmp_path: Path
 ) -> None:
     ended, out, err = invoke("compare", "3.9", "4.3.1")

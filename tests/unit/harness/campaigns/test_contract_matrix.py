@@ -61,7 +61,7 @@ def run_matrix(
 # -- what is run -----------------------------------------------------------------------------------
 
 
-def test_the_product_is_run_and_what_cannot_be_is_named() -> None:
+def test_all_combinations_run_and_impossible_ones_are_named() -> None:
     dimensions: dict[str, list[Any]] = {
         "acks": ["0", "1", "all"],
         "min_isr": [1, 2],

@@ -92,7 +92,7 @@ def nights_before(count: int, *found: Fingerprint, kafka: str = "4.0.0") -> list
         "its last day", "over",
     ],
 )  # fmt: skip
-def test_only_what_is_known_on_this_version_and_day_does_not_decide(
+def test_a_known_finding_applies_only_to_its_version_and_dates(
     ran: ScenarioResult, findings: KnownFindings, verdict: Verdict
 ) -> None:
     assert night(ran, findings=findings).verdict is verdict

@@ -108,7 +108,7 @@ def test_lines_of_several_nights_are_in_one_file(machine: Machine, tmp_path: Pat
     assert [run.night[:8] for run in read_nights(tmp_path)][2:] == ["20260101", "20260102"]
 
 
-def test_a_half_line_longer_than_what_is_read_at_once_is_taken_away(tmp_path: Path) -> None:
+def test_a_partial_line_longer_than_the_read_buffer_is_removed(tmp_path: Path) -> None:
     for before in ("", '{"verdict": "VALID", "settings": {}, "reasons": []}\n'):
         (tmp_path / NIGHTS).write_text(before + "x" * 200_000)
 

@@ -293,7 +293,7 @@ def test_a_resumed_night_makes_the_missing_repetitions(machine: Machine, tmp_pat
     assert names[:3] == ["run-2-again-2", "run-2-again-3", "run-4"]
 
 
-def test_a_control_is_not_run_again_for_what_it_must_lose(machine: Machine, tmp_path: Path) -> None:
+def test_a_control_is_not_repeated_for_its_intended_loss(machine: Machine, tmp_path: Path) -> None:
     lose_once(machine, 1)
 
     run_nightly(Night(seed=7), ends_after(3, machine, Session(store=tmp_path)))

@@ -353,7 +353,7 @@ def test_without_draws_runs_differ_in_their_seeds_alone() -> None:
     assert len({cell.seed for cell in cells}) == 4
 
 
-def test_draws_that_contradict_what_was_given_are_left_out() -> None:
+def test_samples_that_contradict_given_settings_are_dropped() -> None:
     # A thousand records a second, two milliseconds each, are more than two members can process.
     looked = search()
     looked.flags = {**looked.flags, "workload": "consumer_group"}

@@ -126,7 +126,7 @@ def test_suspects_come_with_the_rest_of_their_patterns() -> None:
     ]
 
 
-def test_suspects_come_with_what_follows_them_by_an_event() -> None:
+def test_suspect_steps_include_the_steps_that_follow_their_events() -> None:
     kill, pause = parse_fault("broker_kill"), parse_fault("broker_pause")
     leader = parse_target("leader_of", topic="orders")
     elected = After(event=parse_event("leader_elected", topic="orders"), delay_s=0.5)
@@ -395,7 +395,7 @@ def test_releases_that_cannot_be_bisected_are_refused(bad: str, good: str, words
         bisect(bad, good)
 
 
-def test_another_release_gets_what_it_can_do() -> None:
+def test_settings_are_adapted_to_another_release() -> None:
     of = scenario(kafka="2.8.2", broker_config=["inter.broker.protocol.version=2.7"])
     of = replace(of, cluster=replace(of.cluster, metadata="zookeeper"))
 

@@ -273,7 +273,7 @@ def test_a_consumer_reads_nothing_early(
         ("2.3.1", 0.4, 10.4, CONFIRMED),
     ],
 )
-def test_a_parked_follower_hears_of_the_high_watermark_late(
+def test_a_parked_follower_learns_the_high_watermark_late(
     tmp_path: Path,
     kafka: str,
     leader_s: float | None,

@@ -296,7 +296,7 @@ def pipelined(run: RecordedFolder, *passed: str) -> None:
         (("pipelined", "idempotent"), REFUTED),
     ],
 )
-def test_only_what_is_pipelined_without_idempotence_may_pass(
+def test_only_pipelined_sends_without_idempotence_may_be_reordered(
     run: RecordedFolder, passed: tuple[str, ...], outcome: Outcome
 ) -> None:
     pipelined(run, *passed)

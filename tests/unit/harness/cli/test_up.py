@@ -107,7 +107,7 @@ def begun(
     return begin
 
 
-def test_without_faults_nothing_is_broken_and_no_client_is_ours(
+def test_up_without_faults_injects_nothing_and_starts_no_client(
     begun: Callable[..., tuple[OpenRun, Ended]],
 ) -> None:
     run, (code, out, err) = begun()

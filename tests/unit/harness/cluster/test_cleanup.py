@@ -113,7 +113,7 @@ def test_nothing_is_broken_where_no_node_runs_and_scratch_containers_have_no_age
     assert stopped.status == "exited"
 
 
-def test_clean_removes_what_the_dead_left_and_heals_nothing_of_the_living(use: Use) -> None:
+def test_clean_removes_dead_runs_and_does_not_heal_live_ones(use: Use) -> None:
     alive = cleanup.owner()
     dead = [made("kc-1-broker-1", status="exited"), made("kc-1-agent")]
     living = [made("kc-2-b", run="r2", owner=alive), made("kc-2-agent", run="r2", owner=alive)]

@@ -142,7 +142,7 @@ def test_a_folder_without_settings_is_refused(tmp_path: Path) -> None:
         ("workload", "headers", [], "headers=.*valid integer"),
     ],
 )
-def test_settings_that_were_edited_into_nonsense_are_refused(
+def test_invalid_stored_settings_are_rejected(
     tmp_path: Path, where: str, name: str, value: object, sentence: str
 ) -> None:
     run_dir = folder_of(ScenarioRun(configure("mixed", Overrides())), tmp_path)

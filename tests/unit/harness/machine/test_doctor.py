@@ -78,7 +78,7 @@ def test_a_failed_check_prints_its_impact_and_fix() -> None:
     assert "install it" in machine.said[0]
 
 
-def test_nothing_is_repaired_unasked() -> None:
+def test_nothing_is_repaired_without_fix() -> None:
     machine = Machine(works=False)
 
     examine([_check(machine, repair=machine.repair)], fix=False, say=machine.say)

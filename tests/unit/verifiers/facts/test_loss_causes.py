@@ -117,7 +117,7 @@ def test_where_the_isr_is_not_known_one_cut_may_have_taken_the_only_copy(
     assert copies_destroyed(events) is destroys
 
 
-def test_the_lead_of_a_last_known_leader_is_reported(tmp_path: Path) -> None:
+def test_the_election_of_a_last_known_leader_is_reported(tmp_path: Path) -> None:
     told = Story(path=tmp_path).state(0, 1, ALL).state(10, None, (), elr=(2,)).state(20, 1, (1,))
 
     (row,) = (row for row in loss_causes(told.events(), ()) if row["is_last_known"])

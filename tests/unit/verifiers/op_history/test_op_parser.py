@@ -79,7 +79,7 @@ def test_an_offset_may_be_null_or_left_out() -> None:
     assert [(mop["offset"], mop["value"]) for mop in mops] == [(None, 1), (None, 2)]
 
 
-def test_an_op_that_never_completes_may_have_sent_what_it_was_to_send() -> None:
+def test_an_incomplete_op_may_have_sent_its_records() -> None:
     ops, mops = parsed(event(5, "invoke", SEND))
 
     (op,) = of(OPEN, ops)

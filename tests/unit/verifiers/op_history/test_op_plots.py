@@ -280,7 +280,7 @@ def test_a_value_without_an_offset_has_its_own_column() -> None:
     assert "value 5 (offset unknown): duplicate" in told
 
 
-def test_long_values_leave_out_what_all_begin_with() -> None:
+def test_long_values_omit_their_common_prefix() -> None:
     cells = (cell(0, 10995116277760001), cell(1, 10995116277760442), cell(9, 10995116277769983))
     told = words(drawn(order_plot(order(*cells))))
 
@@ -349,7 +349,7 @@ def test_each_history_has_a_folder_and_a_page_with_all_its_pictures(tmp_path: Pa
     assert "c/index.html" not in contents
 
 
-def test_a_picture_of_an_earlier_call_does_not_stay(tmp_path: Path) -> None:
+def test_plots_of_an_earlier_call_are_removed(tmp_path: Path) -> None:
     orders = Orders(orders=(order(cell(0, 5, suspect=True)),), keys=1)
     axes = Axes(moments=AXIS, times=None)
     for found in (orders, Orders()):

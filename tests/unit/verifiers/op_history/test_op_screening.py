@@ -115,7 +115,7 @@ SENDS = (sent(2, (1, 1), (3, 2)), sent(4, (4, 3)))
         ),
     ],
 )  # fmt: skip
-def test_a_key_in_order_is_cleared(did: list[Did]) -> None:
+def test_a_correct_key_is_cleared(did: list[Did]) -> None:
     assert looked_at(*did) == []
 
 
@@ -206,7 +206,7 @@ def test_keys_of_different_runs_are_screened_separately() -> None:
         assert found == [(0, "1", None, None, None), (3, "x", None, None, None)]
 
 
-def test_a_key_too_long_to_hold_is_suspected_and_spoils_no_other(
+def test_an_oversized_key_is_suspect_and_does_not_affect_the_others(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(screening, "_TOGETHER", 4)

@@ -93,7 +93,7 @@ def weaker(place: Place) -> Iterator[Place]:
 KINDS = [(chapter.anomaly, kind) for chapter in TABLE for kind in (None, *chapter.kinds)]
 
 
-def test_the_product_is_large_and_leaves_out_only_what_cannot_be() -> None:
+def test_the_tested_combinations_omit_only_impossible_ones() -> None:
     assert len(everywhere()) > 1500
     assert all(at.contract.acks == "all" or not at.contract.idempotent
                for at in everywhere().values())  # fmt: skip
@@ -131,7 +131,7 @@ def test_every_row_is_reached(chapter: RuleSet) -> None:
 
 
 @pytest.mark.parametrize("chapter", TABLE, ids=lambda chapter: chapter.anomaly)
-def test_every_row_has_a_reason_a_source_and_what_of_the_contract_permits(
+def test_every_rule_has_a_reason_a_source_and_its_permitting_setting(
     chapter: RuleSet,
 ) -> None:
     assert chapter.means.endswith(".")

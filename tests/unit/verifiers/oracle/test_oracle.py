@@ -110,7 +110,7 @@ def test_some_things_no_contract_permits(anomaly: str, contract: dict[str, Any])
     assert not permitted(anomaly, None, contract)
 
 
-def test_a_power_cut_may_take_what_lay_on_one_broker_only() -> None:
+def test_a_power_loss_may_lose_records_that_only_one_broker_had() -> None:
     gone = {"destroyed": True, "copies_destroyed": True}
     assert permitted("lost-write", "destroyed", LONELY, **gone)
     assert permitted("lost-write", "destroyed", SAFE, **gone)
@@ -197,7 +197,7 @@ def test_every_ruling_gives_a_reason_in_a_sentence() -> None:
         ("lost-write", None, SAFE, ""),
     ],
 )
-def test_a_ruling_names_what_of_the_contract_permits_it(
+def test_a_ruling_names_the_permitting_setting(
     anomaly: str, kind: str | None, contract: dict[str, Any], permits: str
 ) -> None:
     at = Circumstances(contract=Contract(**contract), kafka="4.3.1")

@@ -16,7 +16,7 @@ def told(folder: Path, metrics: object) -> list[str]:
     return sentences.unknown_causes(read_record(report_fixture.build(folder, verdict=document)))
 
 
-def test_each_error_is_a_line_with_what_met_it(tmp_path: Path) -> None:
+def test_each_error_has_a_line_with_its_affected_operations(tmp_path: Path) -> None:
     found = [
         {"error": "_MSG_TIMED_OUT", "sends": 357, "txns": 1},
         {"error": None, "sends": 0, "txns": 2},
