@@ -2,6 +2,9 @@
 
 from dataclasses import dataclass
 
+SESSIONS = 2
+"""After a fault, a session can expire, and the member needs another to find that out."""
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Membership:

@@ -14,7 +14,7 @@ from random import Random
 from typing import Any
 
 from harness.core.errors import KafkaChaosError, WaitTimeout
-from harness.core.membership import Membership
+from harness.core.membership import SESSIONS, Membership
 from harness.core.wait import pause, wait_until
 from harness.core.workload import ClientSpec, Grouped, Move
 from harness.core.workload_hooks import workload_hooks
@@ -204,8 +204,8 @@ class Churn:
         It is repeated if the coordinator does not list the new process in time.
         """
         self._stop = self._context.stop
-        # A member that the last fault cut off may still lose its session.
-        pause(membership.session_s, self._stop)
+        # The verifier counts a restart as disturbed for this long after a fault or a freeze.
+        pause(SESSIONS * membership.session_s, self._stop)
         for attempt in range(1, _FINAL_RESTARTS + 1):
             number = f"r{attempt}"
             if self._stop.is_set() or not (victims := self._choose(number, _FINAL_RESTART)):

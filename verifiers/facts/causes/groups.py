@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from harness.core.coordinators import OFFSETS_TOPIC, coordinating_partition
-from harness.core.membership import Membership
+from harness.core.membership import SESSIONS, Membership
 from harness.journals.clients import client_settings, read_clients
 from harness.journals.run_dir import RunDir
 from verifiers.facts.causes.leaders import elections, isr_changes
@@ -24,8 +24,6 @@ from verifiers.facts.causes.window import (
 from verifiers.oracle.causes import Cause
 from verifiers.run_folder.folder import RunInput, TopicPartition, partition_name
 
-SESSIONS = 2
-"""After a fault, a session can expire, and the member needs another to find that out."""
 _RETRANSMITTED_SESSIONS = 5
 """TCP may deliver a request this many sessions after the heal of a partitioned link."""
 

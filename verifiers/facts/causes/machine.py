@@ -5,6 +5,7 @@ from dataclasses import replace
 from itertools import pairwise
 from operator import attrgetter
 
+from harness.core.membership import SESSIONS
 from harness.journals.machine import (
     NORMAL_SLOWDOWN,
     ClockStep,
@@ -12,7 +13,7 @@ from harness.journals.machine import (
     MachineEvent,
     MachineStall,
 )
-from verifiers.facts.causes.groups import SESSIONS, membership_of
+from verifiers.facts.causes.groups import membership_of
 from verifiers.facts.causes.run_events import RunEvents
 from verifiers.facts.causes.window import RECONNECT_NS, CauseWindow, S, later
 from verifiers.facts.timeline.machine import forward_steps

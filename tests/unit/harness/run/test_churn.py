@@ -11,6 +11,7 @@ from typing import Any, cast
 import pytest
 
 from harness.core.errors import ClusterBroken
+from harness.core.membership import SESSIONS
 from harness.core.progress import Progress
 from harness.core.workload import ClientSpec, Move, MoveKind
 from harness.journals.members import MEMBERS
@@ -411,6 +412,19 @@ def test_a_restart_hands_the_instance_id_to_a_process_that_is_already_running(
     lines = [line for line in context.run_dir.lines("members.jsonl") if line.get("id") == "m3"]
     assert [line["event"] for line in lines] == ["decided", "made", "seen", "settled"]
     assert (lines[0]["successor"], lines[1]["stable"]) == (202, True)
+
+
+def test_the_final_restart_waits_until_the_last_fault_can_no_longer_disturb_it(tmp_path):
+    workload = ConsumerGroup(subscribers=2, static_members=True)
+    context, _ = make(tmp_path, FakeKafka([5], end=5))
+    context.clients[:] = [FakeMember(workload.member(number)) for number in range(2)]
+    healed_ns = time.monotonic_ns()
+
+    with closing(Churn(workload, [], context, StaticWatch(context), seen_s=5)) as changes:
+        changes.catch_up(limit_s=5)
+
+    decided = next(n for n in context.run_dir.lines("members.jsonl") if n.get("id") == "r1")
+    assert decided["time_ns"] - healed_ns >= SESSIONS * workload.membership.session_s * 1e9
 
 
 @pytest.mark.parametrize("is_expelled", [True, False])
