@@ -4,7 +4,7 @@ import math
 import statistics
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import asdict, dataclass, field
+from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
@@ -82,6 +82,12 @@ class Figures:
     budget_s: float
     affected: Sequence[Trial]
     fixed: Sequence[Trial] = ()
+    counts_unreplayed: bool = False
+
+    @property
+    def reported(self) -> "Figures":
+        """The figures that also count the detections without a conclusive replay."""
+        return replace(self, counts_unreplayed=True)
 
     @property
     def found(self) -> int:
@@ -96,7 +102,9 @@ class Figures:
 
     def _is_confirmed(self, trial: Trial) -> bool:
         replays = self._replays(trial)
-        return not self.bug.is_seeded or (bool(replays) and not any(r.found for r in replays))
+        if not self.bug.is_seeded:
+            return True
+        return not any(each.found for each in replays) if replays else self.counts_unreplayed
 
     def _replays(self, trial: Trial) -> list[Trial]:
         """Return the conclusive replays of a trial's run."""

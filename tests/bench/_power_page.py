@@ -38,8 +38,9 @@ search finds in new code. Each bug of that set still gets one trial per store.
 
 A trial is `search --known builtin` with the bug's workload. `--stop-at` ends it at a new finding of
 one of the bug's anomalies, and turns off the repetitions of other findings. That run is then
-replayed once on the unpatched release, and the trial counts only if the replay does not show the
-bug. An UNKNOWN replay confirms nothing, and the next command repeats it.
+replayed once on the unpatched release, and the bug counts as *found* only if the replay does not
+show it. Until then it is only *reported*. An UNKNOWN replay confirms nothing, and the next command
+repeats it. `--fixed-trials 0` postpones the replays.
 
     kafka-chaos bench power --bug ID --resume                             # one tuning bug
     kafka-chaos bench power --set tuning --resume
@@ -136,26 +137,36 @@ def _seeded_results(seeded: Sequence[Figures]) -> Iterator[str]:
         of_set = [each for each in seeded if each.bug.bug_set == bug_set]
         if not (tried := [each for each in of_set if each.affected]):
             continue
-        untried = len(of_set) - len(tried)
         lines = [
             f"## Results on the {bug_set} bugs",
             "",
-            f"**The search found {sum(each.meets_goal for each in tried)} of {len(tried)} "
-            f"{bug_set} bugs within {GOAL_MIN:g} minutes each.**"
-            + (f" Not measured yet: {untried}." if untried else ""),
+            _headline(tried, untried=len(of_set) - len(tried)),
             "",
-            *_head("bug", "found", "median, min", "replays that showed it on the release"),
+            *_head("bug", "reported", "median, min", "replays that showed it on the release"),
             *(
                 _row(
                     f"`{each.bug.id}`",
-                    f"{each.found} of {len(each.affected)}",
-                    each.median_min,
+                    f"{each.reported.found} of {len(each.affected)}",
+                    each.reported.median_min,
                     _false_alarms(each) if each.fixed else "no replay",
                 )
                 for each in tried
             ),
         ]
         yield "\n".join(lines) + "\n\n"
+
+
+def _headline(tried: Sequence[Figures], *, untried: int) -> str:
+    found = sum(each.meets_goal for each in tried)
+    reported = sum(each.reported.meets_goal for each in tried)
+    of_all = f"of {len(tried)} {tried[0].bug.bug_set} bugs within {GOAL_MIN:g} minutes each"
+    headline = f"**The search found {found} {of_all}.**"
+    if reported > found:
+        headline = (
+            f"**The search reported {reported} {of_all}. {reported - found} of those reports are "
+            "not confirmed by a replay on the release.**"
+        )
+    return headline + (f" Not measured yet: {untried}." if untried else "")
 
 
 def _seeded_bug_row(figures: Figures) -> str:

@@ -86,7 +86,7 @@ def _arguments(arguments: list[str]) -> argparse.Namespace:
         "--fixed-goes",
         type=int,
         default=1,
-        help="trials on the fixed version, at most --trials",
+        help="trials on the fixed version, at most --trials; 0 also postpones the replays",
     )
     parser.add_argument("--seed", type=int, default=1, help="seed of the first trial")
     parser.add_argument(
@@ -223,6 +223,8 @@ class Bench:
                 for name in without or [""]:
                     if not name or name in mix(bug):
                         self._make(self._on_affected(bug, name), journal, stop)
+                if not self.fixed_trials:
+                    continue
                 if bug.is_seeded:
                     self._replay(bug, without, journal, stop)
                 elif not without:

@@ -239,6 +239,21 @@ def test_resuming_repeats_only_the_replay(bench, first):
     assert (len(bench.searched), len(bench.replayed)) == (1, 2)
 
 
+def test_the_page_calls_a_detection_unconfirmed_until_its_replay_decides(bench, tmp_path):
+    page = tmp_path / "power.md"
+
+    _, (figures,) = bench("--bug", BUG.id, "--fixed-trials", "0", "--page", str(page))
+
+    assert (figures["found"], bench.replayed) == (0, [])
+    assert "reported 1 of 1 tuning bugs" in page.read_text()
+    assert "1 of those reports are not confirmed" in page.read_text()
+
+    bench.verdicts = [verdict_of("INVALID", "duplicate")]
+    bench("--bug", BUG.id, "--resume", "--page", str(page))
+
+    assert "found 0 of 1 tuning bugs" in page.read_text()
+
+
 def test_the_held_out_bugs_get_one_trial_and_lead_the_page(bench, tmp_path):
     bench.verdicts = [verdict_of("VALID")] * 12
     bench("--set", "held-out", "--bug", HELD_OUT)
