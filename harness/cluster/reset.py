@@ -5,12 +5,12 @@ from confluent_kafka import KafkaException, Producer
 from harness.cluster import kafka_python
 from harness.cluster.admin import CLIENT_CONFIG
 from harness.cluster.docker_cluster import PROBE_TOPIC, DockerCluster
-from harness.core.coordinators import OFFSETS_TOPIC, TRANSACTIONS_TOPIC
+from harness.core.coordinators import OFFSETS_TOPIC, SHARE_TOPIC, TRANSACTIONS_TOPIC
 from harness.core.errors import ClusterBroken
 from harness.core.wait import wait_until
 
 _STEP_S = 10.0
-_KEPT_TOPICS = frozenset({PROBE_TOPIC, OFFSETS_TOPIC, TRANSACTIONS_TOPIC, "__share_group_state"})
+_KEPT_TOPICS = frozenset({PROBE_TOPIC, OFFSETS_TOPIC, TRANSACTIONS_TOPIC, SHARE_TOPIC})
 
 
 def reset(cluster: DockerCluster) -> None:
