@@ -1,6 +1,7 @@
 """The agent's request proxy, in this process on loopback."""
 
 import asyncio
+import socket
 import ssl
 import struct
 from contextlib import suppress
@@ -25,9 +26,9 @@ def response(number):
     return struct.pack(">ii", 4, number)
 
 
-async def until(condition):
+async def until(condition, poll_s=0.002):
     while not condition():
-        await asyncio.sleep(0.002)
+        await asyncio.sleep(poll_s)
 
 
 class Bench:
@@ -66,12 +67,15 @@ def run(test, mode="kafka"):
         async with await asyncio.start_server(bench.serve, "127.0.0.1", 0) as server:
             bench.port = server.sockets[0].getsockname()[1]
             bench.proxy_port = bench.proxy.listen(1, bench.port, "a")["proxy_port"]
-            await asyncio.wait_for(test(bench), 60)
-            bench.proxy.unlisten(1, bench.port, "a")
-            for writer in bench.writers:
-                writer.transport.abort()
-                with suppress(ConnectionError):
-                    await writer.wait_closed()
+            try:
+                await asyncio.wait_for(test(bench), 60)
+            finally:
+                # The warning about an unclosed writer would fail an unrelated test.
+                bench.proxy.unlisten(1, bench.port, "a")
+                for writer in bench.writers:
+                    writer.transport.abort()
+                    with suppress(ConnectionError):
+                        await writer.wait_closed()
             await asyncio.wait_for(until(lambda: len(asyncio.all_tasks()) <= 2), 60)
             await asyncio.wait_for(until(lambda: not bench.proxy.shared.connections), 60)
 
@@ -192,6 +196,17 @@ def test_a_request_whose_connection_ends_before_the_hit_does_not_use_the_limit(e
 
         assert [hit["correlation_id"] for hit in rule.hits] == [2]
         bench.proxy.disarm("r")
+
+    run(test)
+
+
+def test_a_connection_is_listed_before_its_first_request_is_handled():
+    async def test(bench):
+        rule = bench.arm("drop", api_key=PRODUCE)
+        with socket.create_connection(("127.0.0.1", bench.proxy_port)) as sender:
+            sender.sendall(request(PRODUCE, 1))
+            await until(lambda: rule.matched, poll_s=0)
+            assert len(bench.proxy.shared.connections) == 1
 
     run(test)
 

@@ -50,13 +50,20 @@ class End(asyncio.Protocol):
     transport: asyncio.Transport
     peer: "End"
 
-    def __init__(self, on_data: Callable[[bytes], None], on_end: Callable[["End"], None]) -> None:
-        self.has_eof = self.is_closed = self.has_failed = False
-        self._on_data, self._on_end = on_data, on_end
+    def __init__(
+        self,
+        on_connected: Callable[[], None],
+        on_data: Callable[[bytes], None],
+        on_end: Callable[["End"], None],
+    ) -> None:
+        self.has_connected = self.has_eof = self.is_closed = self.has_failed = False
+        self._on_connected, self._on_data, self._on_end = on_connected, on_data, on_end
         self._pauses: set[str] = set()
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self.transport = cast("asyncio.Transport", transport)
+        self.has_connected = True
+        self._on_connected()
 
     def data_received(self, data: bytes) -> None:
         self._on_data(data)
@@ -125,8 +132,8 @@ class Connection:
     def __init__(self, shared: Shared, route: Route, address: str) -> None:
         self.route = route
         self.sender_id: str | None = None
-        self.sender = End(self._from_sender, self._on_end)
-        self.broker = End(self._from_broker, self._on_end)
+        self.sender = End(self._on_connected, self._from_sender, self._on_end)
+        self.broker = End(self._on_connected, self._from_broker, self._on_end)
         self.sender.peer, self.broker.peer = self.broker, self.sender
         self._shared, self._address = shared, address
         self._hello = bytearray()
@@ -156,6 +163,10 @@ class Connection:
     def reset(self) -> None:
         self.sender.reset()
         self.broker.reset()
+
+    def _on_connected(self) -> None:
+        if self.sender.has_connected and self.broker.has_connected:
+            self._shared.connections.add(self)
 
     # -- requests ----------------------------------------------------------------------------------
 

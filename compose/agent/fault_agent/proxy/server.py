@@ -158,8 +158,6 @@ class Proxy:
             loop.connect_accepted_socket(lambda: connection.sender, sender),
             loop.connect_accepted_socket(lambda: connection.broker, broker),
         )
-        if not (connection.sender.is_closed and connection.broker.is_closed):
-            self.shared.connections.add(connection)
         if route not in self._listeners:
             connection.reset()
 
