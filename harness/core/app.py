@@ -47,6 +47,11 @@ _ID = re.compile(ID_PATTERN.encode())
 _BINARY_UUID = re.compile(rb"(?s).{4}\x6b\x63\x4c\x05\x80.{7}")
 
 
+def is_app_anomaly(name: str) -> bool:
+    """Return whether an anomaly is the program's, and not Kafka's or a client library's."""
+    return name.startswith("app-")
+
+
 def id_of(run_id: str, value: int) -> str:
     """Return an input's id. Letters and digits need no escaping in JSON, SQL, CSV or a URL."""
     return f"kc{run_id[:8]}p{producer_of(value):02d}n{sequence_of(value):010d}"

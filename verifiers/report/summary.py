@@ -3,6 +3,7 @@
 import shlex
 from collections.abc import Iterator
 
+from harness.core.app import is_app_anomaly
 from harness.core.grouping import by_key
 from harness.core.verdict import Verdict
 from harness.journals.verdict import AnomalyFinding, ViolationExample
@@ -87,7 +88,7 @@ def _next_steps(record: RunRecord) -> list[str]:
     shrink = [] if record.claim else [f"  shrink: kafka-chaos shrink {run}"]
     is_local = not storage.is_uri(LargeFiles.of(record.folder).home)
     # The draft is for Kafka's and the client libraries' trackers.
-    is_upstream = not any(name.startswith("app-") for name in unmatched)
+    is_upstream = not any(map(is_app_anomaly, unmatched))
     draft = [f"  bug report: kafka-chaos report {run} --bug-report"] if is_upstream else []
     return [*shrink, *draft] if is_local else []
 

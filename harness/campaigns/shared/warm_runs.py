@@ -5,6 +5,7 @@ from dataclasses import replace
 from harness.campaigns.shared.early_spark import EarlySpark
 from harness.campaigns.shared.single_run import RunResult, run_and_verify
 from harness.cluster.pool import ClusterPool
+from harness.core.app import is_app_anomaly
 from harness.core.fault import fault_traits
 from harness.core.progress import Say
 from harness.core.scenario import Scenario
@@ -55,7 +56,7 @@ def _cluster_was_correct(result: RunResult) -> bool:
     forbidden = [name for name, finding in result.report.anomalies.items() if finding.forbidden]
     return (
         result.verdict is not Verdict.UNKNOWN
-        and all(name.startswith("app-") for name in forbidden)
+        and all(map(is_app_anomaly, forbidden))
         and not (result.run_dir.path / OPERATIONS_JOURNAL).exists()
     )
 
