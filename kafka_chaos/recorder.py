@@ -106,7 +106,11 @@ class Recorder:
         if settings is None:
             _LOG.warning("cannot read the producer's settings: the contract is not checked")
         self._history.note_producer(settings)
-        recorded = RecordedProducer(producer, self._history, self._identities, on_delivery)
+        # With acks=0, librdkafka invents some offsets (finding 35).
+        has_offsets = settings is None or settings.acks != "0"
+        recorded = RecordedProducer(
+            producer, self._history, self._identities, on_delivery, has_offsets=has_offsets
+        )
         self._producers.append(recorded)
         return cast("P", recorded)
 

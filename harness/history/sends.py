@@ -35,6 +35,7 @@ class SendRecorder(RawRecorder):
         acked: messages acknowledged since the last flush.
         acked_ns: their acknowledgement times.
         counts: completions flushed so far, by type.
+        has_offsets: False with acks=0, where librdkafka invents some (finding 35).
     """
 
     def __init__(
@@ -51,6 +52,7 @@ class SendRecorder(RawRecorder):
         self.acked: list[Delivered] = []
         self.acked_ns: list[int] = []
         self.counts: Counter[OpType] = Counter()
+        self.has_offsets = True
         self._others: list[tuple[object, ...]] = []
         self._columns: list[tuple[npt.NDArray[np.int32], Int64s, Int64s, Int64s]] = []
         self._offsets: list[int | None] = []
@@ -160,7 +162,7 @@ class SendRecorder(RawRecorder):
             )
         )
         # Offsets stay in a list, because unknown ones are None.
-        self._offsets += map(kind.offset, messages)
+        self._offsets += map(kind.offset, messages) if self.has_offsets else [None] * len(messages)
         # Clear the lists in place: hot loops hold their bound methods.
         messages.clear()
         self.acked_ns.clear()

@@ -372,3 +372,15 @@ def test_a_fatal_error_raised_from_a_poll_replaces_the_producer(
     assert len(recorder.pending) == 0
     told = [row["detail"] for row in rows_here(tmp_path, b"event") if row["f"] == "fatal"]
     assert told == ["_FATAL: out of order sequence"]
+
+
+def test_a_large_batch_with_acks_0_is_recorded_without_offsets(run, tmp_path):
+    config = {**producer_config(Contract(acks="0")), "linger.ms": 4000, "batch.num.messages": 1100}
+    producer = here(run.kafka.bootstrap, tmp_path, **config)
+
+    producer.send(1100)
+    producer.drain(lambda: 5.0)
+    producer.recorder.close(used=producer.used)
+
+    assert producer.recorder.progress()["ok"] == 1100
+    assert {row["offset"] for row in rows_here(tmp_path, b"send")} == {None}

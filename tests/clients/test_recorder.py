@@ -462,3 +462,15 @@ def test_read_all_records_the_offsets_that_it_found_empty(
     assert [entry[1:] for entry in ranges] == [[4, None], *expected]
     sends, polls = (lines_of(recorder.path, f) for f in ("send", "poll"))
     assert sends[-1]["index"] < index < polls[0]["index"]
+
+
+def test_a_large_batch_with_acks_0_is_recorded_without_offsets(kafka, recorder):
+    producer = producer_of(kafka, recorder, acks=0, **{"linger.ms": 60_000})
+    producer.list_topics(TOPIC, timeout=60)
+
+    for _ in range(1100):
+        producer.produce(TOPIC, b"order", partition=0)
+    assert producer.flush(60) == 0
+    recorder.close()
+
+    assert [offset for _, offset, _ in sends_of(recorder.path, "ok")] == [None] * 1100

@@ -102,6 +102,7 @@ class SendingProducer:
     def __init__(self, settings: ProducerProcessSettings) -> None:
         self._settings = settings
         self.recorder = settings.begin_sends(SendRecorder)
+        self.recorder.has_offsets = str(settings.config.get("acks")) != "0"
         self._encode = block_encoder(
             run_id=settings.run_id, topic=settings.topic, size_bytes=settings.record_size_bytes
         )

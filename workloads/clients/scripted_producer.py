@@ -129,7 +129,7 @@ class ScriptedProducer(SendingProducer):
                 return
             if error is None:
                 offset = message.offset()
-                known = offset is not None and offset >= 0
+                known = self.recorder.has_offsets and offset is not None and offset >= 0
                 batch.offsets[value] = offset if known else None
                 return
             batch.errors[error.name()] += 1

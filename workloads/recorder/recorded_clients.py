@@ -145,8 +145,11 @@ class RecordedProducer:
         history: OpHistoryFile,
         identities: Identities,
         on_delivery: Delivery | None,
+        *,
+        has_offsets: bool = True,
     ) -> None:
         self._inner = producer
+        self._has_offsets = has_offsets
         self._history = history
         self._identities = identities
         self._on_delivery = on_delivery
@@ -308,7 +311,8 @@ class RecordedProducer:
             if error is None:
                 send.acked = True
                 # The offset is unknown with acks=0, and for an idempotent producer's duplicate.
-                send.offset = offset if offset is not None and offset >= 0 else None
+                is_known = self._has_offsets and offset is not None and offset >= 0
+                send.offset = offset if is_known else None
             txn = send.txn
             if txn is not None and error is not None:
                 txn.send_failed = True
