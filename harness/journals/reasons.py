@@ -55,6 +55,7 @@ class LossCode(StrEnum):
     LAST_KNOWN_LEADER = "last-known-leader"
     TRUNCATION = "truncation"
     ACKS_0 = "acks-0"
+    CONNECTION_CLOSED = "connection-closed"
     UNCLASSIFIED = "unclassified"
     """Read from a file that stored only a sentence, in an unknown form."""
 
@@ -68,7 +69,8 @@ class LossCause:
         count: the number of lost records attributed to it.
         at_s: seconds since the start of the load.
         until_s: when the fault was healed (acks-0).
-        broker: the old leader, the last known leader, or the broker whose log was truncated.
+        broker: the old leader, the last known leader, the broker whose log was truncated, or the
+            one whose connection was closed.
         new_leader: None also if the partition was left without a leader.
         offset: where the log was truncated, or where the next leader's log continues.
         fault: the name of the fault behind the event.
@@ -106,6 +108,10 @@ class LossCause:
         if self.code is LossCode.ACKS_0:
             until = "" if self.until_s is None else f" until {self.until_s:.1f} s"
             return f"acks=0, and {self._fault()} was active from {self.at_s:.1f} s{until}"
+        if self.code is LossCode.CONNECTION_CLOSED:
+            if self.broker is None:
+                return f"acks=0, and the producer exited {at}"
+            return f"acks=0, and the producer's connection to broker {self.broker} was closed {at}"
         if self.code is LossCode.TRUNCATION:
             actor = self._fault() if self.fault else f"broker {self.broker}"
             to_offset = "" if self.offset is None else f" to offset {self.offset:,}"

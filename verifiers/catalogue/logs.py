@@ -1,14 +1,12 @@
 """The lines that brokers and clients logged during this run, with their times."""
 
 import re
-from collections.abc import Iterator
 from pathlib import Path
 
 from harness.journals.run_dir import RunDir
 from verifiers.catalogue.evidence import Event, Place, RunEvidence, in_order, once
-from verifiers.run_folder.broker_logs import broker_logs, logged_ms, utc_offset_of
-
-_CLIENT_TIME = re.compile(r"%\d\|(\d+\.\d+)\|")
+from verifiers.run_folder.broker_logs import broker_logs, entries_with, logged_ms, utc_offset_of
+from verifiers.run_folder.client_logs import client_lines
 
 
 @once
@@ -20,7 +18,7 @@ def logged(evidence: RunEvidence, text: str) -> list[Event]:
     lines = []
     for node, log in broker_logs(RunDir(evidence.run.path)):
         utc_offset_ms = _utc_offset_ms(evidence, log)
-        for line in _entries_with(text, log):
+        for line in entries_with(text, log):
             lines += _of_this_run(evidence, line, logged_ms(line, utc_offset_ms), node)
     return in_order(lines)
 
@@ -37,27 +35,14 @@ def logged_about(evidence: RunEvidence, text: str, place: Place) -> list[Event]:
 def clients_logged(evidence: RunEvidence, text: str, process: int | None) -> list[Event]:
     """Return librdkafka's lines that contain a text, in one client's log or (None) in all."""
     lines = []
-    for log in evidence.run.path.glob(f"clients/process-{'*' if process is None else process}.log"):
-        with log.open(encoding="utf-8", errors="replace") as content:
-            for line in content:
-                if text in line and (stamp := _CLIENT_TIME.match(line)):
-                    lines += _of_this_run(evidence, line, round(1000 * float(stamp[1])), None)
+    for at_ms, line in client_lines(evidence.run.path, text, process):
+        lines += _of_this_run(evidence, line, at_ms, None)
     return in_order(lines)
 
 
 @once
 def _utc_offset_ms(_: RunEvidence, log: Path) -> int:
     return utc_offset_of(log)
-
-
-def _entries_with(text: str, log: Path) -> Iterator[str]:
-    wanted, dated = text.encode(), b""
-    with log.open("rb") as content:
-        for line in content:
-            if line.startswith(b"["):
-                dated = line
-            if wanted in line:
-                yield (line if line is dated else dated + line).decode(errors="replace").rstrip()
 
 
 def _of_this_run(

@@ -40,8 +40,8 @@ COMMITTED_AND_ABORTED = Reason(
 )
 NOTHING_EXPLAINS_IT = Reason(
     "Nothing explains the loss: after the send, no log was truncated at that offset, no new leader "
-    "continued at or below it, and (with acks=0) no fault affected the partition. A contract only "
-    "permits losses that a fault causes.",
+    "continued at or below it, and (with acks=0) no fault affected the partition and the "
+    "producer's connection was not closed. A contract only permits losses that have a cause.",
     "Kafka documentation, acks and replication design",
 )
 DIVERGENT_LEADER = Reason(

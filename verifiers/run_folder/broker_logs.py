@@ -2,7 +2,7 @@
 
 import re
 from collections import deque
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from datetime import UTC, datetime
 from pathlib import Path
 
@@ -42,6 +42,17 @@ def node_folders(folder: RunDir) -> list[tuple[int, Path]]:
         if node_id:
             folders.append((int(node_id), path))
     return folders
+
+
+def entries_with(text: str, log: Path) -> Iterator[str]:
+    """Yield the lines with a text. A line of an exception follows the one with its timestamp."""
+    wanted, dated = text.encode(), b""
+    with log.open("rb") as content:
+        for line in content:
+            if line.startswith(b"["):
+                dated = line
+            if wanted in line:
+                yield (line if line is dated else dated + line).decode(errors="replace").rstrip()
 
 
 def logged_ms(line: str, utc_offset_ms: int) -> int | None:

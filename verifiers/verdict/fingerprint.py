@@ -35,6 +35,7 @@ _UNEXPLAINED = "nothing known"
 _SEVERAL_FAULTS = "one of several faults"
 _LAST_KNOWN_LEADER = "last known leader"
 _LEADER_CHANGE = "change of leader"
+_CONNECTION_CLOSED = "closed connection"
 _TRUNCATED_BY_BROKER = "log cut by its broker"
 # A fault's name follows these two keys.
 _LEADER_CHANGE_DURING = "change of leader under "
@@ -207,6 +208,8 @@ def _loss_key(cause: LossCause) -> str:
             return _TRUNCATED_BY + cause.fault if cause.fault else _TRUNCATED_BY_BROKER
         case LossCode.ACKS_0:
             return cause.fault or _UNEXPLAINED
+        case LossCode.CONNECTION_CLOSED:
+            return _CONNECTION_CLOSED
         case LossCode.UNCLASSIFIED:
             # Only old files have these, and their stored text cannot change.
             return cause.text

@@ -94,6 +94,8 @@ STORIES = (
             ),
             ("a cut above it", "unexplained", cause_of_loss(cut_to=2)),
             ("damage of another partition", "unexplained", cause_of_loss(partition=1)),
+            ("its producer's closed connection", "explained", cause_of_loss(producer=1)),
+            ("another producer's closed connection", "unexplained", cause_of_loss(producer=2)),
             ("damage of before", "unexplained", cause_of_loss(until_ns=999_999_999)),
             ("damage of long after", "unexplained", cause_of_loss(since_ns=1_500_000_001)),
         )

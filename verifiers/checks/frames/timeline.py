@@ -134,6 +134,7 @@ _declare(
     "-1 means the whole topic.\n"
     "\n- cut_end: the log end offset before a fault truncated the log."
     "\n- words, cause_id: the text and id of its `LossCause`; null if the leaders are unknown."
+    "\n- producer: it applies only to the records of this process; null for all."
     "\n- takes_a_copy: a fault destroyed data of one replica."
     "\n- leads_no_more: that replica certainly never led again, so no follower truncated to match "
     "it."

@@ -27,8 +27,10 @@ from harness.core.coordinators import OFFSETS_TOPIC, TRANSACTIONS_TOPIC
 from harness.journals.faults import FOR_EVER_NS, RecordedFault
 from harness.journals.internal_topics import INTERNAL_TOPICS, ReplicationSettings
 from harness.journals.reasons import LossCause, LossCode
+from verifiers.facts.causes.closed_connections import closed_connections
 from verifiers.facts.causes.planned_changes import acknowledges_until_ns, planned_by
 from verifiers.facts.causes.run_events import LeaderChange, RunEvents
+from verifiers.facts.causes.window import states_during
 from verifiers.facts.history.recorded import ANY_PARTITION
 from verifiers.facts.replicas.copied import Replica, epoch_starts
 from verifiers.facts.replicas.truncations import Truncation
@@ -76,7 +78,7 @@ def loss_causes(events: RunEvents, replicas: Sequence[Replica]) -> list[dict[str
         *_of_coordinators(events),
     ]
     if events.run.contract.acks == "0":
-        rows += list(_of_faults(events))
+        rows += [*_of_faults(events), *_of_connections(events)]
     causes = dict.fromkeys(row["cause"] for row in rows)
     numbered = {cause: replace(cause, id=n) for n, cause in enumerate(causes, start=1)}
     return [
@@ -396,6 +398,18 @@ def _of_faults(events: RunEvents) -> Iterator[dict[str, Any]]:
                     until_ns=fault.end_ns + _STALE_NS,
                     since_ns=fault.decided_ns - _STALE_NS,
                 )
+
+
+def _of_connections(events: RunEvents) -> Iterator[dict[str, Any]]:
+    for closed, (partition, states) in product(closed_connections(events), events.states()):
+        leaders = {s.leader for s in states_during(states, closed.since_ns, closed.until_ns)}
+        if closed.broker is None or closed.broker in leaders:
+            at_s = _seconds(events, closed.at_ns)
+            cause = LossCause(code=LossCode.CONNECTION_CLOSED, at_s=at_s, broker=closed.broker)
+            yield _row(
+                *partition, cause, at_ns=closed.at_ns, since_ns=closed.since_ns,
+                until_ns=closed.until_ns, producer=closed.process,
+            )  # fmt: skip
 
 
 def _row(topic: str, partition: int, cause: LossCause | None, **columns: Any) -> dict[str, Any]:  # noqa: ANN401 (columns)

@@ -11,6 +11,7 @@ from itertools import pairwise
 from typing import Any
 
 from harness.core.coordinators import OFFSETS_TOPIC
+from harness.journals.reasons import LossCode
 from verifiers.facts.causes.groups import offsets_partitions
 from verifiers.facts.causes.leaders import elections
 from verifiers.facts.causes.loss_causes import destroyed_copies
@@ -55,7 +56,8 @@ def lost_records(events: RunEvents, loss_causes: Sequence[Row]) -> Iterator[Caus
         elif contract.unclean_election:
             yield from _unclean_elections(events, tp)
     for row in loss_causes:
-        if row["partition"] == ANY_PARTITION:
+        # A record that no broker has read had no offset, and no client has seen it.
+        if row["partition"] == ANY_PARTITION or row["cause"].code is LossCode.CONNECTION_CLOSED:
             continue
         if row["destroys"]:
             yield _destruction(events, Cause.COPIES_DESTROYED, row)

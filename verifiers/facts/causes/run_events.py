@@ -213,7 +213,7 @@ class RunEvents:
     def cuts(self) -> tuple[tuple[int, Truncation], ...]:
         """Truncations by faults, and of tested logs during the load, with their latest times."""
         placed = [
-            (self._run_time_ns(cut.at_ms, cut.broker) if cut.at_ns is None else cut.at_ns, cut)
+            (self.run_time_ns(cut.at_ms, cut.broker) if cut.at_ns is None else cut.at_ns, cut)
             for cut in self.truncations
             if cut.cause or cut.topic in self.tested
         ]
@@ -234,24 +234,25 @@ class RunEvents:
                     kinds = [kind for kind, pattern in _LOG_LINES.items() if pattern.search(line)]
                     if not kinds:
                         continue
-                    at_ns = self._run_time_ns(
+                    at_ns = self.run_time_ns(
                         logged_ms(dated.decode(errors="replace"), utc_offset_ms), broker
                     )
                     if at_ns is not None:
                         matches[kinds[0]].append((at_ns, broker))
         return {kind: sorted(lines) for kind, lines in matches.items()}
 
-    def _run_time_ns(self, at_ms: int | None, broker: int) -> int | None:
-        """Convert a broker's timestamp to the harness's clock; None if it precedes the load."""
-        at_ns = None if at_ms is None else self.timeline.clock.of_nodes([broker]).latest_ns(at_ms)
+    def run_time_ns(self, at_ms: int | None, broker: int | None) -> int | None:
+        """Convert a broker's or (None) a client's time to the harness's; None before the load."""
+        clock = self.timeline.clock.of_nodes(() if broker is None else (broker,))
+        at_ns = None if at_ms is None else clock.latest_ns(at_ms)
         return at_ns if at_ns is not None and at_ns >= self.run.origin_ns else None
 
     # -- clients -----------------------------------------------------------------------------------
 
     @cached_property
     def client_events(self) -> list[dict[str, Any]]:
-        """The clients' rebalance, fenced, takeover and fetch-source events, in order."""
-        wanted = pa.array(["rebalance", "fenced", "takeover", "fetch-source"])
+        """The clients' rebalance, fenced, takeover, fetch-source and close events, in order."""
+        wanted = pa.array(["rebalance", "fenced", "takeover", "fetch-source", "close"])
         tables = [storage.read_parquet(file) for file in self._files("event")]
         rows = [row for t in tables for row in t.filter(pc.is_in(t["f"], wanted)).to_pylist()]
         return sorted(rows, key=lambda row: row["time_ns"])

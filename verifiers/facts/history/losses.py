@@ -3,7 +3,7 @@
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
-from verifiers.facts.history.recorded import ANY_PARTITION
+from verifiers.facts.history.recorded import ANY_PARTITION, producer_of
 from verifiers.facts.history.records import lost, on_every_replica
 
 _RECORD = ["topic", "value"]
@@ -82,6 +82,7 @@ def _explained(absent: DataFrame, loss_causes: DataFrame) -> DataFrame:
         (absent["topic"] == cause["topic"])
         & F.coalesce(sent_ns <= cause["until_ns"], F.lit(True))
         & F.coalesce(absent["complete_ns"] >= cause["since_ns"], F.lit(True))
+        & F.coalesce(producer_of(absent["value"]) == cause["producer"], F.lit(True))
         & F.when(
             absent["is_held"],
             (absent["marker"] == "abort") & _lost_txn_outcome(absent, cause, absent["marker_at"]),
@@ -106,7 +107,12 @@ def _explained(absent: DataFrame, loss_causes: DataFrame) -> DataFrame:
             F.min_by(
                 F.struct(F.col("words").alias("lost_by"), "cause_id"),
                 F.struct(
-                    holds_another, ~cause["is_last_known"], "leads_no_more", is_vague, "at_ns"
+                    holds_another,
+                    ~cause["is_last_known"],
+                    "leads_no_more",
+                    is_vague,
+                    cause["producer"].isNotNull(),
+                    "at_ns",
                 ),
             ).alias("likeliest"),
             F.bool_or("destroys").alias("destroyed"),
