@@ -1,4 +1,4 @@
-"""Slow the producers when more records would only delay the end of a run."""
+"""Limit the backlog of a group or of the brokers, and wait for it at the end of a run."""
 
 import threading
 from collections import deque
@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 
 from harness.core.errors import KafkaChaosError
-from harness.core.wait import pause
+from harness.core.wait import occurs, pause
 from harness.run.client_process import ClientProcess
 from harness.run.context import RunContext
 
@@ -14,6 +14,7 @@ _POLL_S = 1.0
 _RATE_POLLS = 5
 _CATCH_UP_S = 15.0
 _MIN_LIMIT = 1000
+_APPEND_S = 60.0
 
 
 class Backlog:
@@ -59,6 +60,20 @@ def end_full_speed(context: RunContext, after_s: float, stop: threading.Event) -
     """Slow the producers after `after_s` or a stop. At full speed, followers may never catch up."""
     pause(after_s, stop)
     _slow_producers(context, is_slow=True)
+
+
+def await_appended(context: RunContext) -> None:
+    """Wait until the logs stop growing. A producer with acks=0 may exit before its data is read."""
+    ends: deque[list[dict[int, int]]] = deque(maxlen=2)
+
+    def is_unchanged() -> bool:
+        ends.append([context.cluster.log_ends(topic) for topic in context.topics])
+        return len(ends) == 2 and ends[0] == ends[1]
+
+    occurs(
+        is_unchanged, timeout_s=min(_APPEND_S, context.wait_limit_s), interval_s=_POLL_S,
+        stop=context.stop, what="the brokers to append the last records",
+    )  # fmt: skip
 
 
 def _slow_producers(context: RunContext, *, is_slow: bool) -> None:

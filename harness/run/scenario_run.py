@@ -36,7 +36,7 @@ from harness.core.workload_hooks import workload_hooks
 from harness.journals.fault_table import FaultJournal
 from harness.run.app.checklist import run_checklist
 from harness.run.app.session import AppSession
-from harness.run.backlog import end_full_speed, limit_backlog
+from harness.run.backlog import await_appended, end_full_speed, limit_backlog
 from harness.run.broker_exits import BrokerExits, Restarter
 from harness.run.churn import Churn
 from harness.run.cleanup_control import control_cleanup
@@ -217,6 +217,8 @@ class ScenarioRun:
         context.wait_limit_s = self.scenario.wait_limit_s
         context.await_working = partial(_await_working, context)
         context.catch_up = partial(_await_read, context)
+        if self.contract.acks == "0":
+            context.after_load.append(partial(await_appended, context))
         workload = self.scenario.workload
         if self.scenario.keeps_going and context.cluster.spec.bootstrap is None:
             context.restart_broker = Restarter(context.cluster, context.progress.say)

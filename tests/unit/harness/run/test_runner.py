@@ -29,6 +29,7 @@ from harness.core.schedule import Script
 from harness.core.view import PartitionState
 from harness.journals.internal_topics import ReplicationSettings
 from harness.journals.run_dir import RunDir
+from harness.run.backlog import await_appended
 from harness.run.context import RunContext
 from harness.run.runner import KeepCluster, Runner
 from harness.run.scenario_run import ScenarioRun, _await_read, _await_working
@@ -526,6 +527,16 @@ def test_short_logs_are_read_too_before_consumers_are_stopped(
     _await_read(context_of(Cluster(), tmp_path, cast("Any", behind)))
 
     assert behind.looked == 7
+
+
+def test_the_wait_for_unacknowledged_records_ends_when_no_log_grows(tmp_path, monkeypatch):
+    ends = iter([{0: 5, 1: 5}, {0: 5, 1: 9}, {0: 6, 1: 9}, {0: 6, 1: 9}, "not requested"])
+    monkeypatch.setattr("harness.run.backlog._POLL_S", 0.0)
+    monkeypatch.setattr(Cluster, "log_ends", lambda *_: next(ends))
+
+    await_appended(context_of(Cluster(), tmp_path))
+
+    assert list(ends) == ["not requested"]
 
 
 def test_the_wait_for_a_stalled_consumer_has_a_timeout(
