@@ -69,12 +69,22 @@ def judged(
 
 
 def documents(description: str) -> list[dict[str, Any]]:
-    """Return the documents of `verify --json`, apart from how long it took."""
+    """Return the documents of `verify --json`, without what depends on where Spark runs."""
     parsed = json.loads(description)
     found: list[dict[str, Any]] = parsed if isinstance(parsed, list) else [parsed]
     for document in found:
         document.pop("timing_s", None)
+        _count_ruled_out_as_ran(document)
     return found
+
+
+def _count_ruled_out_as_ran(document):
+    """A local Spark can rule out more checkers than a cluster, which executes them instead."""
+    figures = document.get("adequacy", {}).get("checkers-ran", {}).get("figures", {})
+    for name in figures.pop("ruled_out", ()):
+        document["checkers"][name] = "ran"
+        figures["ran"] += 1
+        del figures["skipped"][name]
 
 
 def anomalies(run: str | Path) -> list[dict[str, Any]]:

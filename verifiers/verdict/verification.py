@@ -244,10 +244,10 @@ class Verification:
         log: DataFrame,
         comparison_future: Future[ReplicaComparison],
     ) -> dict[int, Counted]:
+        transactional = [m.number for m, run in self.members.items() if run.history.files["txn"]]
         with self.context.stopwatch("verify: count evidence"):
-            return count(
-                history, values, log, comparison_future.result().batches, list(self.members)
-            )
+            batches, members = comparison_future.result().batches, list(self.members)
+            return count(history, values, log, batches, members, transactional=transactional)
 
     def _run_checkers(
         self,

@@ -1,7 +1,7 @@
 """Counts for the adequacy rules, taken from a history in one Spark job."""
 
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, fields
 from functools import reduce
 
@@ -73,18 +73,24 @@ def count(
     log: DataFrame,
     batches: DataFrame,
     members: Sequence[JobRun],
+    *,
+    transactional: Collection[int],
 ) -> dict[int, Counted]:
     """Return the counts of each run in the job, by member number.
 
     `values` and `log` are the shared frames of those names; `batches` has BATCH_SCHEMA.
+    `transactional` has the numbers of the members whose clients recorded transactions.
     """
     parts = [_polls(history.polls), _final(log), _fates(values)]
-    if history.transactional or any(m.run.app and m.run.app.bad_inputs for m in members):
+    with_gaps = {*transactional, *(m.number for m in members if m.run.app and m.run.app.bad_inputs)}
+    if with_gaps:
         parts.append(_gaps(batches, history.ends))
     rows = reduce(lambda left, right: left.unionByName(right, allowMissingColumns=True), parts)
     of_member: dict[int, list[Row]] = {member.number: [] for member in members}
     for row in rows.collect():
-        of_member[number_of(row["topic"])].append(row)
+        # A run's counts must not depend on the other runs of its job.
+        if (number := number_of(row["topic"])) in with_gaps or row["what"] != "gap":
+            of_member[number].append(row)
     return {member.number: _counted(of_member[member.number], member) for member in members}
 
 
