@@ -55,6 +55,7 @@ class Cause(StrEnum):
     CLOCK_SHIFT = "clock-shift", "a shifted clock on a replica of the partition"
 
     PRODUCE_HIT = "produce-hit", "a request fault on the producer's connection or on replication"
+    RECONNECT = "reconnect", "a closed connection between the producer and the leader"
     SHARE_HIT = "share-hit", "a request fault that cost a member its connection"
     GROUP_HIT = "group-hit", "a request fault on one of the member's requests to its coordinator"
 

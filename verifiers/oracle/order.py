@@ -3,6 +3,7 @@
 from verifiers.oracle import reasons
 from verifiers.oracle.causes import Cause
 from verifiers.oracle.circumstances import (
+    ACKS_0,
     LATE_PRODUCE,
     MAY_REORDER,
     MAY_REPEAT,
@@ -79,6 +80,14 @@ _REVERSED: tuple[ContractRule, ...] = (
         ),
         "lost",
     ),
+    permitted(
+        "The producer waits for no response, so requests on its new connection can overtake the "
+        "unread ones of the old connection.",
+        "order",
+        source="Kafka documentation, acks",
+        given=ACKS_0,
+        by="acks=0",
+    ).only_after(Cause.RECONNECT),
     *reasons.retrying(
         permitted(
             f"{reasons.WRITTEN_AGAIN.sentence.removesuffix('.')}, and the last copy counts as its "

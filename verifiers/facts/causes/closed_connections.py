@@ -5,14 +5,16 @@ requests that are still unread are lost with the connection, whichever partition
 """
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from operator import attrgetter
+from typing import Any
 
 from harness.journals.run_dir import RunDir
 from verifiers.facts.causes.machine import lost_ns
 from verifiers.facts.causes.run_events import RunEvents
-from verifiers.facts.causes.window import METADATA_NS, S
+from verifiers.facts.causes.window import METADATA_NS, CauseWindow, S
+from verifiers.oracle.causes import Cause
 from verifiers.run_folder.broker_logs import broker_logs, entries_with, logged_ms, utc_offset_of
 from verifiers.run_folder.client_logs import client_lines
 
@@ -83,3 +85,18 @@ def _closed(process: int, broker: int | None, at_ns: int, unread_ns: int) -> Clo
         process=process, broker=broker, at_ns=at_ns,
         since_ns=at_ns - unread_ns, until_ns=at_ns + METADATA_NS,
     )  # fmt: skip
+
+
+def reconnects(loss_causes: Iterable[Mapping[str, Any]]) -> Iterator[CauseWindow]:
+    """Yield a window for each row of `loss_causes` after which a producer connected again."""
+    for row in loss_causes:
+        if row.get("producer") is not None and row["cause"].broker is not None:
+            yield CauseWindow(
+                cause=Cause.RECONNECT,
+                text=row["words"],
+                at_ns=row["at_ns"] - METADATA_NS,
+                from_ns=row["at_ns"] - METADATA_NS,
+                to_ns=row["until_ns"],
+                tp=(row["topic"], row["partition"]),
+                process=row["producer"],
+            )

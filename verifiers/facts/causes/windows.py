@@ -4,6 +4,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from verifiers.facts.causes.app import kafka_losses, killed_services
+from verifiers.facts.causes.closed_connections import reconnects
 from verifiers.facts.causes.groups import coordinator_faults, member_changes, session_ns
 from verifiers.facts.causes.leaders import elections, isr_changes, long_absences
 from verifiers.facts.causes.lost_records import lost_records, lost_state
@@ -27,6 +28,7 @@ def cause_windows(
     windows = (
         *of_partitions,
         *lost_records(events, loss_causes),
+        *reconnects(loss_causes),
         *lost_state(events),
         *request_hits(events, session_ns(events.run)),
         *coordinator_faults(events),

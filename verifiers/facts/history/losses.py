@@ -99,6 +99,7 @@ def _explained(absent: DataFrame, loss_causes: DataFrame) -> DataFrame:
     destroyed_copy = cause["takes_a_copy"] & F.coalesce(
         absent["offset"] < cause["cut_end"], F.lit(True)
     )
+    rank = holds_another, ~cause["is_last_known"], cause["leads_no_more"], is_vague
     return (
         absent.join(cause, matches)
         .groupBy(absent["topic"], absent["value"])
@@ -106,14 +107,7 @@ def _explained(absent: DataFrame, loss_causes: DataFrame) -> DataFrame:
             F.count("*").alias("causes"),
             F.min_by(
                 F.struct(F.col("words").alias("lost_by"), "cause_id"),
-                F.struct(
-                    holds_another,
-                    ~cause["is_last_known"],
-                    "leads_no_more",
-                    is_vague,
-                    cause["producer"].isNotNull(),
-                    "at_ns",
-                ),
+                F.struct(*rank, cause["producer"].isNotNull(), "at_ns"),
             ).alias("likeliest"),
             F.bool_or("destroys").alias("destroyed"),
             F.bool_or("is_last_known").alias("last_known"),

@@ -6,6 +6,7 @@ import pytest
 
 from harness.journals.machine import CpuPressure
 from tests.unit.event_story import S, Story
+from verifiers.facts.causes.closed_connections import reconnects
 from verifiers.facts.causes.loss_causes import loss_causes
 from verifiers.facts.causes.lost_records import lost_records
 
@@ -66,3 +67,12 @@ def test_a_closed_connection_does_not_explain_a_reused_offset(tmp_path):
     events = two_leaders(tmp_path).log(40, 2, CLOSING).events()
 
     assert list(lost_records(events, loss_causes(events, ()))) == []
+
+
+def test_a_closed_connection_can_reorder_sends_but_an_exit_cannot(tmp_path):
+    events = two_leaders(tmp_path, process=200).log(40, 2, CLOSING).event(90, "close").events()
+
+    (window,) = reconnects(loss_causes(events, ()))
+
+    assert (window.process, window.tp) == (1, ("orders", 1))
+    assert (round(window.from_ns / S), round(window.to_ns / S)) == (35, 45)
