@@ -282,4 +282,17 @@ CURRENT_DEFECTS = (
         title="An aborted record is read from a remote segment that is being deleted",
         advice="Keep read_committed consumers well ahead of the retention limit.",
     ),
+    Defect(
+        id="finding-35",
+        finding=35,
+        title="A large batch gets invented offsets with acks=0",
+        advice="Ignore the offsets in the delivery reports of a producer with acks=0.",
+    ),
+    Defect(
+        id="librdkafka-5280",
+        finding=36,
+        title="A consumer crashes on a leader change",
+        link="https://github.com/confluentinc/librdkafka/issues/5280",
+        advice="Run consumers under a supervisor that restarts them.",
+    ),
 )
