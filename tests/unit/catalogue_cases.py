@@ -217,11 +217,11 @@ FINDING_1 = Case(
 KIP_966 = replace(FINDING_1, anomaly="lost-write(partly-destroyed)", states=ALONE, kafka="3.9.1")
 ISR_REJECTED = line(50, "[Controller id=3] Failed to update ISR for partition orders-1 (k)", 3)
 ISR_UPDATED = "[Partition orders-1 broker=1] ISR updated to 1,2 and version updated to {}"
-APPLIED_TWICE = (
-    *line(49, ISR_UPDATED.format(19)),
-    *line(50, "Skipped the become-leader state change for orders-1 with (partitionEpoch=19) since "
-          "it is already the leader. Current high watermark 10, ISR [1,2], adding replicas []"),
-)  # fmt: skip
+ISR_APPLIED = (
+    "Skipped the become-leader state change for orders-1 with (partitionEpoch={}) since it is "
+    "already the leader. Current high watermark 10, ISR [{}], adding replicas []"
+)
+APPLIED_TWICE = (*line(49, ISR_UPDATED.format(19)), *line(50, ISR_APPLIED.format(19, "1,2")))
 OTHER_LOSSES = [
     {"faults": ()}, {"faults": (power_loss(50, 2),)}, {"states": HEALTHY},
     {"faults": (power_loss(50, 1, log="orders-0"),)}, {"faults": (power_loss(50, 1, to=11),)},
@@ -267,6 +267,10 @@ REPLICA_CASES = [
      [{"logged": APPLIED_TWICE[1:]}, {"violations": one(9, at_s=51, broker=3)},
       {"violations": one(10, at_s=51, broker=2)}, {"violations": one(10, at_s=60, broker=3)},
       {"logged": (*APPLIED_TWICE, *line(52, ISR_UPDATED.format(20)))}]),
+    ("finding-32",
+     Case("unsafe-high-watermark(past-isr)", one(10, at_s=56, broker=3),
+          logged=(*APPLIED_TWICE, *line(57, ISR_APPLIED.format(20, "1,2,3")))),
+     [{"violations": one(10, at_s=58, broker=3)}]),
     ("finding-33",
      Case("client-gave-up(fatal)", one(at_s=51, error="GROUP_ID_NOT_FOUND"),
           logged=line(50, "[GroupId g] Converted the consumer group to a classic group.")),

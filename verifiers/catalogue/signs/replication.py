@@ -140,7 +140,8 @@ def refused_to_truncate(_: RunEvidence, violation: ViolationExample) -> Event | 
 def expansion_was_forgotten(evidence: RunEvidence, violation: ViolationExample) -> Event | None:
     """The leader applied an ISR twice, the second time when this follower had caught up.
 
-    It then ignored the response to its next change.
+    It then ignored the response to its next change. Its ISR stays wrong until it reads that change
+    from the metadata log, which a network partition can delay.
     """
     lines, time_ns = logged_about(evidence, "ISR", place_of(violation)), violation.time_ns or 0
     updated_ns = {
@@ -148,14 +149,17 @@ def expansion_was_forgotten(evidence: RunEvidence, violation: ViolationExample) 
         for line in lines
         if (update := _ISR_UPDATED.search(line.text))
     }
-    for line in between(lines, time_ns - _EXPANSION_NS, time_ns):
-        if state := _SAME_LEADER.search(line.text):
-            epoch, watermark = int(state[1]), int(state[2])
-            if (
-                updated_ns.get((line.node, epoch), FOR_EVER_NS) <= line.at_ns
-                and (line.node, epoch + 1) not in updated_ns
-                and watermark <= (violation.offset or 0)
-                and str(number(violation, "broker")) not in re.findall(r"\d+", state[3])
-            ):
-                return line
+    applied = [(line, state) for line in lines if (state := _SAME_LEADER.search(line.text))]
+    applied_ns = {(line.node, int(state[1])): line.at_ns for line, state in applied}
+    for line, state in applied:
+        epoch, watermark = int(state[1]), int(state[2])
+        until_ns = max(line.at_ns + _EXPANSION_NS, applied_ns.get((line.node, epoch + 1), 0))
+        if (
+            line.at_ns - line.margin_ns <= time_ns <= until_ns
+            and updated_ns.get((line.node, epoch), FOR_EVER_NS) <= line.at_ns
+            and (line.node, epoch + 1) not in updated_ns
+            and watermark <= (violation.offset or 0)
+            and str(number(violation, "broker")) not in re.findall(r"\d+", state[3])
+        ):
+            return line
     return None
