@@ -2,6 +2,7 @@
 
 import gc
 import operator
+import time
 from collections.abc import Callable, Collection, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import contextmanager
@@ -18,6 +19,9 @@ from harness.core.progress import Say
 from harness.journals.run_dir import RunDir
 
 RunCluster = DockerCluster | OutsideCluster
+
+MAX_AGE_S = 1800.0
+"""An older cluster is not kept, because every run copies and reads the brokers' whole logs."""
 
 
 @dataclass(slots=True)
@@ -37,6 +41,7 @@ class ClusterPool:
     resets: bool = False
     _kept: DockerCluster | None = None
     _spec: ClusterSpec | None = None
+    _launched_s: float = 0.0
     _execute: Callable[[Callable[[], None]], None] = operator.call
 
     @contextmanager
@@ -66,7 +71,7 @@ class ClusterPool:
                 kept.move_to(run_dir.path)
                 return kept
             remove(kept, say)
-        self._spec = spec
+        self._spec, self._launched_s = spec, time.monotonic()
         return launch(spec, run=run_dir.name, folder=run_dir.path, say=say)
 
     def release(
@@ -83,6 +88,7 @@ class ClusterPool:
     ) -> None:
         is_unchanged = cluster.spec.upgrade_to is None and not cluster.spec.spare_brokers
         should_keep = self.keeps and is_sound and is_unchanged
+        should_keep &= time.monotonic() - self._launched_s < MAX_AGE_S
         should_keep &= not (self.resets and cluster.spec.compose)
         if should_keep and not isinstance(cluster, OutsideCluster) and cluster.admin.deletes_topics:
             try:

@@ -1,6 +1,7 @@
 """The pool: which clusters are kept for the next run, and in what state."""
 
 from collections.abc import Collection
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -120,6 +121,16 @@ def test_a_cluster_that_does_not_delete_topics_is_removed(
     pool.release(cluster, ["night-1"], is_sound=True, say=print)
 
     assert cluster.calls == ["shut_down"]
+
+
+def test_a_cluster_is_replaced_half_an_hour_after_its_start(launched, run_dir, monkeypatch):
+    pool, used = ClusterPool(keeps=True), []
+    for minute in (100, 120, 131, 132, 160):
+        clock = SimpleNamespace(monotonic=lambda minute=minute: 60 * minute)
+        monkeypatch.setattr(pool_module, "time", clock)
+        used.append(launched.index(use(pool, run_dir)))
+
+    assert used == [0, 0, 0, 1, 1]
 
 
 def test_one_cluster_is_not_given_to_two_runs(launched: list[Any], run_dir: RunDir) -> None:
