@@ -14,6 +14,7 @@ from harness.journals.run_dir import RunDir
 from verifiers.facts.causes.machine import lost_ns
 from verifiers.facts.causes.run_events import RunEvents
 from verifiers.facts.causes.window import METADATA_NS, CauseWindow, S
+from verifiers.facts.timeline.late_requests import process_of_client
 from verifiers.oracle.causes import Cause
 from verifiers.run_folder.broker_logs import broker_logs, entries_with, logged_ms, utc_offset_of
 from verifiers.run_folder.client_logs import client_lines
@@ -22,7 +23,6 @@ _UNREAD_NS = 30 * S
 """How long a request may stay unread if its broker has fallen behind."""
 _USUAL_UNREAD_NS = S
 _CLOSED_BY_BROKER = "Closing connection due to error during produce request"
-_PRODUCER = re.compile(r"from client id \S*producer-(\d+) ")
 _TIMED_OUT = re.compile(r"/(\d+): Timed out \d+ in-flight")
 """librdkafka logs this with the broker's id, and then disconnects."""
 
@@ -60,8 +60,9 @@ def _by_brokers(events: RunEvents) -> Iterator[ClosedConnection]:
         utc_offset_ms = utc_offset_of(log)
         for line in entries_with(_CLOSED_BY_BROKER, log):
             at_ns = events.run_time_ns(logged_ms(line, utc_offset_ms), broker)
-            if at_ns is not None and (producer := _PRODUCER.search(line)):
-                yield _closed(int(producer[1]), broker, at_ns, _UNREAD_NS)
+            process = process_of_client(line.partition("from client id ")[2].partition(" ")[0])
+            if at_ns is not None and process is not None:
+                yield _closed(process, broker, at_ns, _UNREAD_NS)
 
 
 def _by_producers(events: RunEvents) -> Iterator[ClosedConnection]:

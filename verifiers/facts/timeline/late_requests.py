@@ -14,7 +14,12 @@ _CLIENT_ID = re.compile(r"(?:kafka-chaos-)?(?:producer|transactor|member|consume
 
 def sender_of(hit: Hit) -> int | None:
     """Return the process whose request or connection was hit; None if that is unknown."""
-    match = _CLIENT_ID.fullmatch(str(hit.details.get("client_id")))
+    return process_of_client(str(hit.details.get("client_id")))
+
+
+def process_of_client(client_id: str) -> int | None:
+    """Return the process that has a client id; None if it is not one of the run's clients."""
+    match = _CLIENT_ID.fullmatch(client_id)
     return int(match[1]) if match else None
 
 
