@@ -1,7 +1,9 @@
 """Every client records the error that made it unusable, wherever it first meets that error."""
 
+import gc
 import json
 import sys
+import weakref
 
 import pytest
 from confluent_kafka import Consumer, KafkaError, KafkaException, Producer
@@ -18,6 +20,11 @@ from workloads.clients import foreign_client
 from workloads.clients.control import Control
 from workloads.clients.errors import underlying_error
 from workloads.clients.librdkafka import fatal_error_of
+from workloads.clients.transaction import (
+    ProducerCallbacks,
+    TransactionalProducer,
+    TransactionFailed,
+)
 
 OUT_OF_ORDER = KafkaError.OUT_OF_ORDER_SEQUENCE_NUMBER
 JOIN_GROUP = 11
@@ -81,6 +88,55 @@ def test_a_transactor_records_the_cause(tmp_path, api_key, response, name):
         seal(run.folder)
 
         assert fatal_names(run.rows("event")) == [name]
+
+
+@pytest.fixture
+def live_producers(monkeypatch):
+    """The librdkafka producers that still exist. Clients rarely run the garbage collector."""
+    live = weakref.WeakSet()
+
+    class Tracked(Producer):
+        def __init__(self, config):
+            super().__init__(config)
+            live.add(self)
+
+    for module in ("producer", "transaction"):
+        monkeypatch.setattr(f"workloads.clients.{module}.Producer", Tracked)
+    gc.disable()
+    yield live
+    gc.enable()
+
+
+def test_a_replaced_producer_is_destroyed(kafka, tmp_path, live_producers):
+    producer = failed_producer(kafka, tmp_path)
+    (failed,) = map(weakref.ref, live_producers)
+
+    producer.poll(5.0)
+
+    assert (failed(), len(live_producers)) == (None, 1)
+
+
+@pytest.mark.parametrize("ending", ["commit", "abort"])
+def test_a_discarded_transactional_producer_is_destroyed(kafka, live_producers, ending):
+    reports = []
+    callbacks = ProducerCallbacks(
+        on_delivery=lambda error, _: reports.append(error),
+        on_client_error=print,
+        keep_waiting=lambda: True,
+    )
+    config = {**config_of(kafka), "transactional.id": "fenced"}
+    producer = TransactionalProducer(config, callbacks, limit_s=60)
+    producer.init()
+    producer.begin()
+    producer.send(TOPIC, b"record", 0)
+    assert producer.await_reports(lambda: reports, limit_s=60)
+    kafka.fail_next(END_TXN, KafkaError.PRODUCER_FENCED)
+    with pytest.raises(TransactionFailed, match="_FENCED"):
+        getattr(producer, ending)()
+
+    producer.discard()
+
+    wait_until(lambda: not live_producers, timeout_s=10, what="the producer's destruction")
 
 
 def test_the_recorder_names_the_cause_of_a_refused_send(kafka, tmp_path):

@@ -6,7 +6,6 @@ import threading
 import time
 from collections.abc import Callable
 from dataclasses import dataclass
-from functools import partial
 from typing import Any
 
 from confluent_kafka import KafkaError, KafkaException, Message, Producer, TopicPartition
@@ -129,16 +128,17 @@ class TransactionalProducer:
 
     def send_offsets(self, offsets: list[TopicPartition], group: object) -> None:
         """Add a consumer's offsets to the transaction."""
-        send = self._producer.send_offsets_to_transaction
-        self._call(partial(send, offsets, group, _REST_OF_TRANSACTION))
+        self._call(
+            lambda: self._producer.send_offsets_to_transaction(offsets, group, _REST_OF_TRANSACTION)
+        )
 
     def commit(self) -> None:
         """Commit the transaction."""
-        self._call(partial(self._producer.commit_transaction, _REST_OF_TRANSACTION))
+        self._call(lambda: self._producer.commit_transaction(_REST_OF_TRANSACTION))
 
     def abort(self) -> None:
         """Abort the transaction."""
-        self._call(partial(self._producer.abort_transaction, _REST_OF_TRANSACTION))
+        self._call(lambda: self._producer.abort_transaction(_REST_OF_TRANSACTION))
 
     def discard(self) -> None:
         """Drop the producer and its pending reports. Its slow cleanup runs in the background."""
@@ -154,6 +154,11 @@ class TransactionalProducer:
         threading.Thread(target=clean_up, name="discard", daemon=True).start()
 
     def _call(self, call: Callable[[], None]) -> None:
+        """Make a call, and retry it until the time limit.
+
+        `call` must not be a bound method of the producer. An error's traceback keeps `call` in a
+        reference cycle, so a discarded producer would keep its threads and sockets.
+        """
         deadline = time.monotonic() + self._limit_s
         while True:
             raised = self._run_in_thread(call, deadline)
