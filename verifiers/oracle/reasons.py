@@ -46,8 +46,9 @@ NOTHING_EXPLAINS_IT = Reason(
 )
 DIVERGENT_LEADER = Reason(
     "A leader had a different record at this offset. With unclean election off only ISR members "
-    "become leader, so this replica joined the ISR with a divergent log.",
-    "KIP-101; KIP-279",
+    "become leader, so either this replica joined the ISR with a divergent log, or the producer "
+    "reused a sequence number and the record was taken for a retry.",
+    "KIP-101; KIP-279; KIP-98",
 )
 ISR_KEEPS = Reason(
     "With acks=all a record is acknowledged once every ISR member has it, and with unclean "
