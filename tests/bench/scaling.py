@@ -15,7 +15,6 @@ from pathlib import Path
 from harness.cli.console import say
 from harness.core.workload import WORKLOADS
 from harness.journals.run_dir import RunDir
-from kafka_chaos import AppKill, BrokerKill
 from kafka_chaos.runs import prepare_run
 from tests.bench._goals import Goal, exit_code
 from tests.bench._runs import run_child
@@ -27,7 +26,7 @@ _PROGRAM = {
     "app": shlex.join([sys.executable, str(_BILLING)]),
     "app_input": "orders",
     "app_output": "invoices",
-    "faults": (AppKill(), BrokerKill()),
+    "faults": ("app_kill", "broker_kill"),
 }
 
 CHILD = """
