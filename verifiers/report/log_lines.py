@@ -1,10 +1,9 @@
 """Selects the broker log lines about replication that surround each fault."""
 
 import re
-from bisect import bisect_right
+from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
-from itertools import pairwise
 from operator import attrgetter
 from pathlib import Path
 from statistics import median_low
@@ -88,16 +87,14 @@ def clock_offset_ns(samples: Sequence[Sample]) -> int | None:
     return median_low(offsets_ns) if offsets_ns else None
 
 
-def _within(
-    path: Path, windows: Sequence[tuple[str, str, str]]
-) -> Iterator[tuple[str, frozenset[str]]]:
+def _within(path: Path, windows: Sequence[tuple[str, str, str]]) -> Iterator[tuple[str, set[str]]]:
     """Yield each line that is in a window, with the fault ids of its windows."""
     # Timestamps in one format sort like their strings.
     edges = sorted({edge for low, high, _ in windows for edge in (low, high)})
-    between = [
-        frozenset(fault_id for low, high, fault_id in windows if low <= begin and end <= high)
-        for begin, end in pairwise(edges)
-    ]
+    between: list[set[str]] = [set() for _ in edges[1:]]
+    for low, high, fault_id in windows:
+        for fault_ids in between[bisect_left(edges, low) : bisect_left(edges, high)]:
+            fault_ids.add(fault_id)
     with path.open(encoding="utf-8", errors="replace") as lines:
         for line in lines:
             place = bisect_right(edges, line[:_TIMESTAMP_CHARS]) - 1

@@ -1,16 +1,20 @@
 """The visible effects of each fault on Kafka and its clients."""
 
-from collections.abc import Iterator, Mapping, Sequence
+from bisect import bisect_left, bisect_right
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from itertools import pairwise
-from typing import Literal
+from operator import attrgetter, itemgetter
+from typing import Any, Literal, TypeVar
 
-from harness.core.coordinators import OFFSETS_TOPIC, TRANSACTIONS_TOPIC
 from harness.journals.faults import RecordedFault
 from verifiers.facts.causes.run_events import RunEvents
 from verifiers.facts.timeline.metadata_log import CONTROLLER_REGISTERED
 
 Felt = Literal["felt", "unfelt", "unproven"]
+_Event = TypeVar("_Event")
+_Sends = Sequence[Mapping[str, Any]]
+_COMPLETION = itemgetter("complete_ns")
 
 AFTERMATH_S = 10.0
 """How long after a fault is healed an effect is still attributed to it."""
@@ -46,6 +50,7 @@ def effects(
     by_id = {
         fault_id: Effect(felt="unproven") for fault_id, is_proven in proven.items() if not is_proven
     }
+    failed = sorted(events.sends.failed, key=_COMPLETION)
     for number, fault in enumerate(events.faults):
         if not proven.get(fault.id):
             continue
@@ -58,7 +63,7 @@ def effects(
         # Anything after the next fault starts is attributed to that fault. A request fault does not
         # end the aftermath of another kind.
         until_ns = min([until_ns, *(at_ns for at_ns in later if at_ns > fault.end_ns)])
-        signs = tuple(_signs(events, replace(fault, end_ns=until_ns), latencies))
+        signs = tuple(_signs(events, replace(fault, end_ns=until_ns), latencies, failed))
         by_id[fault.id] = Effect(felt="felt" if signs else "unfelt", signs=signs)
     for operation in events.run.operations:
         if proven.get(operation.id):
@@ -71,12 +76,14 @@ def effects(
     return {fault_id: by_id.get(fault_id, Effect(felt="unfelt")) for fault_id in proven}
 
 
-def _signs(events: RunEvents, fault: RecordedFault, latencies: Sequence[Latency]) -> Iterator[str]:
+def _signs(
+    events: RunEvents, fault: RecordedFault, latencies: Sequence[Latency], failed: _Sends
+) -> Iterator[str]:
     """Yield the signs of a fault whose span has been extended by the aftermath."""
     if not fault.traits.hits_requests or _may_change_cluster(events, fault):
         yield from _of_partitions(events, fault)
         yield from _of_nodes(events, fault)
-    yield from _of_clients(events, fault, latencies)
+    yield from _of_clients(events, fault, latencies, failed)
     # A retry takes milliseconds and leaves no trace in the history. The fault was confirmed only
     # if a sender or a broker reacted to a hit.
     if fault.traits.hits_requests and (count := fault.details("heal").get("hit_count")):
@@ -95,16 +102,16 @@ def _may_change_cluster(events: RunEvents, request_fault: RecordedFault) -> bool
 
 def _of_nodes(events: RunEvents, fault: RecordedFault) -> Iterator[str]:
     for (_, old), (at_ns, new) in pairwise(events.elected_controllers):
-        if old.node_id in fault.victims and new.node_id != old.node_id and fault.covers(at_ns):
+        if fault.covers(at_ns) and old.node_id in fault.victims and new.node_id != old.node_id:
             yield f"node {new.node_id} became the controller {_after(fault, at_ns)}"
             break
     for at_ns, event in events.registrations:
-        if event.node_id in fault.victims and fault.covers(at_ns):
+        if fault.covers(at_ns) and event.node_id in fault.victims:
             role = "node" if event.state == CONTROLLER_REGISTERED else "broker"
             yield f"{role} {event.node_id} was {event.state} {_after(fault, at_ns)}"
             break
-    for at_ns, cut in events.cuts:
-        if cut.broker in fault.victims and fault.covers(at_ns):
+    for at_ns, cut in _during(fault, events.cuts, itemgetter(0)):
+        if cut.broker in fault.victims:
             place = f"{cut.topic}-{cut.partition} to offset {cut.to:,}"
             yield f"broker {cut.broker} truncated {place} {_after(fault, at_ns)}"
             break
@@ -121,19 +128,15 @@ def _of_operation(
 
 
 def _of_partitions(events: RunEvents, fault: RecordedFault) -> Iterator[str]:
-    topics = events.tested | {OFFSETS_TOPIC, TRANSACTIONS_TOPIC}
-    shrunk = []
-    for (topic, number), states in events.states(of=topics):
-        for before, after in pairwise(states):
-            if not fault.covers(after.from_ns):
-                continue
-            left = fault.victims & set(before.isr) - set(after.isr)
-            if left:
-                shrunk.append((after.from_ns, f"{topic}-{number}", min(left)))
+    shrunk = [
+        (at_ns, partition, min(victims))
+        for at_ns, partition, brokers in _during(fault, events.isr_shrinks, itemgetter(0))
+        if (victims := fault.victims & brokers)
+    ]
     led = [
         (change.at_ns, change.where, change.before.leader)
-        for change in events.leader_changes
-        if change.before.leader in fault.victims and fault.covers(change.at_ns)
+        for change in _during(fault, events.leader_changes, attrgetter("at_ns"))
+        if change.before.leader in fault.victims
     ]
     if led:
         at_ns, partition, broker = min(led)
@@ -146,10 +149,9 @@ def _of_partitions(events: RunEvents, fault: RecordedFault) -> Iterator[str]:
 
 
 def _of_clients(
-    events: RunEvents, fault: RecordedFault, latencies: Sequence[Latency]
+    events: RunEvents, fault: RecordedFault, latencies: Sequence[Latency], failed: _Sends
 ) -> Iterator[str]:
-    failed = [send for send in events.sends.failed if fault.covers(send["complete_ns"])]
-    errors = [send["error"] for send in failed if send["error"]]
+    errors = [send["error"] for send in _during(fault, failed, _COMPLETION) if send["error"]]
     if errors:
         yield f"{len(errors):,} sends ended in {errors[0]}"
     first_ns = min(other.decided_ns for other in events.faults)
@@ -166,6 +168,13 @@ def _of_clients(
         if fault.covers(event["time_ns"]):
             yield f"the session of consumer {event['process']} expired"
             break
+
+
+def _during(
+    fault: RecordedFault, in_order: Sequence[_Event], time_ns: Callable[[_Event], int]
+) -> Sequence[_Event]:
+    first = bisect_left(in_order, fault.decided_ns, key=time_ns)
+    return in_order[first : bisect_right(in_order, fault.end_ns, key=time_ns)]
 
 
 def _and_more(partition: str, entries: Sequence[object]) -> str:

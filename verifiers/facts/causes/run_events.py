@@ -109,7 +109,7 @@ class RunEvents:
         hits = [
             fault
             for fault in self.faults
-            if node_id in fault.victims and fault.decided_ns <= at_ns <= fault.end_ns + aftermath_ns
+            if fault.decided_ns <= at_ns <= fault.end_ns + aftermath_ns and node_id in fault.victims
         ]
         return max(reversed(hits), key=lambda fault: not fault.traits.hits_requests, default=None)
 
@@ -140,6 +140,18 @@ class RunEvents:
         return tuple(sorted(changes, key=lambda change: change.at_ns))
 
     @cached_property
+    def isr_shrinks(self) -> Sequence[tuple[int, str, set[int]]]:
+        """The time, partition name and removed brokers, in order, including the internal topics."""
+        topics = self.tested | {OFFSETS_TOPIC, TRANSACTIONS_TOPIC}
+        shrinks = [
+            (after.from_ns, partition_name(partition), removed)
+            for partition, states in self.states(of=topics)
+            for before, after in pairwise(states)
+            if (removed := set(before.isr) - set(after.isr))
+        ]
+        return sorted(shrinks, key=itemgetter(0))
+
+    @cached_property
     def unclean_elections(self) -> tuple[LeaderChange, ...]:
         """Elections, in any topic, of a broker that was neither in the ISR nor eligible.
 
@@ -158,12 +170,12 @@ class RunEvents:
         """The unclean elections from an empty ISR, which elect the last known leader (KIP-966)."""
         return [change for change in self.unclean_elections if not change.before.isr]
 
-    @property
+    @cached_property
     def tested_leader_changes(self) -> list[LeaderChange]:
         """The leader changes of the topics under test, in order."""
         return [change for change in self.leader_changes if change.partition[0] in self.tested]
 
-    @property
+    @cached_property
     def losses(self) -> list[LeaderChange]:
         """The leader changes of the topics under test that a fault caused."""
         return self.losses_of(self.tested)
@@ -257,7 +269,7 @@ class RunEvents:
         rows = [row for t in tables for row in t.filter(pc.is_in(t["f"], wanted)).to_pylist()]
         return sorted(rows, key=lambda row: row["time_ns"])
 
-    @property
+    @cached_property
     def lost_partitions(self) -> list[dict[str, Any]]:
         """The events in which a member lost a partition because its session expired."""
         return [e for e in self.client_events if (e["f"], e["detail"]) == ("rebalance", "lost")]
