@@ -112,15 +112,9 @@ def test_each_fault_is_confirmed_on_each_listener(cluster, listener, api, kind, 
     with load(cluster) as reports:
         injected = fault.inject(there, victims)
         try:
-            await_hits(fault, there, victims, 1)
-            # A delay counts only once it has passed.
+            # The first hit may show nothing: a controller does not reopen an idle connection.
             wait_until(
-                lambda: (
-                    kind is not ResponseDelay
-                    or any("delivered_ns" in hit.details for hit in fault.hits(there, victims))
-                ),
-                timeout_s=30,
-                what="a delayed response",
+                lambda: fault.has_confirmed_hit(there, victims), timeout_s=60, what="a reaction"
             )
         finally:
             healed = fault.heal(there, victims)
