@@ -18,6 +18,7 @@ WORKLOADS = {
     "retention": ("retention", {}),
     "tiered": ("retention", {"tiered": True}),
 }
+TIERED = {defect.id for defect in TIERED_DEFECTS}
 each_workload = pytest.mark.parametrize(("name", "fields"), WORKLOADS.values(), ids=WORKLOADS)
 
 
@@ -35,12 +36,16 @@ def forbidden_kinds(verdict):
 def test_without_faults_only_the_faults_are_missing(run_scenario, name, fields):
     workload = {"partitions": 3, **fields}
 
-    verdict = verdict_of(
-        run_scenario("undisturbed", workload_name=name, workload=workload, duration_s=20, **SMALL)
+    result = run_scenario(
+        "undisturbed", workload_name=name, workload=workload, duration_s=20, **SMALL
     )
 
-    assert [reason["code"] for reason in verdict["reason_details"]] == ["no-fault"]
-    assert verdict["adequacy"]["records-removed"]["state"] == "held"
+    if fields.get("tiered"):
+        # Kafka can miscount the size of a remote log without any fault.
+        assert_nothing_new(result.run_dir.path, defects=TIERED, reasons=["no-fault"])
+    else:
+        assert [reason.code for reason in result.report.reason_details] == ["no-fault"]
+    assert verdict_of(result)["adequacy"]["records-removed"]["state"] == "held"
 
 
 @each_workload
@@ -54,9 +59,7 @@ def test_kills_and_partitions_break_nothing(run_scenario, name, fields):
     if fields.get("tiered"):
         # A deposed leader fails the fetches of remote segments that its successor has deleted.
         assert_nothing_new(
-            result.run_dir.path,
-            defects={defect.id for defect in TIERED_DEFECTS},
-            undecided={("unexplained-answer", "server")},
+            result.run_dir.path, defects=TIERED, undecided={("unexplained-answer", "server")}
         )
     else:
         assert result.verdict is Verdict.VALID, verdict_of(result)["reasons"]

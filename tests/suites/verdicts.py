@@ -17,17 +17,17 @@ def kinds_ruled(report, ruling):
     }
 
 
-def assert_nothing_new(run_dir, *, defects=None, undecided=()):
+def assert_nothing_new(run_dir, *, defects=None, undecided=(), reasons=()):
     """Fail unless a run is VALID but for matches of the catalogue, and return its verdict.
 
     `defects` limits the accepted ids. `undecided` lists the accepted (anomaly, kind) pairs that
-    make a run UNKNOWN.
+    make a run UNKNOWN, and `reasons` the codes of the other reasons that it must have.
     """
     report = read_verdict(RunDir(run_dir))
     matched = {(each.anomaly, each.kind) for each in report.known_defects}
     others = {each.id for each in report.known_defects if defects and each.id not in defects}
     doubts = [
-        reason.text
+        reason
         for reason in report.reason_details
         if reason.code not in (ReasonCode.FORBIDDEN_ANOMALY, ReasonCode.UNDECIDED_ANOMALY)
         # The timeline has no cause for this loss, but the catalogue has.
@@ -36,6 +36,6 @@ def assert_nothing_new(run_dir, *, defects=None, undecided=()):
     assert kinds_ruled(report, "forbidden") == matched, report.reasons
     assert not others, report.reasons
     assert kinds_ruled(report, "unknown") <= set(undecided), report.reasons
-    assert not doubts, doubts
+    assert [each.code for each in doubts] == list(reasons), doubts
     assert (report.verdict is Verdict.VALID) == (not report.reasons)
     return report.verdict
