@@ -53,9 +53,11 @@ night-spark: $(INSTALLED)
 	@echo "== nightly: Spark and clients"
 	@$(BIN)/pytest -m nightly --durations=12 tests/spark tests/clients
 
+# SUITES selects files by a shell pattern: make night-suites SUITES='[a-c]*'
+SUITES ?= *
 night-suites: $(INSTALLED)
 	@echo "== nightly: suites"
-	@$(BIN)/pytest -m nightly --durations=12 tests/suites
+	@$(BIN)/pytest -m nightly --durations=12 tests/suites/test_$(SUITES).py
 
 # In neither tier: it needs root and apt, and emulates a whole machine.
 guest-test: ready

@@ -96,7 +96,16 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        goal: [night-spark, night-suites, random-histories, mutants, benches, test LOCK=]
+        goal:
+          - night-spark
+          # Together the suites can take longer than a hosted runner allows.
+          - night-suites SUITES='[a-c]*'
+          - night-suites SUITES='[d-o]*'
+          - night-suites SUITES='[!a-o]*'
+          - random-histories
+          - mutants
+          - benches
+          - test LOCK=
     runs-on: ubuntu-latest
     timeout-minutes: 350
     steps:
