@@ -96,7 +96,7 @@ def _lost_range(lost: LostRange, format_time: Callable[[str], str]) -> str:
     offsets = f"{partition}, offsets {first} to {last} ({_number(lost.get('count'))} lost)"
     held, lacking = str(lost.get("held_by") or ""), str(lost.get("lacking") or "")
     location = f"still on {_brokers(held)}, not on {_brokers(lacking)}" if held else "on no broker"
-    cause = "no broker logged a truncation there"
+    cause = "no broker logged a truncation there after the send"
     if lost.get("cut_by"):
         cause = _truncations(lost, format_time)
         if (epoch := lost.get("cut_epoch")) is not None:

@@ -1,5 +1,6 @@
 """Replicas that differ, and those that may."""
 
+from dataclasses import replace
 from typing import Any
 
 from tests.batches import GZIP, marker, old, transactional, v2
@@ -111,6 +112,20 @@ def lost_to_another(kind: str, what: str, *causes: dict[str, Any], offset: int =
     )
 
 
+def lost_near_truncation(kind: str, what: str, *causes: dict[str, Any], is_named: bool) -> Story:
+    """Return the story of a record lost at offset 5, to which broker 2 logged a truncation."""
+    story = lost_to_another(kind, what, *causes)
+    line = "[2026-11-21 14:08:18,021] INFO [Log partition=orders-0, dir=/d] Truncating to offset 5"
+    named = {"cut_by": "2", "cut_to": "5", "cut_at_utc": "2026-11-21 14:08:18.021"}
+    lost, *others = story.finds
+    return replace(
+        story,
+        why="a truncation is named only if it can have removed the record",
+        disks=but(Disk(content=v2(0, TEN)), {2: Disk(content=v2(0, TEN), server_log=line)}),
+        finds=[{**lost, "detail": lost["detail"] | named} if is_named else lost, *others],
+    )
+
+
 def lost_behind_another(kind: str, *causes: dict[str, Any]) -> Story:
     """Return the story of a lost record that every disk holds, behind another at its offset."""
     told = {"held_by": "1,2,3", "lacking": "", "replaced_on": "1,2,3"}
@@ -170,6 +185,14 @@ STORIES = (
         {"cut_to": 18, "is_lead": True}, offset=12,
     ),
     lost_to_another("unexplained", "a cut above it", {"cut_to": 8}),
+    lost_near_truncation("explained", "a logged truncation", {"cut_to": 5}, is_named=True),
+    lost_near_truncation(
+        "unexplained", "a truncation before the send", {"cut_to": 5, "until_ns": 3}, is_named=False
+    ),
+    lost_near_truncation(
+        "explained", "a truncation before the send, and a new leader",
+        {"cut_to": 5, "until_ns": 3}, {"cut_to": 5, "is_lead": True}, is_named=False,
+    ),
     lost_to_another(
         "explained", "a cut below it, and a leader whose log went on above it",
         {"cut_to": 8, "is_lead": True, "words": "a leader"}, {"cut_to": 5, "at_ns": 9},

@@ -7,6 +7,7 @@ from verifiers.facts.history.recorded import ANY_PARTITION, producer_of
 from verifiers.facts.history.records import lost, on_every_replica
 
 _RECORD = ["topic", "value"]
+_TRUNCATION = ("cut_by", "cut_to", "cut_at_utc")
 
 
 def losses(values: DataFrame, located: DataFrame, loss_causes: DataFrame) -> DataFrame:
@@ -19,11 +20,14 @@ def losses(values: DataFrame, located: DataFrame, loss_causes: DataFrame) -> Dat
         cause_id: the id of that cause in `loss_causes` of verdict.json.
     """
     where = located.drop("partition")
-    return with_causes(lost(values).join(where, _RECORD, "left"), loss_causes)
+    explained = with_causes(lost(values).join(where, _RECORD, "left"), loss_causes)
+    # `located` has the nearest truncation by offset, which may precede the send.
+    truncation = {name: F.when(F.col("may_be_truncated"), F.col(name)) for name in _TRUNCATION}
+    return explained.withColumns(truncation).drop("may_be_truncated")
 
 
 def with_causes(absent: DataFrame, loss_causes: DataFrame) -> DataFrame:
-    """Add `kind`, `lost_by` and `cause_id` (see `losses`) to missing records.
+    """Add `kind`, `lost_by`, `cause_id` (see `losses`) and `may_be_truncated` to missing records.
 
     `absent` needs topic, partition, offset, value, invoke_ns, complete_ns and reused_ns from
     `values`, and held_by, lacking, replaced_on, marker and marker_at from `located`.
@@ -67,6 +71,7 @@ def _explained(absent: DataFrame, loss_causes: DataFrame) -> DataFrame:
     """Return each lost record that has a possible cause, with the likeliest one.
 
     - causes: the number of possible causes.
+    - may_be_truncated: a cause is a truncation, or the causes are unknown.
     - destroyed: a cause destroyed every copy.
     - last_known: a cause is the election of a last known leader.
     - divergent: every cause is the election of a leader whose log continued above the record and
@@ -99,6 +104,7 @@ def _explained(absent: DataFrame, loss_causes: DataFrame) -> DataFrame:
     destroyed_copy = cause["takes_a_copy"] & F.coalesce(
         absent["offset"] < cause["cut_end"], F.lit(True)
     )
+    is_truncation = cause["cut_to"].isNotNull() & ~cause["is_lead"]
     rank = holds_another, ~cause["is_last_known"], cause["leads_no_more"], is_vague
     return (
         absent.join(cause, matches)
@@ -109,6 +115,7 @@ def _explained(absent: DataFrame, loss_causes: DataFrame) -> DataFrame:
                 F.struct(F.col("words").alias("lost_by"), "cause_id"),
                 F.struct(*rank, cause["producer"].isNotNull(), "at_ns"),
             ).alias("likeliest"),
+            F.bool_or(is_truncation | cause["words"].isNull()).alias("may_be_truncated"),
             F.bool_or("destroys").alias("destroyed"),
             F.bool_or("is_last_known").alias("last_known"),
             F.bool_and(holds_another).alias("divergent"),
