@@ -60,6 +60,7 @@ class Circumstances:
         clients_obey_retries: `retries=0` stops every retry, as in the Java client. librdkafka does
             not count a retry after an error that refreshes metadata, such as
             NOT_LEADER_OR_FOLLOWER, or of a request that it had not sent yet.
+        clients_log_disconnects: the run shows when a client closed a connection.
         late_requests: a fault held a client's request, and delivered it later.
         guarantee: that of the user's application; None if the run has none.
         causes: the types of recorded event that explain the violation in question. None stands for
@@ -74,6 +75,7 @@ class Circumstances:
     last_known_led: bool = False
     clients_renew_epochs: bool = False
     clients_obey_retries: bool = False
+    clients_log_disconnects: bool = True
     late_requests: bool = False
     offsets_topic: InternalTopic = InternalTopic()
     transactions_topic: InternalTopic = InternalTopic()
@@ -171,6 +173,10 @@ UNCOUNTED_RETRY_REPEATS = Condition(
 UNCOUNTED_RETRY_REORDERS = Condition(
     "idempotence off, retries=0, more than one request in flight, and a client other than Java's",
     lambda at: not at.idempotent and not at.clients_obey_retries and at.contract.max_in_flight > 1,
+)
+ACKS_0_UNRECORDED = Condition(
+    "acks=0, and a client other than librdkafka",
+    lambda at: ACKS_0.holds(at) and not at.clients_log_disconnects,
 )
 LATE_REQUEST = Condition("a fault delivered a request late", lambda at: at.late_requests)
 LATE_PRODUCE = Condition(

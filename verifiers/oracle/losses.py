@@ -2,16 +2,23 @@
 
 from verifiers.oracle import reasons
 from verifiers.oracle.causes import Cause
-from verifiers.oracle.circumstances import ACKS_0, ACKS_1, COPIES_DESTROYED
+from verifiers.oracle.circumstances import ACKS_0, ACKS_0_UNRECORDED, ACKS_1, COPIES_DESTROYED
 from verifiers.oracle.internal_topics import transaction_state_lost
 from verifiers.oracle.machine import busy_machine
-from verifiers.oracle.rules import forbidden, permitted, rule_set
+from verifiers.oracle.rules import forbidden, permitted, rule_set, undecided
 
 LOSSES = (
     rule_set(
         "lost-write",
         "An acknowledged record is not in the final log.",
         forbidden(reasons.ON_EVERY_REPLICA, "unread"),
+        undecided(
+            "A producer that closes a connection loses the requests that the broker has not read, "
+            "and the run does not record when this client closed one.",
+            "unexplained",
+            source="Kafka documentation, acks",
+            given=ACKS_0_UNRECORDED,
+        ),
         forbidden(reasons.NOTHING_EXPLAINS_IT, "unexplained"),
         reasons.unclean_election("divergent", within_s=None),
         reasons.DIVERGENT,

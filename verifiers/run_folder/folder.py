@@ -98,6 +98,12 @@ class RunInput:
         return client is not None and ClientLibrary.parse(client).kind == "java"
 
     @property
+    def clients_log_disconnects(self) -> bool:
+        """Whether the clients' logs show when they closed a connection, as librdkafka's do."""
+        client = self.info.client
+        return client is None or ClientLibrary.parse(client).kind == "librdkafka"
+
+    @property
     def subscribed(self) -> frozenset[int]:
         """The consumer processes whose partitions are assigned by a group."""
         return frozenset(c.process for c in self.info.clients if c.mode == "subscribe")

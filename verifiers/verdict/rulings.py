@@ -28,6 +28,7 @@ def circumstances_of(
         copies_destroyed=copies_destroyed,
         clients_renew_epochs=run.clients_renew_epochs,
         clients_obey_retries=run.clients_obey_retries,
+        clients_log_disconnects=run.clients_log_disconnects,
         late_requests=any(map(delivered_late, run.decided_faults)),
         offsets_topic=internal.get(OFFSETS_TOPIC, InternalTopic()),
         transactions_topic=internal.get(TRANSACTIONS_TOPIC, InternalTopic()),

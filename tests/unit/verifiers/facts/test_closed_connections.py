@@ -9,6 +9,8 @@ from tests.unit.event_story import S, Story
 from verifiers.facts.causes.closed_connections import reconnects
 from verifiers.facts.causes.loss_causes import loss_causes
 from verifiers.facts.causes.lost_records import lost_records
+from verifiers.oracle.table import rule
+from verifiers.verdict.rulings import circumstances_of
 
 CLOSING = (
     "[KafkaApi-2] Closing connection due to error during produce request with correlation id 8 "
@@ -76,3 +78,22 @@ def test_a_closed_connection_can_reorder_sends_but_an_exit_cannot(tmp_path):
 
     assert (window.process, window.tp) == (1, ("orders", 1))
     assert (round(window.from_ns / S), round(window.to_ns / S)) == (35, 45)
+
+
+@pytest.mark.parametrize(
+    ("acks", "client", "kind", "expected"),
+    [
+        ("0", "java:3.9.1", "unexplained", "UNKNOWN"),
+        ("0", "java:3.9.1", "unread", "forbidden"),
+        ("1", "java:3.9.1", "unexplained", "forbidden"),
+        ("0", "librdkafka:2.13.0", "unexplained", "forbidden"),
+        ("0", None, "unexplained", "forbidden"),
+    ],
+)
+def test_a_loss_is_unknown_if_closed_connections_are_not_recorded(
+    tmp_path, acks, client, kind, expected
+):
+    run = two_leaders(tmp_path, acks).events().run
+    run = replace(run, info=replace(run.info, client=client))
+
+    assert rule("lost-write", kind, circumstances_of(run)).ruling == expected

@@ -10,8 +10,8 @@ def losses_explained(evidence: RunEvidence) -> RuleResult:
 
     After the record was sent, a new leader's log continued at or below it or held another record at
     its offset, or a log was truncated there. Under acks=0, any fault on one of its replicas counts.
-    A loss without such a cause, or of a record that is still on every disk, is forbidden under
-    every contract. No loss can be explained if the leadership history is unknown.
+    A loss without such a cause, or of a record that is still on every disk, is permitted by no
+    contract. No loss can be explained if the leadership history is unknown.
     """
     kinds = {k: n for (name, k), n in evidence.found.counts.items() if name == "lost-write"}
     lost = sum(kinds.values())
