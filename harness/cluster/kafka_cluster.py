@@ -7,6 +7,7 @@ import time
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager
+from dataclasses import replace
 from pathlib import Path
 from typing import Any, Self
 
@@ -197,15 +198,39 @@ class KafkaCluster(ClusterAliases, FaultMethodAliases, ABC):
         wanted = {broker.node_id for broker in self.brokers} - set(without)
         registered = self.registered()
         states = {k: s for k, s in self._source.partitions().items() if k[0] in topics}
-        return Shortfall(
+
+        def incomplete(view: Mapping[Partition, PartitionState]) -> dict[Partition, PartitionState]:
+            return {
+                partition: state
+                for partition, state in view.items()
+                if partition in states
+                and (state.leader is None or set(state.replicas).difference(state.isr, without))
+            }
+
+        shortfall = Shortfall(
             answered=bool(registered) and bool(states),
             unregistered=tuple(sorted(wanted - registered)) if registered else (),
-            partitions={
-                partition: state
-                for partition, state in states.items()
-                if state.leader is None or not set(state.isr) >= set(state.replicas) - set(without)
-            },
+            partitions=incomplete(states),
         )
+        if shortfall.is_whole and self.zookeeper is None:
+            for view in self._broker_views(without):
+                if partitions := incomplete(view):
+                    return replace(shortfall, partitions=partitions)
+        return shortfall
+
+    def _broker_views(
+        self, without: Collection[int] = ()
+    ) -> Iterator[Mapping[Partition, PartitionState]]:
+        """Yield each broker's own metadata, which is empty if it does not respond.
+
+        One response cannot show that the ISRs are full: a broker that was cut off reports the
+        earlier ISRs until it has caught up with the controller.
+        """
+        for broker in self.brokers:
+            if broker.node_id not in without:
+                with closing(self.metadata_of(broker, timeout_s=_REQUEST_TIMEOUT_S)) as metadata:
+                    view = metadata.partitions()
+                yield view or {}
 
     def await_full_isr(
         self,
@@ -274,6 +299,7 @@ class KafkaCluster(ClusterAliases, FaultMethodAliases, ABC):
                     created=self._created_topics,
                     broker_ids=lambda: {broker.node_id for broker in self.brokers},
                     process_of=self._locate_process,
+                    broker_views=self._broker_views,
                 )
                 self._operations.clear()
                 self._operations[self._folder] = OperationsAdmin(

@@ -1,8 +1,9 @@
 """The admin client of a running cluster's operations, limited to what the run may change."""
 
 import threading
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
+from itertools import chain
 from pathlib import Path
 
 from harness.cluster.change_admin import ChangeAdmin
@@ -10,6 +11,7 @@ from harness.cluster.operation_undo import BrokerProcess, UndoRequest
 from harness.core.changes import Change
 from harness.core.cluster import ClusterSpec, TopicSpec
 from harness.core.errors import ClusterBroken, UsageError
+from harness.core.view import Partition, PartitionState
 from harness.core.wait import wait_until
 from harness.journals.operations import OPERATIONS_JOURNAL, ChangeJournal
 from harness.security.access import Access
@@ -23,11 +25,13 @@ class ClusterState:
     """Live views of the cluster that an `OperationsAdmin` belongs to.
 
     `created` holds the topics that the run created. `process_of` locates a broker's JVM.
+    `broker_views` requests each broker's own metadata.
     """
 
     created: Mapping[str, TopicSpec]
     broker_ids: Callable[[], set[int]]
     process_of: Callable[[int], BrokerProcess]
+    broker_views: Callable[[], Iterable[Mapping[Partition, PartitionState]]] = tuple
 
 
 class OperationsAdmin(ChangeAdmin):
@@ -72,7 +76,8 @@ class OperationsAdmin(ChangeAdmin):
         created, states = dict(self._state.created), self.partitions()
         return bool(states) and all(
             state.leader is not None and len(state.isr) >= created[topic].replication_factor
-            for (topic, _), state in states.items()
+            for view in chain([states], self._state.broker_views())
+            for (topic, _), state in view.items()
             if topic in created
         )
 
