@@ -128,9 +128,13 @@ class KafkaCluster(ClusterAliases, FaultMethodAliases, ABC):
 
     def leader_known_by(self, broker: Broker, topic: str, partition: int) -> Broker | None:
         """Return the leader according to one broker's own metadata."""
-        with closing(self.metadata_of(broker, timeout_s=_REQUEST_TIMEOUT_S)) as metadata:
-            state = (metadata.partitions() or {}).get((topic, partition))
+        state = self._view_of(broker).get((topic, partition))
         return self._broker(state.leader) if state and state.leader is not None else None
+
+    def _view_of(self, broker: Broker) -> Mapping[Partition, PartitionState]:
+        """Return one broker's own metadata; empty if it does not respond."""
+        with closing(self.metadata_of(broker, timeout_s=_REQUEST_TIMEOUT_S)) as metadata:
+            return metadata.partitions() or {}
 
     def metadata_of(self, broker: Broker, *, timeout_s: float) -> BrokerMetadata:
         """Return a connection for one broker's own metadata; the timeout is per request."""
@@ -221,16 +225,14 @@ class KafkaCluster(ClusterAliases, FaultMethodAliases, ABC):
     def _broker_views(
         self, without: Collection[int] = ()
     ) -> Iterator[Mapping[Partition, PartitionState]]:
-        """Yield each broker's own metadata, which is empty if it does not respond.
+        """Yield each broker's own metadata.
 
         One response cannot show that the ISRs are full: a broker that was cut off reports the
         earlier ISRs until it has caught up with the controller.
         """
         for broker in self.brokers:
             if broker.node_id not in without:
-                with closing(self.metadata_of(broker, timeout_s=_REQUEST_TIMEOUT_S)) as metadata:
-                    view = metadata.partitions()
-                yield view or {}
+                yield self._view_of(broker)
 
     def await_full_isr(
         self,
