@@ -7,7 +7,7 @@ import sys
 import pytest
 
 import kafka_chaos
-from harness.core.verdict import Verdict
+from tests.suites.verdicts import AFTER_LEADER_CHANGE, assert_nothing_new
 from tests.unit.faults.test_failpoint_plans import documented
 
 pytestmark = [pytest.mark.docker, pytest.mark.nightly]
@@ -18,7 +18,7 @@ def test_every_point_that_the_seed_chooses_is_confirmed(tmp_path):
         seed=1, store=tmp_path, faults=("crash_at", "pause_at"), duration_s=120
     )
 
-    assert result.verdict is Verdict.VALID, result.report.reasons
+    assert_nothing_new(result.run_dir.path, defects=AFTER_LEADER_CHANGE)
     assert {fault.name for fault in result.report.faults} == {"crash_at", "pause_at"}
 
 
@@ -32,7 +32,7 @@ def test_io_errors_a_power_loss_and_a_custom_point_leave_a_run_valid(tmp_path):
 
     result = kafka_chaos.run(seed=1, store=tmp_path, faults=faults, duration_s=40, hold_s=(4, 5))
 
-    assert result.verdict is Verdict.VALID, result.report.reasons
+    assert_nothing_new(result.run_dir.path, defects=AFTER_LEADER_CHANGE)
     assert {fault.name for fault in result.report.faults} == {"io_error_at", "crash_at", "pause_at"}
 
 

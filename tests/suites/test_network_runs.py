@@ -11,6 +11,7 @@ from harness.cluster.agent import Agent
 from harness.core.wait import wait_until
 from tests.suites.leftovers import labels_of, left_behind
 from tests.suites.network_checks import cpu_quota, is_unimpaired
+from tests.suites.verdicts import AFTER_LEADER_CHANGE, assert_nothing_new
 
 pytestmark = [pytest.mark.docker, pytest.mark.nightly]
 
@@ -60,7 +61,8 @@ def test_every_fault_is_confirmed_and_the_run_is_valid(tmp_path, faults, flags):
     result = subprocess.run(command, timeout=900, check=False)
 
     verdict = json.loads((tmp_path / "latest" / "verdict.json").read_text())
-    assert (result.returncode, verdict["verdict"]) == (0, "VALID")
+    due = assert_nothing_new(tmp_path / "latest", defects=AFTER_LEADER_CHANGE)
+    assert result.returncode == due.exit_code
     assert len({fault["name"] for fault in verdict["faults"]}) == len(faults)
     assert all(fault["proven"] for fault in verdict["faults"])
     assert bool(verdict["situations"]["read-from-follower"]["count"]) == ("--racks" in flags)

@@ -5,6 +5,9 @@ from harness.journals.reasons import ReasonCode
 from harness.journals.run_dir import RunDir
 from harness.journals.verdict import read_verdict
 
+AFTER_LEADER_CHANGE = ("finding-8",)
+"""The defects that librdkafka's idempotent producer may show whenever a leader changes."""
+
 
 def kinds_ruled(report, ruling):
     """Return the (anomaly, kind) pairs that are "forbidden", "unknown" or "permitted"."""
