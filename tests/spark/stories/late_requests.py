@@ -1,6 +1,6 @@
 """What a request that a fault delivered late explains, and the near misses that it does not."""
 
-from tests.spark.ops import Rec, event, final, info, ok, txn
+from tests.spark.ops import TOPIC, Rec, event, final, info, ok, txn
 from tests.spark.stories.clients import ended, fatal
 from tests.spark.stories.groups import (
     FIRST,
@@ -24,6 +24,10 @@ def held(process, api, held_s, delivered_s, answered_s=None):
     in_ns = zip(("held_ns", "delivered_ns", "answered_ns"), times, strict=True)
     request = {"process": process, "api": api, **{name: round(s * S) for name, s in in_ns}}
     return {"late_requests": [request]}
+
+
+def assigned(process):
+    return event(process, "rebalance", topic=TOPIC, partition=0, detail="assigned")
 
 
 # Commits of 1, 2, 3 and 4 are acknowledged at 1 s, 2 s, 3 s and 4 s.
@@ -60,6 +64,35 @@ STORIES = (
             ("the held commit is another member's", "in-sync", 3,
              held(SECOND, "OffsetCommit", 2.5, 4.5)),
             ("the held request is a heartbeat", "in-sync", 3, held(FIRST, "Heartbeat", 2.5, 4.5)),
+        )
+    ),
+    *(
+        Story(
+            title=f"a second lost commit is {kind} if {case}",
+            why="a member that resumes below the last commit also commits below it",
+            ops=[
+                *COMMITS, joins(SECOND), *start, commits(SECOND, 3), commits(SECOND, 5),
+                fetches(FIRST, fetched, asked_s=9.9),
+            ],
+            timeline=held(SECOND, "OffsetCommit", held_s, 9.5),
+            finds=[
+                row("lost-commit", kind, offset=5, process=FIRST, at_s=10, group="g one",
+                    committed_by="201", committed_ns=str(9 * S), fetched=str(fetched)),
+            ],
+        )
+        for case, kind, start, held_s, fetched in (
+            ("the first commit of the new owner was held", "late",
+             [assigned(SECOND), commits(SECOND, 2)], 6.5, 2),
+            ("the new owner had only processed a record", "late",
+             [assigned(SECOND), processes(SECOND, 1, op=None)], 7.5, 2),
+            ("the offset is below the new owner's first", "in-sync",
+             [assigned(SECOND), commits(SECOND, 2)], 6.5, 1),
+            ("the new owner had committed more before the held request", "in-sync",
+             [assigned(SECOND), commits(SECOND, 2)], 8.5, 2),
+            ("the request was held before the assignment", "in-sync",
+             [assigned(SECOND), commits(SECOND, 2)], 5.5, 2),
+            ("another member resumed at that offset", "in-sync",
+             [assigned(FIRST), commits(FIRST, 2)], 6.5, 2),
         )
     ),
     *(

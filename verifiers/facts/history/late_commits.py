@@ -6,7 +6,7 @@ does not compare them with the stored ones, so a delayed request moves the group
 
 from collections.abc import Callable
 
-from pyspark.sql import Column, DataFrame
+from pyspark.sql import Column, DataFrame, Window
 from pyspark.sql import functions as F
 
 from verifiers.facts.history.consumption import acknowledged, members
@@ -32,7 +32,9 @@ def with_late_commit(
     The request must come from the member that made the commit, and arrive before its partition is
     assigned again, because the coordinator rejects a request of an earlier generation. It must
     precede the commit at the member, and may follow it at the coordinator. Its offset is at least
-    the one that was committed when it was sent.
+    the one that was committed when it was sent. If the member was assigned the partition after that
+    commit, it may be as low as the offset at which the member resumed: an earlier late request may
+    already have moved the group back.
     """
     commits = acknowledged(events).select(
         *_PLACE,
@@ -53,16 +55,22 @@ def with_late_commit(
     held = late_requests.where(F.col("api") == "OffsetCommit").withColumnRenamed(
         "process", "committed_by"
     )
-    floor = F.max_by("other", F.when(F.col("other_ns") < F.col("held_ns"), F.col("other_ns")))
+    positions = commits.withColumn("is_commit", F.lit(True)).unionByName(_resumptions(events, held))
+    before_held_ns = F.when(F.col("other_ns") < F.col("held_ns"), F.col("other_ns"))
+    floor = F.least(
+        F.coalesce(F.max_by("other", F.when(F.col("is_commit"), before_held_ns)), F.lit(0)),
+        F.max_by("other", before_held_ns),
+    )
     rewinds = (
         missing.join(F.broadcast(held), "committed_by")
         .where(F.col("held_ns") < F.col("committed_ns"))
         .where(F.coalesce(F.col("sent_after_ns") <= F.col("answered_ns"), F.lit(True)))
         .join(F.broadcast(_rebalances(events)), list(_PLACE), "left")
         .where(~F.coalesce(_is_fenced(), F.lit(False)))
-        .join(commits, list(_PLACE))
+        .join(positions, list(_PLACE))
+        .where(F.col("is_commit") | (F.col("other_by") == F.col("committed_by")))
         .groupBy(*_COMMIT, "held_ns", "delivered_ns", "cause")
-        .agg(F.coalesce(floor, F.lit(0)).alias("floor"))
+        .agg(floor.alias("floor"))
         .groupBy(*_COMMIT)
         .agg(F.collect_list(F.struct("delivered_ns", "floor", "cause")).alias("rewinds"))
     )
@@ -74,6 +82,31 @@ def with_late_commit(
         rows.join(rewinds, list(_COMMIT), "left")
         .withColumn("late", F.array_min(explaining))
         .drop("rewinds")
+    )
+
+
+def _resumptions(events: DataFrame, held: DataFrame) -> DataFrame:
+    """Return where the senders of held requests resumed after each assignment of a partition.
+
+    `other` is the first offset that the member `other_by` processed or committed after the
+    assignment at `other_ns`.
+    """
+    senders = members(events).join(
+        F.broadcast(held), F.col("process") == F.col("committed_by"), "left_semi"
+    )
+    in_order = Window.partitionBy("process", "topic", "partition").orderBy("time_ns")
+    return (
+        decoded(events.where(F.col("f").isin("rebalance", "processed", "committed")), "change")
+        .join(F.broadcast(senders.select("process", "group")), "process")
+        .withColumn("other", F.lead("offset").over(in_order))
+        .where((F.col("change") == "assigned") & F.col("other").isNotNull())
+        .select(
+            *_PLACE,
+            "other",
+            F.col("process").alias("other_by"),
+            F.col("time_ns").alias("other_ns"),
+            F.lit(False).alias("is_commit"),
+        )
     )
 
 
