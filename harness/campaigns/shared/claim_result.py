@@ -74,7 +74,8 @@ def _conclude(run: RecordedRun, claim_run: ClaimRun) -> Finding:
         return expectation.test(run)
     if expectation is None:
         return unknown(f"The claim does not apply to Kafka {run.kafka}.")
-    return unknown(f"A precondition was not met: {'; '.join(run.unmet)}.")
+    unmet = "; ".join(each.removesuffix(".") for each in run.unmet)
+    return unknown(f"A precondition was not met: {unmet}.")
 
 
 def results_in(store: Path) -> Iterator[ClaimResult]:
