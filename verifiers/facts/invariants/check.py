@@ -7,6 +7,7 @@ from itertools import zip_longest
 
 from harness.core.grouping import by_key
 from harness.core.version import FIRST_STRICT_MIN_ISR, numbers
+from harness.journals.faults import FOR_EVER_NS
 from harness.journals.internal_topics import INTERNAL_TOPICS
 from harness.journals.log_starts import read_log_starts
 from harness.journals.replica_states import DERIVED_PARTS
@@ -89,7 +90,22 @@ def _damage(events: RunEvents) -> Iterator[Damage]:
         if traits.destroys_data or traits.damages_data or traits.ends_lead_by == "disk failure":
             for broker in fault.victims:
                 back_ns = fault.started_ns(broker) or fault.injected_ns or fault.decided_ns
-                yield Damage(broker=broker, at_ns=fault.decided_ns, back_ns=back_ns)
+                at_ns = fault.decided_ns
+                registered_ns = _registered_ns(events, broker, at_ns) if traits.stops_process else 0
+                yield Damage(
+                    broker=broker, at_ns=at_ns, back_ns=back_ns, registered_ns=registered_ns
+                )
+
+
+def _registered_ns(events: RunEvents, broker: int, since_ns: int) -> int:
+    """Return the time by which a broker had certainly registered again."""
+    log = events.timeline.log
+    spans = (
+        events.timeline.clock.span_ns(each.at_ms)
+        for each in (log.registrations if log else ())
+        if each.node_id == broker and each.state == "registered"
+    )
+    return next((last for first, last in filter(None, spans) if first > since_ns), FOR_EVER_NS)
 
 
 def _check_quorum(events: RunEvents, evidence: Evidence, findings: Findings) -> None:

@@ -25,10 +25,12 @@ def check_members(history: PartitionHistory, findings: Findings) -> None:
     """Check that each member of the ISR and the ELR has what was committed before it was read."""
     for before, state in zip([None, *history.states], history.states, strict=False):
         for broker in (*state.isr, *state.elr):
+            # The controller must take a broker out of the ELR when it registers after a crash.
+            # Until then it cannot be elected from the ELR, although it may have loaded its logs.
+            is_excused = history.is_damaged if broker in state.isr else history.is_unregistered
             for reading, time_ns in _readings_during(history, broker, state):
                 commit = history.committed(state.leader_epoch, time_ns)
-                # The controller must take a broker out of the ELR when it registers after a crash.
-                if commit is None or (broker in state.isr and history.is_damaged(broker, time_ns)):
+                if commit is None or is_excused(broker, time_ns):
                     continue
                 findings.checked[Invariant.COMPLETENESS] += 1
                 findings.checked[Invariant.WATERMARK] += broker in state.isr and not reading.isr

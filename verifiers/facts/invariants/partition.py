@@ -24,11 +24,15 @@ _REACHED, _LAST = attrgetter("reached_ns"), attrgetter("last_ns")
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Damage:
-    """A broker may have lost records to a fault from `at_ns` on. It was down until `back_ns`."""
+    """A broker may have lost records to a fault from `at_ns` on. It was down until `back_ns`.
+
+    If the fault stopped it, it had registered with the controller again by `registered_ns`.
+    """
 
     broker: int
     at_ns: int
     back_ns: int
+    registered_ns: int = 0
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -86,6 +90,13 @@ class PartitionHistory:
         spans = self._damaged_spans.get(broker, [])
         place = bisect_right(spans, time_ns, key=itemgetter(0))
         return place > 0 and time_ns < spans[place - 1][1]
+
+    def is_unregistered(self, broker: int, time_ns: int) -> bool:
+        """Return whether a broker may not have registered since a fault hit its data."""
+        return any(
+            each.broker == broker and each.at_ns <= time_ns < each.registered_ns
+            for each in self.damage
+        )
 
     @cached_property
     def _damaged_spans(self) -> dict[int, list[tuple[int, int]]]:

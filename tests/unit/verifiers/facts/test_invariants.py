@@ -35,7 +35,7 @@ def logged(broker, at_s, offset, kind=Logged, **more):
 
 
 def wiped(broker, at_s):
-    return Damage(broker=broker, at_ns=ns(at_s), back_ns=ns(at_s + 1))
+    return Damage(broker=broker, at_ns=ns(at_s), back_ns=ns(at_s + 1), registered_ns=ns(at_s + 5))
 
 
 def history(*facts):
@@ -73,6 +73,9 @@ FIVE_COMMITTED = (state(1, 1, (1, 2)), read(1, 10, 5, isr=(1, 2)))
     joins_too_early=([state(20, 1, (1, 2, 3)), read(3, 21, 4)], "joined"),
     lagged_before_it_joined=([state(20, 1, (1, 2, 3)), read(3, 19, 4)], ""),
     eligible_without_records=([state(20, 1, (1,), elr=(2,)), read(2, 21, 4)], "elr"),
+    eligible_until_it_registers=([wiped(2, 18), state(20, 1, (1,), elr=(2,)), read(2, 21, 4)], ""),
+    eligible_once_registered=([wiped(2, 18), state(20, 1, (1,), elr=(2,)), read(2, 24, 4)], "elr"),
+    another_is_unregistered=([wiped(3, 18), state(20, 1, (1,), elr=(2,)), read(2, 21, 4)], "elr"),
     deposed_leader_commits=([state(5, 2, (2,), 1), read(2, 11, 4)], "past-isr"),
     unclean_election=([state(20, 3, (3,), 1), read(3, 21, 4)], ""),
     clean_election=([state(20, 2, (2,), 1), read(2, 21, 4)], "isr"),
