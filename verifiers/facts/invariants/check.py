@@ -7,7 +7,7 @@ from itertools import zip_longest
 
 from harness.core.grouping import by_key
 from harness.core.version import FIRST_STRICT_MIN_ISR, numbers
-from harness.journals.faults import FOR_EVER_NS
+from harness.journals.faults import FOR_EVER_NS, RecordedFault
 from harness.journals.internal_topics import INTERNAL_TOPICS
 from harness.journals.log_starts import read_log_starts
 from harness.journals.replica_states import DERIVED_PARTS
@@ -16,6 +16,7 @@ from verifiers.facts.invariants import derived_state, membership, offsets, quoru
 from verifiers.facts.invariants.evidence import Evidence
 from verifiers.facts.invariants.findings import Findings
 from verifiers.facts.invariants.partition import Damage, PartitionHistory
+from verifiers.facts.timeline.clock import Span
 from verifiers.run_folder.folder import TopicPartition, partition_name
 from verifiers.run_folder.internal_topics import internal_settings
 
@@ -28,9 +29,10 @@ def check_invariants(events: RunEvents) -> Findings:
     changes = by_key(timeline.log.changes if timeline.log else (), lambda c: (c.topic, c.partition))
     confirmed = (line for line in read_log_starts(run.path) if line.event == "delete-confirmed")
     deletions = by_key(confirmed, lambda line: (line.topic, line.partition))
-    metadata = history_of(METADATA_LOG, events, evidence)
+    damage = list(damage_of(events))
+    metadata = _history_of(METADATA_LOG, events, evidence, damage)
     for tp in (tp for tp in timeline.states if tp[0] in (*events.tested, *INTERNAL_TOPICS)):
-        history, name = history_of(tp, events, evidence), partition_name(tp)
+        history, name = _history_of(tp, events, evidence, damage), partition_name(tp)
         history = with_append_times(history, [c.late_offset for c in changes.get(tp, ())], metadata)
         offsets.check_members(history, findings)
         if numbers(run.info.kafka) >= FIRST_STRICT_MIN_ISR:
@@ -51,11 +53,13 @@ def check_invariants(events: RunEvents) -> Findings:
             if s.time_ns > run.origin_ns
         ]
         derived_state.check_derived(history, derived, _varying_parts(events), findings)
-    _check_quorum(events, evidence, findings)
+    _check_quorum(metadata, events, evidence, findings)
     return findings
 
 
-def history_of(tp: TopicPartition, events: RunEvents, evidence: Evidence) -> PartitionHistory:
+def _history_of(
+    tp: TopicPartition, events: RunEvents, evidence: Evidence, damage: Sequence[Damage]
+) -> PartitionHistory:
     name, since_ns = partition_name(tp), events.run.origin_ns
     return PartitionHistory(
         tp=tp,
@@ -64,7 +68,7 @@ def history_of(tp: TopicPartition, events: RunEvents, evidence: Evidence) -> Par
             node: [each for each in own.replicas[name] if each.last_ns >= since_ns]
             for node, own in evidence.nodes.items()
         },
-        damage=list(_damage(events)),
+        damage=damage,
     )
 
 
@@ -83,35 +87,48 @@ def with_append_times(
     return replace(history, states=states)
 
 
-def _damage(events: RunEvents) -> Iterator[Damage]:
+def damage_of(events: RunEvents) -> Iterator[Damage]:
     """A failed disk loses its unflushed writes when it is mounted again."""
     for fault in events.run.decided_faults:
         traits = fault.traits
         if traits.destroys_data or traits.damages_data or traits.ends_lead_by == "disk failure":
             for broker in fault.victims:
-                back_ns = fault.started_ns(broker) or fault.injected_ns or fault.decided_ns
-                at_ns = fault.decided_ns
-                registered_ns = _registered_ns(events, broker, at_ns) if traits.stops_process else 0
                 yield Damage(
-                    broker=broker, at_ns=at_ns, back_ns=back_ns, registered_ns=registered_ns
+                    broker=broker,
+                    at_ns=fault.decided_ns,
+                    back_ns=fault.started_ns(broker) or fault.injected_ns or fault.decided_ns,
+                    registered_ns=_registered_ns(events, broker, fault),
                 )
 
 
-def _registered_ns(events: RunEvents, broker: int, since_ns: int) -> int:
-    """Return the time by which a broker had certainly registered again."""
-    log = events.timeline.log
-    spans = (
-        events.timeline.clock.span_ns(each.at_ms)
-        for each in (log.registrations if log else ())
-        if each.node_id == broker and each.state == "registered"
+def _registered_ns(events: RunEvents, broker: int, fault: RecordedFault) -> int:
+    """Return the time by which a victim had certainly registered again; 0 if it kept running.
+
+    A heal is confirmed when the broker responds, which it does only after it has registered.
+    """
+    if not fault.traits.stops_process:
+        return 0
+    logged = (
+        last
+        for state, (first, last) in _registration_changes(events, broker)
+        if state == "registered" and first > fault.decided_ns
     )
-    return next((last for first, last in filter(None, spans) if first > since_ns), FOR_EVER_NS)
+    healed_ns = fault.end_ns if fault.was_observed("heal") else FOR_EVER_NS
+    return min(next(logged, FOR_EVER_NS), healed_ns)
 
 
-def _check_quorum(events: RunEvents, evidence: Evidence, findings: Findings) -> None:
+def _registration_changes(events: RunEvents, broker: int) -> Iterator[tuple[str, Span]]:
+    log = events.timeline.log
+    for change in log.registrations if log else ():
+        if change.node_id == broker and (span := events.timeline.clock.span_ns(change.at_ms)):
+            yield change.state, span
+
+
+def _check_quorum(
+    log: PartitionHistory, events: RunEvents, evidence: Evidence, findings: Findings
+) -> None:
     if any(cut.cause and cut.topic_partition == METADATA_LOG for cut in events.truncations):
         return
-    log = history_of(METADATA_LOG, events, evidence)
     elected = {each for copy in events.timeline.logs.values() for each in copy.controllers}
     starts = [
         (each.epoch, start)
@@ -136,8 +153,7 @@ def _stayed_alive(events: RunEvents, broker: int, from_ns: int, to_ns: int) -> b
     """ZooKeeper's registrations are not recorded."""
     if events.timeline.log is None:
         return False
-    changes = (each for each in events.timeline.log.registrations if each.node_id == broker)
-    spans = filter(None, (events.timeline.clock.span_ns(each.at_ms) for each in changes))
+    spans = (span for _, span in _registration_changes(events, broker))
     is_hit = any(
         broker in fault.victims
         and fault.traits.stops_process

@@ -7,8 +7,9 @@ import pytest
 from harness.core.errors import HistoryUnreadable
 from harness.journals.log_starts import LogStart
 from harness.journals.replica_states import DerivedState, ReplicaState, read_replica_states
+from tests.unit.event_story import Story
 from verifiers.facts.invariants import derived_state, membership, offsets, quorum, removals
-from verifiers.facts.invariants.check import with_append_times
+from verifiers.facts.invariants.check import damage_of, with_append_times
 from verifiers.facts.invariants.evidence import Logged, Vote
 from verifiers.facts.invariants.findings import Findings
 from verifiers.facts.invariants.partition import Damage, PartitionHistory
@@ -95,6 +96,29 @@ FIVE_COMMITTED = (state(1, 1, (1, 2)), read(1, 10, 5, isr=(1, 2)))
 )  # fmt: skip
 def test_members_have_the_committed_records(facts, expected):
     assert kinds(offsets.check_members, [*FIVE_COMMITTED, *facts]) == expected
+
+
+@cases(
+    first_registration=([(15, 2, "registered"), (18, 2, "registered")], 15),
+    before_the_fault=([(5, 2, "registered")], 20),
+    at_the_start_of_the_fault=([(10, 2, "registered"), (50, 2, "registered")], 20),
+    another_broker=([(15, 3, "registered")], 20),
+    only_fenced=([(15, 2, "fenced")], 20),
+)
+def test_a_crashed_broker_has_registered_by_its_record_or_by_the_heal(tmp_path, facts, expected):
+    story = Story(path=tmp_path).fault(10, 20, 2, destroys_data=True, stops_process=True)
+    for change in facts:
+        story.registration(*change)
+
+    (damage,) = damage_of(story.events())
+
+    assert damage.registered_ns == pytest.approx(ns(expected), abs=ns(0.1))
+
+
+def test_a_broker_that_is_damaged_while_it_runs_stays_registered(tmp_path):
+    events = Story(path=tmp_path).fault(10, 20, 2, damages_data=True).events()
+
+    assert not history(*damage_of(events)).is_unregistered(2, ns(15))
 
 
 @cases(
