@@ -22,11 +22,6 @@ import numpy.typing as npt
 from tests.bench._goals import against_record, exit_code
 from tests.bench._runs import run_child
 
-"""Times DuckDB, from the first task on.
-
-Twelve seconds were asked for on a machine of two cores where DuckDB answers in 0.8 s. A figure in
-seconds says as much of the machine as of the program.
-"""
 KEYS = 8
 PROCESSES = 8
 IN_POLL = 20

@@ -83,7 +83,7 @@ def write_history(path: Path, *, ops: int, seed: int) -> None:
 
 
 def main(arguments: list[str]) -> int:
-    """Measure and print one JSON document; return 1 if it took longer than the limit."""
+    """Measure and print one JSON document; return 1 for a regression."""
     parser = argparse.ArgumentParser(prog="kafka-chaos bench verify-ops", description=__doc__)
     parser.add_argument("--histories", type=int, default=600)
     parser.add_argument("--ops", type=int, default=60)
