@@ -5,6 +5,8 @@ import os
 import sys
 from pathlib import Path
 
+from tenacity import retry, retry_if_exception_type, stop_after_attempt, wait_fixed
+
 VERIFIER_NICENESS = 5
 """Gives a third of a normal process's CPU share. At 19 (a seventieth), two busy processes on two
 cores starve the verifier for minutes."""
@@ -21,7 +23,18 @@ def lower_priority(niceness: int) -> None:
     if os.getsid(0) == os.getpid():
         # The file exists only on Linux kernels with autogroups.
         with contextlib.suppress(OSError):
-            Path("/proc/self/autogroup").write_text(str(niceness))
+            _lower_autogroup(niceness)
+
+
+@retry(
+    retry=retry_if_exception_type(BlockingIOError),
+    wait=wait_fixed(0.1),
+    stop=stop_after_attempt(30),
+    reraise=True,
+)
+def _lower_autogroup(niceness: int) -> None:
+    """Except from root, Linux accepts one such change per 100 ms on the whole machine."""
+    Path("/proc/self/autogroup").write_text(str(niceness))
 
 
 def lower_thread_priority(niceness: int) -> None:
