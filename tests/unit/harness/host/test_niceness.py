@@ -3,6 +3,7 @@
 import os
 import subprocess
 import sys
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
@@ -19,9 +20,9 @@ def has_autogroups() -> bool:
     return file.exists() and "nice" in file.read_text()
 
 
-def say(program: str, *, own_session: bool) -> str:
+def say(program: str, *, own_session: bool, prefix=()) -> str:
     done = subprocess.run(
-        [sys.executable, "-c", program],
+        [*prefix, sys.executable, "-c", program],
         start_new_session=own_session,
         capture_output=True, text=True, timeout=120, check=True,
     )  # fmt: skip
@@ -36,6 +37,16 @@ def test_a_process_gets_the_requested_niceness() -> None:
 @pytest.mark.parametrize("own_session", [True, False])
 def test_a_session_gives_way_with_the_process_that_leads_it(own_session: bool) -> None:
     assert say(AUTOGROUP, own_session=own_session).endswith("nice 7") is own_session
+
+
+@pytest.mark.skipif(not has_autogroups(), reason="this kernel has no autogroups")
+def test_unprivileged_processes_that_start_together_all_lower_their_priority():
+    unprivileged = ["setpriv", "--bounding-set=-sys_admin"] if os.geteuid() == 0 else []
+
+    with ThreadPoolExecutor(4) as pool:
+        groups = pool.map(lambda _: say(AUTOGROUP, own_session=True, prefix=unprivileged), range(4))
+
+    assert [group.split()[-1] for group in groups] == ["7"] * 4
 
 
 def test_a_kernel_without_autogroups_is_not_an_error(monkeypatch: pytest.MonkeyPatch) -> None:
