@@ -3,7 +3,8 @@
 import logging
 import threading
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Collection, Iterator
+from concurrent import futures
 from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import TypeVar
@@ -15,6 +16,9 @@ T = TypeVar("T")
 
 log = logging.getLogger(__name__)
 
+SIGNAL_CHECK_S = 0.1
+"""How often a waiting main thread wakes up to run signal handlers. A signal does not wake it if
+it arrives just before the wait, or in another thread."""
 _POLL_PARENT_S = 0.1
 _NEAR_TIMEOUT = 0.5
 """A wait that used more than this fraction of its timeout is logged."""
@@ -48,6 +52,13 @@ def waiting_for(what: str, *, timeout_s: float | None = None) -> Iterator[None]:
         yield
     finally:
         _waits.remove(wait)
+
+
+def first_done(pending: Collection[futures.Future[T]]) -> futures.Future[T]:
+    """Wait until one of the futures is done, and return it. Signals are handled meanwhile."""
+    while not any(future.done() for future in pending):
+        futures.wait(pending, SIGNAL_CHECK_S, futures.FIRST_COMPLETED)
+    return next(future for future in pending if future.done())
 
 
 class LongWaits:

@@ -6,15 +6,16 @@ import signal
 import subprocess
 import threading
 import time
-from collections.abc import Callable, Mapping, Sequence
-from concurrent.futures import Future, ThreadPoolExecutor, wait
-from contextlib import suppress
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor, wait
+from contextlib import contextmanager, suppress
 from pathlib import Path
+from types import FrameType
 from typing import Any, TypeVar
 
 from harness.core.errors import EnvironmentBroken
 from harness.core.progress import Say
-from harness.core.wait import waiting_for
+from harness.core.wait import SIGNAL_CHECK_S, waiting_for
 
 _ESCAPE_SEQUENCE = re.compile(r"\x1b\[[0-?]*[ -/]*[@-~]")
 """Builders colour their output, even in a file."""
@@ -128,20 +129,54 @@ def run_logged(
 
 def in_parallel(tasks: Sequence[Callable[[], T]]) -> list[T]:
     """Run each task in a thread, and return the results. Ctrl-C kills the tasks' programs."""
-    with ThreadPoolExecutor(max(1, len(tasks)), "set-up") as executor:
-        futures: list[Future[T]] = []
-        try:
-            futures.extend(map(executor.submit, tasks))
-            wait(futures)
-        except KeyboardInterrupt:
-            _interrupted.set()
-            while wait(futures, timeout=0.1).not_done:
-                for process in _running.copy():
-                    with suppress(ProcessLookupError):
-                        os.killpg(process.pid, signal.SIGKILL)
-            _interrupted.clear()
-            raise
+    with _deferring_interrupt(), ThreadPoolExecutor(max(1, len(tasks)), "set-up") as executor:
+        futures = [executor.submit(task) for task in tasks]
+        while wait(futures, timeout=SIGNAL_CHECK_S).not_done:
+            if _interrupted.is_set():
+                _kill_running()
     return [future.result() for future in futures]
+
+
+def _kill_running() -> None:
+    for process in _running.copy():
+        with suppress(ProcessLookupError):
+            os.killpg(process.pid, signal.SIGKILL)
+
+
+@contextmanager
+def _deferring_interrupt() -> Iterator[None]:
+    """Set `_interrupted` instead of raising the first KeyboardInterrupt, and raise it at the end.
+
+    An exception inside the executor's own code can lose a running task, or leave a lock held.
+    """
+    if threading.current_thread() is not threading.main_thread():
+        yield
+        return
+    handlers: dict[int, Callable[[int, FrameType | None], object]] = {
+        number: handler
+        for number in (signal.SIGINT, signal.SIGTERM)
+        if callable(handler := signal.getsignal(number))
+    }
+
+    def handle(number: int, frame: FrameType | None) -> None:
+        try:
+            handlers[number](number, frame)
+        except KeyboardInterrupt:
+            if _interrupted.is_set():
+                _kill_running()
+                raise
+            _interrupted.set()
+
+    try:
+        for number in handlers:
+            signal.signal(number, handle)
+        yield
+    finally:
+        for number, before in handlers.items():
+            signal.signal(number, before)
+        if _interrupted.is_set():
+            _interrupted.clear()
+            raise KeyboardInterrupt
 
 
 def tail(log: Path, lines: int = 15) -> str:

@@ -3,13 +3,14 @@
 import os
 import time
 from collections.abc import Callable, Iterator
-from concurrent.futures import FIRST_COMPLETED, Future, ThreadPoolExecutor, wait
+from concurrent.futures import Future, ThreadPoolExecutor
 from dataclasses import dataclass
 from typing import Generic, TypeVar
 
 from harness.cluster.pool import ClusterPool
 from harness.core.errors import KafkaChaosError
 from harness.core.progress import Say
+from harness.core.wait import first_done
 from harness.journals.run_dir import RunDir
 
 _CORES_PER_JOB, _GIB_PER_JOB = 4, 8
@@ -73,8 +74,7 @@ class Jobs(Generic[T]):
     def finished(self, *, leave: int) -> Iterator[Executed[T]]:
         """Yield the finished jobs, waiting until at most `leave` are running."""
         while len(self._running) > leave or any(future.done() for future in self._running):
-            done, _ = wait(self._running, return_when=FIRST_COMPLETED)
-            future = next(each for each in self._running if each in done)
+            future = first_done(self._running)
             self._free.append(self._running.pop(future))
             yield future.result()
 

@@ -21,7 +21,7 @@ from typing import Generic, TypeVar
 from harness.campaigns.shared.single_run import RunResult, verify_and_report
 from harness.core.errors import EnvironmentBroken, KafkaChaosError, SparkEnded
 from harness.core.text import VisibleFormatter
-from harness.core.wait import waiting_for
+from harness.core.wait import first_done, waiting_for
 from harness.host.niceness import VERIFIER_NICENESS, lower_priority
 from harness.journals.run_dir import RunDir
 
@@ -103,7 +103,7 @@ class VerificationQueue(Generic[T, R]):
             result: R | KafkaChaosError
             try:
                 with waiting_for("an earlier run to be verified"):
-                    result = first.future.result()
+                    result = first_done([first.future]).result()
             except BrokenProcessPool:
                 if first.tries < _TRIES:
                     self._restart()

@@ -3,6 +3,7 @@
 import json
 import os
 import signal
+import sys
 import threading
 from dataclasses import replace
 from pathlib import Path
@@ -12,11 +13,13 @@ import pytest
 from harness.campaigns.nightly.shard_groups import shard_groups
 from harness.campaigns.shared import campaign as campaign_module
 from harness.campaigns.shared.campaign import Session
-from harness.campaigns.shared.jobs import default_jobs
+from harness.campaigns.shared.jobs import Jobs, default_jobs
 from harness.campaigns.shared.shard import Shard
+from harness.cli.process import stoppable
 from harness.core.errors import HealFailed, UsageError
 from harness.core.progress import Progress
 from harness.core.verdict import Verdict
+from harness.core.wait import wait_until
 from tests.unit.campaign_commands import NIGHT_FILE
 from tests.unit.campaign_fixture import any_version, machine, report
 from tests.unit.harness.campaigns.test_campaign import cells, spend
@@ -47,6 +50,26 @@ def test_jobs_run_at_once_each_with_its_own_cluster(machine, tmp_path):
     assert spend(session, cells(6)) == [1, 2, 3, 4, 5, 6]
     assert len({id(runner.pool) for runner in machine.runners}) == 3
     assert "run 5: hello" in said
+
+
+def test_a_signal_that_does_not_wake_the_main_thread_still_stops_a_job():
+    jobs, main = Jobs(2), threading.get_ident()
+
+    def is_waiting():
+        return jobs._running and sys._current_frames()[main].f_code.co_name == "wait"
+
+    with stoppable() as stop:
+
+        def execute(_):
+            wait_until(is_waiting, timeout_s=30, what="the main thread to wait for the job")
+            signal.raise_signal(signal.SIGTERM)
+            return stop.wait(30)
+
+        jobs.start("run", execute)
+        (job,) = jobs.finished(leave=0)
+    jobs.close(say=print)
+
+    assert job.outcome is True
 
 
 def test_runs_on_a_users_cluster_never_overlap(machine, tmp_path):

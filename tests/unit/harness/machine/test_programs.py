@@ -1,17 +1,19 @@
 """Programs that take too long are ended, and so are their children."""
 
 import os
+import signal
 import stat
-import sys
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-import psutil
 import pytest
 
+from harness.cli.process import stoppable
 from harness.cluster.containers import Compose
 from harness.core.errors import ClusterBroken, EnvironmentBroken
 from harness.core.wait import wait_until
-from harness.machine.programs import run
+from harness.machine import programs
+from harness.machine.programs import in_parallel, run
 
 
 def slow_program(folder: Path) -> Path:
@@ -78,15 +80,78 @@ def test_a_program_that_is_not_there_is_named() -> None:
         run(["no-such-program"], timeout_s=1)
 
 
-def test_ctrl_c_kills_the_programs_of_parallel_tasks(tmp_path):
-    script = f"echo $$ >{tmp_path}/pid; kill -INT $PPID; exec sleep 600"
-    program = (
-        "import signal, sys; from harness.machine.programs import in_parallel, run\n"
-        "signal.signal(signal.SIGINT, signal.default_int_handler)\n"
-        "in_parallel([lambda: [run(['sh', '-c', sys.argv[1]], timeout_s=600) for _ in 'ab']])"
-    )
+@pytest.fixture
+def ctrl_c():
+    """A process that a shell starts in the background ignores SIGINT."""
+    before = signal.signal(signal.SIGINT, signal.default_int_handler)
+    yield
+    assert signal.signal(signal.SIGINT, before) is signal.default_int_handler
 
-    result = run([sys.executable, "-c", program, script], timeout_s=60)
 
-    assert "KeyboardInterrupt" in result.stderr
-    assert not psutil.pid_exists(int((tmp_path / "pid").read_text()))
+def interrupt_after_start(folder):
+    """Send SIGINT to the calling thread once the slow program has started its child."""
+    pid = folder / "child"
+    wait_until(lambda: pid.exists() and pid.read_text(), timeout_s=30, what="the child to start")
+    signal.raise_signal(signal.SIGINT)
+
+
+def assert_is_interrupted(folder, *other_tasks):
+    program, errors = slow_program(folder), []
+
+    def task():
+        try:
+            run([str(program)], timeout_s=30)
+        except (KeyboardInterrupt, EnvironmentBroken) as error:
+            errors.append(type(error))
+
+    with pytest.raises(KeyboardInterrupt):
+        in_parallel([task, *other_tasks])
+
+    assert errors == [KeyboardInterrupt]
+    assert_no_child(folder)
+    assert run(["true"], timeout_s=30).returncode == 0
+
+
+@pytest.mark.usefixtures("ctrl_c")
+def test_ctrl_c_kills_parallel_programs_even_if_it_does_not_wake_the_main_thread(tmp_path):
+    assert_is_interrupted(tmp_path, lambda: interrupt_after_start(tmp_path))
+
+
+@pytest.mark.usefixtures("ctrl_c")
+def test_ctrl_c_kills_the_program_of_a_task_that_is_still_being_submitted(tmp_path, monkeypatch):
+    submit = ThreadPoolExecutor.submit
+
+    def interrupted_submit(executor, task):
+        future = submit(executor, task)
+        interrupt_after_start(tmp_path)
+        return future
+
+    monkeypatch.setattr(ThreadPoolExecutor, "submit", interrupted_submit)
+
+    assert_is_interrupted(tmp_path)
+
+
+@pytest.mark.usefixtures("ctrl_c")
+def test_a_second_ctrl_c_right_after_the_first_still_kills_the_programs(tmp_path, monkeypatch):
+    def interrupted_wait(*_, **__):
+        wait_until(lambda: programs._running, timeout_s=30, what="the program to be registered")
+        interrupt_after_start(tmp_path)
+        signal.raise_signal(signal.SIGINT)
+
+    monkeypatch.setattr(programs, "wait", interrupted_wait)
+
+    assert_is_interrupted(tmp_path)
+
+
+def test_a_signal_that_only_requests_a_stop_lets_parallel_programs_finish():
+    command = ["sh", "-c", "kill -TERM $PPID; sleep 0.3; echo finished"]
+
+    with stoppable() as stop:
+        (result,) = in_parallel([lambda: run(command, timeout_s=30)])
+
+    assert stop.is_set()
+    assert result.stdout == "finished\n"
+
+
+def test_a_parallel_task_can_run_parallel_tasks():
+    assert in_parallel([lambda: in_parallel([lambda: 1, lambda: 2])]) == [[1, 2]]
