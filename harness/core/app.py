@@ -24,7 +24,7 @@ FEED, DUMP, ENDPOINT = "(feed)", app_outputs.DUMP, app_outputs.ENDPOINT
 """The history has these in place of a topic. Kafka allows no parentheses in a topic's name."""
 
 KEYS = 120
-"""The number of input keys. Most partition counts divide it, so the partitions get equal loads."""
+"""The number of values of `{key}`."""
 KEY_BURST = 4
 """This many consecutive inputs share a key, so that a program with several threads may race."""
 
@@ -84,7 +84,7 @@ def value_of_mark(mark: bytes | None) -> int | None:
 
 
 def key_of(value: int) -> int:
-    """Return an input's key. Its partition is the key modulo the initial partition count."""
+    """Return an input's `{key}`. Its partition follows from the rendered key: `partition_of`."""
     return sequence_of(value) // KEY_BURST % KEYS
 
 

@@ -4,8 +4,8 @@ import time
 from abc import ABC, abstractmethod
 from collections import deque
 
+from harness.app_records.placement import partition_of
 from harness.app_records.render import InputRecord
-from harness.core.app import key_of
 from harness.core.op import OpType, sequence_of
 from harness.history.sends import SendRecorder
 from workloads.clients.control import Control
@@ -67,8 +67,6 @@ class Feed(ABC):
     def _complete(self, value: int, error: str | None = None) -> None:
         if value in self._unconfirmed:
             self._unconfirmed.remove(value)
-            outcome, partition = (
-                OpType.INFO if error else OpType.OK,
-                key_of(value) % self._load.partitions,
-            )
+            outcome = OpType.INFO if error else OpType.OK
+            partition = partition_of(None, value, self._load.partitions)
             self.recorder.completed(value, outcome, partition=partition, error=error)

@@ -4,8 +4,8 @@ from dataclasses import replace
 
 from confluent_kafka import KafkaError, Producer
 
+from harness.app_records.placement import partition_of
 from harness.app_records.render import Renderer
-from harness.core.app import key_of
 from harness.core.errors import ClusterBroken
 from harness.history.recorder import Delivered
 from workloads.clients.keyed_records import Produce, WithPayload
@@ -17,6 +17,7 @@ class AppInputs:
     """Sends each record to the partition of its key, together with those of the joined topics.
 
     Joined records are not in the history, so they are retried for ever, and a failure is fatal.
+    `last_partition` is that of the latest record, which the library does not name if it refuses it.
     """
 
     def __init__(self, settings: SendingSettings) -> None:
@@ -28,6 +29,7 @@ class AppInputs:
             if each.is_joined and settings.topic == next(iter(formats.inputs))
         }
         self._producer = None
+        self.last_partition = -1
         if self._joined:
             own = {"enable.idempotence": True, "message.timeout.ms": 0}
             self._producer = Producer(replace(settings, config={**own}).kafka_config("joined"))
@@ -55,7 +57,8 @@ class AppInputs:
     def _send(
         self, produce: Produce, topic: str, render: Renderer, value: int, report: Produce
     ) -> None:
-        record, partition = render(value), key_of(value) % self._partitions
+        record = render(value)
+        partition = self.last_partition = partition_of(record.key, value, self._partitions)
         produce(topic, record.value, record.key, partition, report, headers=record.headers or None)
 
 

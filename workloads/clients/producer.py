@@ -286,6 +286,7 @@ class SendingProducer:
         self.recorder.completed(value, kind, partition=partition, error=error.name())
 
     def _refused(self, value: int, place: int, error: KafkaError) -> None:
+        place = self._app_inputs.last_partition if self._app_inputs else place
         partition = None if place < 0 else place
         self.recorder.completed(value, REFUSED, partition=partition, error=error.name())
         if self._fatal is None:

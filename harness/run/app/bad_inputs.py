@@ -6,12 +6,13 @@ from uuid import uuid4
 from confluent_kafka import OFFSET_END, Consumer, KafkaException, Message, Producer, TopicPartition
 
 from harness.app_records.numbers import UNUSED_PRODUCER, UNUSED_VALUES
+from harness.app_records.placement import partition_of
 from harness.app_records.render import Renderer
 from harness.cluster.admin import CLIENT_CONFIG
-from harness.core.app import BAD_INPUT_HEADER, INPUT_HEADER, AppSpec, BadInput
+from harness.core.app import BAD_INPUT_HEADER, INPUT_HEADER, KEY_BURST, KEYS, AppSpec, BadInput
 from harness.core.errors import ClusterBroken
 from harness.core.op import sequence_of, value_of
-from harness.core.wait import wait_until
+from harness.core.wait import occurs
 from harness.security.access import Access
 
 _REQUEST_S = 30.0
@@ -33,16 +34,19 @@ def send_bad_inputs(kind: BadInput, spec: AppSpec, access: Access, render: Rende
             written.append(record.partition() or 0)
 
     try:
-        models = _next_inputs(spec, config)
+        models = _next_inputs(spec, config, render)
         if own:
             producer.init_transactions(_REQUEST_S)
             producer.begin_transaction()
-        for partition, model in models.items():
+        for model in models:
             content, key, headers = model.value(), model.key(), dict(model.headers() or ())
+            partition = model.partition()
             if kind == "aborted":
                 value, _ = render.decode(headers.get(INPUT_HEADER) or content, spec.input)
-                unsent = render(value_of(UNUSED_PRODUCER, sequence_of(value or 0) % UNUSED_VALUES))
+                value = value_of(UNUSED_PRODUCER, sequence_of(value or 0) % UNUSED_VALUES)
+                unsent = render(value)
                 content, key, headers = unsent.value, unsent.key, dict(unsent.headers)
+                partition = partition_of(key, value, spec.partitions)
             producer.produce(
                 spec.input, _MALFORMED if kind == "malformed" else content, key, partition,
                 headers=[*headers.items(), (BAD_INPUT_HEADER, kind.encode())],
@@ -56,18 +60,21 @@ def send_bad_inputs(kind: BadInput, spec: AppSpec, access: Access, render: Rende
     return written
 
 
-def _next_inputs(spec: AppSpec, config: dict[str, Any]) -> dict[int, Any]:
+def _next_inputs(spec: AppSpec, config: dict[str, Any], render: Renderer) -> list[Any]:
+    """Return a new input of each partition that gets one. The keys may leave some empty."""
+    values = range(0, KEYS * KEY_BURST, KEY_BURST)
+    used = {partition_of(render(value).key, value, spec.partitions) for value in values}
     consumer = Consumer({**config, "group.id": "kafka-chaos", "enable.auto.commit": False})
     inputs: dict[int, Any] = {}
 
     def has_all() -> bool:
         polled = consumer.consume(100, 0.1)
         inputs.update({each.partition() or 0: each for each in polled if not each.error()})
-        return len(inputs) == spec.partitions
+        return len(inputs) >= len(used)
 
     try:
         consumer.assign([TopicPartition(spec.input, n, OFFSET_END) for n in range(spec.partitions)])
-        wait_until(has_all, timeout_s=_REQUEST_S, what="a new input in every partition")
+        occurs(has_all, timeout_s=_REQUEST_S, what="a new input in every partition that gets any")
     finally:
         consumer.close()
-    return inputs
+    return list(inputs.values())

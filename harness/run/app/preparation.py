@@ -8,6 +8,7 @@ from pathlib import Path
 
 from confluent_kafka import Producer
 
+from harness.app_records.placement import partition_of
 from harness.app_records.registry import Registry
 from harness.app_records.render import Renderer
 from harness.app_records.schema import load_schema
@@ -90,13 +91,13 @@ def write_reference_data(spec: AppSpec, formats: AppFormats, context: RunContext
     producer, errors = Producer({**own, **context.cluster.access.config()}), list[object]()
     for topic in topics:
         render = Renderer(formats, topic, context.run_id)
-        for key in range(KEYS):
-            record = render(key * KEY_BURST)
+        for value in range(0, KEYS * KEY_BURST, KEY_BURST):
+            record = render(value)
             producer.produce(
                 topic,
                 record.value,
                 record.key,
-                key % spec.partitions,
+                partition_of(record.key, value, spec.partitions),
                 headers=[*record.headers.items()],
                 on_delivery=lambda error, _: errors.append(error),
             )
