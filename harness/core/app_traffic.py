@@ -12,6 +12,11 @@ _HEARTBEATS = (
 )
 
 
+def client_prefix(run_id: str) -> str:
+    """Return the start of the client ids by which the proxy tells the run's from a program's."""
+    return f"kafka-chaos-{run_id[:8]}-"
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AppProfile:
     """The settings that a program's requests show. It may have several clients.
@@ -84,11 +89,13 @@ class ProgramRoutes:
         ports: the node id and port of each listener that it may use.
         addresses: those of its containers. Without them, it is recognised by its client ids.
         other_addresses: those of the brokers, whose followers are clients too.
+        own_prefix: the run's `client_prefix`.
     """
 
     ports: tuple[tuple[int, int], ...] = ()
     addresses: tuple[str, ...] = ()
     other_addresses: tuple[str, ...] = ()
+    own_prefix: str = "kafka-chaos-"
 
     def senders(self) -> dict[str, object]:
         """Return the settings that limit a rule of the proxy to the program."""
@@ -96,4 +103,5 @@ class ProgramRoutes:
             "of_program": True,
             "addresses": self.addresses,
             "other_addresses": self.other_addresses,
+            "own_prefix": self.own_prefix,
         }

@@ -11,6 +11,7 @@ from harness.app_records.finder import IdFinder
 from harness.app_records.render import Renderer
 from harness.core.app import BAD_INPUT_HEADER, INPUT_HEADER
 from harness.core.app_formats import AppFormats
+from harness.core.app_traffic import client_prefix
 from harness.core.errors import UsageError
 from harness.core.keys import KeySpace
 from harness.core.workload import Role
@@ -99,8 +100,7 @@ class ClientSettings:
     def kafka_config(self, name: str) -> Config:
         """Return the complete librdkafka settings, with a `client.id` that starts with `name`."""
         access: Config = {**Access(self.bootstrap, self.properties, self.cwd).config()}
-        # By this prefix the request proxy tells the run's clients from those of a user's program.
-        prefix = "kafka-chaos-" if self.app_formats else ""
+        prefix = client_prefix(self.run_id) if self.app_formats else ""
         return self.config | access | {"client.id": f"{prefix}{name}-{self.process}"}
 
     def consumer_config(self, name: str) -> Config:

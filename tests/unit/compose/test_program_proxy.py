@@ -10,8 +10,12 @@ from fault_agent.proxy.census import Census
 from fault_agent.proxy.fields import fields_of
 from fault_agent.proxy.framing import parse_request
 from fault_agent.proxy.rules import Rule, Settings
+from harness.cluster.admin import CLIENT_CONFIG
+from harness.core.app_traffic import ProgramRoutes, client_prefix
 from harness.run.app.traffic import traffic_of
 from tests.unit.compose.test_request_proxy import END_TXN, PRODUCE, request, response, run, until
+from verifiers.facts.timeline.late_requests import process_of_client
+from workloads.clients.settings import ClientSettings
 
 JOIN_GROUP, HEARTBEAT = 11, 12
 
@@ -101,6 +105,26 @@ def test_followers_and_other_services_are_not_the_program(settings, client_id, i
     rule = Rule(Settings(effect="watch", of_program=True, **settings))
 
     assert rule.applies_to("10.0.0.2", client_id) == is_program
+
+
+@pytest.mark.parametrize(
+    "client_id",
+    ["kafka-chaos-demo-1f0c-StreamThread-1-consumer", "kafka-chaos-producer", "kafka-chaos2"],
+)
+def test_only_the_clients_of_this_run_are_not_the_program(client_id):
+    run_id = "0123456789abcdef"
+    routes = ProgramRoutes(own_prefix=client_prefix(run_id))
+    rule = Rule(Settings(effect="watch", **routes.senders()))
+    own = ClientSettings(
+        run_id=run_id, seed=1, process=3, history="", bootstrap="unused", topic="in",
+        app_formats={"inputs": {}},
+    ).kafka_config("producer")["client.id"]  # fmt: skip
+
+    assert rule.applies_to("10.0.0.2", client_id)
+    assert not rule.applies_to("10.0.0.2", own)
+    assert not rule.applies_to("10.0.0.2", CLIENT_CONFIG["client.id"])
+    assert Rule(Settings(effect="drop")).applies_to("10.0.0.2", own)
+    assert process_of_client(own) == process_of_client("kafka-chaos-producer-3") == 3
 
 
 def test_a_refusal_changes_only_acks_and_the_errors_that_this_causes():

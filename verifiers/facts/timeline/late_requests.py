@@ -8,7 +8,9 @@ from harness.core.hit import Hit
 from harness.journals.faults import FOR_EVER_NS, RecordedFault
 from harness.journals.reasons import fault_text
 
-_CLIENT_ID = re.compile(r"(?:kafka-chaos-)?(?:producer|transactor|member|consumer|reader)-(\d+)")
+_CLIENT_ID = re.compile(
+    r"(?:kafka-chaos-(?:[0-9a-f]{8}-)?)?(?:producer|transactor|member|consumer|reader)-(\d+)"
+)
 """The ids that `workloads.clients.settings.ClientSettings.kafka_config` assigns."""
 
 

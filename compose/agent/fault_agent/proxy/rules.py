@@ -42,6 +42,7 @@ class Settings:
     ms: int = 0
     until_key: int | None = None
     of_program: bool = False
+    own_prefix: str = f"{OBSERVER_ID}-"
     addresses: tuple[str, ...] = ()
     other_addresses: tuple[str, ...] = ()
     before: bool = False
@@ -89,10 +90,9 @@ class Rule:
         settings = self.settings
         if settings.addresses:
             return address in settings.addresses
-        # In a run with a program, the ids of all other clients begin with OBSERVER_ID.
         is_limited = settings.of_program or settings.effect == "cut_off"
-        is_other = client_id.startswith(OBSERVER_ID) or address in settings.other_addresses
-        return not (is_limited and is_other)
+        is_own = client_id == OBSERVER_ID or client_id.startswith(settings.own_prefix)
+        return not (is_limited and (is_own or address in settings.other_addresses))
 
     def selects(self, route: Route, request: Request) -> bool:
         """Count a request, and return whether to hit it."""
