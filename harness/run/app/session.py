@@ -79,7 +79,9 @@ class AppSession:
         self._other_topics = OtherTopics(spec, context, admin)
         self.instances = InstanceSet(runtime, self.record, context.progress.say)
         limit_s = _OVERRUN * duration_s + _OVERRUN_S
-        self.watch = TrafficWatch(context.cluster, admin, runtime.addresses(), limit_s)
+        self.watch = TrafficWatch(
+            context.cluster, admin, runtime.addresses(), limit_s, context.run_id
+        )
         self.routes = self.watch.routes
         self._connections = None
         if isinstance(runtime, CommandRuntime) and (brokers := admin.addresses()):

@@ -7,7 +7,7 @@ from typing import Any
 from uuid import uuid4
 
 from harness.cluster.admin import Admin
-from harness.core.app_traffic import AppProfile, ProgramRoutes, Traffic
+from harness.core.app_traffic import AppProfile, ProgramRoutes, Traffic, client_prefix
 from harness.core.cluster import Cluster, Lease
 from harness.core.errors import KafkaChaosError
 from harness.core.kafka_apis import api_key, api_name
@@ -56,7 +56,7 @@ class TrafficWatch:
     """
 
     def __init__(
-        self, cluster: Cluster, admin: Admin, addresses: Sequence[str], limit_s: float
+        self, cluster: Cluster, admin: Admin, addresses: Sequence[str], limit_s: float, run_id: str
     ) -> None:
         self.routes = ProgramRoutes()
         self._cluster, self._limit_s = cluster, limit_s
@@ -67,6 +67,7 @@ class TrafficWatch:
                 routes = ProgramRoutes(
                     ports=_ports(cluster, admin),
                     addresses=tuple(addresses),
+                    own_prefix=client_prefix(run_id),
                     other_addresses=tuple(
                         a for n in cluster.nodes for a in cluster.layout_of(n).addresses
                     ),
