@@ -1,6 +1,9 @@
 """Rejects templates that would not give the records that their author expects."""
 
 import json
+import re
+from difflib import get_close_matches
+from itertools import chain
 
 from harness.app_records import templates
 from harness.app_records.finder import IdFinder
@@ -9,7 +12,7 @@ from harness.app_records.render import InputRecord, Renderer
 from harness.app_records.schema import load_schema
 from harness.app_records.templates import PLACEHOLDERS, SAMPLE_RUN
 from harness.core.app import FEED
-from harness.core.app_formats import DEFAULT_RECORD, AppFormats
+from harness.core.app_formats import DEFAULT_RECORD, AppFormats, InputFormat
 from harness.core.errors import UsageError
 
 
@@ -20,8 +23,7 @@ def sample_records(formats: AppFormats) -> dict[str, InputRecord]:
     samples = {}
     for topic, own in formats.inputs.items():
         of_topic = f" for {topic}" if len(formats.inputs) > 1 and topic != FEED else ""
-        flags = ("--app-record", "--app-key", *(f"--app-header {name}" for name in own.headers))
-        for flag, template in zip(flags, own.templates, strict=True):
+        for flag, template in _by_flag(own):
             _check_text(f"{flag}{of_topic}", template, formats)
         if not templates.is_function(own.record):
             _check_json(f"--app-record{of_topic}", topic, formats)
@@ -29,13 +31,28 @@ def sample_records(formats: AppFormats) -> dict[str, InputRecord]:
     return samples
 
 
+def template_warnings(formats: AppFormats) -> list[str]:
+    """Return a warning for each template with text that only looks like a placeholder."""
+    known = ", ".join(f"{{{name}}}" for name in PLACEHOLDERS)
+    return [
+        f"Warning: {flag} has {', '.join(map(_with_hint, unknown))}, which is sent unchanged. "
+        f"The placeholders are {known}."
+        for flag, text in dict.fromkeys(chain(*map(_by_flag, formats.inputs.values())))
+        if (unknown := templates.unknown_placeholders(text))
+    ]
+
+
+def _with_hint(literal: str) -> str:
+    near = get_close_matches(re.findall(r"[\w$]+", literal.lower())[0], PLACEHOLDERS, 1, 0.7)
+    return f"{literal} (did you mean {{{near[0]}}}?)" if near else literal
+
+
+def _by_flag(own: InputFormat) -> list[tuple[str, str]]:
+    flags = ("--app-record", "--app-key", *(f"--app-header {name}" for name in own.headers))
+    return list(zip(flags, own.templates, strict=True))
+
+
 def _check_text(subject: str, template: str, formats: AppFormats) -> None:
-    if unknown := templates.unknown_placeholders(template):
-        known = ", ".join(f"{{{name}}}" for name in PLACEHOLDERS)
-        raise UsageError(
-            f"{subject} has the unknown placeholder {', '.join(unknown)}: only {known} are filled "
-            "in. In a JSON string, write a literal brace as \\u007b."
-        )
     for name in IdFinder(formats, SAMPLE_RUN).forms:
         span = NUMBER_FORMS[name].span
         if constants := [number for number in integers_in(template.encode()) if number in span]:

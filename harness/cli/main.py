@@ -107,6 +107,7 @@ def run(
     as_json: Json = False,
 ) -> None:
     """Start a cluster, inject faults under load, verify the history and write a report."""
+    from harness.app_records.check import template_warnings
     from harness.campaigns.shared.early_spark import EarlySpark
     from harness.campaigns.shared.single_run import run_and_verify
     from harness.cli.watch import watch_program
@@ -115,6 +116,9 @@ def run(
 
     if watch and (as_json or keep_cluster != "never"):
         raise UsageError("--watch cannot be combined with --json or --keep-cluster.")
+    setup = workload_hooks(scenario.workload).app_setup_plan
+    for warning in template_warnings(setup.formats) if setup else ():
+        console.say(warning)
 
     def runner_of(scenario: Scenario, progress: Progress) -> Runner:
         client = "" if scenario.client is None else f" · {scenario.client}"

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 import typer
 
-from harness.app_records.check import sample_records
+from harness.app_records.check import sample_records, template_warnings
 from harness.cli import console
 from harness.cli.file_kinds import kind_of_file
 from harness.cli.nightly import explicit_flags
@@ -100,6 +100,8 @@ def validate(scenario: Scenario, seed: int, as_json: Json = False) -> None:
         console.say(f"- {line}")
     if setup := workload_hooks(scenario.workload).app_setup_plan:
         document["records"] = _print_records(setup.formats)
+        for warning in template_warnings(setup.formats):
+            console.say(warning)
     if spec.client_config:
         summary = summarize_client_properties(Path(spec.client_config))
         document["client_config"] = asdict(summary)

@@ -179,7 +179,6 @@ def test_a_broken_schema_is_a_usage_error(tmp_path, suffix, text):
     ("flags", "message"),
     [
         ({"app_key": "int32:{uuid}"}, "integer of 32 bits"),
-        ({"app_header": ["a={guid}"]}, "--app-header a has the unknown placeholder"),
         ({"app_key": "{id}", "app_ordered": "on"}, "keys that repeat"),
         ({"app_topic_record": ["typo={id}"]}, "names 'typo'"),
         ({"app_registry": "registry"}, "must be a URL or a service"),

@@ -5,6 +5,7 @@ from contextlib import suppress
 from dataclasses import fields, replace
 from pathlib import Path
 from typing import get_type_hints
+from unittest.mock import Mock
 
 import pytest
 
@@ -61,12 +62,11 @@ def test_a_second_value_is_refused_by_the_name_of_its_flag(invoke, more):
 @pytest.mark.parametrize(
     ("template", "message"),
     [
-        ('{"a": "{guid}", "id": "{id}", "t": {time}}', "placeholder {guid}, {time}:"),
+        ('{"a": "{guid}", "id": "{id}", "t": {time}}', "not valid JSON"),
+        ("{guid}", "must contain {id}"),
         ("{key}", "must contain {id}"),
         ("order{number}", "inside a word"),
         ("{number},1234567890", "could be taken for a {number}"),
-        ("{id},{{ random.int(1, 5) }}", "placeholder { random.int(1, 5) }"),
-        ("{id} ${KEY} {key:03d}", "placeholder {KEY}, {key:03d}"),
         ('{"id": {id}}', "not valid JSON"),
         ("{'id': '{id}'}", "not valid JSON"),
         ('{id: "{id}"}', "not valid JSON"),
@@ -86,6 +86,34 @@ def test_a_mistake_in_a_template_is_named(invoke, template, message):
 )
 def test_other_templates_are_unchanged(template):
     assert scenario_of({**APP, "app_record": template}).workload.app_record == template
+
+
+@pytest.mark.parametrize(
+    ("literal", "shown"),
+    [
+        ("{name}", "has {name}, which is sent unchanged"),
+        ("{guid}", "{guid} (did you mean {uuid}?)"),
+        ("${KEY} {key:03d}", "{KEY} (did you mean {key}?), {key:03d} (did you mean {key}?)"),
+        ("{{ random.int(1, 5) }}", "{ random.int(1, 5) },"),
+        ("{$}", "{$},"),
+    ],
+)
+def test_a_literal_in_braces_is_sent_unchanged_with_one_warning(invoke, literal, shown):
+    code, _, err = invoke("validate", *FLAGS, "--app-input=b", "--app-record", f"{{id}} {literal}")
+
+    assert code == 0
+    assert f"n0000000000 {literal}" in err
+    assert (err.count("Warning"), err.count(shown)) == (1, 1)
+
+
+@pytest.mark.parametrize(("header", "warnings"), [("a=Dear {name}", 1), ("a={{ key }} {}", 0)])
+def test_run_warns_before_it_starts_anything(invoke, monkeypatch, header, warnings):
+    monkeypatch.setattr("harness.cli.main.stoppable", Mock(side_effect=UsageError("not started")))
+
+    _, _, err = invoke("run", *FLAGS, "--app-header", header)
+
+    assert "not started" in err
+    assert err.count("Warning: --app-header a has") == warnings
 
 
 def test_a_stored_run_with_an_unknown_placeholder_opens(tmp_path):
