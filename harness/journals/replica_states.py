@@ -4,7 +4,7 @@ Fields are separated by spaces, and a complete line ends in " .". Times are on t
 of the Docker host. The file is empty if the node had no sampler.
 
     R partition first_ns last_ns start end watermark epoch version min_isr isr .
-    D partition time_ns end epoch producers aborted epochs last_stable_offset .
+    D partition time_ns end epoch producers aborted epochs last_stable_offset [expiry_ns] .
     C time_ns wall_ms .
     E the error of a reading
 """
@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from harness.core.errors import HistoryUnreadable
+from harness.journals.faults import FOR_EVER_NS
 
 REPLICA_STATES = "replica-states.log"
 READING_NS = 10_000_000
@@ -55,13 +56,17 @@ class ReplicaState(NamedTuple):
 
 
 class DerivedState(NamedTuple):
-    """The DERIVED_PARTS of a log that is committed from 0 to `end`, and ends in `epoch`."""
+    """The DERIVED_PARTS of a log that is committed from 0 to `end`, and ends in `epoch`.
+
+    The producers are those that Kafka cannot have expired, and stay the same until `expiry_ns`.
+    """
 
     broker: int
     time_ns: int
     end: int
     epoch: int
     parts: tuple[str, ...]
+    expiry_ns: int = FOR_EVER_NS
 
 
 @dataclass(slots=True)
@@ -110,9 +115,9 @@ def _add(fields: list[str], broker: int, states: NodeStates) -> None:
                 )
             )
         case ["D", partition, time_ns, end_offset, last_epoch, *parts]:
-            state = DerivedState(
-                broker, int(time_ns), int(end_offset), int(last_epoch), tuple(parts)
-            )
+            count, log = len(DERIVED_PARTS), (int(time_ns), int(end_offset), int(last_epoch))
+            expiry_ns = int(parts[count]) if parts[count:] else FOR_EVER_NS
+            state = DerivedState(broker, *log, tuple(parts[:count]), expiry_ns)
             states.derived[partition].append(state)
         case ["C", time_ns, wall_ms]:
             states.clock.append((int(time_ns), int(wall_ms)))

@@ -13,10 +13,13 @@ import java.util.Map;
 
 /**
  * Describes the state that a broker derives from a log, whenever the log is idle and wholly committed. Logs from
- * which records can have been removed are left out, because replicas remove them independently.
+ * which records can have been removed are left out, because replicas remove them independently. So are
+ * producers that Kafka may have expired, which a replica does when it loads its log, and otherwise only periodically.
  */
 final class DerivedState {
     private static final int SHOWN = 8;
+    /** Covers the time of a description, and drift between the wall clock and the monotonic one. */
+    private static final long MARGIN_MS = 1000;
 
     private Map<Object, Long> ends = new IdentityHashMap<>();
     private final Map<Object, Long> described = new IdentityHashMap<>();
@@ -32,9 +35,11 @@ final class DerivedState {
             Long end = number(log, "logEndOffset");
             ends.put(log, end);
             if (end.equals(earlier.get(log)) && isWhole(log, end) && !end.equals(described.put(log, end))) {
-                String line = describe(log, end);
+                long nowNs = System.nanoTime();
+                long nowMs = System.currentTimeMillis();
+                String line = describe(log, end, nowMs, nowNs);
                 // A truncation or an append in between would change the second description.
-                if (line.equals(describe(log, end)) && isWhole(log, end)) {
+                if (line.equals(describe(log, end, nowMs, nowNs)) && isWhole(log, end)) {
                     lines.append("D " + get(log, "topicPartition") + " " + System.nanoTime() + " " + line + " .\n");
                 }
             }
@@ -47,9 +52,26 @@ final class DerivedState {
                 && number(log, "logEndOffset") == end;
     }
 
-    private static String describe(Object log, long end) throws ReflectiveOperationException {
-        List<String> producers = rows(list(get(log, "activeProducers")),
-                "producerId", "producerEpoch", "lastSequence", "currentTxnStartOffset");
+    /** Returns producer.id.expiration.ms, or before Kafka 3.4 transactional.id.expiration.ms. */
+    private static long expirationMs(Object log) throws ReflectiveOperationException {
+        Object limit = get(get(log, "producerStateManager"), "producerStateManagerConfig maxProducerIdExpirationMs");
+        return limit instanceof Number ? ((Number) limit).longValue() : number(limit, "producerIdExpirationMs");
+    }
+
+    private static String describe(Object log, long end, long nowMs, long nowNs) throws ReflectiveOperationException {
+        List<Object> current = new ArrayList<>();
+        long expirationMs = expirationMs(log);
+        long oldestMs = nowMs;
+        for (Object producer : list(get(log, "activeProducers"))) {
+            // As in ProducerStateManager.isProducerExpired: by record timestamp, and never within a transaction.
+            long lastMs = number(producer, "currentTxnStartOffset") < 0 ? number(producer, "lastTimestamp") : nowMs;
+            if (nowMs - lastMs < expirationMs) {
+                current.add(producer);
+                oldestMs = Math.min(oldestMs, lastMs);
+            }
+        }
+        long expiryNs = nowNs + (oldestMs + expirationMs - nowMs - MARGIN_MS) * 1_000_000;
+        List<String> producers = rows(current, "producerId", "producerEpoch", "lastSequence", "currentTxnStartOffset");
         Collections.sort(producers);
         Object aborted = log.getClass().getMethod("collectAbortedTransactions", long.class, long.class).invoke(log, 0L, end);
         Object cache = Broker.optional(log, "leaderEpochCache");
@@ -68,7 +90,8 @@ final class DerivedState {
         return String.join(" ", Arrays.asList(
                 String.valueOf(end), String.valueOf(lastEpoch), summary(producers),
                 summary(rows(list(aborted), "producerId", "firstOffset", "lastOffset")),
-                summary(rows(epochs, "epoch", "startOffset")), String.valueOf(number(log, "lastStableOffset"))));
+                summary(rows(epochs, "epoch", "startOffset")), String.valueOf(number(log, "lastStableOffset")),
+                String.valueOf(expiryNs)));
     }
 
     private static List<String> rows(List<Object> entries, String... fields) throws ReflectiveOperationException {

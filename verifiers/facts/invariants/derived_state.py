@@ -30,8 +30,10 @@ def check_derived(
     for first, *others in by_key(known, lambda each: (each.end, each.epoch)).values():
         for other in others:
             findings.checked[Invariant.DERIVED_STATE] += 1
+            may_expire = max(first.time_ns, other.time_ns) >= min(first.expiry_ns, other.expiry_ns)
+            skipped = (*ignored, "producers") if may_expire else ignored
             for number, kind in enumerate(DERIVED_PARTS):
-                if kind not in ignored and first.parts[number] != other.parts[number]:
+                if kind not in skipped and first.parts[number] != other.parts[number]:
                     what = f"LEO and high watermark {first.end:,}, epoch {first.epoch}; "
                     what += _LEGENDS[number]
                     steps = [

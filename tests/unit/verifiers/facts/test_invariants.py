@@ -222,6 +222,22 @@ def test_replicas_derive_the_same_state_from_the_same_log(facts, expected):
     assert kinds(derived_state.check_derived, [], [first, other], ()) == expected
 
 
+@cases(
+    current=({"expiry": ns(21)}, "producers"), expires_in_between=({"expiry": ns(19)}, ""),
+    earlier_release=({"expiry": ""}, "producers"),
+    other_part=({"expiry": ns(19), "stable": 4}, "last-stable-offset"),
+)  # fmt: skip
+def test_a_producer_may_expire_between_two_readings(tmp_path, facts, expected):
+    (file := tmp_path / "states").write_text(
+        f"D orders-0 {ns(10)} 5 0 7:0:4:-1 none 0:0 5 {facts['expiry']} .\n"
+        f"D orders-0 {ns(20)} 5 0 none none 0:0 {facts.get('stable', 5)} {ns(900)} .\n"
+    )
+    states = read_replica_states(file, 1).derived["orders-0"]
+
+    for order in (states, states[::-1]):
+        assert kinds(derived_state.check_derived, [], order, ()) == expected
+
+
 def test_a_line_that_a_kill_has_cut_is_ignored_and_a_damaged_one_is_an_error(tmp_path):
     file, reading = tmp_path / "states", read(1, 10, 5, isr=(1, 2))
     line = reading.line("orders-0")
