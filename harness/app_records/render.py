@@ -17,6 +17,7 @@ from harness.core.app import (
     values_of_ids,
 )
 from harness.core.app_formats import AppFormats
+from harness.core.command_secrets import with_passwords
 from harness.core.errors import UsageError
 
 NO_KEY = "none"
@@ -40,6 +41,7 @@ class Renderer:
         self._formats, self._topic, self._run_id = formats, topic, run_id
         self._format = formats.inputs[topic]
         self._forms = templates.placeholders_in(*self._format.templates) & set(templates.ID_FORMS)
+        self._headers = {name: with_passwords(text) for name, text in self._format.headers.items()}
         record = self._format.record
         in_record = templates.placeholders_in(record)
         self._is_marked = in_record.isdisjoint(("id", "uuid"))
@@ -56,7 +58,7 @@ class Renderer:
         if path := self._formats.schemas.get(self._topic):
             prefix = bytes.fromhex(self._formats.prefixes.get(self._topic, ""))
             content = prefix + load_schema(path).encode(text)
-        headers = {name: _field(template, texts) for name, template in own.headers.items()}
+        headers = {name: _field(template, texts) for name, template in self._headers.items()}
         if self._is_marked:
             headers[INPUT_HEADER] = input_mark(value)
         key = None if own.key == NO_KEY else _field(own.key, texts)

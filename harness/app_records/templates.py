@@ -10,8 +10,11 @@ from pathlib import Path
 
 from harness.app_records.numbers import NUMBER_FORMS
 from harness.core.app import id_of, uuid_of, values_of_ids
+from harness.core.command_secrets import hide_passwords, with_passwords
 from harness.core.errors import UsageError
 from harness.core.input_limits import read_limited
+from harness.core.masking import DISTINCT_CHARS, MASKS
+from harness.core.passwords import is_secret_name, password_spans
 
 SAMPLE_RUN = "0123456789abcdef"
 ID_FORMS = ("id", "uuid", *NUMBER_FORMS)
@@ -21,10 +24,16 @@ LIKE_JSON = re.compile(r"""[\s\[]*(?:\{+\s*(?:\\?["'“]|\w+\s*:|/[/*])|\[\s*")"
 
 _MAX_BYTES = 900_000
 """Below Kafka's default max.message.bytes."""
+_MIN_SECRET_CHARS = 4
 _PICKLED = "pickled function:"
 _NAMES = "|".join(PLACEHOLDERS)
 _KNOWN = re.compile(rf"\{{\{{ *({_NAMES}) *\}}\}}|\{{({_NAMES})\}}")
-_ANY = re.compile(r"""\{ *[A-Za-z_$][\w.$-]*(?:\([^(){}]*\)|[:!|][^{}"\n]*)? *\}""")
+_ANY = re.compile(r"""\{(?!KC_SECRET_) *[A-Za-z_$][\w.$-]*(?:\([^(){}]*\)|[:!|][^{}"\n]*)? *\}""")
+_SECRET_HEADER = re.compile(
+    r"(?i)(authorization|authentication|cookie|jwt|(auth|app|application|client|functions"
+    r"|subscription)[._-]?key|session[._-]?id)$"
+)
+_SCHEME = re.compile(r"(?i)((bearer|basic|token|apikey) +)?")
 
 Encode = Callable[[str, str], bytes]
 """Takes an input's id and its key."""
@@ -53,6 +62,26 @@ def unknown_placeholders(template: str) -> list[str]:
 
 def fill(template: str, texts: Mapping[str, object]) -> str:
     return _KNOWN.sub(lambda match: str(texts[match[1] or match[2]]), template)
+
+
+def stored_header(name: str, template: object) -> str:
+    """Return a header's template with placeholders for its secrets. Ids are never part of one."""
+    text = f"{name}={template}"
+    begin = len(name) + 1
+    own = [edge for match in _KNOWN.finditer(text, begin) for edge in match.span()]
+    spans = password_spans(text)
+    if _SECRET_HEADER.search(name) or is_secret_name(name):
+        scheme = _SCHEME.match(text, begin)
+        edges = [scheme.end() if scheme else begin, *own, len(text)]
+        pieces = zip(edges[::2], edges[1::2], strict=True)
+        spans = [
+            (a, b) for a, b in pieces if b - a >= (DISTINCT_CHARS if own else _MIN_SECRET_CHARS)
+        ]
+    spans = [(a, b) for a, b in spans if a >= begin and not any(a <= n < b for n in own[::2])]
+    if name.lower().endswith("cookie"):
+        for value in re.findall(r"=([^;{}]{8,})", with_passwords(text[begin:])):
+            MASKS.add_password(value)
+    return hide_passwords(text, spans)[begin:]
 
 
 def stored_record(given: str | Encode, *, is_line: bool) -> str:

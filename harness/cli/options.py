@@ -20,7 +20,7 @@ from harness.cli.settings import (
     scenario_of,
 )
 from harness.cli.sources import STEPS, scenario_argument
-from harness.configuration.secret_flags import SECRET_FLAGS, hidden
+from harness.configuration.secret_flags import HEADER_FLAGS, SECRET_FLAGS, hidden
 from harness.core.command_secrets import placeholders_in, require_passwords
 from harness.core.errors import UsageError
 from harness.core.scenario import Scenario
@@ -234,15 +234,16 @@ def experiment(command: Callable[..., None]) -> Callable[..., None]:
 
 def stored_experiment(command: Callable[..., None]) -> Callable[..., None]:
     """Give a command the scenario and seed of the run at its `path`, and flags for passwords."""
+    kinds = dict.fromkeys(SECRET_FLAGS, str | None) | dict.fromkeys(HEADER_FLAGS, list[str] | None)
 
     def with_stored(given: Flags, **others: Any) -> None:  # noqa: ANN401
         context = given["context"]
-        typed = {name: given[name] for name in SECRET_FLAGS if _is_on_command_line(context, name)}
+        typed = {name: given[name] for name in kinds if _is_on_command_line(context, name)}
         command(*_stored_experiment(others["path"], typed, subject=command.__name__), **others)
 
     help_ = "The run's value again, if it has a password."
     flags: dict[str, Any] = {
-        name: Annotated[str | None, option(_spelling(name), help=help_)] for name in SECRET_FLAGS
+        name: Annotated[kind, option(_spelling(name), help=help_)] for name, kind in kinds.items()
     }
     _, _, *own_parameters = inspect.signature(command).parameters.values()
     by_keyword = [each.replace(kind=each.KEYWORD_ONLY) for each in own_parameters]

@@ -20,6 +20,7 @@ from harness.configuration.versions import reject_misspelt_versions
 from harness.core.app import FEED, INPUT_HEADER
 from harness.core.app_formats import AppFormats
 from harness.core.cluster_needs import cluster_to_start
+from harness.core.command_secrets import placeholders_in
 from harness.core.errors import UsageError
 from harness.core.scenario import Scenario
 from harness.core.workload_hooks import workload_hooks
@@ -128,7 +129,11 @@ def _print_records(formats: AppFormats) -> dict[str, dict[str, str]]:
 
     records: dict[str, dict[str, str]] = {}
     for topic, record in sample_records(formats).items():
-        headers = {f"header {n}": each for n, each in record.headers.items() if n != INPUT_HEADER}
+        secret = {
+            n: t.encode() for n, t in formats.inputs[topic].headers.items() if placeholders_in(t)
+        }
+        public = {**record.headers, **secret}
+        headers = {f"header {name}": each for name, each in public.items() if name != INPUT_HEADER}
         parts = {"key": None if topic == FEED else record.key, **headers, "value": record.text}
         records[topic] = {name: shown(each) for name, each in parts.items() if each is not None}
         if schema := formats.schemas.get(topic):

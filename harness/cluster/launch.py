@@ -76,6 +76,7 @@ def launch(spec: ClusterSpec, *, run: str, folder: Path, say: Say) -> DockerClus
         undo.callback(_remove, copies.remove)
         if file := read_compose_cluster(spec) if spec.compose else None:
             add_secrets(MASKS, file.document, [node.service for node in file.nodes])
+            MASKS.add_environment(file.secret_variables())
             build_services(file, say=say)
         if file and not file.replaced:
             images = {n.service: image_config(file, n.service, say=say) for n in file.nodes}

@@ -3,11 +3,13 @@
 from collections.abc import Mapping
 from typing import Any
 
+from harness.app_records.templates import stored_header
 from harness.configuration.descriptions import hide_fault_passwords
 from harness.core.command_secrets import hide_passwords
 
 SECRET_FLAGS = ("app", "app_feed", "app_dump", "app_setup", "app_registry", "client_cmd", "faults")
 """The settings that hold a run's commands."""
+HEADER_FLAGS = ("app_header", "app_topic_header")
 
 _CLIENT_COMMAND = "command:"
 
@@ -18,8 +20,14 @@ def hidden(name: str, value: Any) -> Any:  # noqa: ANN401 (any setting's value)
         parameters = value.get("parameters")
         has_commands = isinstance(parameters, Mapping) and "breaks" in parameters
         return _in_description(value) if has_commands else value
+    if name in HEADER_FLAGS and isinstance(value, list | tuple):
+        return type(value)(hidden(name, each) for each in value)
     if not isinstance(value, str):
         return value
+    if name in HEADER_FLAGS:
+        header, _, template = (part.strip() for part in value.partition("="))
+        stored = stored_header(header, template)
+        return value if stored == template else f"{header}={stored}"
     if name == "client" and value.startswith(_CLIENT_COMMAND):
         return _CLIENT_COMMAND + hide_passwords(value.removeprefix(_CLIENT_COMMAND).strip())
     if name == "faults":

@@ -13,21 +13,24 @@ from itertools import count
 
 from harness.core.errors import UsageError
 from harness.core.masking import DISTINCT_CHARS, MASKS
-from harness.core.passwords import is_secret_name, password_spans, without_passwords
+from harness.core.passwords import Spans, is_secret_name, password_spans, without_passwords
 
 _PLACEHOLDER = re.compile(r"\{((KC_SECRET_[0-9A-F]{8})(?:_\d+)?)\}")
 _passwords: dict[str, str] = {}
 
 
-def hide_passwords(command: str) -> str:
-    """Return a command with placeholders, and mask its secrets in logs from now on."""
+def hide_passwords(command: str, spans: Spans | None = None) -> str:
+    """Return a command with placeholders, and mask its secrets in logs from now on.
+
+    `spans` are the places of the passwords in a text that is not a command.
+    """
     _mask_inherited(command)
-    hidden = command
-    for number, (start, end) in enumerate(reversed(password_spans(command))):
+    hidden, spans = command, password_spans(command) if spans is None else spans
+    for number, (start, end) in enumerate(reversed(spans)):
         password = command[start:end]
         if _PLACEHOLDER.search(password):
             continue
-        rest = f"{number} {without_passwords(command)}".encode(errors="replace")
+        rest = f"{number} {without_passwords(command, spans)}".encode(errors="replace")
         name = _remember(f"KC_SECRET_{zlib.crc32(rest):08X}", password)
         hidden = f"{hidden[:start]}{{{name}}}{hidden[end:]}"
     for match in _PLACEHOLDER.finditer(hidden):
@@ -45,8 +48,7 @@ def _mask_inherited(command: str) -> None:
     """Mask the secrets in the environment. A short one counts only if the command names it."""
     named = re.findall(r"\$\{?(\w+)", command)
     for name, value in os.environ.items():
-        if name in named or "://" in value:
-            MASKS.add_passwords_in(value)
+        MASKS.add_passwords_in(value)
         if is_secret_name(name) and (name in named or len(value) >= DISTINCT_CHARS):
             MASKS.add(name, value)
 
@@ -74,8 +76,8 @@ def password_variables() -> dict[str, str]:
 def require_passwords(commands: list[tuple[str, str]]) -> None:
     """Raise UsageError if a password is not known. Each command follows its flag."""
     lines = [
-        f"The password in `{command}` was not stored: give {flag} again, with the same command, "
-        f"or set {' and '.join(names)}."
+        f"The password in `{command}` was not stored: give {flag} again, with the same "
+        f"{'header' if flag.endswith('header') else 'command'}, or set {' and '.join(names)}."
         for flag, command in dict.fromkeys(commands)
         if (names := [m[1] for m in _PLACEHOLDER.finditer(command) if not _password_of(m)])
     ]

@@ -5,7 +5,7 @@ import re
 import shlex
 from collections.abc import Mapping
 from contextlib import suppress
-from urllib.parse import quote, unquote
+from urllib.parse import unquote
 
 from harness.core.passwords import is_secret_name, password_spans
 
@@ -23,7 +23,7 @@ class Masks:
 
     def __init__(self) -> None:
         self._names: dict[str, str] = {}
-        self._compiled: tuple[int, re.Pattern[str]] | None = None
+        self._compiled: tuple[list[str], re.Pattern[str]] | None = None
 
     def __bool__(self) -> bool:
         return bool(self._names)
@@ -33,8 +33,7 @@ class Masks:
         lines = [line.strip() for line in value.splitlines()]
         for line in lines:
             if line and (len(lines) == 1 or not _COMMONPLACE.fullmatch(line)):
-                encoded = quote(line, safe="", errors="replace")
-                for spelling in (line, json.dumps(line)[1:-1], encoded, unquote(line)):
+                for spelling in (line, unquote(line)):
                     self._names.setdefault(spelling, name)
 
     def add_password(self, written: str) -> None:
@@ -57,20 +56,33 @@ class Masks:
     def apply(self, text: str) -> str:
         if not self._names:
             return text
-        if self._compiled is None or self._compiled[0] != len(self._names):
+        if self._compiled is None or len(self._compiled[0]) != len(self._names):
             values = sorted(self._names, key=len, reverse=True)
-            self._compiled = len(values), re.compile("|".join(map(_pattern, values)))
-        return self._compiled[1].sub(lambda match: f"{{hidden:{self._names[match[0]]}}}", text)
+            # The empty group after each value shows which one has matched.
+            self._compiled = values, re.compile("|".join(f"{_pattern(v)}()" for v in values))
+        values, pattern = self._compiled
+        return pattern.sub(
+            lambda match: f"{{hidden:{self._names[values[(match.lastindex or 0) - 1]]}}}", text
+        )
 
     def apply_to_bytes(self, content: bytes) -> bytes:
         return self.apply(content.decode(errors="surrogateescape")).encode(errors="surrogateescape")
 
 
 def _pattern(value: str) -> str:
+    spellings = re.sub(r"[^0-9A-Za-z]", lambda match: _spellings(match[0]), value)
     if len(value) >= DISTINCT_CHARS:
-        return re.escape(value)
-    # MySQL's clients take the password directly after -p.
-    return rf"(?:(?<![^\W_])|(?<=-p)){re.escape(value)}(?![^\W_])"
+        return spellings
+    # MySQL's clients take the password directly after -p, and a URL after an escape such as %3D.
+    return rf"(?:(?<![^\W_])|(?<=-p)|(?<=%[23]\w)){spellings}(?![^\W_])"
+
+
+def _spellings(character: str) -> str:
+    """Libraries differ in which characters they escape, so each one may be escaped or not."""
+    in_url = "".join(f"%{byte:02x}" for byte in character.encode(errors="replace"))
+    escaped = {"/": r"\/", " ": "+"}.get(character) or json.dumps(character)[1:-1]
+    forms = dict.fromkeys((in_url, escaped, f"\\u{ord(character):04x}", character))
+    return f"(?i:{'|'.join(map(re.escape, forms))})"
 
 
 MASKS = Masks()

@@ -1,6 +1,10 @@
 """Recognise passwords, tokens and keys in commands, URLs and the names of variables."""
 
 import re
+from collections.abc import Sequence
+from functools import lru_cache
+
+Spans = Sequence[tuple[int, int]]
 
 _NAME = (
     r"(?:pass(?:word|wd|phrase)|(?<![a-z])(?:db|pg|ssh)?pass|pwd|(?<![a-z])pw|secret|token"
@@ -45,7 +49,8 @@ def is_secret_name(name: str) -> bool:
     return name not in ("PWD", "OLDPWD") and re.search(rf"(?i){_NAME}$", name) is not None
 
 
-def password_spans(text: str) -> list[tuple[int, int]]:
+@lru_cache(maxsize=1024)
+def password_spans(text: str) -> Spans:
     """Return the disjoint ranges of literal passwords with their quotes, in order."""
     matches = (match for pattern in _PATTERNS for match in re.finditer(pattern, text))
     literal = (each.span("secret") for each in matches if not _NO_LITERAL.fullmatch(each["secret"]))
@@ -58,8 +63,8 @@ def password_spans(text: str) -> list[tuple[int, int]]:
     return spans
 
 
-def without_passwords(text: str) -> str:
+def without_passwords(text: str, spans: Spans | None = None) -> str:
     """Return a text for display, from which the passwords cannot be restored."""
-    for start, end in reversed(password_spans(text)):
+    for start, end in reversed(password_spans(text) if spans is None else spans):
         text = f"{text[:start]}{{hidden}}{text[end:]}"
     return text

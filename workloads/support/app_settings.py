@@ -8,7 +8,13 @@ from typing import get_args
 from urllib.parse import urlsplit
 
 from harness.app_records.numbers import UNUSED_PRODUCER
-from harness.app_records.templates import has_id, is_function, placeholders_in, stored_record
+from harness.app_records.templates import (
+    has_id,
+    is_function,
+    placeholders_in,
+    stored_header,
+    stored_record,
+)
 from harness.core.app import DUMP, ENDPOINT, FEED, KEYS, AppSpec, Guarantee
 from harness.core.app_dependencies import AUTO_ENDPOINT
 from harness.core.app_formats import DEFAULT_KEY, DEFAULT_RECORD, AppFormats, AppSetup, InputFormat
@@ -90,16 +96,17 @@ class AppSettings(Load):
         is_line = bool(self.app_feed) and not self.feed_url
         commands = ("app", "app_feed", "app_dump", "app_setup", "app_registry")
         lists = ("app_input", "app_output", "app_joined", "app_require")
-        pairs: dict[str, Callable[[str], str]] = {
-            "app_header": str, "app_topic_header": str, "app_topic_key": str,
-            "app_topic_record": lambda text: stored_record(text, is_line=False),
-            "app_topic_schema": os.path.abspath,
+        pairs: dict[str, Callable[[str, str], str]] = {
+            "app_header": stored_header, "app_topic_header": stored_header,
+            "app_topic_key": lambda _, text: str(text),
+            "app_topic_record": lambda _, text: stored_record(text, is_line=False),
+            "app_topic_schema": lambda _, path: os.path.abspath(path),
         }  # fmt: skip
         return {
             **{name: hide_passwords(text) for name in commands if (text := getattr(self, name))},
             **{name: ",".join(_names(getattr(self, name))) or None for name in lists},
             **{
-                name: tuple((key, plain(text)) for key, text in dict(getattr(self, name)).items())
+                name: tuple((k, plain(k, text)) for k, text in dict(getattr(self, name)).items())
                 for name, plain in pairs.items()
             },
             "app_record": stored_record(self.app_record, is_line=is_line),

@@ -183,7 +183,8 @@ def _with_document(topology: Topology, file: ComposeFile, document: Mapping[str,
     def to_yaml(document: Mapping[str, Any]) -> str:
         return header + yaml.safe_dump(document, sort_keys=False, allow_unicode=True, width=100)
 
-    shown = without_secrets(document, [*(node.service for node in topology.nodes), AGENT_SERVICE])
+    nodes = [*(node.service for node in topology.nodes), AGENT_SERVICE]
+    shown = without_secrets(document, nodes, file.secret_variables())
     for node in (node for node in topology.nodes if node.properties):
         # A built-in node has none of the user's secrets.
         for kind in ("services", "configs"):

@@ -6,6 +6,7 @@ import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
+from tempfile import NamedTemporaryFile
 from typing import Any
 
 from harness.cluster.compose_files.app_service import AppService
@@ -39,7 +40,7 @@ from harness.cluster.compose_files.services import (
 from harness.core.cluster import ClusterSpec, NodeKind
 from harness.core.errors import EnvironmentBroken, UsageError
 from harness.core.input_limits import MAX_SETTINGS_FILE_BYTES
-from harness.core.passwords import without_passwords
+from harness.core.passwords import is_secret_name, without_passwords
 from harness.machine.programs import last_error_line, run
 from harness.machine.user_yaml import read_yaml_text
 from harness.security.client_properties import summarize_client_properties
@@ -48,6 +49,8 @@ _CONFIG_S = 60.0
 _UNSET_VARIABLE = re.compile(r'The \\?"?(\w+)\\?"? variable is not set')
 _QUOTED_VALUE = re.compile(r"(unterminated quoted value|in variable name) .*")
 """Compose quotes the rest of a malformed env_file."""
+_VARIABLE = re.compile(r"(?am)(?:\$\{?|^(?:export )?)([A-Za-z_]\w*)(?::?-([^${}\n]*)\})?")
+"""A variable that a Compose file uses, with its default, or that a .env file defines."""
 _IMAGE_WITH_GAP = re.compile(r"^[/:]|[/:@-]$|/[/:]|:[-.]")
 
 
@@ -105,6 +108,22 @@ class ComposeFile:
         """Whether a node runs Kafka's GraalVM native image, which has no JVM."""
         services = self.document["services"]
         return any(image_name(services[n.service]).endswith("kafka-native") for n in self.nodes)
+
+    def secret_variables(self) -> dict[str, str]:
+        """Return the values that Compose substitutes for the variables with secret names."""
+        folder = self.paths[0].parent
+        files = [path for path in (*self.paths, folder / ".env") if path.is_file()]
+        used = _VARIABLE.findall("\n".join(path.read_text(errors="replace") for path in files))
+        wanted = {n: f"${{{n}:-{default}}}" for n, default in sorted(used) if is_secret_name(n)}
+        if not wanted:
+            return {}
+        # Only Compose knows all the rules of .env files.
+        with NamedTemporaryFile("w", suffix=".json") as file:
+            json.dump({"name": "x", "services": {"x": {"image": "x", "environment": wanted}}}, file)
+            file.flush()
+            command = [*compose_command([Path(file.name)]), "--project-directory", str(folder)]
+            values = _config(command, str(folder / ".env"))[0]["services"]["x"]["environment"]
+        return {name: value.replace("$$", "$") for name, value in values.items() if value}
 
     def _count(self, kind: NodeKind) -> int:
         return sum(node.kind == kind for node in self.nodes)

@@ -56,10 +56,19 @@ def without_variables(log: bytes, variables: Collection[tuple[str, str]]) -> byt
     return log
 
 
-def without_secrets(document: Mapping[str, Any], nodes: Collection[str]) -> dict[str, Any]:
-    """Return a copy without private variables, passwords, inline files and `x-` values."""
-    masks = Masks()
+def without_secrets(
+    document: Mapping[str, Any],
+    nodes: Collection[str],
+    substituted: Mapping[str, str] | None = None,
+) -> dict[str, Any]:
+    """Return a copy without private variables, passwords, inline files and `x-` values.
+
+    `substituted` secrets are masked in commands, and elsewhere if no setting can equal them.
+    """
+    masks, anywhere, secrets = Masks(), Masks(), substituted or {}
     add_secrets(masks, document, nodes)
+    masks.add_environment(secrets)
+    anywhere.add_environment({n: v for n, v in secrets.items() if len(v) >= 2 * DISTINCT_CHARS})
 
     def redact(part: Any, path: tuple[str, ...]) -> Any:  # noqa: ANN401 (any part of a document)
         if isinstance(part, Mapping):
@@ -73,10 +82,9 @@ def without_secrets(document: Mapping[str, Any], nodes: Collection[str]) -> dict
             return part
         if _SECRET.search(path[-1]) or is_secret_name(path[-1]) or _LOGIN.search(part):
             return HIDDEN
-        if set(path[2:3]) & set(_FREE_TEXT) and not path[-1].startswith("kafka-chaos"):
-            plain = part.replace("$$", "$")
-            part = part if masks.apply(plain) == plain else masks.apply(plain)
-        return without_passwords(part)
+        is_free = set(path[2:3]) & set(_FREE_TEXT) and not path[-1].startswith("kafka-chaos")
+        masked = (masks if is_free else anywhere).apply(plain := part.replace("$$", "$"))
+        return without_passwords(part if masked == plain else masked)
 
     shown: dict[str, Any] = redact(document, ())
     for name, service in document["services"].items():

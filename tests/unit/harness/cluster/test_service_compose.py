@@ -1,5 +1,7 @@
 """A service's Compose file: the replacement of its Kafka, the order of starts, and `init`."""
 
+import re
+
 import pytest
 import yaml
 
@@ -137,3 +139,28 @@ def test_init_writes_a_file_that_is_valid_once_it_is_filled_in(tmp_path, invoke)
     path.write_text(text.replace(": FILL_IN", ": '{id}'").replace("# app-", "app-"))
     assert invoke("validate", str(path))[0] == 0
     assert "already exists" in invoke(*words)[2]
+
+
+def test_secrets_that_compose_substitutes_are_not_saved(tmp_path, monkeypatch):
+    (tmp_path / ".env").write_text(
+        "export S3_SECRET='ti$ger 1' # quoted\nDB_PASS=kafka\nREGION=north\n"
+        "OLD_TOKEN=tiger2\nARGUMENTS=use ${OLD_TOKEN}\nLONG_TOKEN=tiger3tiger3tiger3\n"
+    )
+    monkeypatch.setenv("SHELL_TOKEN", "tiger4")
+    seed = """
+  seed:
+    image: kafka/seed
+    entrypoint: [login, "${S3_SECRET}", "$SHELL_TOKEN"]
+    command: [sh, -c, "load ${REGION} ${ARGUMENTS} ${UNSET_TOKEN:-tiger5} ${DB_PASS} $$PASS"]
+    healthcheck: {test: "check ${S3_SECRET:?}"}
+    working_dir: /${LONG_TOKEN}
+"""
+
+    topology, started = adapted(scenario(tmp_path, FILE + seed, compose_service=["seed"]))
+
+    saved = yaml.safe_load(topology.shown)["services"]["seed"]
+    assert not re.search(r"ti\$*ger", topology.shown)
+    assert saved["command"][2].startswith("load north use {hidden:OLD_TOKEN} {hidden:UNSET_TOKEN}")
+    assert "{hidden:DB_PASS}" in saved["command"][2]
+    assert saved["image"] == "kafka/seed"
+    assert started["seed"]["entrypoint"] == ["login", "ti$$ger 1", "tiger4"]

@@ -6,6 +6,8 @@ from pathlib import Path
 
 import pytest
 
+from harness.app_records.render import Renderer
+from harness.app_records.templates import SAMPLE_RUN, stored_header
 from harness.cli.night_file import read_night
 from harness.cli.scenario_file import scenario_text
 from harness.cli.settings import scenario_of
@@ -22,6 +24,7 @@ from harness.run.scenario_run import ScenarioRun
 
 DUMP = "PGPASSWORD=tiger42 psql -c 'select 1'"
 APP = {"app": "./worker", "app_input": "in", "app_dump": DUMP}
+HEADER = "Authorization=Bearer tiger42"
 FAULT = "own_command(./break --token tiger42, heals=./heal --password=tiger42, sees=./look)"
 
 
@@ -94,6 +97,8 @@ def test_commands_that_differ_only_in_the_password_keep_their_own():
         APP,
         {"app": "./w --token tiger42", "app_feed": "mysql -ptiger42", "app_output": "out"},
         {"faults": FAULT},
+        {**APP, "app_dump": "./dump", "app_header": ["Authorization=Bearer tiger42"]},
+        {**APP, "app_dump": "./dump", "app_topic_header": ["in/X-Api-Key=tiger42"]},
         {"client_cmd": "./client --password tiger42"},
     ],
 )
@@ -112,7 +117,9 @@ def test_a_run_stores_no_password_and_cannot_start_without_it(flags, passwords):
 
 
 def test_a_campaign_gets_no_password(tmp_path):
-    (tmp_path / "n.yaml").write_text(json.dumps({**APP, "faults": [FAULT, "app_kill"]}))
+    (tmp_path / "n.yaml").write_text(
+        json.dumps({**APP, "faults": [FAULT, "app_kill"], "app_header": [HEADER]})
+    )
 
     assert "tiger" not in repr(read_night(tmp_path / "n.yaml", below={}, seed=1))
     assert parse_fault(hidden("faults", FAULT)) == parse_fault(FAULT)
@@ -180,3 +187,99 @@ def test_an_error_quotes_no_password(invoke):
 
     assert code == 2
     assert "tiger" not in out + err
+
+
+@pytest.mark.parametrize(
+    "spelling",
+    [
+        "a%2Fb%2Bc%20%26d%C3%A9%21", "a%2fb%2bc+%26d%c3%a9!", "a/b%2Bc%20%26d%C3%A9!",
+        r"a\/b+c &d\u00e9!", r"a/b\u002Bc \u0026d\u00E9!", r"a/b+c \u0026dé!",
+    ],
+)  # fmt: skip
+def test_a_secret_is_masked_whichever_characters_a_library_escapes(spelling):
+    masks = Masks()
+    masks.add_environment({"OTHER": "something else", "TOKEN": "a/b+c &dé!", "PW": "abc"})
+
+    assert masks.apply(f"x={spelling}&y%3Dabc") == "x={hidden:TOKEN}&y%3D{hidden:PW}"
+    assert masks.apply("a/b-c &dé! A/B+C &Dé! abcd") == "a/b-c &dé! A/B+C &Dé! abcd"
+
+
+@pytest.mark.parametrize(
+    "value",
+    ["-Xmx1g -Djavax.net.ssl.keyStorePassword=tiger42", "Host=db;Password=tiger42;Port=1"],
+)
+def test_a_password_inside_any_variable_of_the_shell_is_masked(monkeypatch, value):
+    monkeypatch.setenv("SHOP_OPTIONS", value)
+
+    hide_passwords("./worker")
+
+    assert MASKS.apply(value) == value.replace("tiger42", "{hidden:password}")
+
+
+@pytest.mark.parametrize(
+    ("name", "template"),
+    [
+        ("authorization", "Bearer tiger4242"),
+        ("Proxy-Authorization", "Basic tiger4242=="),
+        ("in/X-API-Key", "tiger4242"),
+        ("Ocp-Apim-Subscription-Key", "tiger4242"),
+        ("Cookie", "theme=dark; session=tiger4242"),
+        ("Cookie", "session=tiger4242; order={id}"),
+        ("X-Auth-Token", "{id}.tiger4242"),
+        ("Reply-To", "http://shop:tiger4242@host/{id}"),
+    ],
+)
+def test_a_secret_header_is_stored_as_a_placeholder_and_keeps_its_id(name, template):
+    stored = stored_header(name, template)
+
+    assert "tiger" not in stored + MASKS.apply(template)
+    assert ("{id}" in stored) == ("{id}" in template)
+    assert stored_header(name, stored) == stored
+    assert hidden("app_header", [f"{name} = {template}"]) == [f"{name}={stored}"]
+    assert with_passwords(stored) == template
+
+
+@pytest.mark.parametrize(
+    "header",
+    [
+        "Idempotency-Key=order-{id}", "Partition-Key=customers", "X-Token=t-{uuid}", "Author=tiger",
+        "Reply-To=http://host/?token={id}", "Authorization=", "Session-Id=1",
+        "no template",
+    ],
+)  # fmt: skip
+def test_other_headers_are_stored_unchanged(header):
+    assert hidden("app_header", [header]) == [header]
+
+
+def test_a_secret_header_is_sent_but_not_printed(invoke):
+    formats = scenario_of({**APP, "app_header": [HEADER]}).workload.formats
+    flags = ("--app=a", "--app-input=in", "--app-output=out", "--app-header", HEADER)
+
+    code, out, err = invoke("validate", *flags, "--json")
+
+    assert Renderer(formats, "in", SAMPLE_RUN)(0).headers["Authorization"] == b"Bearer tiger42"
+    assert code == 0
+    assert "Authorization: Bearer {KC_SECRET_" in err
+    assert not re.search("tiger|Warning", out + err)
+
+
+@pytest.mark.parametrize("flag", ["--app-header", "--app-topic-header"])
+def test_a_run_with_a_secret_header_is_repeated_with_it(invoke, tmp_path, passwords, flag):
+    header = f"in/{HEADER}" if "topic" in flag else HEADER
+    scenario = scenario_of({**APP, "app_dump": "./dump", flag[2:].replace("-", "_"): [header]})
+    run_dir = RunDir.create(tmp_path / "runs", scenario="app", seed=1)
+    run_dir.update(seed=1, **ScenarioRun(scenario).described())
+    path = str(run_dir.path)
+    passwords.clear()
+
+    assert f"give {flag} again, with the same header" in invoke("plan", "--again", path)[2]
+    assert invoke("plan", "--again", path, flag, header)[0] == 0
+    assert list(passwords.values()) == ["tiger42"]
+    passwords.clear()
+    assert "verdict" in invoke("shrink", path, flag, header)[2]
+
+    # Earlier releases stored the header itself.
+    file = run_dir.path / "run.json"
+    file.write_text(with_passwords(file.read_text()))
+    passwords.clear()
+    assert invoke("plan", "--again", path)[0] == 0
