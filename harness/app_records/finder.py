@@ -7,8 +7,9 @@ from harness.app_records.numbers import NUMBER_FORMS, integers_in
 from harness.app_records.registry import Registry, is_framed
 from harness.app_records.schema import load_schema, schema_module
 from harness.app_records.templates import placeholders_in
-from harness.core.app import values_of_ids
+from harness.core.app import id_of, values_of_ids
 from harness.core.app_formats import AppFormats
+from harness.core.masking import MASKS
 
 _MAX_LOOKALIKES = 8
 """About one in 283 passes the checksum, so only a few are tolerated."""
@@ -41,6 +42,13 @@ class IdFinder:
         if self.forms:
             values += self._of_numbers(integers_in(text))
         return list(dict.fromkeys(values))
+
+    def masked(self, line: bytes) -> bytes:
+        """Mask the secrets in a line, and append each id that one of them has overlapped."""
+        masked = MASKS.apply_to_bytes(line)
+        kept = set(self.in_text(masked))
+        lost = (id_of(self._run_id, value) for value in self.in_text(line) if value not in kept)
+        return b" ".join([masked, *map(str.encode, lost)])
 
     def in_record(self, message: Any) -> list[int]:  # noqa: ANN401 (the client's type)
         """Return the distinct values in the key, value or headers of a consumed record."""

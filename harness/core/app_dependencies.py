@@ -39,7 +39,7 @@ class Dependency(Protocol):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class EndpointState:
-    """`accepted` and `refused` count the requests since its start."""
+    """Since its start, it has `accepted` this many writes, and `refused` this many requests."""
 
     mode: EndpointMode
     accepted: int

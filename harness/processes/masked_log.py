@@ -2,6 +2,7 @@
 
 import os
 import threading
+from collections.abc import Callable
 from pathlib import Path
 from typing import IO
 
@@ -12,16 +13,20 @@ _MAX_LINE_BYTES = 1 << 24
 
 
 class MaskedLog:
-    """Appends to a file. Pass `stream` to the child, and then close it."""
+    """Appends to a file. Pass `stream` to the child, and then close it.
 
-    def __init__(self, path: Path) -> None:
+    `convert` masks each line in place of MASKS. `copied` counts the lines that it has handled.
+    """
+
+    def __init__(self, path: Path, convert: Callable[[bytes], bytes] | None = None) -> None:
+        self.copied = 0
         self.stream: IO[bytes] = path.open("ab")
         self._copier: threading.Thread | None = None
-        if MASKS:
+        if MASKS or convert:
             source, sink = os.pipe()
             file, self.stream = self.stream, os.fdopen(sink, "wb")
             self._copier = threading.Thread(
-                target=_copy, args=(source, file), name=path.name, daemon=True
+                target=self._copy, args=(source, file, convert), name=path.name, daemon=True
             )
             self._copier.start()
 
@@ -30,9 +35,9 @@ class MaskedLog:
         if self._copier is not None:
             self._copier.join(_DRAIN_S)
 
-
-def _copy(source: int, file: IO[bytes]) -> None:
-    with os.fdopen(source, "rb") as lines, file:
-        while line := lines.readline(_MAX_LINE_BYTES):
-            file.write(MASKS.apply_to_bytes(line))
-            file.flush()
+    def _copy(self, source: int, file: IO[bytes], convert: Callable[[bytes], bytes] | None) -> None:
+        with os.fdopen(source, "rb") as lines, file:
+            while line := lines.readline(-1 if convert else _MAX_LINE_BYTES):
+                file.write((convert or MASKS.apply_to_bytes)(line))
+                file.flush()
+                self.copied += 1

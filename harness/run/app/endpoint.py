@@ -7,21 +7,34 @@ import sys
 from contextlib import suppress
 from pathlib import Path
 
+from harness.app_records.finder import IdFinder
+from harness.app_records.templates import SAMPLE_RUN
 from harness.core.app_dependencies import EndpointMode, EndpointState
+from harness.core.app_formats import AppFormats
 from harness.core.errors import ClusterBroken
 from harness.core.wait import occurs
+from harness.processes.masked_log import MaskedLog
 
 _RESPONSE_S = 30.0
 
 
 class RecordingEndpoint:
-    """Implements `harness.core.app_dependencies.Endpoint`. `log` gets the accepted requests."""
+    """Implements `harness.core.app_dependencies.Endpoint`.
+
+    `log` gets the accepted writes without known secrets, and an idempotent one only once.
+    """
 
     def __init__(
-        self, address: str, response: str, log: Path, container: str | None = None
+        self,
+        address: str,
+        response: str,
+        log: Path,
+        container: str | None = None,
+        finder: IdFinder | None = None,
     ) -> None:
         self._host, _, self._port = address.partition(":")
-        self.log = log
+        self.log, self._finder = log, finder or IdFinder(AppFormats(), SAMPLE_RUN)
+        self._written: set[bytes] = set()
         python = (
             ["docker", "exec", "--interactive", container, "python3"]
             if container
@@ -29,7 +42,8 @@ class RecordingEndpoint:
         )
         source = Path(__file__).with_name("endpoint_server.py").read_text(encoding="utf-8")
         bound = "" if container else "127.0.0.1"
-        with log.open("wb") as file:
+        self._copy = MaskedLog(log, self._record_of)
+        with self._copy.stream as file:
             self._process = subprocess.Popen(  # noqa: S603 (the module beside this one)
                 [*python, "-I", "-c", source, bound, self._port, response],
                 stdin=subprocess.PIPE, stdout=file, stderr=subprocess.PIPE, bufsize=0,
@@ -52,13 +66,13 @@ class RecordingEndpoint:
         return self._ask({"mode": mode, "limit_s": limit_s})
 
     def problems(self) -> list[str]:
-        """Return why the log may lack an accepted request."""
+        """Return why the log may lack an accepted write."""
         try:
             accepted = self.state().accepted
         except ClusterBroken as error:
             return [str(error)]
         is_complete = occurs(
-            lambda: self.log.read_bytes().count(b"\n") >= accepted,
+            lambda: self._copy.copied >= accepted,
             timeout_s=_RESPONSE_S,
             what="the endpoint's log",
         )
@@ -70,6 +84,16 @@ class RecordingEndpoint:
         except subprocess.TimeoutExpired:
             self._process.kill()
             self._process.wait()
+        self._copy.drain()
+
+    def _record_of(self, line: bytes) -> bytes:
+        identity, _, request = line.removesuffix(b"\n").partition(b" ")
+        if identity != b"-" and (ids := self._finder.in_text(request)):
+            write = b"%b %a" % (identity, sorted(ids))
+            if write in self._written:
+                return b""
+            self._written.add(write)
+        return self._finder.masked(request) + b"\n"
 
     def _ask(self, request: dict[str, object]) -> EndpointState:
         requests, responses = self._process.stdin, self._process.stderr

@@ -1,11 +1,13 @@
 """The recording endpoint: `python endpoint_server.py HOST PORT RESPONSE`.
 
 It needs only the standard library, because it also runs in a container. It prints one line for each
-accepted request to stdout. Each line of stdin is a JSON object, optionally with a new `mode` and
-its `limit_s`, and is answered on stderr with the state. It exits when stdin closes.
+accepted write to stdout: its `_identity`, a space, and the request. Each line of stdin is a JSON
+object, optionally with a new `mode` and its `limit_s`, and is answered on stderr with the state.
+It exits when stdin closes.
 """
 
 import gzip
+import hashlib
 import json
 import re
 import sys
@@ -15,6 +17,7 @@ from http import HTTPStatus
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 _SECRET = re.compile(r"(?i)auth|cookie|token|secret|passw|signature|(?<!idempotency.)key")
+_READS = ("GET", "HEAD", "OPTIONS")
 
 
 class Server(ThreadingHTTPServer):
@@ -39,15 +42,15 @@ class Server(ThreadingHTTPServer):
             counts = {"accepted": self._accepted, "refused": self._refused}
             return {"mode": self.mode, "port": self.server_address[1], **counts}
 
-    def take(self, line: bytes) -> str:
-        """Record or refuse a request, and return the mode. A timeout first waits for its end."""
+    def take(self, line: bytes, *, is_write: bool) -> str:
+        """Accept or refuse a request, and return the mode. A timeout first waits for its end."""
         with self.changed:
-            if (mode := self.mode) == "accept":
+            if (mode := self.mode) != "accept":
+                self._refused += 1
+            elif is_write:
                 sys.stdout.buffer.write(line + b"\n")
                 sys.stdout.buffer.flush()
                 self._accepted += 1
-            else:
-                self._refused += 1
             while self.mode == "timeout":
                 self.changed.wait(self._until_s - time.monotonic())
         return mode
@@ -65,8 +68,8 @@ class Handler(BaseHTTPRequestHandler):
         path, *query = re.split("[?&]", self.path)
         pairs = [*query, *(f"{name}={value}" for name, value in self.headers.items())]
         public = [pair for pair in pairs if not _SECRET.search(pair.partition("=")[0])]
-        line = " ".join([self.command, path, *public, ""]).encode() + self._body()
-        mode = self.server.take(re.sub(rb"[\r\n]", b" ", line))
+        line = " ".join([self._identity(), self.command, path, *public, ""]).encode() + self._body()
+        mode = self.server.take(re.sub(rb"[\r\n]", b" ", line), is_write=self.command not in _READS)
         if mode == "timeout":
             self.close_connection = True
             return
@@ -77,7 +80,15 @@ class Handler(BaseHTTPRequestHandler):
         self.end_headers()
         self.wfile.write(b"" if self.command == "HEAD" else body)
 
-    do_PUT = do_PATCH = do_DELETE = do_GET = do_HEAD = do_POST
+    do_PUT = do_PATCH = do_DELETE = do_GET = do_HEAD = do_OPTIONS = do_POST
+
+    def _identity(self) -> str:
+        """Return a text that the repeats of an idempotent write share (RFC 9110), or else "-"."""
+        key = self.headers.get("Idempotency-Key") or self.headers.get("X-Idempotency-Key")
+        if self.command in ("PUT", "DELETE"):
+            key = self.path
+        operation = f"{self.command} {self.path.partition('?')[0]} {key}"
+        return hashlib.blake2b(operation.encode(), digest_size=12).hexdigest() if key else "-"
 
     def _body(self) -> bytes:
         body = self._read(int(self.headers.get("Content-Length", 0)))

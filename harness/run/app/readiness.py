@@ -4,7 +4,7 @@ from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 
-from harness.core.app import FEED, AppSpec
+from harness.core.app import ENDPOINT, FEED, AppSpec
 from harness.core.masking import MASKS
 from harness.run.app.commits import CommitWatch
 from harness.run.app.connections import Address
@@ -41,6 +41,11 @@ def observations(
             "its input's id, unencoded, in its key, value or a header. A number in Avro or "
             "Protobuf needs --app-registry or --app-topic-schema. The last one was: "
             f"{_printable(ledger.without_id)}"
+        )
+    if ENDPOINT in spec.outputs and not ledger.with_ids:
+        yield (
+            "The endpoint serves GET, HEAD and OPTIONS, but only a POST, PUT, PATCH or DELETE is "
+            "an output. If the program only reads from it, give the output that it writes."
         )
 
 

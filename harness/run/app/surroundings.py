@@ -5,6 +5,7 @@ from contextlib import suppress
 from pathlib import Path
 from urllib.parse import urlsplit
 
+from harness.app_records.finder import IdFinder
 from harness.cluster.compose_files.app_service import container_name
 from harness.cluster.compose_files.read import read_compose_cluster
 from harness.cluster.compose_files.service_urls import is_registry, registry_url
@@ -112,7 +113,8 @@ class Surroundings:
         if self._spec.service and self._compose:
             container = container_name(self._compose.project.name, ENDPOINT_SERVICE)
         log = self._folder.resolve() / "endpoint.log"
-        endpoint = RecordingEndpoint(address, setup.endpoint_response, log, container)
+        finder = IdFinder(setup.formats, context.run_id)
+        endpoint = RecordingEndpoint(address, setup.endpoint_response, log, container, finder)
         context.at_end.append(endpoint.close)
         self.variables |= {"APP_ENDPOINT_URL": endpoint.url, "APP_ENDPOINT_LOG": str(log)}
         return endpoint
