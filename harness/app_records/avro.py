@@ -16,7 +16,7 @@ from fastavro.schema import SchemaParseException, UnknownType
 from fastavro.validation import validate
 
 from harness.app_records.registry import PREFIX_BYTES, SERIALIZER_CONFIG
-from harness.app_records.schema import misfit
+from harness.app_records.schema import Source, misfit
 from harness.app_records.templates import read_text
 from harness.core.errors import UsageError
 
@@ -34,6 +34,7 @@ class AvroSchema:
 
     def __init__(self, document: Any, path: Path = Path(), references: Sequence[Any] = ()) -> None:  # noqa: ANN401 (JSON)
         self._document, self._path = document, path
+        self.source = Source(kind="AVRO", texts=[json.dumps(document)])
         self._named: dict[str, Any] = {}
         for each in (*references, document):
             self._parsed = fastavro.parse_schema(each, self._named)
@@ -129,11 +130,15 @@ def load(path: Path, text: str, name: str) -> AvroSchema:
             if len(chosen) != 1:
                 raise UsageError(f"Write {path.name}#NAME with one of: {', '.join(own)}.")
             document = chosen[0]
-        return AvroSchema(_inlined(document, known, ""), path)
+        imports = {full: json.dumps(definition) for full, definition in known.items()}
+        schema = AvroSchema(_inlined(document, known, ""), path)
+        written = imports.get(str(document), text)
+        schema.source = Source(kind="AVRO", texts=[written, *schema.source.texts], imports=imports)
     except UnknownType as error:
         raise UsageError(f"No .avsc file in {path.parent} defines the type {error}.") from error
     except (*_MALFORMED, SchemaParseException, RecursionError) as error:
         raise UsageError(f"{path} is not an Avro schema: {error}.") from error
+    return schema
 
 
 def _types_beside(path: Path) -> dict[str, Any]:

@@ -13,7 +13,7 @@ from referencing.exceptions import Unresolvable
 
 from harness.app_records import avro
 from harness.app_records.registry import PREFIX_BYTES, SERIALIZER_CONFIG
-from harness.app_records.schema import Schema, misfit
+from harness.app_records.schema import Schema, Source, misfit
 from harness.core.errors import UsageError
 
 _DRAFT = "http://json-schema.org/draft-07/schema#"
@@ -25,6 +25,7 @@ class JsonSchema:
 
     def __init__(self, document: dict[str, Any], path: Path) -> None:
         self._document, self._path = {"$schema": _DRAFT, **document}, path
+        self.source = Source(kind="JSON", texts=[json.dumps(document), json.dumps(self._document)])
         kind = validator_for(self._document, default=Draft7Validator)
         kind.check_schema(self._document)
         # Without a registry of its own, the validator would download references.

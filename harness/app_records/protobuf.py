@@ -15,7 +15,8 @@ from google.protobuf.message import DecodeError, EncodeError
 from google.protobuf.unknown_fields import UnknownFieldSet
 
 from harness.app_records.registry import SERIALIZER_CONFIG
-from harness.app_records.schema import misfit
+from harness.app_records.schema import Source, misfit
+from harness.app_records.templates import read_text
 from harness.core.errors import UsageError
 
 _VARINT, _LENGTH_DELIMITED = 0, 2
@@ -25,9 +26,9 @@ _MAX_DEPTH = 16
 class ProtobufSchema:
     """Implements `harness.app_records.schema.Schema`."""
 
-    def __init__(self, descriptor: Any, path: Path) -> None:  # noqa: ANN401 (the library has no types)
+    def __init__(self, descriptor: Any, path: Path, source: Source) -> None:  # noqa: ANN401 (the library has no types)
         self._kind, self._path = message_factory.GetMessageClass(descriptor), path
-        self._pool = descriptor.file.pool
+        self._pool, self.source = descriptor.file.pool, source
 
     def encode(self, text: bytes) -> bytes:
         try:
@@ -48,7 +49,7 @@ class ProtobufSchema:
         return framed[: len(framed) - len(content)]
 
 
-def load(path: Path, _text: str, name: str) -> ProtobufSchema:
+def load(path: Path, text: str, name: str) -> ProtobufSchema:
     """Without a `name`, the message is the only one of the file that no other one contains."""
     pool, files = descriptor_pool.DescriptorPool(), _compile(path)
     for file in files:
@@ -59,7 +60,14 @@ def load(path: Path, _text: str, name: str) -> ProtobufSchema:
     if len(chosen) != 1:
         names = ", ".join(each.name for each in messages) or "it has no message"
         raise UsageError(f"Write {path.name}#NAME with one of: {names}.")
-    return ProtobufSchema(chosen[0], path)
+    found = ((f.name, folder / f.name) for f in files[:-1] for folder in reversed(path.parents))
+    imports = {name: read_text(str(file), name) for name, file in found if file.is_file()}
+    # A list of one index, in zigzag varints. A zero stands for the first message.
+    index = 2 * [each.name for each in files[-1].message_type].index(chosen[0].name)
+    varint = [index & 0x7F | 0x80, index >> 7] if index >> 7 else [index]
+    position = bytes([2, *varint] if index else [0])
+    source = Source(kind="PROTOBUF", texts=[text], imports=imports, position=position)
+    return ProtobufSchema(chosen[0], path, source)
 
 
 def _compile(path: Path) -> Any:  # noqa: ANN401 (the library has no types)

@@ -1,12 +1,13 @@
-"""Registers the schemas of inputs, and decodes outputs, through a registry with Confluent's API."""
+"""Finds or registers the schemas of inputs, and decodes outputs, through Confluent's API."""
 
 import json
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from http import HTTPStatus
+from itertools import product
 from typing import Any
 
-from harness.app_records.schema import Schema, schema_module
+from harness.app_records.schema import Schema, Source, schema_module
 from harness.core.command_secrets import with_passwords
 from harness.core.errors import ClusterBroken, UsageError
 
@@ -40,6 +41,33 @@ class Registry:
     def check(self) -> None:
         with _request("list its subjects"):
             self._client.get_subjects()
+
+    def find(self, topic: str, source: Source) -> bytes | None:
+        """Return the prefix of a topic's values if their schema is registered. Changes nothing."""
+        with _request(f"look up the schema of {topic}"):
+            subject = f"{topic}-value"
+            for version in sorted(_or_none(self._client.get_versions, subject) or (), reverse=True):
+                if schema_id := self._id_if_same(subject, version, source.texts, source):
+                    return schema_id.to_bytes(PREFIX_BYTES) + source.position
+        return None
+
+    def _id_if_same(
+        self, subject: str, version: int, texts: Sequence[str], source: Source
+    ) -> int | None:
+        """Let the registry compare. A file does not name the subjects of its references."""
+        from confluent_kafka.schema_registry import Schema as RegistrySchema
+
+        registered = self._client.get_version(subject, version)
+        for each in registered.schema.references or ():
+            text = source.imports.get(each.name)
+            if text and not self._id_if_same(each.subject, each.version, [text], source):
+                return None
+        for text, normalizes in product(texts, (False, True)):
+            own = RegistrySchema(text, source.kind, registered.schema.references)
+            found = _or_none(self._client.lookup_schema, subject, own, normalizes)
+            if found and found.schema_id == registered.schema_id:
+                return int(found.schema_id)
+        return None
 
     def register(self, topic: str, schema: Schema, sample: bytes) -> bytes:
         """Register the schema of a topic's values, and return their prefix."""
@@ -84,6 +112,18 @@ class Registry:
             referenced = self._client.get_version(reference.subject, reference.version).schema
             yield from self._references(referenced)
             yield reference.name, referenced.schema_str
+
+
+def _or_none(request: Callable[..., Any], *arguments: object) -> Any:  # noqa: ANN401 (confluent-kafka's)
+    """A text is unprocessable with the references of a version that it does not match."""
+    from confluent_kafka.schema_registry.error import SchemaRegistryError
+
+    try:
+        return request(*arguments)
+    except SchemaRegistryError as error:
+        if error.http_status_code not in (HTTPStatus.NOT_FOUND, HTTPStatus.UNPROCESSABLE_ENTITY):
+            raise
+        return None
 
 
 @contextmanager

@@ -1,5 +1,7 @@
 """Loads the schema of `--app-schema`. Its libraries are in the optional extra `schemas`."""
 
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
 from functools import cache
 from importlib import import_module
 from pathlib import Path
@@ -12,7 +14,26 @@ from harness.core.errors import EnvironmentBroken, UsageError
 _MODULES = {".avsc": "avro", ".avro": "avro", ".proto": "protobuf", ".json": "json_schema"}
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Source:
+    """A schema as its owner may have registered it.
+
+    Attributes:
+        kind: the registry's name of the format.
+        texts: its equivalent forms, starting with that of the file.
+        imports: the text of what it may refer to, by the name of the reference.
+        position: the bytes that follow the schema's id in a record.
+    """
+
+    kind: str
+    texts: Sequence[str]
+    imports: Mapping[str, str] = field(default_factory=dict)
+    position: bytes = b""
+
+
 class Schema(Protocol):
+    source: Source
+
     def encode(self, text: bytes) -> bytes:
         """Encode a JSON record, or raise a UsageError that names the field that does not fit."""
 

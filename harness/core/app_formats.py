@@ -30,6 +30,7 @@ class AppFormats:
         schemas: the path of an input's or an output's schema, optionally with `#Message`.
         producers: the number of producers of all inputs.
         registry: the schema registry's URL for this machine, once the run knows it.
+        may_register: the run may add a schema to a registry that is not one of its services.
         prefixes: in hexadecimal, the bytes before each value that name its registered schema.
     """
 
@@ -37,6 +38,7 @@ class AppFormats:
     schemas: Mapping[str, str] = field(default_factory=dict)
     producers: int = 1
     registry: str | None = None
+    may_register: bool = False
     prefixes: Mapping[str, str] = field(default_factory=dict)
 
     @classmethod

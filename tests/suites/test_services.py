@@ -220,8 +220,10 @@ def test_a_deserializer_reads_what_the_run_has_registered(tmp_path, apicurio, ki
         inputs={kind: InputFormat(record='{"id": {number}}')}, schemas={kind: str(schema)}
     )
 
-    record = Renderer(register_schemas(formats, apicurio, "0" * 16), kind, "0" * 16)(7)
+    registered = register_schemas(formats, apicurio, "0" * 16, is_own=True)
+    record = Renderer(registered, kind, "0" * 16)(7)
 
+    assert register_schemas(formats, apicurio, "0" * 16) == registered
     with SchemaRegistryClient({"url": apicurio}) as client, closing(Registry(apicurio)) as registry:
         read = (
             AvroDeserializer(client)
@@ -248,6 +250,7 @@ def test_protobuf_with_a_join_reference_data_and_a_setup_command(run_scenario, a
     result = run_scenario(
         app=f"{sys.executable} {PROGRAMS / 'protobuf_billing.py'}", app_instances=1,
         app_setup=f'{protoc} --python_out="$APP_STATE_ROOT"', app_registry=apicurio,
+        app_register_schemas=True,
         app_input="orders,customers", app_joined="payments", app_output="invoices",
         app_record='{"id": {number}, "customer": {key}, "placedAt": "{now}", '
         '"lines": [{"price": {key}.5}]}',

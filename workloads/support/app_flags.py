@@ -39,6 +39,7 @@ APP_FLAGS = (
         "The schema registry: a URL, or a service of the --compose file.",
         metavar="URL|NAME",
     ),
+    Flag("app_register_schemas", "Permit new schemas in a registry outside the run's services."),
     Flag("app_topic_record", "--app-record for one topic.", metavar="TOPIC=TEMPLATE"),
     Flag("app_topic_key", "--app-key for one topic.", metavar="TOPIC=TEMPLATE"),
     Flag("app_topic_header", "--app-header for one topic.", metavar="TOPIC/NAME=TEMPLATE"),

@@ -61,6 +61,7 @@ class AppSettings(Load):
     app_header: Pairs = ()
     app_schema: str | None = None
     app_registry: str | None = None
+    app_register_schemas: bool = False
     app_topic_record: Pairs = ()
     app_topic_key: Pairs = ()
     app_topic_header: Pairs = ()
@@ -134,6 +135,7 @@ class AppSettings(Load):
             inputs=inputs,
             schemas=schemas | dict(self.app_topic_schema),
             producers=self.producers * len(self._numbered_inputs()),
+            may_register=self.app_register_schemas,
         )
 
     def _format_of(self, topic: str) -> InputFormat:

@@ -69,13 +69,29 @@ def await_registry(url: str, spec: AppSpec, context: RunContext) -> None:
             raise UsageError(f"{errors[-1]}. Check --app-registry, which leads to {url}.")
 
 
-def register_schemas(formats: AppFormats, url: str, run_id: str) -> AppFormats:
-    """Return the formats with the prefix of each input topic that has a schema."""
+def register_schemas(
+    formats: AppFormats, url: str, run_id: str, *, is_own: bool = False
+) -> AppFormats:
+    """Return the formats with the prefix of each input topic that has a schema.
+
+    Only a registry that `is_own`, a service of the run, is changed without --app-register-schemas.
+    """
+
+    def prefix_of(topic: str, path: str) -> bytes:
+        schema = load_schema(path)
+        if not is_own and (prefix := registry.find(topic, schema.source)):
+            return prefix
+        if not (is_own or formats.may_register):
+            raise UsageError(
+                f"The subject {topic}-value has no version with the schema in {path}. The registry "
+                "is not a service of the run, so nothing was registered. Give the file of a "
+                "registered version, or permit a lasting new version: --app-register-schemas."
+            )
+        return registry.register(topic, schema, Renderer(formats, topic, run_id)(0).text)
+
     with closing(Registry(url)) as registry:
         prefixes = {
-            topic: registry.register(
-                topic, load_schema(path), Renderer(formats, topic, run_id)(0).text
-            ).hex()
+            topic: prefix_of(topic, path).hex()
             for topic, path in formats.schemas.items()
             if topic in formats.inputs and topic != FEED
         }

@@ -67,6 +67,11 @@ class Surroundings:
             command = (spec.command or "").replace("{bootstrap}", cluster.bootstrap)
             self.runtime = CommandRuntime(command, self.variables, folder)
 
+    @property
+    def registries(self) -> list[str]:
+        """The services at the host of --app-registry; none if it is outside the run."""
+        return services_at(self._spec.registry_host or "", self._services)
+
     def urls(self, url: str) -> list[str]:
         """Return the addresses of a URL for this machine: one per container or `{instance}`."""
         parts, numbers = urlsplit(url), range(self._spec.instances)
@@ -87,11 +92,10 @@ class Surroundings:
 
     def used_services(self) -> list[str]:
         """A registry is left out: clients cache its schemas, and it may not store them."""
-        registries = services_at(self._spec.registry_host or "", self._services)
         return [
             name
             for name, dependency in sorted(self._dependencies.items())
-            if name not in registries
+            if name not in self.registries
             and not is_registry(name, self._services[name])
             and dependency.is_used()
         ]
