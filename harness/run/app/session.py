@@ -105,7 +105,9 @@ class AppSession:
                 command, self._around.variables, self._folder / "setup.log", context
             )
         if url:
-            self._formats = preparation.register_schemas(self._formats, url, context.run_id)
+            self._formats = preparation.register_schemas(
+                self._formats, url, context.run_id, is_own=bool(self._around.registries)
+            )
         preparation.write_reference_data(self.spec, self._formats, context)
 
     def launch(self, clients: Sequence[ClientSpec]) -> None:
