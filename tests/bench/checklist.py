@@ -1,8 +1,9 @@
 """Measure how many ordinary bugs the checklist finds, and whether it accuses correct programs.
 
-Usage: `kafka-chaos bench checklist [NAME…]`. Each of 16 programs has one bug and a corrected twin,
-and keeps its library's default timeouts. Identical twins run once, and runs that are in `--store`
-already are not repeated. The Java programs need Maven and a JDK.
+Usage: `kafka-chaos bench checklist [NAME…]`. Each of 21 programs has one bug and a corrected twin.
+The goal is that at most one bug is missed, and that every twin is VALID. All but two programs keep
+their library's default timeouts. Identical twins run once, and runs that are in `--store` already
+are not repeated. The Java programs need Maven and a JDK.
 """
 
 import argparse
@@ -17,38 +18,57 @@ from tests.bench._goals import Goal, exit_code
 
 _FOLDER = Path(__file__).with_name("programs")
 _TARGET = _FOLDER / "java" / "target"
+_JAVA = [
+    "java", "-Xmx128m", "-XX:TieredStopAtLevel=1", "-cp",
+    f"{_TARGET}/classes:{_TARGET}/dependency/*",
+]  # fmt: skip
+_MAIN_CLASSES = {"java": "Billing", "streams": "CustomerJoin"}
 _COMMANDS = {
     "librdkafka": [sys.executable, str(_FOLDER / "with_librdkafka.py")],
     "kafka-python": [sys.executable, str(_FOLDER / "with_kafka_python.py")],
-    "java": [
-        "java", "-Xmx128m", "-XX:TieredStopAtLevel=1", "-cp",
-        f"{_TARGET}/classes:{_TARGET}/dependency/*", "Billing",
-    ],
-}  # fmt: skip
-_DUMP = r'''find "$APP_STATE_ROOT" -type l -printf "%l\n"'''
+    **{library: [*_JAVA, main_class] for library, main_class in _MAIN_CLASSES.items()},
+}
+_DUMP = ("--app-dump", r'''find "$APP_STATE_ROOT" -type l -printf "%l\n"''')
+_INVOICES = ("--app-output", "invoices")
 _ONCE = ("--guarantee", "exactly-once")
+_ORDERS_OF_CUSTOMERS = (
+    "--app-key", "{uuid}", "--app-record", '{"id": "{uuid}", "customer": "customer-{key}"}',
+    "--app-topic-key", "customers=customer-{key}",
+    "--app-topic-record", 'customers={"name": "Customer {key}"}',
+)  # fmt: skip
+
+
+def _build(main_class):
+    is_compiled = (_TARGET / "classes" / f"{main_class}.class").is_file()
+    if not (is_compiled and (_TARGET / "dependency").is_dir()):
+        build = ["mvn", "-q", "compile", "dependency:copy-dependencies"]
+        subprocess.run(build, cwd=_TARGET.parent, check=True)
 
 
 @dataclass(frozen=True)
 class Program:
-    """`case` must fail for the wrong variant. It is requested if its name ends in -input."""
+    """`case` must fail for the wrong variant. It is requested if its name ends in -input.
+
+    Without `outputs`, the programs of kafka-python have a dump, and the others write `invoices`.
+    """
 
     name: str
     library: str
     case: str
     flags: tuple[str, ...] = ()
+    inputs: str = "orders"
+    outputs: tuple[str, ...] = ()
 
     def arguments(self, variant, *, is_alone=False):
         """Return the arguments of `kafka-chaos run`."""
-        if self.library == "java" and not (_TARGET / "dependency").is_dir():
-            build = ["mvn", "-q", "compile", "dependency:copy-dependencies"]
-            subprocess.run(build, cwd=_TARGET.parent, check=True)
+        if self.library in _MAIN_CLASSES:
+            _build(_MAIN_CLASSES[self.library])
         cases = ["--app-cases", self.case if is_alone else f"default,{self.case}"]
         is_sink = self.library == "kafka-python"
         return [
             "--app", shlex.join([*_COMMANDS[self.library], self.name, variant]),
-            "--app-input", "orders",
-            *(("--app-dump", _DUMP) if is_sink else ("--app-output", "invoices")),
+            "--app-input", self.inputs,
+            *(self.outputs or (_DUMP if is_sink else _INVOICES)),
             *self.flags,
             *(cases if is_alone or self.case.endswith("-input") else ()),
         ]  # fmt: skip
@@ -73,6 +93,32 @@ PROGRAMS = {
         Program("poison_pill", "kafka-python", "malformed-input"),
         Program("send_not_awaited", "java", "kill-before-produce"),
         Program("acks_0", "java", "leader-deposed"),
+        Program(
+            "skips_while_connecting",
+            "librdkafka",
+            "kill-before-first-commit",
+            # A second instance would lose its first batch whenever it got partitions.
+            ("--app-instances", "1"),
+            outputs=(*_INVOICES, *_DUMP),
+        ),
+        Program(
+            "waits_for_failed_send", "librdkafka", "writes-refused", ("--app-stuck-after", "20s")
+        ),
+        Program(
+            "routes_then_stores",
+            "librdkafka",
+            "kill-after-commit",
+            outputs=("--app-output", "approved,rejected", *_DUMP),
+        ),
+        # The kill before the first commit empties the table too, but every input is then replayed.
+        Program("recreates_table", "kafka-python", "kill-before-commit"),
+        Program(
+            "join_at_least_once",
+            "streams",
+            "kill-before-commit",
+            (*_ONCE, *_ORDERS_OF_CUSTOMERS),
+            inputs="orders,customers",
+        ),
     )
 }
 

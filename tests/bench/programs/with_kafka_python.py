@@ -78,6 +78,16 @@ def poison_pill(is_wrong):
                 store(record)
 
 
+def recreates_table(is_wrong):
+    """Wrong: empties the table at each start, like a migration that drops and creates it."""
+    if is_wrong:
+        for row in list(STORE.iterdir()):
+            row.unlink(missing_ok=True)
+    for records in batches():
+        for record in records:
+            store(record)
+
+
 if __name__ == "__main__":
     STORE.mkdir(exist_ok=True)
     globals()[sys.argv[1]](sys.argv[2] == "wrong")

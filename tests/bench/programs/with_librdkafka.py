@@ -1,5 +1,9 @@
-"""Programs that copy `orders` to `invoices`. Arguments: a function's name, and wrong or right."""
+"""Programs that copy `orders` to topics. Arguments: a function's name, and wrong or right.
 
+Some also have a table, in which each row is a symbolic link to its id.
+"""
+
+import json
 import os
 import random
 import signal
@@ -7,10 +11,12 @@ import sys
 import time
 from concurrent.futures import ThreadPoolExecutor, as_completed
 from contextlib import suppress
+from pathlib import Path
 
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 
 CLUSTER = {"bootstrap.servers": os.environ["KAFKA_BOOTSTRAP_SERVERS"]}
+TABLE = Path(os.environ["APP_STATE_ROOT"], "orders")
 
 
 def subscribe(settings=(), **callbacks):
@@ -35,9 +41,17 @@ def exit_on_error(error, _message):
         os._exit(1)
 
 
-def send(producer, records, on_delivery=exit_on_error):
+def send(producer, records, on_delivery=exit_on_error, topic="invoices"):
     for record in records:
-        producer.produce("invoices", record.value(), record.key(), on_delivery=on_delivery)
+        producer.produce(topic, record.value(), record.key(), on_delivery=on_delivery)
+
+
+def store(records):
+    TABLE.mkdir(exist_ok=True)
+    for record in records:
+        order_id = json.loads(record.value())["id"]
+        with suppress(FileExistsError):
+            (TABLE / order_id).symlink_to(order_id)
 
 
 def commit(consumer, **what):
@@ -154,6 +168,58 @@ def no_flush_on_revoke(is_wrong):
 
 def no_flush_on_sigterm(is_wrong):
     buffering(flushes_on_sigterm=not is_wrong)
+
+
+def skips_while_connecting(is_wrong):
+    """Connects its producer at the first use. Wrong: publishes nothing until that has finished."""
+
+    def connect():
+        time.sleep(0.5)  # Stands for the request for credentials.
+        return new_producer()
+
+    consumer, connection = subscribe(), None
+    for records in batches(consumer):
+        connection = connection or ThreadPoolExecutor(1).submit(connect)
+        store(records)
+        if connection.done() or not is_wrong:
+            producer = connection.result()
+            send(producer, records)
+            producer.flush()
+        commit(consumer)
+
+
+def waits_for_failed_send(is_wrong):
+    """Wrong: only a successful delivery ends the wait for a record, so a failed one never does."""
+    # The default session timeout of 45 s would exceed its --app-stuck-after.
+    consumer = subscribe({"session.timeout.ms": 6000, "heartbeat.interval.ms": 1000})
+    producer, delivered = new_producer(), []
+
+    def on_delivery(error, message):
+        if not error:
+            delivered.append(message)
+        elif not is_wrong:
+            os._exit(1)
+
+    for records in batches(consumer):
+        send(producer, records, on_delivery)
+        while len(delivered) < len(records):
+            producer.poll(0.2)
+        delivered.clear()
+        commit(consumer)
+
+
+def routes_then_stores(is_wrong):
+    """Publishes each order to one of two topics. Wrong: commits before it stores the orders."""
+    consumer, producer = subscribe(), new_producer()
+    for records in batches(consumer):
+        for record in records:
+            send(producer, [record], topic="approved" if int(record.key()) % 5 else "rejected")
+        producer.flush()
+        if is_wrong:
+            commit(consumer)
+        store(records)
+        if not is_wrong:
+            commit(consumer)
 
 
 if __name__ == "__main__":
