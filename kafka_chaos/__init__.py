@@ -133,6 +133,8 @@ if TYPE_CHECKING:
     from faults.support.checks import await_answers as await_answers
     from harness.campaigns.shared.single_run import RunResult as RunResult
     from harness.configuration.failpoint_file import read_failpoints as read_failpoints
+    from harness.core.app_advice import Advice as Advice
+    from harness.core.app_case import register_case as register_case
     from harness.core.changes import Change as Change
     from harness.core.cluster import Answer as Answer
     from harness.core.cluster import Broker as Broker

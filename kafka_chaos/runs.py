@@ -17,8 +17,8 @@ from harness.core.errors import UsageError
 from harness.core.progress import Progress, Say
 from harness.core.scenario import Scenario
 from harness.history.op_history import producers_in
+from harness.run.app.app_run import run_of
 from harness.run.runner import KeepCluster, Runner
-from harness.run.scenario_run import ScenarioRun
 from kafka_chaos.recorded_contract import effective_contract, without_unearned_valid
 from kafka_chaos.records import Read, RecordHistory, Sent
 
@@ -92,7 +92,7 @@ def prepare_run(
         )
     chosen_seed = secrets.randbelow(1_000_000) if seed is None else seed
     return scenario, Runner(
-        run=ScenarioRun(scenario),
+        run=run_of(scenario),
         seed=chosen_seed,
         store=Path(store),
         keep_cluster=keep_cluster,

@@ -5,7 +5,7 @@ from typing import ClassVar
 
 from faults.scheduling.targets import TheApp
 from faults.support.app_instances import application_of
-from harness.core.app_dependencies import KILLED_SERVICE, Dependency, ServiceAction
+from harness.core.app_dependencies import DUMPED_NS, KILLED_SERVICE, Dependency, ServiceAction
 from harness.core.cluster import Answer, Nodes
 from harness.core.errors import NotInjected
 from harness.core.evidence import EvidenceLabel, EvidenceLabels
@@ -28,6 +28,7 @@ class ServiceFault:
         "container": EvidenceLabel("container engine", "its container is {}"),
         "connection": EvidenceLabel("probe from the program's network", "a connection is {}"),
         "dumped": EvidenceLabel("", "the dump ran just before: {}"),
+        DUMPED_NS: EvidenceLabel("", "it had ended at {} ns on the run's clock"),
         KILLED_SERVICE: EvidenceLabel("", "{} may have lost data"),
     }
 

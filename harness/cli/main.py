@@ -111,8 +111,8 @@ def run(
     from harness.campaigns.shared.early_spark import EarlySpark
     from harness.campaigns.shared.single_run import run_and_verify
     from harness.cli.watch import watch_program
+    from harness.run.app.app_run import run_of
     from harness.run.runner import Runner
-    from harness.run.scenario_run import ScenarioRun
 
     if watch and (as_json or keep_cluster != "never"):
         raise UsageError("--watch cannot be combined with --json or --keep-cluster.")
@@ -130,7 +130,7 @@ def run(
         for line in (*([] if has_app else [str(scenario.contract)]), *source_lines(scenario)):
             progress.say(line)
         return Runner(
-            run=ScenarioRun(scenario),
+            run=run_of(scenario),
             seed=seed,
             store=store,
             keep_cluster=keep_cluster,
@@ -162,13 +162,16 @@ def plan(scenario: Scenario, seed: int, as_json: Json = False) -> None:
     if as_json:
         typer.echo(plan_json(scenario, seed), nl=False)
         return
-    limit = "at most " if isinstance(scenario.schedule, Checklist) else ""
+    schedule = scenario.schedule
+    limit = "at most " if isinstance(schedule, Checklist) and not schedule.rest else ""
     console.say(f"scenario {scenario.name} · seed {seed} · {limit}{scenario.duration_s:g} s")
     heads = ["", "when", "fault", "target", "for"]
     steps = enumerate(steps_of(scenario, seed), start=1)
     console.print_table(
         heads, [[str(number), *step.words()] for number, step in steps], to_stdout=True
     )
+    if isinstance(schedule, Checklist) and schedule.rest:
+        console.say("The faults that are due before the last case has ended are left out.")
 
 
 def verify(
@@ -285,9 +288,9 @@ def _meanings(kind: Kind) -> dict[str, str]:
 
         return summaries()
     if kind == "cases":
-        from faults.scheduling.checklist import CHECKLIST
+        from harness.scenarios.checklist import case_steps
 
-        cases = (step.case for step in CHECKLIST.values() if step.case)
+        cases = (step.case for step in case_steps().values() if step.case)
         return {c.name: f"{c.what}{' (on request)' * c.is_on_request}" for c in cases}
     if kind == "failpoints":
         from faults.failpoints.catalog import built_in_failpoints

@@ -264,7 +264,9 @@ CLIENT_HELP = (
     "kafkajs with an optional :VERSION or :PATH. Default: the installed confluent-kafka."
 )
 WORKLOAD_HELP = "Workload to run; see `list workloads`."
-DURATION_HELP = "How long to inject faults, such as 30s, 5m or 8h."
+DURATION_HELP = (
+    "How long to inject faults, such as 30s, 5m or 8h. With --app, the checklist comes first."
+)
 
 
 def _settings(owner: type, panel: str, **helps: str) -> tuple[Setting, ...]:

@@ -17,11 +17,12 @@ from harness.cluster.compose_files.nodes import ServiceNode
 from harness.cluster.compose_files.read import ComposeFile, read_compose_cluster
 from harness.configuration.stated_contract import source_lines
 from harness.configuration.versions import reject_misspelt_versions
-from harness.core.app import FEED, INPUT_HEADER
+from harness.core.app import FEED, INPUT_HEADER, AppSpec
 from harness.core.app_formats import AppFormats
 from harness.core.cluster_needs import cluster_to_start
 from harness.core.command_secrets import placeholders_in
 from harness.core.errors import UsageError
+from harness.core.grouping import by_key
 from harness.core.scenario import Scenario
 from harness.core.workload_hooks import workload_hooks
 from harness.journals.run_dir import canonical_json
@@ -103,6 +104,8 @@ def validate(scenario: Scenario, seed: int, as_json: Json = False) -> None:
         document["records"] = _print_records(setup.formats)
         for warning in template_warnings(setup.formats):
             console.say(warning)
+    if app := workload_hooks(scenario.workload).application:
+        document["untried_cases"] = _print_untried(scenario, app, seed)
     if spec.client_config:
         summary = summarize_client_properties(Path(spec.client_config))
         document["client_config"] = asdict(summary)
@@ -118,6 +121,19 @@ def validate(scenario: Scenario, seed: int, as_json: Json = False) -> None:
         typer.echo(canonical_json(document), nl=False)
     if failed:
         raise typer.Exit(UsageError.exit_code)
+
+
+def _print_untried(scenario: Scenario, app: AppSpec, seed: int) -> dict[str, str]:
+    """Print the cases of the plan that the settings rule out, and return the reasons by name."""
+    from harness.run.app.applicability import why_untried
+
+    cases = [step.case for step in scenario.schedule.steps(seed, scenario.duration_s) if step.case]
+    reasons = {case.name: why[1] for case in cases if (why := why_untried(case, scenario, app))}
+    if reasons:
+        console.say(f"{len(reasons)} of {len(cases)} cases cannot be tried:")
+    for reason, names in by_key(reasons, reasons.__getitem__).items():
+        console.say(f"- {', '.join(names)}: {reason}")
+    return reasons
 
 
 def _print_records(formats: AppFormats) -> dict[str, dict[str, str]]:

@@ -47,6 +47,8 @@ def check_app(scenario: Scenario) -> None:
     app, schedule = workload_hooks(scenario.workload).application, scenario.schedule
     if app is None and isinstance(schedule, Checklist):
         raise UsageError("A case needs a program to test: give --app or --app-service.")
+    if app and app.fails_fast and isinstance(schedule, Mix):
+        raise UsageError("--fail-fast skips cases of the checklist, which --faults replaces.")
     for fault in scheduled_faults(schedule):
         if fault_traits(fault).hits_app:
             _check_fault(fault, app)
@@ -72,7 +74,7 @@ def _check_services(scenario: Scenario, app: AppSpec) -> None:
         raise UsageError(
             f"--app-registry {app.registry} must be a URL or a service, and {choices}."
         )
-    faults = () if isinstance(scenario.schedule, Checklist) else scheduled_faults(scenario.schedule)
+    faults = scheduled_faults(scenario.schedule)
     for fault in (fault for fault in faults if fault_traits(fault).hits_app):
         service = getattr(fault, "service", "")
         if service != "" and not (names and service in (None, *names)):

@@ -7,7 +7,7 @@ from typing import Any
 
 from harness.app_records.check import sample_records
 from harness.cluster.compose_files.read import ComposeFile, read_compose_cluster
-from harness.configuration.app_checklist import CHECKLIST_S, chosen_steps
+from harness.configuration.app_checklist import APP_SCENARIO, choose_plan
 from harness.configuration.app_settings import check_app, names_app, with_app_faults
 from harness.configuration.client_capabilities import contract_for_client, workload_for_client
 from harness.configuration.client_settings import check_client_settings, with_producer_keys
@@ -38,7 +38,7 @@ from harness.core.distribution import read_distribution
 from harness.core.errors import UsageError
 from harness.core.fault import Fault, Target, describe, fault_traits, target_traits
 from harness.core.kafka_patch import read_patch
-from harness.core.scenario import SCENARIOS, Scenario, Schedule, Step
+from harness.core.scenario import SCENARIOS, Scenario, Schedule
 from harness.core.schedule import Checklist, Mix, Script, schedule_of, scheduled_faults
 from harness.core.time_limits import detection_timeouts_s
 from harness.core.version import numbers
@@ -55,12 +55,11 @@ from harness.core.workload_hooks import workload_hooks
 from harness.inputs.spellings import registered_spelling
 from harness.journals.run_dir import RunDir
 from harness.journals.run_info import salvage_info
+from harness.scenarios.checklist import CHECKLIST_S
 from harness.security.access import has_client_tls
 from harness.security.client_properties import read_client_properties
-from workloads.app import App
 
 DEFAULT_SCENARIO = "mixed"
-_APP_SCENARIO = "app"
 _SHARED_CLUSTER_TOPIC = "kafka-chaos-orders"
 _PLAN_FIELDS = ("faults", "dense_faults", "targets", "patterns", "hold_s", "gap_s", "steps")
 SCHEDULE_FLAGS = ("faults", "dense_faults", "targets", "patterns", "hold", "gap")
@@ -155,7 +154,9 @@ def _configure(name: str, overrides: Overrides) -> Scenario:
     workload = workload_for_client(workload, client, stated=overrides.workload)
     topics = [workload_hooks(each).topic for each in (scenario.workload, workload)]
     scenario, workload = _with_steps(scenario, overrides, workload)
-    schedule = _on_topic(scenario.schedule, *topics)
+    schedule, checklist = _on_topic(scenario.schedule, *topics), None
+    if isinstance(schedule, Checklist) and isinstance(schedule.rest, Mix):
+        checklist, schedule = schedule, schedule.rest
     schedule = with_app_faults(schedule, workload)
     schedule = _with_mix_overrides(name, schedule, overrides, topic=topics[1])
     schedule = with_extra_targets(schedule, has_user_targets=overrides.targets is not None)
@@ -175,12 +176,8 @@ def _configure(name: str, overrides: Overrides) -> Scenario:
     if isinstance(workload, Demanding):
         workload.refuse(contract, kafka=cluster.kafka)
     if isinstance(schedule, Mix):
-        if overrides.targets is None:
-            schedule = with_request_target(_without_absent_targets(schedule, cluster, workload))
-        schedule = _fit_to_cluster(schedule, cluster, contract, workload)
-        needed = max(schedule.calm_share, workload_hooks(workload).calm_share)
-        calm_share = needed if overrides.calm_share is None else overrides.calm_share
-        schedule = replace(schedule, calm_share=calm_share)
+        schedule = _completed(schedule, overrides, cluster, contract, workload)
+        schedule = replace(checklist, rest=schedule) if checklist else schedule
     bounds = {
         name: getattr(overrides, name)
         for name in ("duration_s", "max_at_once", "available_within_s", "lease_margin_s")
@@ -201,44 +198,40 @@ def _configure(name: str, overrides: Overrides) -> Scenario:
     return scenario
 
 
+def _completed(
+    mix: Mix, overrides: Overrides, cluster: ClusterSpec, contract: Contract, workload: Workload
+) -> Mix:
+    if overrides.targets is None:
+        mix = with_request_target(_without_absent_targets(mix, cluster, workload))
+    needed = max(mix.calm_share, workload_hooks(workload).calm_share)
+    calm_share = needed if overrides.calm_share is None else overrides.calm_share
+    return replace(_fit_to_cluster(mix, cluster, contract, workload), calm_share=calm_share)
+
+
 def _with_app_defaults(name: str, overrides: Overrides) -> tuple[str, Overrides]:
     """The settings of a program imply the workload `app`, and its scenario as the default."""
     if overrides.workload_name is None and names_app(overrides.workload):
         overrides = replace(overrides, workload_name=APP_WORKLOAD)
     is_app = overrides.workload_name == APP_WORKLOAD
-    return _APP_SCENARIO if is_app and name == DEFAULT_SCENARIO else name, overrides
+    return APP_SCENARIO if is_app and name == DEFAULT_SCENARIO else name, overrides
 
 
 def _with_steps(
     scenario: Scenario, overrides: Overrides, workload: Workload
 ) -> tuple[Scenario, Workload]:
     """Replace the scenario's schedule by explicit steps or by the checklist, if there are any."""
-    schedule, topic = scenario.schedule, workload_hooks(workload).topic
     if overrides.steps is not None:
+        topic = workload_hooks(workload).topic
         schedule = schedule_of([parse_step(step, topic=topic) for step in overrides.steps])
-    if cases := _chosen_cases(scenario.name, overrides, workload):
-        schedule = Checklist(cases=cases)
-        # The steps now say which cases run, also after `shrink` has removed some.
-        workload = replace(workload, app_cases=None) if isinstance(workload, App) else workload
-    duration_s = CHECKLIST_S if isinstance(schedule, Checklist) else scenario.duration_s
-    return replace(scenario, schedule=schedule, duration_s=duration_s), workload
-
-
-def _chosen_cases(name: str, overrides: Overrides, workload: Workload) -> tuple[Step, ...]:
-    """Return the cases of the checklist, which is the default plan for a program."""
-    app, given = workload_hooks(workload).application, getattr(workload, "app_cases", None)
-    has_plan = name != _APP_SCENARIO or any(getattr(overrides, n) is not None for n in _PLAN_FIELDS)
-    if given is not None and has_plan:
-        raise UsageError(
-            "--app-cases replaces the faults of a run: leave out --faults and the other settings "
-            "of a schedule, and use the scenario app."
-        )
-    if app is None or has_plan:
-        return ()
-    return chosen_steps(
-        "default" if given is None else given, instances=app.instances,
-        has_services=bool(overrides.cluster.get("compose")), has_endpoint=bool(app.endpoint),
-    )  # fmt: skip
+        duration_s = CHECKLIST_S if isinstance(schedule, Checklist) else scenario.duration_s
+        scenario = replace(scenario, schedule=schedule, duration_s=duration_s)
+    return choose_plan(
+        scenario,
+        workload,
+        has_plan=any(getattr(overrides, name) is not None for name in _PLAN_FIELDS),
+        duration_s=overrides.duration_s,
+        cluster=overrides.cluster,
+    )
 
 
 def _without_none(overrides: Overrides) -> Overrides:
@@ -556,9 +549,8 @@ def repeated(run_dir: RunDir, app_cases: str | None = None) -> tuple[Scenario, i
     if app_cases is not None:
         workload = {**overrides.workload, "app_cases": app_cases}
         unplanned: dict[str, Any] = dict.fromkeys((*_PLAN_FIELDS, "duration_s"))
-        return _configure(
-            _APP_SCENARIO, replace(overrides, workload=workload, **unplanned)
-        ), run.seed
+        overrides = replace(overrides, workload=workload, **unplanned)
+        return _configure(APP_SCENARIO, overrides), run.seed
     return _configure(run.scenario, _as_released(overrides)), run.seed
 
 

@@ -28,6 +28,12 @@ KEYS = 120
 KEY_BURST = 4
 """This many consecutive inputs share a key, so that a program with several threads may race."""
 
+STUCK_AFTER_S = 90.0
+"""The default of `--app-stuck-after`."""
+
+VANISHED = "(vanished)"
+"""In the history, the topic of the ids that a dump lacks although the one before had them."""
+
 BAD_INPUT_HEADER = "kafka-chaos-bad-input"
 """Marks the records of `app_bad_input`, which the run's own readers skip."""
 
@@ -104,6 +110,9 @@ class AppSpec:
         required: the rule of `--app-require`.
         ordered: it must keep the order of the inputs of each key.
         stuck_after_s: it is stuck after this long without progress on a healthy cluster.
+        liveness_s: after this long without progress, the user's liveness probe would restart it.
+        fails_fast: no further case is tried once one has failed.
+        spread_inputs: the topics whose record keys do not follow `key_of`, such as UUIDs.
     """
 
     command: str | None = None
@@ -115,7 +124,7 @@ class AppSpec:
     guarantee: Guarantee = "at-least-once"
     ordered: bool = False
     ready_within_s: float = 90.0
-    stuck_after_s: float = 90.0
+    stuck_after_s: float = STUCK_AFTER_S
     required: OutputRule | None = None
     more_inputs: tuple[str, ...] = ()
     side_inputs: tuple[str, ...] = ()
@@ -123,6 +132,9 @@ class AppSpec:
     endpoint: str | None = None
     registry: str | None = None
     outage_s: float | None = None
+    liveness_s: float | None = None
+    fails_fast: bool = False
+    spread_inputs: tuple[str, ...] = ()
 
     @property
     def inputs(self) -> tuple[str, ...]:
@@ -141,6 +153,10 @@ class AppSpec:
     def stated_rule(self) -> OutputRule | None:
         """The rule for the outputs; None if it must be inferred from what the program does."""
         return self.required or ((self.outputs,) if len(self.outputs) == 1 else None)
+
+    def is_checked(self, output: str) -> bool:
+        """Return whether the guarantee covers an output. A program needs its endpoint anyway."""
+        return output != ENDPOINT or any(output in names for names in self.required or [[output]])
 
     @property
     def output_topics(self) -> tuple[str, ...]:

@@ -15,6 +15,8 @@ AUTO_ENDPOINT = f"{ENDPOINT_SERVICE}:8080"
 
 KILLED_SERVICE = "killed_service"
 """The key, in a fault's evidence, of a service that may have lost data."""
+DUMPED_NS = "dumped_ns"
+"""The key, in that evidence, of the time at which the dump just before the kill had ended."""
 
 
 class Dependency(Protocol):

@@ -1,5 +1,6 @@
 """The rule for which outputs of a user's program must have each input."""
 
+import re
 from collections.abc import Collection, Iterable, Iterator, Sequence
 
 from harness.core.errors import UsageError
@@ -10,6 +11,7 @@ DUMP, ENDPOINT = "(dump)", "(endpoint)"
 OutputRule = tuple[tuple[str, ...], ...]
 """Requirements that must all be met. An input meets one if any of its outputs has the input."""
 
+_DEAD_LETTERS = re.compile(r"(?i)dead|dl[qt]|error|fail|reject|invalid|poison")
 _LAST_BIT = 62
 """Spark keeps a set of outputs in a signed long. Any further outputs share this bit."""
 
@@ -59,23 +61,33 @@ def parse_rule(text: str, outputs: Sequence[str]) -> OutputRule:
     )
 
 
-def infer_rule(routes: Collection[int], outputs: Sequence[str]) -> OutputRule:
-    """Return the rule that a program followed before the first fault.
+def infer_rule(routes: Collection[int], outputs: Sequence[str]) -> OutputRule | None:
+    """Return the rule that a program followed without a fault; None if that is unclear.
+
+    It is clear if each output that `least_rule` leaves as an alternative is unused, and is named
+    like a dead-letter topic. Any other may have lost inputs, or may not be meant to have them.
+    """
+    used = _used(routes, outputs)
+    spare = frozenset(outputs).difference(*_divisions(used, frozenset(outputs)))
+    is_clear = all(map(_DEAD_LETTERS.search, spare)) and not any(spare & each for each in used)
+    return least_rule(routes, outputs) if used and is_clear else None
+
+
+def least_rule(routes: Collection[int], outputs: Sequence[str]) -> OutputRule:
+    """Return what a program must meet at least, given the routes of its inputs without a fault.
 
     A route is the bit set of the outputs that one input reached. An output that got every input is
-    required, and so is one of several that divided all inputs between them. The others, such as a
-    dead-letter topic, are alternatives to those.
+    required, and so is one of several that divided all inputs between them. The others are
+    alternatives to those.
     """
-    used = {frozenset(names_of(route, outputs)) for route in routes if route}
-    if not used:
-        return (tuple(outputs),)
-    complete = frozenset.intersection(*used)
-    others = frozenset(outputs) - complete
-    divisions = list(_divisions(used, others))
-    spare = others.difference(*divisions)
-    required = [*(others | {name} for name in complete), *(spare | each for each in divisions)]
-    rule = sorted(bits_of(names, outputs) for names in required)
+    divisions = list(_divisions(_used(routes, outputs), frozenset(outputs)))
+    spare = frozenset(outputs).difference(*divisions)
+    rule = sorted(bits_of(spare | names, outputs) for names in divisions)
     return tuple(names_of(bits, outputs) for bits in rule) or (tuple(outputs),)
+
+
+def _used(routes: Collection[int], outputs: Sequence[str]) -> set[frozenset[str]]:
+    return {frozenset(names_of(route, outputs)) for route in routes if route}
 
 
 def _divisions(routes: set[frozenset[str]], allowed: frozenset[str]) -> Iterator[frozenset[str]]:

@@ -3,11 +3,11 @@
 import math
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
-from itertools import count
+from itertools import count, takewhile
 from random import Random
 
 from harness.core.errors import UsageError
-from harness.core.fault import Fault, Target, describe, lane_of, phrase
+from harness.core.fault import Fault, Target, describe, lane_of, phrase, target_traits
 from harness.core.input_limits import MAX_STEPS
 from harness.core.pattern import FAR_ENOUGH, Alone, Deck, Pattern, fitting, lot
 from harness.core.rotation import cycled
@@ -39,31 +39,41 @@ class Script:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Checklist:
-    """Steps that each have a `case`. They follow each other, and the duration only limits them."""
+    """Steps that each have a `case`. They follow each other, and the duration limits them.
+
+    Attributes:
+        rest: planned for the whole duration. Its steps that are due after the last case are run.
+        is_short: the duration may not suffice, so one case of each family comes first.
+    """
 
     cases: tuple[Step, ...]
+    rest: "Mix | Script | None" = None
+    is_short: bool = False
 
     @property
     def faults(self) -> tuple[Fault, ...]:
         return tuple(step.fault for step in self.cases)
 
-    def steps(self, seed: int, duration_s: float) -> Sequence[Step]:  # noqa: ARG002 (protocol)
-        return self.cases
+    def steps(self, seed: int, duration_s: float) -> Sequence[Step]:
+        is_too_short = isinstance(self.rest, Mix) and duration_s < _SHORTEST_REST_S
+        rest = () if self.rest is None or is_too_short else self.rest.steps(seed, duration_s)
+        return (*self.cases, *rest)
 
 
 def schedule_of(steps: Sequence[Step]) -> Script | Checklist:
-    """Return the schedule of explicit steps; raise UsageError if only some are cases."""
-    if not any(step.case for step in steps):
-        return Script(script=tuple(steps))
-    if not all(step.case for step in steps):
-        raise UsageError("Cases of the checklist cannot be mixed with other steps.")
-    return Checklist(cases=tuple(steps))
+    """Return the schedule of explicit steps; raise UsageError if a case follows another step."""
+    cases = tuple(takewhile(lambda step: step.case, steps))
+    rest = Script(script=tuple(steps[len(cases) :]))
+    if any(step.case for step in rest.script):
+        raise UsageError("Cases of the checklist must come before all other steps.")
+    return Checklist(cases=cases, rest=rest if rest.script else None) if cases else rest
 
 
 def explicit_steps(schedule: Schedule) -> tuple[Step, ...] | None:
     """Return the steps of a script or a checklist; None if they depend on the seed."""
     if isinstance(schedule, Checklist):
-        return schedule.cases
+        rest = explicit_steps(schedule.rest) if schedule.rest else ()
+        return None if rest is None else (*schedule.cases, *rest)
     return schedule.script if isinstance(schedule, Script) else None
 
 
@@ -291,6 +301,8 @@ class Mix:
         return [(p, fault) for p in self.patterns for fault in deck.faults if p.fits(fault, deck)]
 
 
+_SHORTEST_REST_S = 15.0
+"""In a shorter run, the cases leave no time for a fault of the mix."""
 _MIN_FAULTS = 6
 """A timeout is ignored if this many holds just above it do not fit in the run."""
 _DEFAULT_HOLD_S = (4.0, 8.0)
@@ -355,7 +367,11 @@ def longest_outage_s(steps: Sequence[Step]) -> float:
 
 
 def scheduled_faults(schedule: Schedule) -> tuple[Fault, ...]:
-    """Return the faults that a script or a mix may inject; none for a custom schedule."""
+    """Return the faults that a schedule may inject; none for a custom schedule."""
+    if isinstance(schedule, Checklist):
+        # A case with its own target is a custom one. The built-in ones need nothing of the cluster.
+        custom = (step.fault for step in schedule.cases if not target_traits(step.target).is_app)
+        return (*custom, *(scheduled_faults(schedule.rest) if schedule.rest else ()))
     if isinstance(schedule, Script):
         return tuple(step.fault for step in schedule.script)
     return (*schedule.faults, *schedule.dense_faults) if isinstance(schedule, Mix) else ()

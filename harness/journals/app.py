@@ -19,6 +19,8 @@ Outcome = Literal["caught-up", "quiet", "stalled", "unfinished"]
 """
 
 CaseOutcome = Literal["reached", "not reached", "not tried", "not applicable"]
+STOPPED = "the run was stopped"
+"""The reason of a case that an interrupt cut short or prevented."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -34,7 +36,7 @@ class InstanceChange:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AppReady:
-    """The first outputs have arrived. Inputs that were sent before this need not arrive."""
+    """The program has begun to work. It may have begun after the inputs that were sent earlier."""
 
     event: Literal["ready"] = "ready"
     time_ns: int
@@ -42,16 +44,32 @@ class AppReady:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AppBaseline:
-    """No fault disturbed the inputs that were sent between `ready` and `until_ns`.
+    """The control: no fault disturbed the inputs that were sent from `from_ns` to `until_ns`.
 
     The run waits for the outputs of the `rule`. Release 1.0.0 did not write this event. It waited
     for any one output, and stopped the load before it waited for overtaken inputs.
+
+    Attributes:
+        from_ns: None in release 1.1.0, whose sample began at `ready`, and may include a kill. That
+            release also did not record when rows vanished from the dump.
+        failure: the anomaly that the control showed. No fault is injected after it.
     """
 
     event: Literal["baseline"] = "baseline"
     time_ns: int
+    from_ns: int | None = optional()
     until_ns: int
     rule: OutputRule
+    failure: str | None = optional()
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class AppHang:
+    """The program stayed up and did no work for `still_s`, so the run kills and restarts it now."""
+
+    event: Literal["hang"] = "hang"
+    time_ns: int
+    still_s: float
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -120,6 +138,7 @@ class AppCase:
     Attributes:
         faults: the ids of its faults, including those of missed attempts.
         from_ns: the program had reached every earlier input before the first of them.
+        suspected: the violations that the run itself had seen by then, by anomaly.
     """
 
     event: Literal["case"] = "case"
@@ -130,6 +149,7 @@ class AppCase:
     reason: str
     faults: tuple[str, ...]
     from_ns: int
+    suspected: Mapping[str, int] | None = optional()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -175,6 +195,7 @@ AppEvent = (
     InstanceChange
     | AppReady
     | AppBaseline
+    | AppHang
     | AppProgress
     | AppCommits
     | AppAwaited

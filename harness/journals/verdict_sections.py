@@ -190,7 +190,8 @@ class AppCause(_Section):
     """The violations of one anomaly and kind that are nearest to one fault, or near none.
 
     `group` has committed past them, and `was_committed` means that it had when the fault hit.
-    `missing_from` and `pending_in` are the details of `app-missing`.
+    `missing_from` and `pending_in` are the details of `app-missing`. `own_stop`, `is_partial` and
+    `is_calm` are as in `harness.core.app_advice.Symptom`.
     """
 
     anomaly: str
@@ -202,6 +203,9 @@ class AppCause(_Section):
     was_committed: bool
     missing_from: NotRequired[str | None]
     pending_in: NotRequired[str | None]
+    own_stop: NotRequired[str | None]
+    is_partial: NotRequired[bool]
+    is_calm: NotRequired[bool]
 
 
 class CaseResult(_Section):
@@ -230,6 +234,7 @@ class AppSection(_Section, total=False):
     inputs: int
     arrived: int
     required: Sequence[Sequence[str]]
+    reads_from_start: bool
     by_output: Mapping[str, int]
     repeated: int
     not_due: int

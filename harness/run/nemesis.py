@@ -175,7 +175,8 @@ class Nemesis:
         lane: operations and dense faults have their own nemeses, which wait neither for ISRs nor
             for other faults.
         turns: the ids of the faults that wait to start, shared with the operations' own faults.
-        begun: the ids of the steps whose victims have been chosen, shared by all lanes.
+        begun: the ids of the steps whose victims have been chosen, shared by all lanes. Those that
+            it has from the start are not run.
     """
 
     injector: Injector
@@ -215,6 +216,7 @@ class Nemesis:
         """
         begin_ns = time.monotonic_ns()
         own = [(n, step) for n, step in enumerate(steps, 1) if step.lane == self.lane]
+        own = [(number, step) for number, step in own if str(number) not in self.begun]
         waiting = [
             _PendingStep(
                 str(number), step, due_ns=begin_ns + int(step.at_s * 1e9),

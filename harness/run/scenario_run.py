@@ -6,23 +6,22 @@ import threading
 import time
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import ExitStack, suppress
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, replace
 from functools import partial
 from pathlib import Path
 from typing import Any
 
-from harness.core.app import AppSpec
-from harness.core.app_formats import AppSetup
+from harness.core.app import Application
 from harness.core.client_library import ClientLibrary, known_defaults
 from harness.core.cluster import ClusterSpec, TopicSpec
 from harness.core.cluster_needs import cluster_to_start, doctor_checks
 from harness.core.command_secrets import require_passwords
 from harness.core.contract import Contract
 from harness.core.errors import ClusterBroken, WaitTimeout
-from harness.core.fault import describe, fault_traits
+from harness.core.fault import describe
 from harness.core.producer_settings import require_settings
 from harness.core.scenario import Scenario, Step
-from harness.core.schedule import Checklist, Mix, explicit_steps, longest_outage_s, schedule_of
+from harness.core.schedule import Mix, explicit_steps, longest_outage_s
 from harness.core.wait import wait_until
 from harness.core.workload import (
     WORKLOADS,
@@ -34,8 +33,6 @@ from harness.core.workload import (
 )
 from harness.core.workload_hooks import workload_hooks
 from harness.journals.fault_table import FaultJournal
-from harness.run.app.checklist import run_checklist
-from harness.run.app.session import AppSession
 from harness.run.backlog import await_appended, end_full_speed, limit_backlog
 from harness.run.broker_exits import BrokerExits, Restarter
 from harness.run.churn import Churn
@@ -185,7 +182,8 @@ class ScenarioRun:
 
     def described(self) -> Mapping[str, Any]:
         """Return the run.json fields of a scenario."""
-        clients = [*self.scenario.workload.clients(self.contract), *self.readers()]
+        workload = self.scenario.workload
+        clients = [*workload.clients(self.contract), *self.readers()]
         return {
             "scenario": self.scenario.name,
             "workload": WORKLOADS.name_of(self.scenario.workload),
@@ -195,14 +193,8 @@ class ScenarioRun:
             "available_within_s": self.scenario.available_within_s,
             "clients": [client.described() for client in clients],
             "settings": settings_of(self.scenario),
-            **self._group_or_app(),
+            **({"group": workload.described()} if isinstance(workload, Grouped) else {}),
         }
-
-    def _group_or_app(self) -> dict[str, Any]:
-        workload = self.scenario.workload
-        if app := workload_hooks(workload).application:
-            return {"app": app}
-        return {"group": workload.described()} if isinstance(workload, Grouped) else {}
 
     def again(self, run: Path, seed: int) -> str:  # noqa: ARG002 (the folder holds the seed)
         """Return the command line that repeats the run from the settings in its folder."""
@@ -219,15 +211,15 @@ class ScenarioRun:
         context.catch_up = partial(_await_read, context)
         if self.contract.acks == "0":
             context.after_load.append(partial(await_appended, context))
-        workload = self.scenario.workload
         if self.scenario.keeps_going and context.cluster.spec.bootstrap is None:
             context.restart_broker = Restarter(context.cluster, context.progress.say)
-        limits = configure_share_group(workload, context) if isinstance(workload, Sharing) else None
         prepare_faults(self.scenario, context)
         control_cleanup(self.topics(context.seed), context)
-        if application := workload_hooks(workload).application:
-            self._test_app(application, context)
-            return
+        self._apply_load(context)
+
+    def _apply_load(self, context: RunContext) -> None:
+        workload = self.scenario.workload
+        limits = configure_share_group(workload, context) if isinstance(workload, Sharing) else None
         context.start_clock()
         with context.phase("steady"):
             context.start_clients(self.scenario.workload.clients(self.contract))
@@ -255,31 +247,24 @@ class ScenarioRun:
             ).start()
         self._inject_faults(context, churn.run)
 
-    def _test_app(self, spec: AppSpec, context: RunContext) -> None:
-        scenario, steps = self.scenario, plan(self.scenario, context.seed)
-        setup = workload_hooks(scenario.workload).app_setup_plan or AppSetup()
-        app = AppSession(spec, setup, context, scenario.duration_s)
-        context.start_clock()
-        if isinstance(schedule_of(steps), Checklist):
-            run_checklist(scenario, steps, app, context)
-            return
-        with context.phase("steady"):
-            app.launch(scenario.workload.clients(self.contract))
-            app.await_first_output()
-            app.finish_start(is_hit=any(fault_traits(step.fault).hits_app for step in steps))
-        self._inject_faults(context, app=app)
-
     def _inject_faults(
         self,
         context: RunContext,
         *other_tasks: Callable[[threading.Event], None],
-        app: AppSession | None = None,
+        app: Application | None = None,
+        await_load: Callable[[float], None] = lambda _: None,
+        from_s: float = 0.0,
     ) -> None:
         """Run the nemesis and the other tasks, each in a thread.
 
         An interrupt, a failed thread or a client failure heals all faults and ends the run.
+        `from_s` is the part of the duration that is over. Its steps are left out.
         """
         steps = plan(self.scenario, context.seed)
+        past = {str(n) for n, step in enumerate(steps, 1) if step.at_s < from_s}
+        if from_s:
+            steps = tuple(replace(step, at_s=round(step.at_s - from_s, 2)) for step in steps)
+        duration_s = self.scenario.duration_s - from_s
         journal = FaultJournal(context.run_dir.path)
         ending = threading.Event() if app is None else app.stop
         injector = Injector(
@@ -292,7 +277,7 @@ class ScenarioRun:
             wait_limit_s=context.wait_limit_s,
         )
         watch = self._watch(context, steps, injector)
-        limits = self._step_limits(context)
+        limits = self._step_limits(context, duration_s)
         nemesis = Nemesis(
             injector=injector,
             seed=context.seed,
@@ -302,15 +287,15 @@ class ScenarioRun:
             destroys_at_most=self.scenario.survivable_losses,
             is_vain=BrokerExits(context.cluster, restart=context.restart_broker).is_permanent,
             limits=limits,
+            await_load=await_load,
+            begun=past,
         )
         host_operations(nemesis, steps, context)
-        if app is not None:
-            nemesis.await_load = app.await_processing
         nemeses = map(nemesis.for_lane, sorted({nemesis.lane, *(step.lane for step in steps)}))
         failures: list[BaseException] = []
         tasks = (*(partial(each.run, steps) for each in nemeses), *other_tasks)
         with context.phase("faults"):
-            end = min(time.monotonic() + self.scenario.duration_s, limits.end_by_s)
+            end = min(time.monotonic() + duration_s, limits.end_by_s)
             watch_scope = ExitStack()
             if watch is not None:
                 watch.start()
@@ -346,7 +331,7 @@ class ScenarioRun:
         if failures:
             raise failures[0]
 
-    def _step_limits(self, context: RunContext) -> StepLimits:
+    def _step_limits(self, context: RunContext, duration_s: float) -> StepLimits:
         """Return the limits for a plan that starts now."""
         # A control must complete its script, or it cannot cause its anomaly.
         has_deadline = context.deadline_s < math.inf and not self.scenario.provokes(self.contract)
@@ -354,7 +339,7 @@ class ScenarioRun:
         if has_deadline:
             limits.end_by_s = context.deadline_s - WIND_DOWN_S
             if isinstance(self.scenario.schedule, Mix):
-                limits.begin_by_s = time.monotonic() + _OVERRUN * self.scenario.duration_s
+                limits.begin_by_s = time.monotonic() + _OVERRUN * duration_s
         return limits
 
     def _watch(

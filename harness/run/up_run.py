@@ -1,8 +1,10 @@
 """The run behind `kafka-chaos up`, whose cluster serves external clients."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
+from typing import Any
 
+from harness.run.app.app_run import run_of
 from harness.run.context import RunContext
 from harness.run.preparation import prepare_faults
 from harness.run.scenario_run import ScenarioRun
@@ -14,10 +16,12 @@ class OpenRun(ScenarioRun):
 
     ready: Callable[[RunContext], None]
 
+    def described(self) -> Mapping[str, Any]:
+        return run_of(self.scenario).described()
+
     def carry_out(self, context: RunContext) -> None:
         """Call `ready`, then run the scenario."""
         # External clients connect as soon as `ready` has been called.
         prepare_faults(self.scenario, context)
         self.ready(context)
-        # A dataclass with slots is recreated, which breaks `super()` without arguments.
-        ScenarioRun.carry_out(self, context)
+        run_of(self.scenario).carry_out(context)

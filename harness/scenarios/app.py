@@ -1,4 +1,4 @@
-"""The default scenario of a run with --app."""
+"""Random faults for a run with --app."""
 
 from faults.app_kill import AppKill
 from faults.app_pause import AppPause
@@ -20,9 +20,9 @@ APP_FAULTS = (AppKill(), AppKill(), AppStop(), AppPause(), AppScale())
 
 @scenario("app")
 def app() -> Scenario:
-    """Try each known way in which the program of --app can lose or repeat records.
+    """Test the program of --app: with the checklist, or with a mix if --faults or --hold is given.
 
-    The mix replaces that checklist if a setting such as --faults or --hold is given.
+    The mix kills, stops, freezes and scales the program, and kills and partitions brokers.
     """
     return Scenario(
         name="app",

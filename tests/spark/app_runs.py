@@ -1,6 +1,6 @@
 """Builders for the history and the journal of a run with a user's application."""
 
-from harness.core.app import DUMP, FEED, id_of
+from harness.core.app import DUMP, FEED, VANISHED, id_of
 from harness.core.op import value_of
 from tests.spark.ops import TOPIC, Op, Rec, final, ok
 from tests.spark.removal_runs import at
@@ -50,10 +50,27 @@ def outputs(*records, topic=OUTPUT, partition=0, seen_s=None):
     return Op("output", tuple(rows))
 
 
-def baseline(*rule, until_s=201.5):
+def vanished(sequence, had_s, gone_s):
+    """Return the record of an id that one dump had, and the next one lacked."""
+    (seen,) = outputs(sequence, topic=DUMP, seen_s=gone_s).rows
+    return Op("output", ({**seen, "topic": VANISHED, "offset": ns(had_s), "payload": None},))
+
+
+def baseline(*rule, until_s=201.5, **more):
     """Return the line that ends the baseline, by default after two of `inputs`."""
     rule = [list(names) for names in rule or [[OUTPUT]]]
-    return {"event": "baseline", "time_ns": ns(until_s), "until_ns": ns(until_s), "rule": rule}
+    return {
+        "event": "baseline", "time_ns": ns(until_s), "until_ns": ns(until_s), "rule": rule, **more
+    }  # fmt: skip
+
+
+def control(*rule, from_s=199, **more):
+    """As `baseline`, with the start that release 1.1.0 did not record."""
+    return baseline(*rule, from_ns=ns(from_s), **more)
+
+
+def change(event, at_s, **more):
+    return {"event": event, "time_ns": ns(at_s), "instance": 0, **more}
 
 
 def pending(*sequences):

@@ -1,6 +1,7 @@
 """Programs whose verdict depends on several outputs, on batches or on how they are started."""
 
 import shlex
+import signal
 import subprocess
 import sys
 from pathlib import Path
@@ -9,6 +10,7 @@ import pytest
 
 from harness.journals.run_dir import RunDir
 from harness.journals.verdict import read_verdict
+from tests.bench.checklist import PROGRAMS
 from tests.suites.test_applications import BILLING, CLI, TOPICS, execute, verdict_of
 from tests.suites.verdicts import kinds_ruled
 
@@ -16,6 +18,7 @@ pytestmark = [pytest.mark.docker, pytest.mark.nightly]
 
 ORDERS = shlex.join([sys.executable, str(Path(__file__).with_name("programs") / "orders.py")])
 KILLS = ("--faults", "app_kill", "--duration", "12s", "--seed", "1")
+CASES = ("--app-cases", "kill-before-first-commit,kill-before-produce,sigterm")
 IMPATIENT = ("--app-stuck-after", "20s")
 DUMP = ("--app-dump", f"{ORDERS} dump")
 
@@ -23,6 +26,78 @@ DUMP = ("--app-dump", f"{ORDERS} dump")
 def run(store, command, *words):
     done = execute(*CLI, "run", "--app", command, *TOPICS, *KILLS, "--store", store, *words)
     return done, " ".join(done.stderr.split())
+
+
+def checklist(store, command, *words):
+    done = execute(*CLI, "run", "--app", command, *TOPICS, "--store", store, *words)
+    return done, " ".join(done.stderr.split())
+
+
+def states(report):
+    return [case["state"] for case in report.app["cases"]]
+
+
+def test_a_loss_without_a_fault_ends_the_run_and_gets_no_advice_of_a_case(tmp_path):
+    done, console = checklist(tmp_path, f"{ORDERS} filtering", *CASES)
+
+    report = verdict_of(done, tmp_path, "app-missing")
+    assert states(report) == ["not reached", "not tried", "not tried"]
+    assert "This happens without any fault" in console
+    assert "auto.offset.reset" not in console
+
+
+def test_the_run_asks_which_outputs_are_required_if_one_gets_nothing(tmp_path):
+    words = ("--app-output", "audit", "--app-cases", "sigterm", "--app-stuck-after", "10s")
+
+    done, console = checklist(tmp_path, BILLING, *words)
+
+    assert done.returncode == 2, console
+    assert "0 reached 'audit'. Give --app-require invoices,audit" in console
+
+
+def test_inputs_from_before_the_first_output_are_required_once_the_program_has_begun(tmp_path):
+    done, console = checklist(
+        tmp_path, f"{ORDERS} marks_before_sending", *CASES, "--app-instances", "1", "--fail-fast",
+        "--app-stuck-after", "10s",
+    )  # fmt: skip
+
+    assert states(verdict_of(done, tmp_path, "app-missing")) == ["failed", "not tried", "not tried"]
+    assert "auto.offset.reset" not in console
+
+
+def test_a_liveness_probe_permits_a_hang_and_the_result_shows_it(tmp_path):
+    words = PROGRAMS["waits_for_failed_send"].arguments("wrong", is_alone=True)
+
+    done = execute(*CLI, "run", *words, "--app-liveness", "5s", "--store", tmp_path)
+
+    assert ("app-stuck", "probed") in kinds_ruled(verdict_of(done, tmp_path), "permitted")
+
+
+def test_the_mix_fills_a_duration_after_the_cases(tmp_path):
+    # Few cases apply to one instance that only stores its inputs.
+    done = execute(
+        *CLI, "run", *PROGRAMS["recreates_table"].arguments("right"), "--app-instances", "1",
+        "--duration", "70s", "--seed", "1", "--store", tmp_path,
+    )  # fmt: skip
+
+    report = verdict_of(done, tmp_path)
+    of_cases = {fault for case in report.app["cases"] for fault in case["faults"]}
+    assert of_cases
+    assert {fault.id for fault in report.faults} > of_cases
+    assert report.timing_s["faults"] >= 70
+
+
+def test_after_an_interrupt_the_result_names_the_case_to_repeat(tmp_path):
+    words = ["--app", f"{BILLING} --auto-commit", *TOPICS, "--store", tmp_path]
+    words += ["--app-cases", "kill-before-produce,frozen"]
+    with subprocess.Popen([*CLI, "run", *words], stderr=subprocess.PIPE, text=True) as harness:
+        assert any("(unconfirmed)" in line for line in harness.stderr)
+        harness.send_signal(signal.SIGINT)
+        console = " ".join(harness.stderr.read().split())
+
+    assert "Case kill-before-produce is unconfirmed" in console
+    assert "--app-cases kill-before-produce" in console
+    assert "lower --rate" not in console
 
 
 def test_a_dual_write_is_invalid_and_the_result_counts_each_output(tmp_path):

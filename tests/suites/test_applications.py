@@ -79,7 +79,7 @@ def test_the_checklist_names_the_failed_case_and_its_fix(tmp_path):
     console = " ".join(done.stderr.split())
     for text in (
         "Cases: 1 failed, 1 passed.", "Set enable.auto.commit=false", "session timeout 6 s",
-        "--app-cases kill-before-produce",
+        "--app-cases kill-before-produce", "kill-before-produce has probably failed (unconfirmed)",
     ):  # fmt: skip
         assert text in console
     (suite,) = JUnitXml.fromfile(str(tmp_path / "latest" / "junit.xml"))

@@ -23,7 +23,7 @@ _MAY_BE_STORE = undecided(
 )
 _UNFINISHED = undecided(
     "The run ended while the program was still working, the cluster was unhealthy, or the output "
-    "was not read to its end. If the program is slow, lower --rate.",
+    "was not read to its end.",
     "unfinished",
     source=_JOURNAL,
 )
@@ -45,11 +45,11 @@ APPLICATIONS = (
             source="Kafka's documentation, Replication",
         ),
         permitted(
-            "The dump had the output, and the store lost it when it was killed.",
+            "The dump had the output just before the store was killed, and lacked it afterwards.",
             "vanished",
             source="service_kill in docs/reference/faults.md",
             by="the store's settings",
-        ).only_after(Cause.SERVICE_KILL),
+        ).only_after(Cause.STORE_LOSS),
         permitted(
             "At-most-once processing may lose inputs.",
             source=_SEMANTICS,
@@ -66,6 +66,11 @@ APPLICATIONS = (
         _MAY_BE_KAFKA,
         _MAY_BE_STORE.only_after(Cause.SERVICE_KILL),
         forbidden(
+            "The program had stored these inputs, and must keep them.",
+            "vanished",
+            source=_SEMANTICS,
+        ),
+        forbidden(
             "The program had these inputs, and must not commit or drop one before its output is "
             "durable. If it only delays them, raise --app-stuck-after.",
             source=_SEMANTICS,
@@ -74,17 +79,23 @@ APPLICATIONS = (
     ),
     rule_set(
         "app-stuck",
-        "The program did not reach an input after the last fault was healed.",
+        "The program did not reach an input, or stopped working, after a fault was healed.",
+        permitted(
+            "The program worked again after the restart that its liveness probe would cause.",
+            "probed",
+            source="--app-liveness",
+            by="--app-liveness",
+        ),
         _UNFINISHED,
         _MAY_BE_KAFKA,
         _MAY_BE_STORE.only_after(Cause.SERVICE_RESTART),
-        busy_machine("stalled"),
+        busy_machine("stalled", "hung"),
         forbidden(
             "The program made no progress for --app-stuck-after, although the cluster was healthy "
             "and new inputs arrived.",
             source=_JOURNAL,
         ),
-        kinds=("unfinished", "stalled"),
+        kinds=("unfinished", "stalled", "hung", "probed"),
     ),
     rule_set(
         "app-duplicate",
@@ -95,12 +106,19 @@ APPLICATIONS = (
             by="at-least-once",
             given=_AT_LEAST_ONCE,
         ),
+        undecided(
+            "The control does not show whether these outputs exclude each other. If one only "
+            "gets copies, leave it out of --app-require.",
+            "undivided",
+            source=_JOURNAL,
+        ),
         _MAY_BE_KAFKA,
         _MAY_BE_STORE.only_after(Cause.SERVICE_KILL),
         forbidden(
             "The guarantee allows one output per input, even after a crash or a retry.",
             source=_SEMANTICS,
         ),
+        kinds=("", "divided", "undivided"),
     ),
     rule_set(
         "app-disorder",

@@ -73,6 +73,7 @@ class Cause(StrEnum):
         "an unclean election or the destruction of a last copy, in any topic",
     )
     SERVICE_KILL = "service-kill", "the kill of a service that may have held the input"
+    STORE_LOSS = "store-loss", "the kill of a service between a dump with the row and one without"
     SERVICE_RESTART = "service-restart", "an earlier kill of a service that the program depends on"
 
     MACHINE_STALL = "machine-stall", "a stall of the machine"

@@ -1,22 +1,31 @@
 """The checklist of a run with a user's application, as text."""
 
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
 
+from harness.core.app_advice import Symptom, advice_lines
+from harness.core.app_case import CASES
 from harness.core.grouping import by_key
-from harness.journals.verdict_sections import CaseResult
+from harness.journals.app import STOPPED
+from harness.journals.verdict_sections import AppCause, CaseResult
 from verifiers.report import units
-from verifiers.report.app_advice import ADVICE, Advice, advice_for
 from verifiers.report.model import RunRecord
+from verifiers.verdict.app_cases import ruled
 
 STATES = ("failed", "not reached", "passed", "not tried", "not applicable")
 
 _EFFECTS = {
     "app-missing": "lost",
+    "vanished": "removed from the dump",
     "app-stuck": "never processed",
     "app-duplicate": "repeated",
     "app-disorder": "out of order",
     "app-phantom": "passed on although never committed",
+}
+_OWN_STOPS = {
+    "heal": "when the run ended the case by sending SIGTERM to the added instance",
+    "restart": "when the run killed the program to end its hang",
 }
 
 
@@ -31,46 +40,109 @@ def tally(record: RunRecord) -> str:
     return f" Cases: {listed}." if listed else ""
 
 
-def detail(case: CaseResult) -> str:
+def detail(record: RunRecord, case: CaseResult) -> str:
     """Return the violations of a case, or else why it has no result."""
-    counts = case["violations"].items()
-    effects = (f"{units.counted(n, 'input')} {_EFFECTS.get(name, name)}" for name, n in counts)
-    return ", ".join(effects) or case["reason"]
+    return _effects(record, _causes_in(record, case)) or case["reason"]
+
+
+def _forbidden(record: RunRecord) -> list[AppCause]:
+    return ruled(record.report.app, record.report.anomalies, "forbidden")
+
+
+def _causes_in(record: RunRecord, case: CaseResult) -> list[AppCause]:
+    own = (cause for cause in _forbidden(record) if cause["fault_id"] in case["faults"])
+    return [cause for cause in own if cause["anomaly"] in case["violations"]]
+
+
+def _effects(record: RunRecord, causes: Sequence[AppCause]) -> str:
+    counts = Counter[str]()
+    for cause in causes:
+        effect = cause["kind"] if cause["kind"] in ("hung", "vanished") else cause["anomaly"]
+        counts[effect] += cause["count"]
+    hangs = record.app.hangs if record.app and counts.pop("hung", 0) else ()
+    effects = [
+        f"{units.counted(n, 'input')} {_EFFECTS.get(name, name)}" for name, n in counts.items()
+    ]
+    stills = [f"no work for {hang.still_s:.0f} s without exiting" for hang in hangs[:1]]
+    return ", ".join([*stills, *effects])
 
 
 def explanation(record: RunRecord) -> list[str]:
-    """Return the most telling failed case, its cause, the usual fix, and how to repeat it."""
-    failed = [(case, _advice(record, case)) for case in cases(record) if case["state"] == "failed"]
-    if not failed:
-        return []
-    case, _ = min(failed, key=lambda each: ADVICE.index(each[1]) if each[1] else len(ADVICE))
-    return explain(record, case)
+    """Return each failure with its cause and fix, and how to repeat the cases.
+
+    Cases with the same advice share it.
+    """
+    calm = [cause for cause in _forbidden(record) if cause.get("is_calm")]
+    lines = (
+        [f"Without any fault: {_effects(record, calm)}.", *_advice(record, calm)] if calm else []
+    )
+    failed = [case for case in cases(record) if case["state"] == "failed"]
+    for advice, own in by_key(failed, lambda case: _advice_in(record, case)).items():
+        lines += [*(line for case in own for line in _failure(record, case)), *advice]
+    unconfirmed = dict(_unconfirmed(record))
+    lines += [f"Case {name} is unconfirmed: {text}." for name, text in unconfirmed.items()]
+    return lines + _again(record, [*(case["name"] for case in failed), *unconfirmed])
 
 
 def explain(record: RunRecord, case: CaseResult) -> list[str]:
-    lines = [f"Case {case['name']} failed: {detail(case)} when {case['what']}."]
-    if record.app and (advice := _advice(record, case)):
-        lines += [
-            f"likely cause: {advice.cause}",
-            f"usual fix: {advice.fix_for(record.app.profile)} ({advice.source})",
-        ]
-    if record.command:
-        lines.append(f"this case alone: {record.command} --app-cases {case['name']}")
-    return lines
+    """Return the explanation of one failed case."""
+    return [*_failure(record, case), *_advice_in(record, case), *_again(record, [case["name"]])]
 
 
-def _advice(record: RunRecord, case: CaseResult) -> Advice | None:
-    """Give none if the violations also happen without a fault, or are Kafka's or a dual write's."""
-    advice = advice_for(case, record.app.profile) if record.app else None
-    section = record.report.app
-    own = [c for c in section.get("causes", ()) if advice and c["anomaly"] == advice.anomaly]
-    is_doubtful = any(
-        cause["fault_id"] is None
-        or cause["kind"] in ("output-lost", "vanished")
-        or (cause.get("missing_from") and case["name"].startswith("kill-"))
-        for cause in own
+def unexplained(record: RunRecord, causes: Sequence[AppCause]) -> list[AppCause]:
+    """Return the causes that belong to neither a case nor the control."""
+    of_cases = {fault_id for case in cases(record) for fault_id in case["faults"]}
+    return [c for c in causes if c["fault_id"] not in of_cases and not c.get("is_calm")]
+
+
+def _failure(record: RunRecord, case: CaseResult) -> Iterator[str]:
+    causes = _causes_in(record, case)
+    yield f"Case {case['name']} failed: {detail(record, case)} when {case['what']}."
+    for stop, when in _OWN_STOPS.items():
+        if count := sum(cause["count"] for cause in causes if cause.get("own_stop") == stop):
+            yield f"{units.count(count)} of the lost inputs were still in progress {when}."
+
+
+def _unconfirmed(record: RunRecord) -> Iterator[tuple[str, str]]:
+    """Yield the cases without a result that seemed to fail, or that an interrupt cut short."""
+    for case, result in zip(record.app.cases if record.app else (), cases(record), strict=False):
+        if result["state"] == "not reached" and case.suspected:
+            counts = case.suspected.items()
+            seen = (f"{units.counted(n, 'input')} {_EFFECTS[name]}" for name, n in counts)
+            yield case.name, f"the run saw {', '.join(seen)}"
+        elif result["state"] == "not reached" and case.faults and case.reason == STOPPED:
+            yield case.name, case.reason
+
+
+def _again(record: RunRecord, names: Sequence[str]) -> list[str]:
+    label = "this case alone" if len(names) == 1 else "these cases alone"
+    return [f"{label}: {record.command} --app-cases {','.join(names)}"] * bool(
+        names and record.command
     )
-    return None if is_doubtful else advice
+
+
+def _advice_in(record: RunRecord, case: CaseResult) -> tuple[str, ...]:
+    return _advice(record, _causes_in(record, case), case["name"])
+
+
+def _advice(record: RunRecord, causes: Sequence[AppCause], case: str = "") -> tuple[str, ...]:
+    """Return the advice for the largest group of each anomaly, and for the run's own stops."""
+    if record.app is None:
+        return ()
+    calm = {cause["anomaly"] for cause in _forbidden(record) if cause.get("is_calm")}
+    seen = Symptom(
+        anomaly="", spec=record.app.spec, profile=record.app.profile,
+        reads_from_start=record.report.app.get("reads_from_start", False),
+    )  # fmt: skip
+    advice = []
+    for (anomaly, stop), own in by_key(causes, lambda c: (c["anomaly"], c.get("own_stop"))).items():
+        largest = max(own, key=lambda cause: cause["count"])
+        symptom = replace(
+            seen, anomaly=anomaly, own_stop=stop or "", kind=largest["kind"],
+            is_partial=largest.get("is_partial", False), is_calm=anomaly in calm,
+        )  # fmt: skip
+        advice.append(tuple(advice_lines(symptom, CASES[case].advice if case in CASES else ())))
+    return tuple(line for lines in dict.fromkeys(advice) for line in lines)
 
 
 def by_state(record: RunRecord) -> list[str]:

@@ -7,7 +7,7 @@ from harness.core.app_outputs import output_text, rule_text
 from harness.journals.verdict import AnomalyFinding
 from harness.journals.verdict_sections import AppCause, AppSection
 from verifiers.report import units
-from verifiers.report.app_checklist import explanation
+from verifiers.report.app_checklist import explanation, unexplained
 from verifiers.report.model import RunRecord
 
 _OF_INPUTS = {
@@ -21,17 +21,26 @@ _SUBJECTS = {
     "output-lost": "Kafka lost the outputs of {them}",
     "overtaken": "Later inputs overtook {them}",
     "": "The program repeated {them}",
+    "divided": "Two outputs that exclude each other have {them}",
+    "hung": "The program did not exit, so the run killed and restarted it",
 }
+_MAX_CAUSES = 5
 
 
 def lead(record: RunRecord, name: str, finding: AnomalyFinding) -> str:
     """Describe a forbidden anomaly of the program in one sentence; empty for any other."""
+    if record.app and list(finding.kinds) == ["hung"]:
+        times = f" {finding.count:,} times" * (finding.count > 1)
+        return f"The program stopped working{times}, without exiting."
     if record.app is None or name not in _OF_INPUTS or "output-lost" in finding.kinds:
         return ""
     spec = record.app.spec
     lacking = {cause.get("missing_from") for cause in _causes_of(record, name, finding)}
     outputs = "every required output" if len(lacking) > 1 else next(iter(lacking), None)
-    what = _OF_INPUTS[name].format(outputs=outputs or spec.output_names)
+    is_vanished = list(finding.kinds) == ["vanished"]
+    what = ("vanished from {outputs}" if is_vanished else _OF_INPUTS[name]).format(
+        outputs=outputs or spec.output_names
+    )
     # A program may also repeat the inputs from before it was ready.
     total = max(finding.count, record.report.app.get("inputs", 0))
     return units.visible(f"{units.count(finding.count)} of {_inputs(spec, total)} {what}.")
@@ -61,13 +70,14 @@ def _inputs(spec: AppSpec, count: int) -> str:
 
 
 def causes(record: RunRecord) -> list[str]:
-    """Return where the violations of the worst forbidden anomaly happened, most frequent first."""
+    """Explain the cases, and the most frequent other violations of the worst forbidden anomaly."""
     own = [cause for worst in record.ruled("forbidden")[:1] for cause in _causes_of(record, *worst)]
     pending = Counter[str]()
     for cause in record.report.app.get("causes", ()):
         if cause["kind"] == "pending":
             pending[str(cause.get("pending_in"))] += cause["count"]
-    lines = explanation(record) or [_cause(cause, is_only=len(own) == 1) for cause in own]
+    others = [_cause(cause, is_only=len(own) == 1) for cause in unexplained(record, own)]
+    lines = [*explanation(record), *others[:_MAX_CAUSES]]
     lines += [
         f"The topic '{topic}' has {units.counted(count, 'missing input')}, still unconsumed."
         for topic, count in pending.items()
@@ -101,7 +111,7 @@ def _output_rule(record: RunRecord) -> list[str]:
     section = record.report.app
     if record.app is None or len(section.get("by_output", ())) < 2:
         return []
-    source = "" if record.app.spec.required else "as before the first fault; see "
+    source = "" if record.app.spec.required else "as in the calm period; see "
     counted = (f"{units.count(n)} in {output_text([o])}" for o, n in section["by_output"].items())
     rule = f"Each input must reach {rule_text(section['required'])} ({source}--app-require)"
     return [units.visible(f"{rule}: {', '.join(counted)}.")]
@@ -110,6 +120,9 @@ def _output_rule(record: RunRecord) -> list[str]:
 def _cause(cause: AppCause, *, is_only: bool) -> str:
     them = f"{units.count(cause['count'])} of them" if not is_only else "them"
     fault = cause["fault"]
+    if stop := cause.get("own_stop"):
+        why = "heal a fault" if stop == "heal" else "end a hang"
+        return f"The program had not finished {them} when the run stopped an instance to {why}."
     if cause["was_committed"]:
         return f"Group {cause['group']} had committed past {them} when {fault}."
     subject = _SUBJECTS.get(cause["kind"], "").format(them=them)

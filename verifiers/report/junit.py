@@ -75,7 +75,7 @@ def _verdict_case(record: RunRecord) -> TestCase:
 
 def _checklist_case(record: RunRecord, result: CaseResult) -> TestCase:
     case, state = TestCase(result["name"], "kafka-chaos.case"), result["state"]
-    text = units.visible(f"{state}: {app_checklist.detail(result) or result['what']}", 4000)
+    text = units.visible(f"{state}: {app_checklist.detail(record, result) or result['what']}", 4000)
     if state == "failed":
         case.result = [Failure(text, state)]
         lines = app_checklist.explain(record, result)

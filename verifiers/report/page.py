@@ -7,6 +7,7 @@ from typing import Any
 
 from markupsafe import Markup
 
+from harness.core.app import is_app_anomaly
 from harness.core.op import producer_of, sequence_of
 from harness.core.registry import first_sentence
 from harness.journals.verdict import RULINGS, AnomalyFinding
@@ -28,7 +29,7 @@ from verifiers.report.cleanup import cleanup_lane
 from verifiers.report.hits import hits_lane
 from verifiers.report.invariants import invariants_line
 from verifiers.report.model import Partition, RunRecord
-from verifiers.report.record_history import MAX_ROWS, record_history
+from verifiers.report.record_history import MAX_ROWS, input_history, record_history
 from verifiers.report.svg import LEFT, RIGHT, TimeAxis
 from verifiers.report.templates import LONGEST_TEXT, page_template
 from verifiers.verdict.adequacy.rule import RULES
@@ -37,7 +38,7 @@ _HERE = Path(__file__).parent
 _PARTITIONS_FIRST = 4
 _LANES_BUDGET_BYTES = 1_000_000
 _EXAMPLES_OPEN = 5
-_MAX_CAUSES = 10
+_MAX_CAUSES = 100
 _DIVERGENCE = "replica-divergence"
 
 
@@ -69,7 +70,7 @@ def render(record: RunRecord) -> str:
         headline=sentences.headline(record),
         fault_summary=sentences.fault_summary(record),
         app_causes=app_sentences.causes(record)[:_MAX_CAUSES],
-        cases=[(case, app_checklist.detail(case)) for case in app_checklist.cases(record)],
+        cases=[(case, app_checklist.detail(record, case)) for case in app_checklist.cases(record)],
         app_notes=app_sentences.notes(record),
         reasons=sentences.reasons(record),
         contract=sentences.contract(record),
@@ -250,7 +251,8 @@ def _card(record: RunRecord, name: str, anomaly: AnomalyFinding) -> dict[str, An
     summary = sentences.finding(name, anomaly)
     # A permitted anomaly is no violation, and searching the history takes time.
     is_traced = anomaly.examples and not anomaly.permitted
-    history = record_history(record, anomaly.examples[0]) if is_traced else []
+    trace = input_history if is_app_anomaly(name) else record_history
+    history = trace(record, anomaly.examples[0]) if is_traced else []
     defects = {each.id: each for each in record.report.known_defects if each.anomaly == name}
     return {
         "name": name, "anomaly": anomaly, "summary": summary, "first": first, "rest": rest,

@@ -1,7 +1,7 @@
 """Everything that the clients recorded about the record of one violation, in time order."""
 
 import json
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from operator import itemgetter
 from typing import Any
@@ -12,6 +12,7 @@ import pyarrow.dataset as ds
 
 from harness.app_records.templates import id_as
 from harness.core import share
+from harness.core.app import VANISHED
 from harness.core.app_outputs import output_text
 from harness.core.op import producer_of, sequence_of
 from harness.history.seal import SCHEMAS, Dataset
@@ -33,6 +34,7 @@ _EVENTS = {
 }
 
 _Row = Mapping[str, Any]
+_Entry = tuple[int, int | str, str]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -51,18 +53,29 @@ def record_history(record: RunRecord, example: ViolationExample) -> list[History
     """
     if is_history("steps", example.detail.get("steps", "")):
         return _history_rows(record, json.loads(example.detail["steps"]))
+    return _searched(record, example, lambda: sorted(_entries(record, example)))
+
+
+def input_history(record: RunRecord, example: ViolationExample) -> list[HistoryRow]:
+    """As `record_history`, for a violation of the user's program: what became of its input."""
+    return _searched(
+        record, example, lambda: [*_of_input(record, example), *_of_app(record, example)]
+    )
+
+
+def _searched(
+    record: RunRecord, example: ViolationExample, search: Callable[[], Sequence[_Entry]]
+) -> list[HistoryRow]:
     files = (record.folder / "history").glob("*/*.parquet")
     if example.topic is None or sum(file.stat().st_size for file in files) > _MAX_HISTORY_BYTES:
         return []
     try:
-        entries: list[tuple[int, int | str, str]] = [*sorted(_entries(record, example))]
-        entries += _of_app(record, example)
+        return _history_rows(record, search())
     except (OSError, pa.ArrowException):
         return []
-    return _history_rows(record, entries)
 
 
-def _history_rows(record: RunRecord, entries: list[tuple[int, int | str, str]]) -> list[HistoryRow]:
+def _history_rows(record: RunRecord, entries: Sequence[_Entry]) -> list[HistoryRow]:
     return [
         HistoryRow(at_s=record.at_s(time_ns) or 0.0, process=process, what=visible(what, 200))
         for time_ns, process, what in sorted(entries, key=itemgetter(0))
@@ -98,39 +111,58 @@ def _entries(record: RunRecord, example: ViolationExample) -> Iterator[tuple[int
         yield event["time_ns"], event["process"], _EVENTS[event["f"]].format(event["detail"])
 
 
-def _of_app(record: RunRecord, example: ViolationExample) -> Iterator[tuple[int, str, str]]:
-    """Yield what became of an input in the user's program."""
+def _of_input(record: RunRecord, example: ViolationExample) -> Iterator[_Entry]:
     app, value = record.app, example.value
-    if app is None or value is None or example.topic not in app.spec.inputs:
+    if app is None or value is None:
         return
     producers = app.spec.producers * len(app.spec.inputs)
     ids = " or ".join(id_as(form, record.run_id, value, producers) for form in record.id_forms)
-    name = f"{_name({'value': value})} (id {ids})"
+    of_input = _equals(topic=example.topic, value=value)
+    for send in _rows(record, "send", of_input):
+        sent_ns, outcome = send["invoke_ns"] or send["complete_ns"], _SEND_OUTCOMES[send["type"]]
+        yield sent_ns, "input", f"the run sends the record with the id {ids}"
+        yield send["complete_ns"], "input", f"the send {outcome}{_position(send)}"
+    for read in _rows(record, "final", of_input):
+        yield read["time_ns"], "input", f"the final read of the input has it{_position(read)}"
+
+
+def _of_app(record: RunRecord, example: ViolationExample) -> Iterator[_Entry]:
+    app, value = record.app, example.value
+    if app is None or value is None:
+        return
     files = sorted((record.folder / "history" / "output").glob("*.parquet"))
     columns = ["is_final", "topic", "partition", "offset", "ids", "time_ns"]
     outputs = ds.dataset(files, SCHEMAS["output"]).to_table(columns)
     is_own = pc.equal(pc.list_flatten(outputs["ids"]), value)
     own = outputs.take(pc.list_parent_indices(outputs["ids"]).filter(is_own)).to_pylist()
     for row in own:
-        verb = "the final read of the output has" if row["is_final"] else "the output gets"
-        yield row["time_ns"], "output", f"{verb} {name}{_place(row)}"
+        name, place = output_text([row["topic"]]), _position(row)
+        what = f"the final read of {name} has it" if row["is_final"] else f"{name} gets it"
+        what = "the dump no longer has it" if row["topic"] == VANISHED else what
+        yield row["time_ns"], "output", what + place * (row["topic"] in app.spec.output_topics)
     kept_in = {row["topic"] for row in own if row["is_final"]}
     for names in record.report.app.get("required", [app.spec.outputs]):
         if app.read and app.is_read and kept_in.isdisjoint(names):
-            yield app.read.time_ns, "output", f"the final read of {output_text(names)} lacks {name}"
+            yield app.read.time_ns, "output", f"the final read of {output_text(names)} lacks it"
     for pending in app.pending:
         if value in pending.values:
-            yield pending.time_ns, "program", f"{name} is unconsumed in {pending.topic}"
+            yield pending.time_ns, "program", f"it is unconsumed in {pending.topic}"
     partition, offset = example.partition, example.offset
     if (
         partition is not None
         and offset is not None
         and (commit := app.commit_past(str(example.topic), partition, offset))
     ):
-        place = f"{example.topic}/{partition} @{commit.offsets[partition]}"
+        place = f"offset {commit.offsets[partition]:,} of partition {partition}"
         yield commit.time_ns, "program", f"group {commit.group} is seen to have committed {place}"
     if (fault := example.detail.get("nearest_fault")) and example.time_ns is not None:
         yield example.time_ns, "fault", fault
+
+
+def _position(row: _Row) -> str:
+    return (
+        "" if row["offset"] is None else f": partition {row['partition']}, offset {row['offset']:,}"
+    )
 
 
 def _equals(**values: object) -> pc.Expression:

@@ -22,7 +22,7 @@ _LONGEST_LINE = 400
 
 
 def console_lines(record: RunRecord) -> list[str]:
-    """Return the summary of a run in at most 25 lines of plain text."""
+    """Return the summary of a run in at most 25 lines of plain text, plus its failed cases."""
     report, is_invalid = record.report, record.report.verdict is Verdict.INVALID
     lines = [
         f"{sentences.SYMBOLS[report.verdict]} {report.verdict.name}  {sentences.lead(record)}",
@@ -31,7 +31,7 @@ def console_lines(record: RunRecord) -> list[str]:
             if (note := sentences.control_note(record)) and report.verdict is Verdict.VALID
             else []
         ),
-        *_truncated([f"  {line}" for line in app_sentences.causes(record)], 5, "causes"),
+        *(f"  {line}" for line in app_sentences.causes(record)),
         *(f"  {line}" for line in app_checklist.by_state(record)),
         *(f"  {line}" for line in (*app_sentences.notes(record), *_about(record))),
     ]
@@ -95,7 +95,9 @@ def _next_steps(record: RunRecord) -> list[str]:
 
 def _limit(line: str, *, is_long: bool) -> int:
     # A truncated command, path or link is useless.
-    if line.startswith(("  again:", "  report:", "  shrink:", "  bug report:", "  this case")):
+    if line.startswith(
+        ("  again:", "  report:", "  shrink:", "  bug report:", "  this case", "  these cases")
+    ):
         return 4000
     return 400 if is_long or line.startswith("  matches ") else 200
 
@@ -108,7 +110,7 @@ def markdown(record: RunRecord) -> str:
     lead = sentences.lead(record)
     rest = f"{sentences.headline(record).removeprefix(lead)} {sentences.fault_summary(record)}"
     items[:0] = [
-        *filter(None, [" ".join(app_sentences.causes(record)[:3])]),
+        *filter(None, [" ".join(app_sentences.causes(record))]),
         " ".join([*app_sentences.notes(record), rest.strip()]),
     ]
     if report.verdict is not Verdict.VALID:

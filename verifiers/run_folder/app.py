@@ -14,6 +14,7 @@ from harness.journals.app import (
     AppCase,
     AppCommits,
     AppEvent,
+    AppHang,
     AppPending,
     AppProgress,
     AppReady,
@@ -23,7 +24,7 @@ from harness.journals.app import (
     OutputsRead,
     Unreplicated,
 )
-from harness.journals.faults import RecordedFault
+from harness.journals.faults import FOR_EVER_NS, RecordedFault
 
 _Event = TypeVar("_Event")
 
@@ -43,6 +44,7 @@ class AppRecord:
     commits: Sequence[AppCommits] = ()
     ready: AppReady | None = None
     baseline: AppBaseline | None = None
+    hangs: Sequence[AppHang] = ()
     pending: Sequence[AppPending] = ()
     profile: AppProfile = _NOT_RECORDED
     cases: Sequence[AppCase] = ()
@@ -63,6 +65,7 @@ class AppRecord:
             commits=every(AppCommits),
             ready=next(iter(every(AppReady)), None),
             baseline=next(iter(every(AppBaseline)), None),
+            hangs=every(AppHang),
             pending=every(AppPending),
             profile=next((seen.profile for seen in reversed(every(AppSeen))), _NOT_RECORDED),
             cases=every(AppCase),
@@ -76,6 +79,27 @@ class AppRecord:
     def is_read(self) -> bool:
         """Whether every output was read to its end."""
         return self.read is not None and not self.read.problems
+
+    @property
+    def launched_ns(self) -> int:
+        """When its first instance was started; 0 if that is not known."""
+        return min((change.time_ns for change in self.changes), default=0)
+
+    @property
+    def first_case(self) -> AppCase | None:
+        """The case that was tried before the program was ready."""
+        tried = (case for case in self.cases[:1] if case.faults)
+        return next((c for c in tried if self.ready and c.from_ns < self.ready.time_ns), None)
+
+    @property
+    def calm_ns(self) -> tuple[int, int]:
+        """The time of the control. A run of release 1.1.0 was calm after its first case."""
+        if self.baseline and self.baseline.from_ns:
+            is_last = self.baseline.failure is not None
+            return self.baseline.from_ns, FOR_EVER_NS if is_last else self.baseline.time_ns
+        if self.first_case is None:
+            return 0, 0
+        return self.first_case.time_ns, next((c.from_ns for c in self.cases[1:]), FOR_EVER_NS)
 
     def skipped_by_reader(self, topic: str, partition: int) -> int:
         """Count the committed records of `app_bad_input` in a partition."""

@@ -1,7 +1,7 @@
 """The state of each case of the checklist, given the rulings on the violations in its time."""
 
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 
 from harness.core.hit import has_missed
 from harness.journals.app import AppCase
@@ -14,34 +14,50 @@ def with_cases(
     section: AppSection, run: RunInput, findings: Mapping[str, AnomalyFinding]
 ) -> AppSection:
     """Return the section `app` with its `cases`."""
+    cases, first = (run.app.cases, run.app.first_case) if run.app else ((), None)
+    forbidden, undecided = (ruled(section, findings, each) for each in ("forbidden", "unknown"))
+    # The first case comes before the control, so it also has what goes wrong without a fault.
+    calm = {cause["anomaly"] for cause in (*forbidden, *undecided) if cause.get("is_calm")}
+    results = [_result(c, forbidden, undecided, calm if c is first else ()) for c in cases]
+    return {**section, "cases": results}
 
-    def ruled(ruling: str) -> list[AppCause]:
-        return [
-            cause
-            for cause in section.get("causes", ())
-            if (finding := findings.get(cause["anomaly"]))
-            for part in finding.by_ruling()
-            if part.ruling == ruling and cause["kind"] in ("", *part.kinds)
-        ]
 
-    cases, forbidden, undecided = (
-        run.app.cases if run.app else (),
-        ruled("forbidden"),
-        ruled("unknown"),
-    )
-    return {**section, "cases": [_result(case, forbidden, undecided) for case in cases]}
+def ruled(
+    section: AppSection, findings: Mapping[str, AnomalyFinding], ruling: str
+) -> list[AppCause]:
+    """Return the groups of the program's violations that have a ruling."""
+    return [
+        cause
+        for cause in section.get("causes", ())
+        if (finding := findings.get(cause["anomaly"]))
+        for part in finding.by_ruling()
+        if part.ruling == ruling and _has_kind(cause, part.kinds)
+    ]
+
+
+def _has_kind(cause: AppCause, kinds: Collection[str]) -> bool:
+    if cause["anomaly"] == "app-stuck" and not cause["kind"]:
+        # The kind of an input that the program has not reached depends on the final wait.
+        return "stalled" in kinds or "unfinished" in kinds
+    return cause["kind"] in kinds or not (cause["kind"] or kinds)
 
 
 def _result(
-    case: AppCase, forbidden: Sequence[AppCause], undecided: Sequence[AppCause]
+    case: AppCase,
+    forbidden: Sequence[AppCause],
+    undecided: Sequence[AppCause],
+    calm: Collection[str],
 ) -> CaseResult:
     violations = Counter[str]()
     for cause in forbidden:
         if cause["fault_id"] in case.faults:
             violations[cause["anomaly"]] += cause["count"]
     state, reason = "passed" if case.outcome == "reached" else str(case.outcome), case.reason
+    is_confounded = sum(violations.pop(anomaly, 0) for anomaly in calm)
     if violations:
         state, reason = "failed", ""
+    elif is_confounded:
+        state, reason = "not reached", "the program fails in the same way without any fault"
     elif any(cause["fault_id"] in case.faults for cause in undecided):
         state, reason = "not reached", reason or "it is not known what became of some inputs"
     return {

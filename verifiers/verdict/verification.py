@@ -490,6 +490,7 @@ def _unreadable_named(names: Sequence[str]) -> Iterator[None]:
 
 
 def _phases(run: RunInput) -> dict[str, float]:
-    return {
-        name: round((to_ns - from_ns) / 1e9, 3) for name, from_ns, to_ns in run.info.finished_phases
-    }
+    seconds: dict[str, float] = {}
+    for name, from_ns, to_ns in run.info.finished_phases:
+        seconds[name] = round(seconds.get(name, 0.0) + (to_ns - from_ns) / 1e9, 3)
+    return seconds

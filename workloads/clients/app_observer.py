@@ -18,6 +18,7 @@ from typing import IO, Any
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaException, TopicPartition
 
+from harness.core.app import VANISHED
 from harness.core.command_secrets import with_passwords
 from harness.history.format import read_frames
 from harness.history.recorder import Delivered, RawRecorder
@@ -147,11 +148,14 @@ class Dump:
 
     Attributes:
         usual_error_lines: the fewest lines on stderr of any dump that had new ids.
+        vanished: the number of earlier ids that the latest complete dump lacks.
     """
 
     def __init__(self, settings: ObserverSettings, recorder: OutputRecorder) -> None:
         self._settings, self._recorder = settings, recorder
         self.usual_error_lines: int | None = None
+        self.vanished, self._began_ns = 0, 0
+        self._present: set[int] = set()
         earlier = read_frames(Path(settings.earlier_history)) if settings.earlier_history else ()
         self._seen = Counter[int](
             value
@@ -162,7 +166,7 @@ class Dump:
 
     def record(self, control: Control, *, is_last_try: bool = True) -> str:
         """Record the lines, or before the final read the new ones; return the problem, if any."""
-        own, known = self._settings, len(self._seen)
+        own, known, began_ns = self._settings, len(self._seen), time.monotonic_ns()
         with TemporaryFile() as lines:
             problem, errors = self._execute(own.command or "", lines, control)
             if own.is_final and not problem and (lacking := self._count_lacking(lines)):
@@ -173,10 +177,19 @@ class Dump:
             # An incomplete dump still shows what has arrived, but not what is missing.
             for number, line in enumerate(() if problem and own.is_final else lines):
                 self._take(number, line.rstrip(b"\r\n"), printed)
+        if not (problem or own.is_final):
+            self._compare(set(printed), began_ns)
         if len(self._seen) > known:
             count, usual = len(errors.splitlines()), self.usual_error_lines
             self.usual_error_lines = count if usual is None else min(count, usual)
         return problem
+
+    def _compare(self, present: set[int], began_ns: int) -> None:
+        """Record the ids that have vanished. The offset is when the dump that had them began."""
+        if gone := self._present - present:
+            self._recorder.output((VANISHED, 0, self._began_ns), sorted(gone), None, None)
+        self._present, self._began_ns = present, began_ns
+        self.vanished = len(self._seen) - len(present)
 
     def _execute(self, text: str, lines: IO[bytes], control: Control) -> tuple[str, bytes]:
         """Run a command; return the problem, if any, and its stderr."""
@@ -241,7 +254,8 @@ def _follow_dump(dump: Dump, recorder: OutputRecorder, control: Control) -> None
         problem = dump.record(control)
         recorder.flush()
         usual = dump.usual_error_lines or 0
-        control.answer({"problem": problem, "usual_error_lines": usual, "dump_began_s": begin_s})
+        state = {"usual_error_lines": usual, "dump_began_s": begin_s, "vanished": dump.vanished}
+        control.answer({"problem": problem, **state})
         control.report(recorder)
         control.stop.wait(max(_DUMP_EVERY_S, _DUMP_PAUSES * (time.monotonic() - begin_s)))
 

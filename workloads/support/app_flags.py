@@ -74,7 +74,7 @@ APP_FLAGS = (
     Flag(
         "app_require",
         "The outputs that must each have every input: all, any, or a list such as "
-        "'dump,invoices|dead'. Default: those that got every input before the first fault.",
+        "'dump,invoices|dead'. Default: what the program does in a calm period.",
         metavar="OUTPUT,…",
     ),
     Flag("guarantee", "How often each input must reach the output. Default: at-least-once."),
@@ -96,4 +96,11 @@ APP_FLAGS = (
         "and transaction timeouts. Default: 90s.",
         field="app_stuck_after_s",
     ),
+    Flag(
+        "app_liveness",
+        "Your liveness probe restarts a process that does no work for this long. The run does the "
+        "same, and a hang then fails no case.",
+        field="app_liveness_s",
+    ),
+    Flag("fail_fast", "Skip the remaining cases of the checklist once one has failed."),
 )

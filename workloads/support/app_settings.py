@@ -15,7 +15,7 @@ from harness.app_records.templates import (
     stored_header,
     stored_record,
 )
-from harness.core.app import DUMP, ENDPOINT, FEED, KEYS, AppSpec, Guarantee
+from harness.core.app import DUMP, ENDPOINT, FEED, KEYS, STUCK_AFTER_S, AppSpec, Guarantee
 from harness.core.app_dependencies import AUTO_ENDPOINT
 from harness.core.app_formats import DEFAULT_KEY, DEFAULT_RECORD, AppFormats, AppSetup, InputFormat
 from harness.core.app_outputs import parse_rule
@@ -56,7 +56,7 @@ class AppSettings(Load):
     app_cases: Names = None
     app_ordered: bool = False
     app_ready_within_s: float = 90.0
-    app_stuck_after_s: float = 90.0
+    app_stuck_after_s: float = STUCK_AFTER_S
     app_key: str = DEFAULT_KEY
     app_header: Pairs = ()
     app_schema: str | None = None
@@ -71,6 +71,8 @@ class AppSettings(Load):
     app_endpoint: str | None = None
     app_endpoint_response: str | None = None
     app_outage_s: float | None = None
+    app_liveness_s: float | None = None
+    fail_fast: bool = False
 
     def __post_init__(self) -> None:
         self.reject_beyond(app_instances=(1, _MAX_INSTANCES), partitions=(1, KEYS))
@@ -79,8 +81,9 @@ class AppSettings(Load):
             raise UsageError("An application needs a --rate above 0 records/s.")
         if min(self.app_ready_within_s, self.app_stuck_after_s) <= 0:
             raise UsageError("--app-ready-within and --app-stuck-after must be above 0 s.")
-        if self.app_outage_s is not None and self.app_outage_s <= 0:
-            raise UsageError("--app-outage must be above 0 s.")
+        for flag, seconds in (("outage", self.app_outage_s), ("liveness", self.app_liveness_s)):
+            if seconds is not None and seconds <= 0:
+                raise UsageError(f"--app-{flag} must be above 0 s.")
         if self.record_size_bytes != Load().record_size_bytes:
             raise UsageError("--app-record determines the size of an input: omit --record-size.")
         for name in (*self.output_topics, *self.input_topics):
@@ -182,6 +185,11 @@ class AppSettings(Load):
             endpoint=self.app_endpoint and self._endpoint_address(self.app_endpoint),
             registry=self.app_registry,
             outage_s=self.app_outage_s,
+            liveness_s=self.app_liveness_s,
+            fails_fast=self.fail_fast,
+            spread_inputs=tuple(
+                topic for topic in inputs if placeholders_in(self._format_of(topic).key) - {"key"}
+            ),
         )
 
     @property

@@ -34,7 +34,7 @@ class EarlySpark:
 
     def __init__(self, scenario: Scenario) -> None:
         length_s = scenario.duration_s
-        if isinstance(scenario.schedule, Checklist):
+        if isinstance(scenario.schedule, Checklist) and not scenario.schedule.rest:
             length_s = min(length_s, _CASE_S * len(scenario.schedule.cases))
         self._rehearses = length_s >= _REHEARSAL_S
         self._has_program = workload_hooks(scenario.workload).application is not None

@@ -24,8 +24,8 @@ from harness.journals.reasons import ReasonCode
 from harness.journals.run_dir import SCHEMA, RunDir
 from harness.journals.run_info import read_info
 from harness.journals.verdict import Report, read_verdict
+from harness.run.app.app_run import run_of
 from harness.run.nemesis import plan
-from harness.run.scenario_run import ScenarioRun
 from verifiers.oracle.circumstances import Circumstances
 from verifiers.oracle.table import may_occur
 from verifiers.run_folder.first_layout import requested_contract
@@ -277,7 +277,7 @@ def scenario_cell(
     return Cell(
         settings=settings,
         title=title,
-        run=ScenarioRun(scenario),
+        run=run_of(scenario),
         seed=seed,
         shares_cluster=shares_cluster,
         interpret=partial(_result_of_run, settings, _ScenarioFacts.of(scenario)),

@@ -73,4 +73,4 @@ def failed_cases_first(scenario: Scenario, result: RunResult) -> Scenario:
             (not step.case.is_first, step.case.name not in failed) if step.case else ()
         ),
     )
-    return replace(scenario, schedule=Checklist(cases=tuple(steps)))
+    return replace(scenario, schedule=replace(scenario.schedule, cases=tuple(steps)))

@@ -7,7 +7,7 @@ from contextlib import suppress
 from harness.core.app import AppSpec
 from harness.core.errors import WaitTimeout
 from harness.core.wait import occurs, pause, wait_until
-from harness.journals.app import AppAwaited, Outcome
+from harness.journals.app import AppAwaited, AppBaseline, Outcome
 from harness.run.app.ledger import Ledger
 from harness.run.app.throttle import Throttle
 from harness.run.context import RunContext
@@ -49,6 +49,13 @@ class CatchUp:
             self._ledger.await_acknowledged()
             self._due_ns = max(overtaken_ns)
             self._outcome = self._wait()
+
+    def end_with(self, control: AppBaseline) -> AppAwaited:
+        """Return the result of a control that has already waited for the inputs that it lost."""
+        waited_s = round((control.time_ns - control.until_ns) / 1e9, 1)
+        return AppAwaited(
+            time_ns=time.monotonic_ns(), due_ns=control.until_ns, outcome="quiet", still_s=waited_s
+        )
 
     def await_rest(self) -> AppAwaited:
         """With the load stopped, give the remaining inputs a moment, and return the result."""

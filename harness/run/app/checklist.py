@@ -1,38 +1,45 @@
 """Tries the cases of the checklist one after another, and journals which of them were reached."""
 
+import math
 import time
+from collections import Counter
 from collections.abc import Callable, Sequence
 from contextlib import ExitStack, closing
 from dataclasses import dataclass, field, replace
+from random import Random
 
 from harness.core.app import FEED, THE_APP
 from harness.core.app_case import Attempt, Case
 from harness.core.app_traffic import AppProfile
 from harness.core.cluster import Broker
-from harness.core.fault import Fault, fault_traits
+from harness.core.fault import Fault
 from harness.core.fault_hooks import fault_hooks
 from harness.core.scenario import Scenario, Step
+from harness.core.schedule import Checklist, Mix
 from harness.core.wait import occurs, pause
-from harness.journals.app import AppCase, CaseOutcome
+from harness.journals.app import STOPPED, AppCase
 from harness.journals.fault_table import FaultJournal
+from harness.run.app.applicability import Untried, why_untried
 from harness.run.app.dead_members import DeadMembers
 from harness.run.app.session import AppSession
+from harness.run.app.suspicion import Suspicion
 from harness.run.context import RunContext
 from harness.run.injector import Active, Header, Injector
 from harness.run.step_limits import WIND_DOWN_S
 from harness.run.watcher import Watcher
-from harness.security.access import why_requests_are_unseen
 
 _ATTEMPTS = 3
 _EFFECT_S = 45.0
 """The longest wait for a hit or an election while a fault is active."""
 _COMMIT_S = 65.0
 """Kafka Connect commits every 60 s by default."""
+_AUTO_COMMIT_S = 6.0
 _FIRST_OUTPUT_S = 4.0
 """An output that was written before a commit has been read within this time."""
 _STRAGGLER_S = 2.0
 _RESUME_S = 20.0
-_FAILOVER_BROKERS = 3
+_CASE_S = 6.0
+"""Beside a start of the program, a case takes about this long, until some have been timed."""
 _POLL_S = 0.3
 
 
@@ -48,9 +55,16 @@ class _Tried:
 
 
 def run_checklist(
-    scenario: Scenario, steps: Sequence[Step], app: AppSession, context: RunContext
-) -> None:
-    """Start the program and try the cases. An interrupt or a failed client ends them."""
+    scenario: Scenario,
+    schedule: Checklist,
+    steps: Sequence[Step],
+    app: AppSession,
+    context: RunContext,
+) -> float:
+    """Start the program and try the cases. An interrupt or a failed client ends them.
+
+    Return how much of the duration they took; infinity if no fault may follow.
+    """
     with ExitStack() as scope:
         injector = Injector(
             cluster=context.cluster,
@@ -74,12 +88,12 @@ def run_checklist(
 
         remove = DeadMembers(app, context.cluster.access).remove
         start(Watcher("removal of dead members", remove, every_s=_POLL_S))
-        checklist = ChecklistRun(scenario, steps, app, context, injector)
+        checklist = ChecklistRun(scenario, schedule, steps, app, context, injector)
         with context.phase("steady"):
             checklist.start_program()
         start(Watcher("watch of the clients", check_clients, every_s=1.0))
         with context.phase("faults"):
-            checklist.try_all()
+            return checklist.try_all()
 
 
 class ChecklistRun:
@@ -88,6 +102,7 @@ class ChecklistRun:
     def __init__(
         self,
         scenario: Scenario,
+        schedule: Checklist,
         steps: Sequence[Step],
         app: AppSession,
         context: RunContext,
@@ -97,15 +112,18 @@ class ChecklistRun:
         self._cases = [_Tried(n, step, step.case) for n, step in enumerate(steps, 1) if step.case]
         self._last_id = len(steps)
         self._boundary_ns = time.monotonic_ns()
-        self._obstacle = ""
+        self._schedule, self._pending = schedule, list(self._cases)
+        self._obstacle = self._shortcut = ""
         self._missing = 0
-        self._has_awaited_commit = self._writes_regularly = False
+        self._times_s: list[float] = []
+        self._regular: dict[str, bool] = {}
 
     def start_program(self) -> None:
-        """Start the program, and try the case that must come before its first commit."""
-        app, scenario = self._app, self._scenario
+        """Start the program, try the case that comes before its first commit, and the control."""
+        app, scenario, from_ns = self._app, self._scenario, self._boundary_ns
         first = next((each for each in self._cases if each.case.is_first), None)
-        clients = scenario.workload.clients(scenario.contract)
+        clients, suspicion = scenario.workload.clients(scenario.contract), Suspicion(app, from_ns)
+        skipped = active = None
         if first and app.routes.ports and app.spec.input != FEED:
             gate = app.watch.block_commits()
             try:
@@ -116,131 +134,147 @@ class ChecklistRun:
                 active = None if skipped else self._inject(first, first.step.fault, (THE_APP,))
             finally:
                 gate.disarm()
-            self._end_first(first, skipped, active)
         else:
             app.launch(clients)
             app.await_first_output()
-            if first:
-                self._end_first(first, self._first_skipped(first), None)
+            skipped = self._first_skipped(first) if first else None
+        missed = self._end_first(first, active) if first and active else "its fault failed"
+        app.await_first_output()
+        before = app.traffic()
         app.finish_start(is_hit=True)
+        # A listener may commit only when it gets a partition, and a sink write only a status.
+        self._regular["Produce"] = app.traffic().writes != before.writes
+        if app.control_failure:
+            self._shortcut = "the control failed"
+        if first:
+            # Only now is it known which outputs are required, and that they work without a fault.
+            result = skipped or ("not reached" if missed else "reached", missed)
+            self._record(first, result, from_ns, suspicion)
 
-    def try_all(self) -> None:
-        end_s = time.monotonic() + self._scenario.duration_s
-        end_s = min(end_s, self._context.deadline_s - WIND_DOWN_S)
-        before = self._app.traffic().writes
-        self._await_recovery("its start")
-        self._writes_regularly = self._app.traffic().writes != before
-        for tried in (each for each in self._cases if not each.case.is_first):
-            from_ns = self._boundary_ns
-            outcome, reason = self._skipped(tried, end_s) or self._try(tried)
-            self._record(tried, outcome, reason, from_ns)
+    def try_all(self) -> float:
+        begin_s, families = time.monotonic(), set[str]()
+        end_s = min(begin_s + self._scenario.duration_s, self._context.deadline_s - WIND_DOWN_S)
+        self._pending = [each for each in self._pending if not each.case.is_first]
+        if not self._shortcut:
+            self._await_recovery("its start")
+        while self._pending:
+            tried = self._pending[0]
+            if self._schedule.is_short:
+                tried = min(self._pending, key=lambda each: each.case.family in families)
+            from_ns, suspicion = self._boundary_ns, Suspicion(self._app, self._boundary_ns)
+            self._record(tried, self._skipped(tried, end_s) or self._try(tried), from_ns, suspicion)
+            families |= {tried.case.family} if tried.faults else set()
+        is_over = self._obstacle or self._shortcut or self._app.stop.is_set()
+        return math.inf if is_over else time.monotonic() - begin_s
 
-    def _first_skipped(self, first: _Tried) -> tuple[CaseOutcome, str] | None:
+    def _first_skipped(self, first: _Tried) -> Untried | None:
         app, profile = self._app, self._app.traffic().profile
-        if profile.unseen and app.spec.input != FEED:
-            return self._unseen(profile)
-        if reason := first.case.inapplicable(app.spec, profile):
-            return "not applicable", reason
+        if untried := why_untried(first.case, self._scenario, app.spec, profile):
+            return untried
         if not app.ledger.arrived and not profile.acks:
             return "not applicable", "the program commits before it writes anything"
         if app.may_be_launcher() or app.stop.is_set():
             return "not tried", "no process of the program had connected"
         return None
 
-    def _end_first(
-        self, first: _Tried, skipped: tuple[CaseOutcome, str] | None, active: Active | None
-    ) -> None:
-        app, from_ns, missed = self._app, self._boundary_ns, "its fault failed"
-        if active:
-            # The program had begun to work, so it must not skip what is sent from now on.
-            app.mark_ready()
-            app.ledger.forget_repeats()
-            pause(first.step.hold_s, app.stop)
-            missed = self._heal(active)
-        app.await_first_output()
-        if active:
-            self._await_recovery(first.case.name)
-        outcome, reason = skipped or ("not reached" if missed else "reached", missed)
-        self._record(first, outcome, reason, from_ns)
+    def _end_first(self, first: _Tried, active: Active) -> str:
+        """Restart the program; return why the case was missed, or ""."""
+        # The program had begun to work, so it must not skip what is sent from now on.
+        self._app.mark_ready()
+        pause(first.step.hold_s, self._app.stop)
+        missed = self._heal(active)
+        self._app.await_first_output()
+        self._await_recovery(first.case.name)
+        return missed
 
-    def _skipped(self, tried: _Tried, end_s: float) -> tuple[CaseOutcome, str] | None:
+    def _profile(self) -> AppProfile:
+        """Return what the program has shown, with the requests that it sends for its inputs."""
+        profile = self._app.traffic().profile
+        if self._obstacle or self._shortcut:
+            return profile
+        apis = {*profile.apis, "OffsetCommit"}
+        return replace(profile, apis=tuple(api for api in apis if self._regular.get(api, True)))
+
+    def _skipped(self, tried: _Tried, end_s: float) -> Untried | None:
         """Return why a case is not tried, if there is a reason."""
         app, case = self._app, tried.case
-        may_commit_later = case.api == "OffsetCommit" and not self._await_commit(end_s)
-        profile = app.traffic().profile
-        if not self._writes_regularly and not self._obstacle:
-            # A sink may write only a status or a dead letter now and then.
-            profile = replace(profile, apis=tuple(set(profile.apis) - {"Produce"}))
-        if reason := case.inapplicable(app.spec, profile):
-            return "not applicable", reason
-        if not case.by_service(tried.step.fault, app):
-            return "not applicable", "the program has connected to no other service"
-        if case.api and profile.unseen:
-            return self._unseen(profile)
-        if case.api and case.api not in profile.apis and not may_commit_later:
-            return "not applicable", f"the program sends no {case.api} request for its inputs"
-        if not fault_traits(tried.step.fault).hits_app and (reason := self._why_no_failover()):
-            return "not tried", reason
+        may_go_on = not (self._obstacle or self._shortcut)
+        if case.api == "OffsetCommit" and case.api not in self._regular and may_go_on:
+            self._await_commit(end_s)
+        if untried := self._untried(tried):
+            return untried
+        if self._shortcut:
+            return "not tried", self._shortcut
         if self._obstacle or app.stop.is_set():
-            return "not reached", self._obstacle or "the run was stopped"
-        needed_s = profile.takeover_s if case.waits_for_timeout else 0
-        needed_s += case.hold_s(app) if case.hold_s else 0
-        is_late = time.monotonic() + needed_s > end_s
-        return ("not tried", "the run's duration was over") if is_late else None
+            return "not reached", self._obstacle or STOPPED
+        if time.monotonic() + self._waits_s(tried) <= end_s:
+            return None
+        if isinstance(self._schedule.rest, Mix):
+            return "not tried", "the run's duration was over"
+        return "not reached", "there was no time left; give a longer --duration"
 
-    def _unseen(self, profile: AppProfile) -> tuple[CaseOutcome, str]:
-        """TLS rules a case out, but a proxy that did not start is missing evidence."""
-        has_failed = not (self._app.routes.ports or why_requests_are_unseen(self._scenario.cluster))
-        reason = f"its requests are not seen ({profile.unseen})"
-        return "not reached" if has_failed else "not tried", reason
+    def _untried(self, tried: _Tried) -> Untried | None:
+        if not tried.case.by_service(tried.step.fault, self._app):
+            return "not applicable", "the program has connected to no other service"
+        return why_untried(tried.case, self._scenario, self._app.spec, self._profile())
 
-    def _why_no_failover(self) -> str:
-        cluster = self._context.cluster
-        if cluster.spec.bootstrap is not None:
-            return "the brokers are outside Docker"
-        is_replicated = self._scenario.contract.replication_factor > 1
-        if len(cluster.brokers) < _FAILOVER_BROKERS:
-            return "a failover needs three brokers: use --brokers 3"
-        return "" if is_replicated else "a failover needs replicated topics"
-
-    def _await_commit(self, end_s: float) -> bool:
-        """Give a member of a group time for its first commit; return False if none was left."""
-        app, profile = self._app, self._app.traffic().profile
-        is_expected = profile.is_member and app.spec.input != FEED and not profile.unseen
-        if is_expected and not self._has_awaited_commit:
-            left_s = end_s - time.monotonic()
-            commits = {"OffsetCommit", "TxnOffsetCommit", "ShareFetch"}
-            has_committed = self._occurs(
-                lambda: commits & set(app.traffic().requests), min(_COMMIT_S, left_s), "a commit"
-            )
-            self._has_awaited_commit = has_committed or left_s >= _COMMIT_S
-        return self._has_awaited_commit or not is_expected
-
-    def _try(self, tried: _Tried) -> tuple[CaseOutcome, str]:
+    def _waits_s(self, tried: _Tried) -> float:
+        """Return the time that a case spends in outages and timeouts."""
         app, case = self._app, tried.case
-        hold_s = case.hold_s(app) if case.hold_s else tried.step.hold_s
+        outages_s = (case.outage_s(app) if case.outage_s else 0) * len(
+            case.by_service(tried.step.fault, app)
+        )
+        return outages_s + (app.traffic().profile.takeover_s if case.waits_for_timeout else 0)
+
+    def _time_left(self) -> str:
+        usual_s = _CASE_S + self._app.startup_s
+        mean_s = (usual_s + sum(self._times_s)) / (1 + len(self._times_s))
+        left_s = sum(mean_s + self._waits_s(t) for t in self._pending if not self._untried(t))
+        return f"about {math.ceil(left_s / 60)} min of cases left"
+
+    def _await_commit(self, end_s: float) -> None:
+        """Find out whether the program keeps sending OffsetCommit, unless the time ends first."""
+        app, before, begin_s = self._app, self._app.traffic(), time.monotonic()
+        has_committed = "OffsetCommit" in before.requests
+
+        def has_sent(*apis: str) -> bool:
+            requests = app.traffic().requests
+            return any(requests.get(api, 0) > before.requests.get(api, 0) for api in apis)
+
+        def is_decided() -> bool:
+            # A transactional program may have auto-commit on as well.
+            is_late = not has_committed or time.monotonic() > begin_s + _AUTO_COMMIT_S
+            return has_sent("OffsetCommit") or (
+                is_late and has_sent("TxnOffsetCommit", "ShareFetch")
+            )
+
+        is_member = before.profile.is_member and app.spec.input != FEED
+        limit_s = _COMMIT_S if (has_committed or is_member) and not before.profile.unseen else 0
+        left_s = max(0.0, end_s - begin_s)
+        if self._occurs(is_decided, min(limit_s, left_s), "a commit") or left_s >= limit_s:
+            self._regular["OffsetCommit"] = has_sent("OffsetCommit") or app.stop.is_set()
+
+    def _try(self, tried: _Tried) -> Untried:
+        app, case = self._app, tried.case
+        begin_s, waits_s = time.monotonic(), self._waits_s(tried)
+        hold_s = case.outage_s(app) if case.outage_s else tried.step.hold_s
         for service, fault in case.by_service(tried.step.fault, app).items():
             tried.step = replace(tried.step, fault=fault, hold_s=hold_s)
             tried.services += [service] if service else []
-            stopped = "the run was stopped" if app.stop.is_set() else ""
-            if missed := self._obstacle or stopped or self._reach(tried):
-                return "not reached", missed
+            missed = self._obstacle or self._reach(tried)
+            if missed or app.stop.is_set():
+                return "not reached", STOPPED if app.stop.is_set() else missed
+        self._times_s.append(max(0.0, time.monotonic() - begin_s - waits_s))
         return "reached", ""
 
     def _reach(self, tried: _Tried) -> str:
         """Repeat the attempt until it does not miss; return why the last one did, or ""."""
-        app, case = self._app, tried.case
         for attempt in range(_ATTEMPTS):
             missed = self._attempt(tried, attempt)
-            if case.remedy and not app.await_caught_up(app.startup_s + _RESUME_S):
-                self._context.progress.say("The program has stopped working, and is restarted.")
-                if active := self._inject(tried, case.remedy, (THE_APP,)):
-                    pause(_POLL_S, app.stop)
-                    self._heal(active)
-            self._await_recovery(case.name)
-            if not missed or self._obstacle or app.stop.is_set():
+            self._await_recovery(tried.case.name)
+            if not missed or self._obstacle or self._app.stop.is_set():
                 break
-            self._context.progress.say(f"case {case.name} missed: {missed}")
+            self._context.progress.say(f"case {tried.case.name} missed: {missed}")
         return missed
 
     def _attempt(self, tried: _Tried, number: int) -> str:
@@ -248,9 +282,14 @@ class ChecklistRun:
         app, case, cluster = self._app, tried.case, self._context.cluster
         if case.needs_members:
             app.await_members()
-        if not (candidates := case.candidates(app, cluster)):
+        if case.candidates:
+            candidates = case.candidates(app, cluster)
+            victims = tuple(candidates[number % len(candidates) :][:1] if candidates else ())
+        else:
+            random = Random(f"{self._context.seed}/{case.name}/{number}")  # noqa: S311 (seeded)
+            victims = tried.step.target.choose(cluster, random)
+        if not victims:
             return "no broker had that role"
-        victims = (candidates[number % len(candidates)],)
         fault, before = case.adapt(tried.step.fault, app, number), app.traffic()
         begin_s = time.monotonic()
         if (active := self._inject(tried, fault, victims)) is None:
@@ -275,8 +314,10 @@ class ChecklistRun:
         tried.faults.append(fault_id)
         name, hold_s = tried.case.name, tried.step.hold_s
         subject = " ".join([name, *tried.services[-1:]])
-        length = f", for {hold_s:g} s (--app-outage)" if tried.case.hold_s else ""
-        self._context.progress.say(f"case {tried.number} of {len(self._cases)}: {subject}{length}")
+        length = f", for {hold_s:g} s (--app-outage)" if tried.case.outage_s else ""
+        left = "" if tried.case.is_first else f" · {self._time_left()}"
+        place = f"{len(self._cases) - len(self._pending) + 1} of {len(self._cases)}"
+        self._context.progress.say(f"case {place}: {subject}{length}{left}")
         header = Header(fault_id=fault_id, fault=fault, target=name, at_s=0, hold_s=hold_s)
         return self._injector.inject(header, victims)
 
@@ -294,13 +335,16 @@ class ChecklistRun:
             lambda: context.cluster.has_full_isr(context.topics),
             self._scenario.full_isr_within_s, "full in-sync replicas",
         ):  # fmt: skip
-            self._obstacle = f"the cluster did not recover after {after}"
+            self._obstacle = (
+                "" if app.stop.is_set() else f"the cluster did not recover after {after}"
+            )
             return
         # A loss may continue until the program is back, so the boundary comes after that.
         for _ in range(2):
             self._boundary_ns = time.monotonic_ns()
-            if not app.await_caught_up(max(app.spec.stuck_after_s, app.startup_s)):
-                self._obstacle = f"the program did not catch up after {after}"
+            if not app.await_caught_up(self._boundary_ns):
+                stalled = f"the program did not catch up after {after}"
+                self._obstacle = "" if app.stop.is_set() else stalled
                 return
         self._await_stragglers()
 
@@ -320,17 +364,33 @@ class ChecklistRun:
             self._missing, limit_s = count(), _STRAGGLER_S + ledger.latency_s
             is_changing = self._missing > 0 and self._occurs(has_changed, limit_s, "late outputs")
 
-    def _record(self, tried: _Tried, outcome: CaseOutcome, reason: str, from_ns: int) -> None:
-        app, case = self._app, tried.case
+    def _record(self, tried: _Tried, result: Untried, from_ns: int, suspicion: Suspicion) -> None:
+        """Journal a case, and print what it seems to have shown."""
+        app, case, until_ns = self._app, tried.case, self._boundary_ns
+        self._pending.remove(tried)
+        suspected = Counter[str]()
+        if tried.faults and not app.control_failure:
+            for (anomaly, _), count in suspicion.counts(until_ns).items():
+                suspected[anomaly] += count
         what = f"{case.what} ({', '.join(tried.services)})" if tried.services else case.what
         app.record(
             AppCase(
-                time_ns=time.monotonic_ns(), name=case.name, what=what, outcome=outcome,
-                reason=reason, faults=tuple(tried.faults), from_ns=from_ns,
+                time_ns=time.monotonic_ns(), name=case.name, what=what, outcome=result[0],
+                reason=result[1], faults=tuple(tried.faults), from_ns=from_ns,
+                suspected=suspected or None,
             )
         )  # fmt: skip
-        if missing := sum(at_ns > from_ns for at_ns in app.ledger.overtaken(self._boundary_ns)):
-            self._context.progress.say(f"case {case.name}: {missing:,} inputs are missing so far")
+        for line in suspicion.lines(case, until_ns) if suspected else ():
+            self._context.progress.say(line)
+        if suspected and app.spec.fails_fast and (self._pending or self._schedule.rest):
+            # If the missing inputs were only late, the checklist continues.
+            is_late = set(suspected) == {"app-missing"} and not app.vanished() and self._occurs(
+                lambda: not suspicion.counts(until_ns), app.spec.stuck_after_s,
+                "the missing inputs, before --fail-fast skips the other cases",
+            )  # fmt: skip
+            if not is_late:
+                self._shortcut = "--fail-fast"
+                self._context.note([f"--fail-fast skipped the cases after {case.name}."])
 
     def _occurs(self, condition: Callable[[], object], timeout_s: float, what: str) -> bool:
         return occurs(

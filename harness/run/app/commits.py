@@ -54,6 +54,12 @@ class CommitWatch:
             listed = sorted(set(group_ids(self._access)) - self._others)
             self.groups = list(dict.fromkeys([*self.groups, *listed]))
 
+    def may_get_again(self, place: tuple[str, int], offset: int | None) -> bool:
+        """Return whether the program has a group, and has not committed past an input."""
+        topic, partition = place
+        committed = (self._offsets.get((g, topic), {}).get(partition, -1) for g in self.groups)
+        return offset is not None and bool(self.groups) and max(committed) <= offset
+
     @property
     def committing(self) -> list[str]:
         """The groups that have committed an offset of the input topic."""

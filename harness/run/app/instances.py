@@ -116,6 +116,16 @@ class InstanceSet:
             elif signal == "SIGCONT":
                 self._record(InstanceChange(event="resumed", time_ns=now_ns, instance=number))
 
+    def restart(self) -> None:
+        """Kill the running instances, and start them again."""
+        numbers = self.running()
+        for number in numbers:
+            self.hold_down(number)
+            self.signal(number, "SIGKILL")
+        self._await_exits(numbers)
+        for number in numbers:
+            self.start(number)
+
     def wipe(self, number: int) -> int:
         return self._runtime.wipe(number)
 
@@ -130,13 +140,16 @@ class InstanceSet:
             for number in self._slots:
                 self.hold_down(number)
                 self.signal(number, "SIGTERM")
-            occurs(
-                lambda: all([self.state(number) == "exited" for number in self._slots]),
-                timeout_s=_SHUTDOWN_S,
-                what="the program to shut down",
-            )
+            self._await_exits(list(self._slots))
         finally:
             self._runtime.close()
+
+    def _await_exits(self, numbers: list[int]) -> None:
+        occurs(
+            lambda: all([self.state(number) == "exited" for number in numbers]),
+            timeout_s=_SHUTDOWN_S,
+            what="the program to shut down",
+        )
 
     def _has_exited(self, number: int) -> bool:
         """Return whether an instance has no process, and journal its exit the first time."""

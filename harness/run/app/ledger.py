@@ -14,6 +14,7 @@ from pathlib import Path
 
 import pyarrow as pa
 
+from harness.app_records.numbers import UNUSED_PRODUCER
 from harness.core.app import KEY_BURST, KEYS, AppSpec, key_of
 from harness.core.app_outputs import OutputRule, bits_of
 from harness.core.op import OpType, producer_of
@@ -23,54 +24,72 @@ _OK = SEND_TYPES.index(OpType.OK)
 
 
 @dataclass(slots=True)
-class _Input:
-    """`route` is the bit set of the outputs that have it."""
+class Input:
+    """One id. `sent_ns` is 0 until its acknowledgement has been read.
 
-    sent_ns: int
-    acknowledged_ns: int
-    route: int
+    Attributes:
+        place: its topic and partition.
+        lane: its producer and its key or, if keys do not repeat, its partition.
+        route: the bit set of the outputs that have it.
+        is_repeated: one output has it twice.
+    """
+
+    sent_ns: int = 0
+    acknowledged_ns: int = 0
+    place: tuple[str, int] = ("", 0)
+    offset: int | None = None
+    lane: tuple[int, int] = (0, 0)
+    route: int = 0
+    is_repeated: bool = False
 
 
 class Ledger:
     """Matches acknowledged inputs with outputs. Times are on the monotonic clock.
 
     An input has *arrived* once its outputs meet the rule. Until `require` is called, any output
-    does. An input is *overtaken* if a later one with its key has arrived while it has not.
+    does. An input is *overtaken* if a later one of its lane has arrived while it has not. Lists by
+    partition have only the partitions that have had an input.
 
     Attributes:
         acknowledged, arrived: the numbers of acknowledged inputs, and of those that have arrived.
         outputs: the number of output records, and `with_ids` of those that have an id.
         without_id: the content of the latest output that has none.
+        oddities: counts the repeats, overtaken arrivals and ids that were never sent, by anomaly.
         latency_s: how long the latest input to arrive had taken.
         late_ns: when an overtaken input last arrived.
         progress_ns: see `await_acknowledged`.
+        launched_ns: when the program was first started.
+        ready_ns: it cannot have begun after the inputs that were sent later.
+        read_from_start: the topics of which it has processed an input from before its launch.
     """
 
     def __init__(self, files: Iterable[Path], spec: AppSpec) -> None:
         self.acknowledged = self.arrived = self.outputs = self.with_ids = 0
-        self.without_id = b""
-        self.progress_ns = self.late_ns = 0
+        self.without_id, self.oddities = b"", Counter[str]()
+        self.progress_ns = self.late_ns = self.launched_ns = self.ready_ns = 0
         self.latency_s = 0.0
+        self.read_from_start: set[str] = set()
         self._spec, self._outputs = spec, spec.outputs
         self._bits = {name: bits_of([name], spec.outputs) for name in spec.outputs}
         self._rule = [bits_of(spec.outputs, spec.outputs)]
+        self._checked = bits_of(filter(spec.is_checked, spec.outputs), spec.outputs)
         self._positions = dict.fromkeys(files, 0)
         self._lock = threading.RLock()
-        self._waiting: dict[int, _Input] = {}
-        # The routes of repeats, and of inputs whose acknowledgement has not been recorded yet.
-        self._early: dict[int, int] = {}
-        # Until the rule is known: all inputs, and the number of records by input and output.
-        self._has_rule = False
-        self._first: dict[int, _Input] = {}
-        self._copies = Counter[tuple[int, int]]()
-        self._ready_ns = self._acknowledged_ns = 0
-        # By partition, for one input after another.
-        self._arrival_ns = [0] * spec.partitions * len(spec.inputs)
-        self._newest_sent_ns = list(self._arrival_ns)
-        self._newest_of_key: dict[tuple[int, int], int] = {}
+        self._inputs: dict[int, Input] = {}
+        self._waiting: dict[int, Input] = {}
+        self._keeps_arrived = True
+        self._acknowledged_ns = 0
+        self._arrival_ns: dict[tuple[str, int], int] = {}
+        self._newest_sent_ns: dict[tuple[str, int], int] = {}
+        self._begun_ns: dict[tuple[str, int], int] = {}
+        self._newest_of_lane: dict[tuple[int, int], int] = {}
         self._last_acknowledged: dict[int, int] = {}
         self._awaited: dict[int, int] = {}
         self._arrived_in_wait: set[tuple[int, int]] = set()
+
+    def follow(self, files: Iterable[Path]) -> None:
+        with self._lock:
+            self._positions |= dict.fromkeys(files, 0)
 
     def refresh(self) -> None:
         """Read what the clients have recorded since the last call."""
@@ -81,38 +100,26 @@ class Ledger:
                         self._take(batch)
                         self._positions[file] = end
 
-    def begin_at(self, ready_ns: int) -> None:
-        """Stop waiting for the inputs that were sent before the program was ready."""
+    def sent_between(self, from_ns: int, until_ns: int) -> dict[int, Input]:
+        """Before `forget_arrived`, return the acknowledged inputs of an interval by value."""
         with self._lock:
-            self._ready_ns = ready_ns
-            self._waiting = {v: it for v, it in self._waiting.items() if it.sent_ns > ready_ns}
-            self._first = dict(self._waiting)
-
-    def routes(self, until_ns: int) -> Counter[int]:
-        """Before `require`, count the inputs that were sent until a time by their outputs."""
-        with self._lock:
-            return Counter(each.route for each in self._first.values() if each.sent_ns <= until_ns)
-
-    def repeated_share(self) -> float:
-        """Before `require`, return the share of the ids that one output has more than once."""
-        with self._lock:
-            repeated = {value for (value, _), count in self._copies.items() if count > 1}
-            return len(repeated) / max(1, len({value for value, _ in self._copies}))
-
-    def forget_repeats(self) -> None:
-        with self._lock:
-            self._copies.clear()
+            return {
+                v: each for v, each in self._inputs.items() if from_ns < each.sent_ns <= until_ns
+            }
 
     def require(self, rule: OutputRule) -> None:
         """Apply a rule, also to the inputs that have reached some output already."""
         with self._lock:
             self._rule = [bits_of(names, self._outputs) for names in rule]
-            lacking = {v: each for v, each in self._first.items() if not self._meets_rule(each)}
-            self.arrived -= len(lacking) - len(self._waiting)
-            self._newest_of_key = {
-                _key(value): value for value in sorted(self._first) if value not in lacking
-            }
-            self._waiting, self._first, self._copies, self._has_rule = lacking, {}, Counter(), True
+            sent = {value: each for value, each in self._inputs.items() if each.sent_ns}
+            self._waiting = {v: each for v, each in sent.items() if not self.has_arrived(each)}
+            self.arrived = len(sent) - len(self._waiting)
+            self._newest_of_lane = {sent[v].lane: v for v in sorted(sent.keys() - self._waiting)}
+
+    def forget_arrived(self) -> None:
+        """From now on keep only the waiting inputs, so that a long run needs no more memory."""
+        with self._lock:
+            self._keeps_arrived = False
 
     def await_acknowledged(self) -> int:
         """Begin to wait for the inputs that have been acknowledged; return the time of the last.
@@ -129,107 +136,134 @@ class Ledger:
 
     @property
     def waiting(self) -> int:
-        """The number of acknowledged inputs that have not arrived."""
-        return len(self._waiting)
+        """The number of required inputs that have not arrived."""
+        return len(self._required(math.inf))
 
     def overtaken(self, due_ns: float = math.inf) -> list[int]:
         """Return when each overtaken input was acknowledged, if that was by a time."""
-        return self._acknowledgements(due_ns, is_overtaken=True)
+        return [each.acknowledged_ns for each in self.missing(0, due_ns)]
+
+    def missing(self, from_ns: int, due_ns: float) -> list[Input]:
+        """Return the overtaken inputs that were acknowledged in an interval."""
+        return [
+            each
+            for value, each in self._required(due_ns)
+            if each.acknowledged_ns > from_ns and self._is_overtaken(value, each)
+        ]
 
     def unreached(self, due_ns: float = math.inf) -> int:
         """Count the waiting inputs that were acknowledged by a time, and are not overtaken."""
-        return len(self._acknowledgements(due_ns, is_overtaken=False))
+        return sum(not self._is_overtaken(*each) for each in self._required(due_ns))
 
     def awaits_key(self, due_ns: float) -> bool:
         """Return whether the program has yet to get to the next use of an unreached input's key."""
         with self._lock:
-            newest = {producer_of(value): value for value in sorted(self._newest_of_key.values())}
+            newest = {producer_of(value): value for value in sorted(self._newest_of_lane.values())}
             return any(
                 value < newest.get(producer_of(value), -1) < value + 2 * KEYS * KEY_BURST
-                for value, each in self._waiting.items()
-                if each.acknowledged_ns <= due_ns
-                and self._newest_of_key.get(_key(value), -1) < value
+                for value, each in self._required(due_ns)
+                if not self._is_overtaken(value, each)
             )
 
     def active_since(self, time_ns: int) -> list[bool]:
         """Return for each partition whether one of its inputs has first arrived since a time."""
-        return [arrival_ns > time_ns for arrival_ns in self._arrival_ns]
+        return [arrival_ns > time_ns for arrival_ns in list(self._arrival_ns.values())]
+
+    def has_begun_everywhere(self) -> bool:
+        """Return whether an input has arrived from every partition that any key leads to."""
+        spec, active = self._spec, self.active_since(0)
+        has_all_keys = self.acknowledged >= KEYS * KEY_BURST * spec.producers * len(spec.inputs)
+        return all(active) and (has_all_keys or len(active) >= spec.partitions * len(spec.inputs))
 
     def silent_inputs(self) -> list[str]:
         """Return the input topics of which no record has arrived."""
-        count, inputs = self._spec.partitions, enumerate(self._spec.inputs)
-        return [
-            name for n, name in inputs if not any(self._arrival_ns[n * count : (n + 1) * count])
-        ]
+        active = {topic for (topic, _), time_ns in list(self._arrival_ns.items()) if time_ns}
+        return [name for name in self._spec.inputs if name not in active]
 
     def processed_since(self, time_ns: int) -> list[bool]:
         """Return for each partition whether an input that was sent after a time has arrived."""
-        return [sent_ns > time_ns for sent_ns in self._newest_sent_ns]
+        return [sent_ns > time_ns for sent_ns in list(self._newest_sent_ns.values())]
 
-    def _acknowledgements(self, due_ns: float, *, is_overtaken: bool) -> list[int]:
+    def has_arrived(self, entry: Input) -> bool:
+        return all(entry.route & bits for bits in self._rule)
+
+    def _required(self, due_ns: float) -> list[tuple[int, Input]]:
+        """Leave out the inputs after which the program may have begun, as the verifier does."""
         with self._lock:
             return [
-                each.acknowledged_ns
+                (value, each)
                 for value, each in self._waiting.items()
                 if each.acknowledged_ns <= due_ns
-                and (self._newest_of_key.get(_key(value), -1) > value) == is_overtaken
+                and (
+                    each.sent_ns > self.ready_ns
+                    or each.sent_ns >= self._begun_ns.get(each.place, math.inf)
+                    or each.place[0] in self.read_from_start
+                )
             ]
 
-    def _meets_rule(self, entry: _Input) -> bool:
-        return all(entry.route & bits for bits in self._rule)
+    def _is_overtaken(self, value: int, entry: Input) -> bool:
+        return self._newest_of_lane.get(entry.lane, -1) > value
 
     def _take(self, batch: pa.RecordBatch) -> None:
         table = batch.schema.metadata[b"table"]
         if table == b"send":
             for send in batch.to_pylist():
                 if send["type"] == _OK:
-                    self._acknowledge(send["value"], send["invoke_ns"], send["complete_ns"])
+                    times_ns = send["invoke_ns"], send["complete_ns"]
+                    self._acknowledge(send["value"], *times_ns, send["partition"], send["offset"])
         elif table == b"output":
-            for output in batch.to_pylist():
+            for output in (each for each in batch.to_pylist() if each["topic"] in self._bits):
                 self.outputs += 1
                 self.with_ids += bool(output["ids"])
                 self.without_id = output["payload"] or self.without_id
                 for value in output["ids"]:
                     self._reach(value, self._bits[output["topic"]])
 
-    def _acknowledge(self, value: int, sent_ns: int, acknowledged_ns: int) -> None:
-        producer = producer_of(value)
+    def _acknowledge(
+        self, value: int, sent_ns: int, acknowledged_ns: int, partition: int, offset: int | None
+    ) -> None:
+        producer, topic = producer_of(value), self._spec.inputs[self._spec.input_number(value)]
         self.acknowledged += 1
         self._acknowledged_ns = max(self._acknowledged_ns, acknowledged_ns)
         self._last_acknowledged[producer] = max(value, self._last_acknowledged.get(producer, -1))
-        if sent_ns > self._ready_ns:
-            self._waiting[value] = _Input(sent_ns, acknowledged_ns, self._early.pop(value, 0))
-            if not self._has_rule:
-                self._first[value] = self._waiting[value]
-            self._match(value)
+        entry = self._waiting[value] = self._inputs.setdefault(value, Input())
+        entry.sent_ns, entry.acknowledged_ns = sent_ns, acknowledged_ns
+        entry.place, entry.offset = (topic, partition), offset
+        entry.lane = producer, partition if topic in self._spec.spread_inputs else key_of(value)
+        self._arrival_ns.setdefault(entry.place, 0)
+        self._newest_sent_ns.setdefault(entry.place, 0)
+        self._match(value)
 
     def _reach(self, value: int, output: int) -> None:
         is_awaited = value <= self._awaited.get(producer_of(value), -1)
         if is_awaited and (value, output) not in self._arrived_in_wait:
             self._arrived_in_wait.add((value, output))
             self.progress_ns = time.monotonic_ns()
-        if not self._has_rule:
-            self._copies[value, output] += 1
-        if entry := self._waiting.get(value) or self._first.get(value):
-            entry.route |= output
-            self._match(value)
-        else:
-            self._early[value] = self._early.get(value, 0) | output
+        entry = self._inputs.setdefault(value, Input())
+        if entry.route & output & self._checked and not entry.is_repeated:
+            entry.is_repeated = True
+            self.oddities["app-duplicate"] += 1
+        self.oddities["app-phantom"] += producer_of(value) == UNUSED_PRODUCER and not entry.route
+        entry.route |= output
+        self._match(value)
 
     def _match(self, value: int) -> None:
-        if value not in self._waiting or not self._meets_rule(self._waiting[value]):
+        if (entry := self._waiting.get(value)) is None or not entry.route:
             return
-        sent_ns, now_ns = self._waiting.pop(value).sent_ns, time.monotonic_ns()
-        key, count = _key(value), self._spec.partitions
-        partition = self._spec.input_number(value) * count + key_of(value) % count
+        place, sent_ns, now_ns = entry.place, entry.sent_ns, time.monotonic_ns()
+        self._begun_ns[place] = min(sent_ns, self._begun_ns.get(place, sent_ns))
+        if entry.acknowledged_ns < self.launched_ns:
+            self.read_from_start.add(place[0])
+        if not self.has_arrived(entry):
+            return
+        del self._waiting[value]
+        if not self._keeps_arrived:
+            del self._inputs[value]
         self.arrived += 1
-        if self._newest_of_key.get(key, -1) > value:
+        if self._is_overtaken(value, entry):
             self.late_ns = now_ns
+            self.oddities["app-disorder"] += 1
         self.latency_s = (now_ns - sent_ns) / 1e9
-        self._arrival_ns[partition] = now_ns
-        self._newest_sent_ns[partition] = max(self._newest_sent_ns[partition], sent_ns)
-        self._newest_of_key[key] = max(value, self._newest_of_key.get(key, -1))
-
-
-def _key(value: int) -> tuple[int, int]:
-    return producer_of(value), key_of(value)
+        self._arrival_ns[place] = now_ns
+        self._newest_sent_ns[place] = max(self._newest_sent_ns[place], sent_ns)
+        self._newest_of_lane[entry.lane] = max(value, self._newest_of_lane.get(entry.lane, -1))

@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterable, Sequence
 from harness.core.app import FEED, Application
 from harness.core.errors import UsageError
 from harness.core.wait import occurs
+from harness.run.app.control import Control
 from harness.run.app.ledger import Ledger
 
 _SHORT_S = 3.0
@@ -21,8 +22,8 @@ _SIGNAL_NS = 200_000_000
 """A process has stopped this long after SIGSTOP."""
 
 
-def repeats_inputs(ledger: Ledger) -> bool:
-    return ledger.repeated_share() > _REPEATED_SHARE
+def repeats_inputs(control: Control) -> bool:
+    return control.repeated > _REPEATED_SHARE * control.total
 
 
 def reject_launcher(app: Application, ledger: Ledger) -> None:

@@ -15,21 +15,30 @@ from harness.core.app_dependencies import Dependency
 from harness.core.app_formats import AppSetup
 from harness.core.app_outputs import rule_text
 from harness.core.app_traffic import Traffic
-from harness.core.errors import KafkaChaosError, UsageError, WaitTimeout
-from harness.core.wait import StopOf, occurs, pause, wait_until
+from harness.core.errors import KafkaChaosError, UsageError
+from harness.core.wait import StopOf, occurs, pause
 from harness.core.workload import ClientSpec
-from harness.journals.app import APP_EVENTS, AppProgress, AppReady, AppSeen, BadInputs, OutputsRead
+from harness.journals.app import (
+    APP_EVENTS,
+    AppPending,
+    AppProgress,
+    AppReady,
+    AppSeen,
+    BadInputs,
+    OutputsRead,
+)
 from harness.run.app import preparation, probes, readiness
 from harness.run.app.bad_inputs import send_bad_inputs
-from harness.run.app.baseline import observe_baseline
 from harness.run.app.catch_up import CatchUp
 from harness.run.app.command_runtime import CommandRuntime, log_file
 from harness.run.app.commits import MAX_GROUPS, CommitWatch
 from harness.run.app.connections import ConnectionWatch
+from harness.run.app.control import Control, observe_control
 from harness.run.app.final_read import read_outputs
 from harness.run.app.instances import InstanceSet
-from harness.run.app.ledger import Ledger
+from harness.run.app.ledger import Input, Ledger
 from harness.run.app.other_topics import OtherTopics
+from harness.run.app.recovery import Recovery
 from harness.run.app.surroundings import Surroundings
 from harness.run.app.throttle import Throttle
 from harness.run.app.traffic import TrafficWatch
@@ -47,7 +56,7 @@ _LATE_INSTANCE_S = 15.0
 _REBALANCE_S, _LONGEST_JOIN_S = 3.0, 30.0
 """The other members learn of a new one within the default heartbeat interval."""
 _DUMP_S = 20.0
-_SLOW_CATCH_UP_S = 300.0
+_FIRST_INPUTS_S = 15.0
 _OVERRUN, _OVERRUN_S = 20, 3600.0
 """Each fault waits for the program, so the proxy must stay for far longer than the plan."""
 _IDLE_RETRY_S = 5.0
@@ -58,7 +67,12 @@ gets its input at the full rate."""
 
 
 class AppSession:
-    """Implements `harness.core.app.Application`."""
+    """Implements `harness.core.app.Application`.
+
+    Attributes:
+        control_failure: why no fault may follow the control; empty if they may.
+        is_stalled: it did not catch up in the latest wait of `await_caught_up`.
+    """
 
     def __init__(
         self, spec: AppSpec, setup: AppSetup, context: RunContext, duration_s: float
@@ -87,12 +101,17 @@ class AppSession:
         if isinstance(runtime, CommandRuntime) and (brokers := admin.addresses()):
             self._connections = ConnectionWatch(runtime.pids, brokers.values())
         self.ledger = Ledger((), spec)
-        self._throttle = Throttle(spec, self.ledger, ())
+        self._throttle = Throttle(spec, self.ledger)
+        self.recovery = Recovery(
+            app=self, instances=self.instances, ledger=self.ledger, throttle=self._throttle,
+            can_judge=self._can_judge, record=self.record, say=context.progress.say,
+        )  # fmt: skip
+        self.control_failure, self.is_stalled = "", False
         self._watchers = [self.instances.watcher]
         self._observers: list[ClientProcess] = []
         self._producers: list[ClientProcess] = []
         self._reported_s = 0.0
-        self._has_been_idle = self._lacks_partition = self._is_ready = False
+        self._has_been_idle = self._lacks_partition = False
         context.at_end.append(self._close)
         self._prepare()
 
@@ -114,36 +133,50 @@ class AppSession:
         """Start the program and the clients. `await_first_output` and `finish_start` follow."""
         context, spec = self._context, self.spec
         context.progress.say(f"Starting {spec.instances} × {spec.command or spec.service}")
+        producers = [client for client in clients if client.role == "producer"]
+        if spec.input != FEED:
+            # If these first inputs come out, the program reads its topics from their start.
+            self._producers = self._start_clients(producers)
+            occurs(
+                lambda: all(each.counts.get("ok") or each.failure() for each in self._producers),
+                timeout_s=_FIRST_INPUTS_S, stop=context.stop, what="the first inputs",
+            )  # fmt: skip
+        self.ledger.launched_ns = time.monotonic_ns()
         for number in range(spec.instances):
             self.instances.start(number)
-        shared = {
-            "variables": self._around.variables,
-            "cwd": os.getcwd(),
-            "app_formats": asdict(self._formats),
-            "urls": self._setup.feed_url and self._around.urls(self._setup.feed_url),
-        }
-        started = context.start_clients([client.with_settings(**shared) for client in clients])
-        self._observers = [client for client in started if client.spec.role == "observer"]
-        producers = [client for client in started if client.spec.role == "producer"]
-        self.ledger = Ledger([client.history for client in (*producers, *self._observers)], spec)
-        self._throttle = Throttle(spec, self.ledger, producers)
+        if self._setup.feed_url and self._around.is_program(self._setup.feed_url):
+            # The program itself confirms each input.
+            self._require_from_now()
+        self._producers = self._producers or self._start_clients(producers)
+        others = self._start_clients([client for client in clients if client not in producers])
+        self._observers = [client for client in others if client.spec.role == "observer"]
+        self.ledger.follow(client.history for client in (*self._producers, *self._observers))
+        self._throttle.take(self._producers)
         self._watchers += [
             Watcher("watch of the program's output", self._follow, every_s=_POLL_S),
             Watcher("watch of the program's offsets", self._commits.sample, every_s=1.0),
         ]
         for watcher in self._watchers:
             watcher.start()
-        self._producers = producers
+
+    def _start_clients(self, clients: Sequence[ClientSpec]) -> list[ClientProcess]:
+        shared = {
+            "variables": self._around.variables,
+            "cwd": os.getcwd(),
+            "app_formats": asdict(self._formats),
+            "urls": self._setup.feed_url and self._around.urls(self._setup.feed_url),
+        }
+        return self._context.start_clients([client.with_settings(**shared) for client in clients])
 
     def finish_start(self, *, is_hit: bool) -> None:
-        """Make the program ready for the faults. `is_hit` means that some are faults on it.
+        """Run the control, and prepare for the faults. `is_hit` means that some are faults on it.
 
         Raises:
             UsageError: faults on the program would prove nothing.
         """
         context = self._context
         occurs(
-            lambda: all(self.ledger.active_since(0)), timeout_s=_ALL_PARTITIONS_S,
+            self.ledger.has_begun_everywhere, timeout_s=_ALL_PARTITIONS_S,
             stop=context.stop, what="the program to process every partition",
         )  # fmt: skip
         if (silent := self.ledger.silent_inputs()) and not context.stop.is_set():
@@ -152,20 +185,26 @@ class AppSession:
                 "data, give the topic a template without an id. For a join by id, use --app-joined."
             )
         self.mark_ready()
-        self._examine(is_hit=is_hit)
+        control = self._examine(is_hit=is_hit)
         self.record(seen := AppSeen(time_ns=time.monotonic_ns(), profile=self.traffic().profile))
         context.progress.say(f"The program: {seen.profile}")
         # A program that fails later may no longer have its connections.
         self.dependencies()
-        self._plan_end()
+        if control.sentence:
+            self.control_failure = control.sentence
+            context.progress.say(control.sentence)
+            context.note([control.sentence])
+        self._plan_end(control)
 
     def mark_ready(self) -> None:
-        """Require the inputs that are sent from the first call on."""
-        if not self._is_ready:
-            self._is_ready, ready = True, AppReady(time_ns=time.monotonic_ns())
-            self.ledger.begin_at(ready.time_ns)
-            self.record(ready)
+        """Require the inputs that are sent from the first call on, and send at the full rate."""
+        self._require_from_now()
         self._throttle.follow_backlog()
+
+    def _require_from_now(self) -> None:
+        if not self.ledger.ready_ns:
+            self.ledger.ready_ns = time.monotonic_ns()
+            self.record(AppReady(time_ns=self.ledger.ready_ns))
 
     def traffic(self) -> Traffic:
         traffic = self.watch.sample()
@@ -193,9 +232,16 @@ class AppSession:
     def dependency(self, service: str) -> Dependency:
         return self._around.dependency(service)
 
+    @property
+    def _dump(self) -> ClientProcess | None:
+        return next((o for o in self._observers if DUMP in o.spec.settings["outputs"]), None)
+
+    def vanished(self) -> int:
+        """Count the ids that the dump has had, and that the latest complete one lacks."""
+        return int(self._dump.counts.get("vanished", 0)) if self._dump else 0
+
     def await_dump(self) -> bool:
-        dump = next((o for o in self._observers if DUMP in o.spec.settings["outputs"]), None)
-        since_s = time.monotonic()
+        dump, since_s = self._dump, time.monotonic()
         return dump is not None and occurs(
             lambda: dump.counts.get("dump_began_s", 0) > since_s and not dump.counts["problem"],
             timeout_s=_DUMP_S, stop=self.stop, what="another dump",
@@ -205,20 +251,26 @@ class AppSession:
         join_s = min(self.startup_s + _REBALANCE_S, _LONGEST_JOIN_S)
         pause(join_s - self.instances.since_start_s(), self.stop)
 
-    def await_caught_up(self, still_s: float) -> bool:
-        """Wait until it processes new inputs of every partition, or is still for `still_s`."""
-        since_ns, ledger = time.monotonic_ns(), self.ledger
+    def await_caught_up(self, since_ns: int) -> bool:
+        """Wait until it processes inputs from after a time in every partition.
 
-        def is_decided() -> bool:
-            earlier_ns = time.monotonic_ns() - round(still_s * 1e9)
-            is_still = earlier_ns > since_ns and not all(ledger.active_since(earlier_ns))
-            return is_still or self.has_processed_since(since_ns)
+        Return whether it has. Once it has not, later calls do not wait.
+        """
+        if not self.is_stalled:
+            self.is_stalled = not self.recovery.wait(lambda: self.has_processed_since(since_ns))
+        return not self.is_stalled
 
-        occurs(
-            is_decided, timeout_s=still_s + _SLOW_CATCH_UP_S, stop=self.stop,
-            what="the program to catch up in every partition",
-        )  # fmt: skip
-        return self.has_processed_since(since_ns)
+    def _can_judge(self, acknowledged_ns: int) -> bool:
+        """Return whether only the program can be the reason why nothing has come out for long."""
+        context, began_s = self._context, time.monotonic() - self.spec.stuck_after_s
+        # A program that hangs acknowledges no request of an HTTP feed.
+        is_fed = self._setup.feed_url or self.ledger.await_acknowledged() > acknowledged_ns
+        is_read = all(
+            each.counts.get("dump_began_s", began_s) >= began_s and not each.counts.get("problem")
+            for each in self._observers
+        )
+        is_healthy = context.cluster.has_full_isr(context.topics) and not context.note_failures()
+        return bool(is_fed) and is_read and is_healthy
 
     def processed_since(self, time_ns: int) -> list[bool]:
         return self.ledger.processed_since(time_ns)
@@ -241,15 +293,9 @@ class AppSession:
             resumed = active_since(self.instances.signalled_ns + _RECENT_NS)
             return is_active() and (self._lacks_partition or all(resumed))
 
-        timeout_s = _IDLE_RETRY_S if self._has_been_idle else self.spec.stuck_after_s
-        try:
-            wait_until(
-                has_recovered, timeout_s=min(limit_s, timeout_s), stop=self.stop,
-                what="the program to process every partition again",
-            )  # fmt: skip
-        except WaitTimeout:
-            # Waiting for as long before every fault would make the run many times longer.
-            self._lacks_partition = True
+        limit_s = min(limit_s, _IDLE_RETRY_S) if self._has_been_idle else limit_s
+        # Waiting for as long before every fault would make the run many times longer.
+        self._lacks_partition |= not self.recovery.wait(has_recovered, limit_s)
         self._has_been_idle = not is_active()
 
     def _follow(self) -> None:
@@ -260,28 +306,41 @@ class AppSession:
             self.record(AppProgress(time_ns=now_ns, arrived=ledger.arrived, waiting=ledger.waiting))
         self._throttle.adjust()
 
-    def _examine(self, *, is_hit: bool) -> None:
-        """Learn the rule for the outputs, and check that faults can show a loss."""
+    def _examine(self, *, is_hit: bool) -> Control:
+        """Run the control, and check that faults can show a loss."""
         context, ledger = self._context, self.ledger
-        if is_hit and self.spec.instances > 1:
+        if self.spec.instances > 1:
             # The first outputs may all be those of the instance that started first.
             pause(min(_LATE_INSTANCE_S, 1 + self.startup_s / 2), context.stop)
-        baseline = observe_baseline(self.spec, ledger, context.stop)
-        self.record(baseline)
+            self.await_members()
+        context.progress.say("Control: a calm period, without any fault")
+        control = observe_control(
+            self.spec, ledger, self.stop, await_past=self.await_caught_up,
+            count_lost=self._count_lost,
+        )  # fmt: skip
         for doubt in filter(None, (each.counts.get("doubt") for each in self._observers)):
             raise UsageError(doubt)
-        is_repeated = probes.repeats_inputs(ledger)
-        ledger.require(baseline.rule)
-        if len(self.spec.outputs) > 1:
-            context.progress.say(f"Each input must reach {rule_text(baseline.rule)}")
-        if not is_hit or context.stop.is_set():
-            return
-        if self.may_be_launcher():
-            probes.reject_launcher(self, ledger)
+        self.record(control.baseline)
+        if len(self.spec.outputs) > 1 and control.baseline.rule:
+            context.progress.say(f"Each input must reach {rule_text(control.baseline.rule)}")
+        if is_hit and not (control.lost or context.stop.is_set()):
+            if self.may_be_launcher():
+                probes.reject_launcher(self, ledger)
+            self._commits.list_groups()
+            groups, is_repeated = self.traffic().profile.groups, probes.repeats_inputs(control)
+            probes.reject_redundant_instances(self, ledger, groups, is_repeated=is_repeated)
+        return control
+
+    def _count_lost(self, missing: dict[int, Input]) -> int:
+        """Count the inputs that are neither uncommitted nor in another topic, as for a retry."""
         self._commits.list_groups()
-        probes.reject_redundant_instances(
-            self, ledger, self.traffic().profile.groups, is_repeated=is_repeated
-        )
+        may_get_again = self._commits.may_get_again
+        lost = {v for v, each in missing.items() if not may_get_again(each.place, each.offset)}
+        try:
+            return len(lost.difference(*(each.values for each in self._find_pending() if lost)))
+        except KafkaChaosError:
+            # The final read repeats the search, and reports its failure.
+            return 0
 
     def await_first_output(self, unless: Callable[[], bool] = lambda: False) -> None:
         """Wait for an output or for `unless`, or raise a UsageError that says what was seen."""
@@ -333,20 +392,21 @@ class AppSession:
         ]
         raise UsageError("\n".join(lines))
 
-    def _plan_end(self) -> None:
+    def _plan_end(self, control: Control) -> None:
         context = self._context
         catch_up = CatchUp(self.spec, self.ledger, self._throttle, context)
         cluster_serves = context.await_working
 
         def await_working() -> bool:
             serves = cluster_serves()
-            if serves and not context.ended_early:
+            if serves and not (context.ended_early or control.lost):
                 catch_up.await_due()
             return serves
 
         def finish() -> None:
-            self.record(awaited := catch_up.await_rest())
-            problems = self._find_pending() if awaited.outcome in ("quiet", "stalled") else []
+            awaited = catch_up.end_with(control.baseline) if control.lost else catch_up.await_rest()
+            self.record(awaited)
+            problems = self._record_pending() if awaited.outcome in ("quiet", "stalled") else []
             self.record(AppSeen(time_ns=time.monotonic_ns(), profile=self.traffic().profile))
             self.record(self._other_topics.unreplicated())
             problems += self.endpoint.problems() if self.endpoint else []
@@ -359,12 +419,15 @@ class AppSession:
         context.await_working = await_working
         context.after_load.append(finish)
 
-    def _find_pending(self) -> list[str]:
-        """Journal the inputs that wait in other topics; return the problem if that fails."""
+    def _find_pending(self) -> list[AppPending]:
         groups = self._commits.groups[:MAX_GROUPS]
         finder = IdFinder(self._formats, self._context.run_id)
+        return list(self._other_topics.pending(groups, self.ledger.arrived, finder))
+
+    def _record_pending(self) -> list[str]:
+        """Journal the inputs that wait in other topics; return the problem if that fails."""
         try:
-            for pending in self._other_topics.pending(groups, self.ledger.arrived, finder):
+            for pending in self._find_pending():
                 self.record(pending)
         except KafkaChaosError as error:
             return [f"Its other topics could not be searched for the missing inputs: {error}"]

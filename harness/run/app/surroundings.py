@@ -90,6 +90,13 @@ class Surroundings:
         hosts = (f"{login}{each}:{port}" if port else f"{login}{each}" for each in addresses)
         return [parts._replace(netloc=host).geturl() for host in hosts]
 
+    def is_program(self, url: str) -> bool:
+        """Return whether a URL leads to the program, and not to another service."""
+        return services_at(urlsplit(url).hostname or "", self._services)[:1] in (
+            [],
+            [self._spec.service],
+        )
+
     def used_services(self) -> list[str]:
         """A registry is left out: clients cache its schemas, and it may not store them."""
         return [

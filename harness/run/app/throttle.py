@@ -27,14 +27,19 @@ class Throttle:
         full_since_ns: since when they have sent at the full rate; None while they do not.
     """
 
-    def __init__(self, spec: AppSpec, ledger: Ledger, producers: Sequence[ClientProcess]) -> None:
-        self._spec, self._ledger, self._producers = spec, ledger, producers
+    def __init__(self, spec: AppSpec, ledger: Ledger) -> None:
+        self._spec, self._ledger = spec, ledger
         self.full_since_ns: int | None = None
-        self._limit = _BACKLOG_S * sum(each.spec.settings["rate_per_s"] for each in producers)
+        self._producers: Sequence[ClientProcess] = ()
+        self._limit = 0.0
         self._arrivals = deque[tuple[float, int]]()
         self._follows_backlog = False
         self._healthy_seconds: list[int] = []
         self._lock = threading.Lock()
+
+    def take(self, producers: Sequence[ClientProcess]) -> None:
+        self._producers = producers
+        self._limit = _BACKLOG_S * sum(each.spec.settings["rate_per_s"] for each in producers)
 
     def follow_backlog(self) -> None:
         """From now on, send at the full rate unless the program is far behind."""

@@ -2,17 +2,20 @@
 
 from dataclasses import replace
 
-from harness.core.app import DUMP, FEED
+from harness.core.app import DUMP, ENDPOINT, FEED
 from tests.spark.app_runs import (
     DUE_S,
     OUTPUT,
     app_journal,
     baseline,
+    change,
+    control,
     fed,
     inputs,
     outputs,
     pending,
     spec,
+    vanished,
 )
 from tests.spark.ops import TOPIC, Rec, fail, final, info, ok
 from tests.spark.removal_runs import at
@@ -106,7 +109,19 @@ def several_outputs():
         more=[baseline(two)],
     )  # fmt: skip
     sample = [*stored, outputs(1, 3)]
-    yield case("an output never had every input", sample, meta=meta, more=[baseline(two)])
+    story = case("an output never had every input", sample, meta=meta, more=[baseline(two)])
+    yield replace(story, reasons=["It is unclear which outputs must have each input"])
+    yield case(
+        "an output lacks an input that the control had", sample, dropped, meta=meta,
+        more=[control([OUTPUT], [DUMP])],
+    )  # fmt: skip
+    routed = [*FOUR, outputs(0, 2, topic="a"), outputs(1, 3, topic="b")]
+    router = spec(outputs=("a", "b", DUMP))
+    yield case("a router stores every input", [*routed, stored[-1]], meta=router, more=[baseline()])
+    yield case(
+        "the table of a router lacks an input", [*routed, outputs(0, 1, 3, topic=DUMP)], dropped,
+        meta=router, more=[baseline(["a", "b"], [DUMP])],
+    )  # fmt: skip
     yield case(
         "the flag requires an output that never had every input", sample, dropped, more=both,
         meta=spec(outputs=two, required=[[OUTPUT], [DUMP]]),
@@ -269,11 +284,11 @@ def feeds_and_dumps():
     for title, lines, meta in (
         ("a duplicate", [(0, 1, 1), (2, 3)], spec("exactly-once", outputs=(DUMP,))),
         ("the order", [(0, 2, 1, 3)], spec(outputs=(DUMP,), ordered=True)),
+        ("a bulk", [(0, 2, 1, 1, 3)], spec("exactly-once", outputs=(ENDPOINT,))),
     ):
-        story = case(
-            f"a line of the dump hides {title}", [*FOUR, outputs(*lines, topic=DUMP)], meta=meta
-        )
-        yield replace(story, reasons=["The dump has several ids on 1 of its lines"])
+        written = outputs(*lines, topic=meta["app"]["outputs"][0])
+        story = case(f"a line with several ids hides {title}", [*FOUR, written], meta=meta)
+        yield replace(story, reasons=["has several ids on 1 of its lines"])
 
 
 def losses_of_kafka():
@@ -307,15 +322,16 @@ def killed_stores():
         return outputs(*records, topic=DUMP, **more)
 
     meta, doubt = spec("exactly-once", outputs=(DUMP,)), [("unknown", "service-kill")]
-    vanished, gap = [*FOUR, dump(2, seen_s=203), dump(0, 1, 3)], [*FOUR, dump(0, 1, 3)]
+    removed, gap = [*FOUR, dump(2, seen_s=203), dump(0, 1, 3)], [*FOUR, dump(0, 1, 3)]
     twice = [*FOUR, dump(1, seen_s=202), dump(1, seen_s=230), dump(0, 1, 1, 2, 3)]
     for name, ops, anomaly, kind, soon, late in (
         (
-            "a vanished row",
-            vanished,
+            "a row that vanished at an unknown time",
+            removed,
             "app-missing",
             "vanished",
-            *[[("permitted", "service-kill")]] * 2,
+            doubt,
+            doubt,
         ),
         ("a gap", gap, "app-missing", "dropped", doubt, FORBIDDEN),
         ("a repeat", twice, "app-duplicate", None, doubt, FORBIDDEN),
@@ -327,6 +343,22 @@ def killed_stores():
             ("a pause of the store", hit("service_pause", 205), FORBIDDEN),
         ):
             yield case(f"{name} and {event}", ops, (anomaly, kind, ruling), meta=meta, files=files)
+    dumped = {"killed_service": "db", "dumped_ns": ns(250)}
+    for title, details, between_s, ruling in (
+        ("in the kill", dumped, (249, 275), [("permitted", "store-loss")]),
+        ("long before the kill", dumped, (220, 221), FORBIDDEN),
+        ("before the last dump", {**dumped, "dumped_ns": ns(250.5)}, (249, 250.2), doubt),
+        ("after the kill of another service", dumped, (255, 256), FORBIDDEN),
+        ("in a kill without a dump before it", {"killed_service": "db"}, (240, 275), doubt),
+        ("after the last dump of the run", dumped, None, FORBIDDEN),
+    ):
+        gone = [vanished(2, *between_s)] if between_s else []
+        kill = Fault("service_kill", 250, 270, (), {"hits_app": True}, details=details)
+        yield case(
+            f"a row vanishes {title}", [*removed, *gone],
+            ("app-missing", "vanished", ruling), meta=meta, files=journals(kill),
+            more=[control([DUMP])],
+        )  # fmt: skip
     for name, ruling in (
         ("service_kill", [("unknown", "service-restart")]),
         ("service_cut", FORBIDDEN),
@@ -352,7 +384,94 @@ def several_inputs():
         )
 
 
+def early_inputs():
+    """All four inputs are sent before the program is ready."""
+    early, dropped = inputs(0, 1, 2, 3, from_s=50), ("app-missing", "dropped", FORBIDDEN)
+    yield case("it begins after two inputs", [*early, outputs(2, 3)])
+    yield case("it skips an early input after it has begun", [*early, outputs(1, 3)], dropped)
+    yield case(
+        "an early input reaches one of two outputs",
+        [*early, outputs(3), outputs(2, 3, topic=DUMP)], dropped,
+        meta=spec(outputs=(OUTPUT, DUMP), required=[[OUTPUT], [DUMP]]),
+    )  # fmt: skip
+    for title, launched_s, expected in (("before", 51.5, dropped), ("after", 49, None)):
+        yield case(
+            f"its first output is for an input from {title} its launch", [*early, outputs(1, 2, 3)],
+            expected, more=[change("started", launched_s)],
+        )  # fmt: skip
+
+
+def unique_keys():
+    """The inputs 3 and 4 have different values of `{key}`, and are in one partition."""
+    ops, meta = [*inputs(3, 4), outputs(4)], spec(spread_inputs=[TOPIC])
+    yield case(
+        "a later input of the partition came out",
+        ops,
+        ("app-missing", "dropped", FORBIDDEN),
+        meta=meta,
+    )
+    yield case("a later input of another key came out", ops, ("app-stuck", "unfinished", UNDECIDED))
+
+
+def hangs():
+    done, hang = [*FOUR, outputs(0, 1, 2, 3)], {"event": "hang", "time_ns": ns(290), "still_s": 90}
+    yield case(
+        "it hangs until it is restarted", done, ("app-stuck", "hung", FORBIDDEN), more=[hang]
+    )
+    yield case(
+        "its liveness probe ends a hang", done, ("app-stuck", "probed", PERMITTED), more=[hang],
+        meta=spec(liveness_s=90),
+    )  # fmt: skip
+    for when, at_s, ruling in (
+        ("before", 150, [("unknown", "service-restart")]),
+        ("after", 295, FORBIDDEN),
+    ):
+        kill = Fault(
+            "service_kill", at_s, at_s + 2, (), {"hits_app": True}, details={"killed_service": "db"}
+        )
+        yield case(
+            f"a service is killed {when} a hang", done, ("app-stuck", "hung", ruling), more=[hang],
+            files=journals(kill),
+        )  # fmt: skip
+    for title, passed_s, detail in (("after", 295, {"own_stop": "restart"}), ("before", 204, {})):
+        story = case(
+            f"it works past a lost input {title} its restart",
+            [*FOUR, outputs(3, seen_s=passed_s), outputs(0, 1, 3)], more=[hang],
+            meta=spec(liveness_s=90),
+            finds=[
+                input_row("app-missing", "dropped", 2, **detail),
+                row("app-stuck", "probed", partition=None, at_s=200, still_s="90.0"),
+            ],
+        )  # fmt: skip
+        yield replace(story, rulings={"app-missing": FORBIDDEN})
+
+
+def alternatives():
+    def meta(*names, guarantee="exactly-once"):
+        return spec(guarantee, outputs=("a", ENDPOINT), required=[names])
+
+    either, twice = meta("a", ENDPOINT), ("app-duplicate", None, FORBIDDEN)
+    at_least = meta("a", ENDPOINT, guarantee="at-least-once")
+    divided = ("app-duplicate", "divided", FORBIDDEN)
+    undivided = ("app-duplicate", "undivided", UNDECIDED)
+    for title, first, second, settings, expected in (
+        ("two outputs divide the inputs", (0, 2), (1, 3), either, None),
+        ("both have a later input", (0, 2, 3), (1, 3), either, divided),
+        ("both may have it", (0, 2, 3), (1, 3), at_least, None),
+        ("an unused output gets it", (0, 1, 2, 3), (3,), either, undivided),
+        ("one output has copies", (0, 1, 2, 3), (1, 3), either, None),
+        ("it repeats a call that is not required", (0, 1, 2, 3), (1, 1), meta("a"), None),
+        ("it repeats a required call", (), (0, 1, 1, 2, 3), meta(ENDPOINT), twice),
+    ):  # fmt: skip
+        ops = [*FOUR, outputs(*first, topic="a"), outputs(*second, topic=ENDPOINT)]
+        yield case(title, ops, expected, meta=settings, more=[control(["a", ENDPOINT])])
+
+
 STORIES = (
+    *early_inputs(),
+    *unique_keys(),
+    *hangs(),
+    *alternatives(),
     *killed_stores(),
     *several_inputs(),
     *missing(),

@@ -119,6 +119,29 @@ def retry_topic(delay_s="300", target="invoices"):
         commit(consumer)
 
 
+def filtering():
+    """Leaves out one key in ten."""
+    consumer, producer = subscribe()
+    for records in batches(consumer):
+        publish(producer, [each for each in records if int(each.key()) % 10])
+        commit(consumer)
+
+
+def marks_before_sending():
+    """Wrong: skips what it has marked as done, and marks a batch before it sends it."""
+    (consumer, producer), store = subscribe(), database()
+    is_first_start = not store.execute("SELECT count(*) FROM orders").fetchone()[0]
+    insert = "INSERT OR IGNORE INTO orders VALUES (?)"
+    for records in batches(consumer):
+        with store:
+            new = [r for r in records if store.execute(insert, [r.value().decode()]).rowcount]
+        for record in new:
+            publish(producer, [record])
+            # The first kill must fall inside a batch.
+            time.sleep(0.3 * is_first_start)
+        commit(consumer)
+
+
 def group_per_instance():
     """Every instance processes every order."""
     consumer, producer = subscribe(group=f"orders-{os.environ['APP_INSTANCE']}")

@@ -30,6 +30,7 @@ def rows(fault, entry):
 @pytest.mark.parametrize("app_formats", [None, {"producers": 1}])
 def test_a_delivered_request_belongs_to_the_process_in_its_client_id(app_formats):
     settings = type("Settings", (), {"bootstrap": "", "properties": None, "cwd": "."})
+    settings.run_id = "0123456789abcdef"
     settings.config, settings.process, settings.app_formats = {}, 200, app_formats
     client_id = ClientSettings.kafka_config(settings, "member")["client.id"]
 

@@ -12,7 +12,7 @@ from harness.core.registry import Registry
 from kafka_chaos.__main__ import main
 
 NAMES = """
-    ACKS_0 ACKS_1 ALWAYS AddPartitions AddressChange After AllBrokers Alone Alternation
+    ACKS_0 ACKS_1 ALWAYS AddPartitions AddressChange Advice After AllBrokers Alone Alternation
     AnomalyResult Answer App AppBadInput AppKill AppPause AppScale AppStop AppWipe AppWriteError
     Bandwidth Blackout
     BriefLeader Broker BrokerAnswers BrokerKill BrokerOfId BrokerPause BrokerReplace BrokerStop
@@ -38,7 +38,8 @@ NAMES = """
     TransactionCoordinatorOf TransactionPrepared Transactional Tripwire TwoFollowers UNCLEAN
     UNCOUNTED_RETRY_REORDERS UNCOUNTED_RETRY_REPEATS Upgrade UsageError Verdict Versions View
     WaitTimeout WholeIsr Workload answers await_answers checker claim event fault forbidden
-    hit_details launch offences pattern permitted read_failpoints rule_set run scenario seen
+    hit_details launch offences pattern permitted read_failpoints register_case rule_set run
+    scenario seen
     shared_frame target undecided verify wait_until workload written
 """
 HEAVY = "pyspark docker confluent_kafka pyarrow numpy typer rich jinja2 yaml"

@@ -8,7 +8,7 @@ import pytest
 
 from harness.app_records.render import Renderer
 from harness.app_records.templates import stored_record
-from harness.core.app import DUMP, FEED, AppSpec, id_of, values_of_ids
+from harness.core.app import DUMP, FEED, VANISHED, AppSpec, id_of, values_of_ids
 from harness.core.app_formats import DEFAULT_RECORD, AppFormats, InputFormat
 from harness.core.errors import UsageError
 from harness.core.op import OpType, value_of
@@ -156,6 +156,23 @@ def test_the_final_dump_counts_only_if_its_command_succeeds(tmp_path, ending, pr
 
     found = [row["ids"] for row in rows(own.history, b"output")]
     assert found == [[], [value(1)], [value(1)]][:count]
+
+
+def test_ids_have_vanished_only_if_a_complete_dump_lacks_them(tmp_path):
+    table, own = tmp_path / "table", observer_settings(tmp_path, command=f"cat {tmp_path}/table")
+    dump, counts = Dump(own, recorder := OutputRecorder(own)), []
+    for sequences in ((1, 2), None, (2,), (1, 2)):
+        table.unlink(missing_ok=True)
+        if sequences:
+            table.write_text("\n".join(map(token, sequences)))
+        dump.record(Control())
+        counts.append(dump.vanished)
+    recorder.close()
+
+    first, *_, gone = rows(own.history, b"output")
+    assert counts == [0, 0, 1, 0]
+    assert (gone["topic"], gone["ids"]) == (VANISHED, [value(1)])
+    assert 0 < gone["offset"] < first["time_ns"] < gone["time_ns"]
 
 
 @pytest.mark.parametrize(

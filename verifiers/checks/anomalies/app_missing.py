@@ -6,6 +6,7 @@ from pyspark.sql import functions as F
 from verifiers.checks.checker import Severity, checker, offences
 from verifiers.checks.details import columns, input_span
 from verifiers.facts.app.suspects import NEAR_NS
+from verifiers.facts.causes.matching import written
 
 
 @checker(
@@ -14,6 +15,7 @@ from verifiers.facts.app.suspects import NEAR_NS
     one="input never reached the program's output",
     many="inputs never reached the program's output",
     kind_phrases={
+        "vanished": ("input vanished from the dump", "inputs vanished from the dump"),
         "output-lost": ("output of the program was lost by Kafka", "outputs of the program were "
                         "lost by Kafka"),
         "pending": ("input was still waiting in another topic", "inputs were still waiting in "
@@ -38,16 +40,18 @@ def app_missing(app_absent: DataFrame) -> DataFrame:
 
     Source: Kafka's documentation, Message Delivery Semantics.
     """
-    # A store can lose a row at any time, but a write only until the next ones have come out.
-    passed_ns = F.greatest("reached_ns", "complete_ns") + NEAR_NS
+    # A store loses a row between two dumps, and a write only until the next ones have come out.
+    stored = written(F.coalesce("had_ns", "invoke_ns"), "gone_ns")
+    in_flight = input_span(F.greatest("reached_ns", "complete_ns") + NEAR_NS)
     return offences(
         app_absent.where(F.col("kind").isNotNull()),
-        span=input_span(F.when(F.col("kind") != "vanished", passed_ns)),
+        span=F.when(F.col("kind") == "vanished", stored).otherwise(in_flight),
         detail=columns(
             "key",
             "group",
             "missing_from",
             "pending_in",
+            "own_stop",
             "fault_id",
             nearest_fault="fault",
             committed_offset="committed",

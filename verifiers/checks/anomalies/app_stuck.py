@@ -5,6 +5,7 @@ from pyspark.sql import functions as F
 
 from verifiers.checks.checker import Severity, checker, offences
 from verifiers.checks.details import columns, input_span
+from verifiers.facts.causes.matching import written
 from verifiers.facts.causes.time_limits import overdue
 
 
@@ -14,16 +15,22 @@ from verifiers.facts.causes.time_limits import overdue
     one="input was not processed, because the program stopped making progress",
     many="inputs were not processed, because the program stopped making progress",
     kind_phrases={
+        "hung": ("hang: the program stayed up and did no work", "hangs: the program stayed up and "
+                 "did no work"),
+        "probed": ("hang was ended by a restart", "hangs were ended by a restart"),
         "unfinished": ("input was not yet processed when the run ended", "inputs were not yet "
                        "processed when the run ended"),
     },
 )  # fmt: skip
-def app_stuck(app_absent: DataFrame) -> DataFrame:
+def app_stuck(app_absent: DataFrame, app_hangs: DataFrame) -> DataFrame:
     """Find due inputs that the program has not reached, or that it holds without committing.
 
     One row per input. The kind is "stalled" if the program made no progress on a healthy cluster
     for `still_s` seconds while new inputs arrived, and otherwise "unfinished". A stalled program
     that keeps committing also has `app-missing`.
+
+    If the program stayed up, and the run restarted it after that time, there is one row of the kind
+    "hung" instead, or "probed" with --app-liveness.
 
     Source: --app-stuck-after in docs/guides/applications.md.
     """
@@ -33,7 +40,17 @@ def app_stuck(app_absent: DataFrame) -> DataFrame:
     )
     # The wait ends as soon as this reaches --app-stuck-after.
     still_s = F.col("still_s").cast("double")
-    return offences(
+    hung_s = (F.col("until_ns") - F.col("from_ns")) / 1e9
+    hung = offences(
+        app_hangs,
+        time_ns="from_ns",
+        span=overdue(
+            until_ns=F.col("until_ns"), waited_s=hung_s, limit_s=hung_s,
+            span=written("from_ns", "until_ns"),
+        ),
+        detail={"still_s": hung_s} | columns("fault_id", nearest_fault="fault"),
+    )  # fmt: skip
+    unreached = offences(
         app_absent.where(is_unreached),
         kind=F.when(is_stalled, "stalled").otherwise("unfinished"),
         span=overdue(
@@ -48,3 +65,4 @@ def app_stuck(app_absent: DataFrame) -> DataFrame:
             committed_offset="committed",
         ),
     )
+    return unreached.unionByName(hung)

@@ -50,9 +50,16 @@ declare(
     feature=APPLICATION,
 )
 declare(
+    "app_hangs",
+    "The times in which your program stayed up and did no work, until the run restarted it. `kind` "
+    "is that of `app-stuck`.",
+    struct(topic=TEXT, kind=TEXT, from_ns=LONG, until_ns=LONG, fault_id=TEXT, fault=TEXT),
+    feature=APPLICATION,
+)
+declare(
     "app_repeats",
-    "The `app_inputs` that one output has too often.",
-    struct(_SUSPECT_INPUT, output_topic=TEXT), feature=APPLICATION,
+    "The `app_inputs` that one output has too often, or that two alternative outputs have.",
+    struct(_SUSPECT_INPUT, output_topic=TEXT, kind=TEXT), feature=APPLICATION,
 )
 declare(
     "app_disorder",

@@ -37,6 +37,7 @@ class Output:
 
     Attributes:
         output, bit: its index from 0, and the same as a bit set.
+        is_checked: its repeats and its order count. Those of an optional endpoint do not.
         awaited_ns: the end of the wait for the program.
         input_topic, input_topics: the program's first input, and that of each producer.
     """
@@ -46,6 +47,7 @@ class Output:
     output: int
     is_dump: bool
     bit: int
+    is_checked: bool
     awaited_ns: int
     input_topics: list[str]
 
@@ -75,11 +77,9 @@ def arrived(batch: pa.RecordBatch, outputs: Mapping[str, Output]) -> Evidence:
         value = pc.list_flatten(records["ids"]).to_numpy()
         is_final = records["is_final"].to_numpy(zero_copy_only=False)[record]
         seen_ns = numbers(records, "time_ns")[0][record]
-        final = {
-            "value": value,
-            "output": np.full(len(value), output.output),
-            "final_in": np.full(len(value), output.bit),
-        }
+        final = {"value": value, "final_in": np.full(len(value), output.bit)}
+        if output.is_checked:
+            final["output"] = np.full(len(value), output.output)
         seen_in = np.where(seen_ns < output.awaited_ns, output.bit, 0)
         live = {"value": value, "first_ns": seen_ns, "seen_in": seen_in}
         if not output.is_dump:

@@ -27,6 +27,7 @@ _OUTPUTS_SCHEMA = struct(
     output=INT,
     is_dump=BOOL,
     bit=LONG,
+    is_checked=BOOL,
     awaited_ns=LONG,
     input_topics=ArrayType(TEXT),
 )
@@ -50,6 +51,7 @@ def _outputs_of(members: Sequence[JobRun]) -> list[arrays.Output]:
             output=number,
             is_dump=name not in app.spec.output_topics,
             bit=bits_of([name], app.spec.outputs),
+            is_checked=app.spec.is_checked(name),
             awaited_ns=app.awaited.time_ns if app.awaited else END_NS,
             input_topics=[
                 member.named(topic) for topic in app.spec.inputs for _ in range(app.spec.producers)

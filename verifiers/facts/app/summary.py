@@ -10,10 +10,10 @@ import pyarrow as pa
 from pyspark.sql import DataFrame, Row
 from pyspark.sql import functions as F
 
-from harness.core.app_outputs import OutputRule
 from harness.core.grouping import by_key
 from harness.journals.records import as_json
 from harness.journals.verdict_sections import AppCause, AppSection
+from verifiers.facts.app.outputs import Required
 from verifiers.facts.app.tally import Tally
 from verifiers.facts.causes.app import Suspect
 from verifiers.facts.causes.window import S
@@ -23,7 +23,15 @@ from verifiers.spark.plans import union
 
 _QUANTILES = (0.5, 0.95, 0.99)
 _MAX_BINS = 500
-_TRAITS = ("kind", "missing_from", "pending_in")
+_TRAITS = {
+    "kind": "",
+    "missing_from": "",
+    "pending_in": "",
+    "own_stop": "",
+    "is_partial": False,
+    "is_calm": False,
+}
+"""The columns by which violations are grouped, each with its value in a frame without it."""
 _SAMPLE_NS = 2 * S
 """A commit shows in a sample within this time."""
 
@@ -67,10 +75,12 @@ def group_violations(frames: Mapping[str, DataFrame]) -> dict[int, list[Row]]:
     """Count the rows of each anomaly's frame by member number, kind, fault and partition."""
     if not frames:
         return {}
+    defaults = {name: F.lit(value) for name, value in _TRAITS.items()}
+    defaults |= {"partition": F.lit(0), "offset": F.lit(0).cast("long")}
     marked = [
         frame.select(
-            F.lit(anomaly).alias("anomaly"), "topic", "partition", "offset", "fault_id",
-            *(name if name in frame.columns else F.lit("").alias(name) for name in _TRAITS),
+            F.lit(anomaly).alias("anomaly"), "topic", "fault_id",
+            *(name if name in frame.columns else defaults[name].alias(name) for name in defaults),
         )
         for anomaly, frame in frames.items()
     ]  # fmt: skip
@@ -82,7 +92,7 @@ def group_violations(frames: Mapping[str, DataFrame]) -> dict[int, list[Row]]:
 def section(
     member: JobRun,
     app: AppRecord,
-    rule: OutputRule,
+    required: Required,
     counted: Counted,
     groups: Sequence[Row],
     suspects: Sequence[Suspect],
@@ -100,7 +110,8 @@ def section(
         "ordered": app.spec.ordered,
         "inputs": totals["arrived"] + missing,
         "arrived": totals["arrived"],
-        "required": [list(names) for names in rule],
+        "required": [list(names) for names in required.rule],
+        "reads_from_start": required.reads_from_start,
         "by_output": {name: counted.by_output[name] for name in app.spec.outputs},
         "repeated": totals["repeated"],
         "not_due": max(0, totals["tested"] - totals["arrived"] - missing),
@@ -123,9 +134,9 @@ def _cause(
     last = max(filter(None, commits), key=lambda commit: commit.time_ns, default=None)
     # While its victim is down, nothing commits the victim's partitions.
     is_earlier = last and suspect and last.time_ns <= suspect.at_ns + _SAMPLE_NS
+    is_unreached = rows[0]["anomaly"] == "app-missing" and rows[0]["kind"] is None
     return {
-        # A row without a kind is an input that the program has not reached.
-        "anomaly": "app-stuck" if rows[0]["kind"] is None else rows[0]["anomaly"],
+        "anomaly": "app-stuck" if is_unreached else rows[0]["anomaly"],
         "kind": rows[0]["kind"] or "",
         "count": sum(row["count"] for row in rows),
         "fault_id": suspect.fault_id if suspect else None,
@@ -134,4 +145,7 @@ def _cause(
         "was_committed": bool(is_earlier),
         "missing_from": rows[0]["missing_from"] or None,
         "pending_in": rows[0]["pending_in"] or None,
+        "own_stop": rows[0]["own_stop"] or None,
+        "is_partial": rows[0]["is_partial"],
+        "is_calm": rows[0]["is_calm"],
     }

@@ -4,16 +4,19 @@
 Except for `disorder`, the ids that `tally.suspects_in` selects give the same rows as all ids.
 """
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import asdict
 
 from pyspark.sql import Column, DataFrame, SparkSession, Window
 from pyspark.sql import functions as F
 from pyspark.sql.types import ArrayType, MapType
 
-from harness.core.app_outputs import OutputRule, bits_of, output_text
+from harness.core.app import VANISHED
+from harness.core.app_outputs import bits_of, output_text
 from verifiers.facts.app.join import topic_of_id
-from verifiers.facts.causes.app import Suspect
+from verifiers.facts.app.outputs import Required
+from verifiers.facts.causes.app import own_stops, suspects
+from verifiers.facts.causes.run_events import RunEvents
 from verifiers.facts.causes.window import END_NS, S
 from verifiers.run_folder.app import AppRecord
 from verifiers.run_folder.shared_job import JobRun
@@ -32,19 +35,26 @@ _RUNS_SCHEMA = struct(
     topic=TEXT, ready_ns=LONG, due_ns=LONG, awaited_ns=LONG, wait=TEXT, still_s=TEXT, is_read=BOOL,
     is_ordered=BOOL, output_names=ArrayType(TEXT), suspects=ArrayType(_SUSPECT),
     commits=MapType(INT, struct(offset=LONG, group=TEXT)), rule=ArrayType(_REQUIREMENT),
-    kept_load=BOOL,
+    kept_load=BOOL, begun=MapType(INT, LONG), is_spread=BOOL, alternatives=ArrayType(LONG),
+    divided=ArrayType(LONG), calm_from_ns=LONG, calm_until_ns=LONG, records_vanished=BOOL,
+    stops=ArrayType(struct(at_ns=LONG, why=TEXT)),
 )  # fmt: skip
+_HANGS_SCHEMA = struct(topic=TEXT, kind=TEXT, from_ns=LONG, until_ns=LONG)
+_VANISHED_SCHEMA = struct(vanished_topic=TEXT, topic=TEXT)
 _OFFSET_BITS = 48
 
 
 def runs_frame(
-    spark: SparkSession, runs: Iterable[tuple[JobRun, AppRecord, Sequence[Suspect], OutputRule]]
+    spark: SparkSession,
+    apps: Iterable[tuple[JobRun, AppRecord]],
+    events: Mapping[int, RunEvents],
+    required: Mapping[int, Required],
 ) -> DataFrame:
     """Return one row per input topic of each run, for a broadcast join."""
     rows = [
         (
             member.named(topic),
-            app.ready.time_ns if app.ready else END_NS,
+            expected.ready_ns,
             app.awaited.due_ns if app.awaited else END_NS,
             app.awaited.time_ns if app.awaited else END_NS,
             app.awaited.outcome if app.awaited else "unfinished",
@@ -52,23 +62,31 @@ def runs_frame(
             app.is_read,
             app.spec.ordered,
             list(app.spec.outputs),
-            list(map(asdict, suspects)),
+            list(map(asdict, suspects(events[member.number], app))),
             [
                 (partition, {"offset": offset, "group": member.named(group)})
                 for partition, (offset, group) in app.committed(topic).items()
             ],
-            [_requirement(app, names) for names in rule],
+            [_requirement(app, names) for names in required[member.number].rule],
             app.baseline is not None,
+            list(expected.begun.items()),
+            expected.is_spread,
+            list(expected.alternatives),
+            list(expected.divided),
+            *app.calm_ns,
+            bool(app.baseline and app.baseline.from_ns),
+            [{"at_ns": at_ns, "why": why} for at_ns, why in own_stops(events[member.number], app)],
         )
-        for member, app, suspects, rule in runs
+        for member, app in apps
         for topic in app.spec.inputs
+        for expected in [required[member.number].by_topic[member.named(topic)]]
     ]
     return F.broadcast(frame_of(spark, rows, _RUNS_SCHEMA))
 
 
 def _requirement(app: AppRecord, names: Sequence[str]) -> dict[str, object]:
     outputs = app.spec.outputs
-    awaited = app.baseline.rule if app.baseline else (outputs,)
+    awaited = (app.baseline and app.baseline.rule) or (outputs,)
     return {
         "bits": bits_of(names, outputs),
         "topic_bits": bits_of(set(names) & set(app.spec.output_topics), outputs),
@@ -89,11 +107,53 @@ def pending_frame(spark: SparkSession, apps: Iterable[tuple[JobRun, AppRecord]])
     return F.broadcast(frame_of(spark, rows, _PENDING_SCHEMA))
 
 
-def _is_tested() -> Column:
-    """Return whether the program had an input to process. Needs `ready_ns`."""
-    return F.coalesce(
-        (F.col("copies") > 0) & (F.col("invoke_ns") > F.col("ready_ns")), F.lit(False)
+def vanished_frame(
+    spark: SparkSession, outputs: DataFrame, apps: Iterable[tuple[JobRun, AppRecord]]
+) -> DataFrame:
+    """Return for each id the last time that a dump had it, `had_ns`, and then lacked it, `gone_ns`.
+
+    `outputs` is the dataset `output` of the history.
+    """
+    rows = [(m.named(VANISHED), m.named(topic)) for m, app in apps for topic in app.spec.inputs]
+    return (
+        outputs.withColumnRenamed("topic", "vanished_topic")
+        .join(F.broadcast(frame_of(spark, rows, _VANISHED_SCHEMA)), "vanished_topic")
+        .withColumn("value", F.explode("ids"))
+        .groupBy("topic", "value")
+        .agg(F.max("offset").alias("had_ns"), F.max("time_ns").alias("gone_ns"))
     )
+
+
+def hangs(
+    spark: SparkSession, apps: Iterable[tuple[JobRun, AppRecord]], runs: DataFrame
+) -> DataFrame:
+    """Return the times in which a program stayed up and did no work, until the run restarted it."""
+    rows = [
+        (
+            member.named(app.spec.input),
+            "probed" if app.spec.liveness_s else "hung",
+            hang.time_ns - round(hang.still_s * S),
+            hang.time_ns,
+        )
+        for member, app in apps
+        for hang in app.hangs
+    ]
+    return _with_fault(frame_of(spark, rows, _HANGS_SCHEMA).join(runs, "topic"), F.col("from_ns"))
+
+
+def _is_tested() -> Column:
+    """Return whether the program had an input to process, and cannot have begun after it."""
+    has_begun = F.col("position") >= F.try_element_at("begun", F.col("partition"))
+    is_late = (F.col("invoke_ns") > F.col("ready_ns")) | _is(has_begun)
+    return _is((F.col("copies") > 0) & F.col("invoke_ns").isNotNull() & is_late)
+
+
+def _is_in_two(alternatives: str) -> Column:
+    """Return whether an input is in two outputs of one of these bit sets."""
+    is_in_two = F.exists(
+        alternatives, lambda bits: F.bit_count(F.col("final_in").bitwiseAND(bits)) > 1
+    )
+    return is_in_two & (F.col("copies") <= 1)
 
 
 def _is_repeated() -> Column:
@@ -107,14 +167,16 @@ def _is_phantom() -> Column:
     return was_not_sent & (F.col("copies") == 0) & (F.col("outputs") > 0)
 
 
-def absent(ids: DataFrame, runs: DataFrame, pending: DataFrame) -> DataFrame:
+def absent(ids: DataFrame, runs: DataFrame, pending: DataFrame, vanished: DataFrame) -> DataFrame:
     """Return the inputs that must be in a final output, and are not.
 
-    Columns, besides those of `ids`, `pending` and `_with_fault`:
+    Columns, besides those of `ids`, `pending`, `vanished` and `_with_fault`:
         missing_from: the outputs of the first requirement that it fails; null if that is all.
         is_overtaken: a later input with its key has reached those.
         committed, group: the final committed offset of its partition, and the group that has it.
         kind: that of `app-missing`; null if the program has not reached the input, or holds it.
+        is_partial: some other output has it.
+        own_stop: "heal" or "restart" if it was in progress when the run stopped an instance.
         wait, still_s, is_read: how the wait for it and the final read ended.
     """
     wait, is_overtaken = F.col("wait"), F.col("is_overtaken")
@@ -146,34 +208,60 @@ def absent(ids: DataFrame, runs: DataFrame, pending: DataFrame) -> DataFrame:
         _unmet(ids, runs)
         .join(pending, ["topic", "value"], "left")
         .where(is_due | was_seen)
+        .join(vanished, ["topic", "value"], "left")
         .withColumns({"kind": kind, "wait": own_wait, "rank": F.row_number().over(of_input)})
         .where(F.col("rank") == 1)
         .withColumnRenamed("text", "missing_from")
         .drop("rank", *_REQUIREMENT.names)
     )
-    return _with_fault(due, F.greatest("reached_ns", "complete_ns"), case_ns=F.col("complete_ns"))
+    passed_ns = F.coalesce("passed_ns", F.lit(END_NS))
+    stops = F.filter("stops", lambda stop: stop["at_ns"].between(F.col("complete_ns"), passed_ns))
+    gone_ns = F.when(F.col("kind") == "vanished", F.col("gone_ns"))
+    # Without a record, the last dump of the run still had the row.
+    had_ns = F.coalesce("had_ns", F.when(F.col("records_vanished"), F.col("due_ns")))
+    columns = {
+        "is_partial": F.col("final_in") != 0,
+        "own_stop": F.when(F.col("kind").isin("skipped", "dropped"), F.get(stops, 0)["why"]),
+        "had_ns": had_ns,
+    }
+    return _with_fault(
+        due.withColumns(columns),
+        F.coalesce(gone_ns, F.greatest("reached_ns", "complete_ns")),
+        case_ns=F.coalesce(gone_ns, "complete_ns"),
+    )
 
 
 def _unmet(ids: DataFrame, runs: DataFrame) -> DataFrame:
     """Return a row for each tested input and each requirement that its final outputs fail."""
-    ruled, bits = ids.join(runs.select("topic", "rule"), "topic"), F.col("bits")
+    lane, bits = (
+        F.when(F.col("is_spread"), F.col("partition")).otherwise(F.col("key")),
+        F.col("bits"),
+    )
+    ruled = ids.join(runs.select("topic", "rule", "is_spread"), "topic").withColumn("lane", lane)
     newest = (
         ruled.withColumn("bits", F.explode("rule.bits"))
         .where(_has("final_in", bits) | _has("seen_in", bits))
-        .groupBy("topic", "key", "bits")
+        .groupBy("topic", "lane", "bits")
         .agg(F.max("position").alias("newest"))
     )
     earlier = Window.partitionBy("topic", "partition").orderBy("position")
+    later = Window.partitionBy("topic", "partition").orderBy(F.desc("position"))
     commit = F.try_element_at("commits", F.col("partition"))
     return (
         ruled.where(F.col("copies") > 0)
         # The program came to a missing input just after the output of the input before it.
         .withColumn("reached_ns", F.last("first_ns", ignorenulls=True).over(earlier))
+        .withColumn(
+            "passed_ns",
+            F.last("first_ns", ignorenulls=True).over(
+                later.rowsBetween(Window.unboundedPreceding, -1)
+            ),
+        )
         .select("*", F.inline("rule"))
         .where(~_has("final_in", bits))
-        .join(runs.drop("rule"), "topic")
+        .join(runs.drop("rule", "is_spread"), "topic")
         .where(_is_tested())
-        .join(F.broadcast(newest), ["topic", "key", "bits"], "left")
+        .join(F.broadcast(newest), ["topic", "lane", "bits"], "left")
         .withColumns(
             {
                 "is_overtaken": _is(F.col("newest") > F.col("position")),
@@ -185,9 +273,18 @@ def _unmet(ids: DataFrame, runs: DataFrame) -> DataFrame:
 
 
 def repeats(ids: DataFrame, runs: DataFrame) -> DataFrame:
-    """Return the inputs that one output has too often, with its name as `output_topic`."""
-    rows = ids.where(_is_repeated()).join(runs, "topic")
-    named = rows.withColumn("output_topic", F.get("output_names", F.col("repeated_in")))
+    """Return the inputs that one output has too often, with its name as `output_topic`.
+
+    Those that are in two alternative outputs instead have a `kind`.
+    """
+    rows = ids.join(runs, "topic").where(_is_repeated() | _is_in_two("alternatives"))
+    kind = F.when(_is_in_two("divided"), "divided").otherwise("undivided")
+    named = rows.withColumns(
+        {
+            "output_topic": F.when(_is_repeated(), F.get("output_names", F.col("repeated_in"))),
+            "kind": F.when(~_is_repeated(), kind),
+        }
+    )
     first_ns = F.coalesce("first_ns", "complete_ns")
     return _with_fault(named, first_ns, F.coalesce("last_ns", first_ns))
 
@@ -205,7 +302,7 @@ def disorder(ids: DataFrame, outputs: DataFrame, runs: DataFrame) -> DataFrame:
     """
     place = F.shiftleft(F.col("partition").cast("long"), _OFFSET_BITS) + F.col("offset")
     firsts = (
-        outputs.where("is_final")
+        outputs.where("is_final AND is_checked")
         .withColumn("value", F.explode("ids"))
         .select(topic_of_id().alias("topic"), "output", place.alias("place"), "value")
         .groupBy("topic", "value", "output")
@@ -226,8 +323,10 @@ def disorder(ids: DataFrame, outputs: DataFrame, runs: DataFrame) -> DataFrame:
     rows = (
         firsts.join(ids.where(F.col("position").isNotNull()), ["topic", "value"])
         .join(runs.where("is_ordered").select("topic"), "topic")
-        .withColumns({"before": before, "is_spread": is_first & is_spread & (F.col("output") == 0)})
-        .withColumn("kind", F.when(is_overtaken, "overtaken").when(F.col("is_spread"), "spread"))
+        .withColumns(
+            {"before": before, "is_scattered": is_first & is_spread & (F.col("output") == 0)}
+        )
+        .withColumn("kind", F.when(is_overtaken, "overtaken").when(F.col("is_scattered"), "spread"))
         .where(F.col("kind").isNotNull())
         .join(runs, "topic")
         .withColumn("after_position", F.when(is_overtaken, F.col("before.position")))
@@ -244,6 +343,7 @@ def _with_fault(
     With `until_ns`, the time is an interval. A crash loses or repeats what came just before it. So
     of equally near faults the next one is chosen, and `time_ns` is never before that fault.
     A case of the checklist is chosen only if it includes `case_ns`, by default the end of the time.
+    If that is in the control, `is_calm` is true, and no fault is chosen.
     """
     end_ns = at_ns if until_ns is None else until_ns
     exact_ns = end_ns if case_ns is None else case_ns
@@ -262,9 +362,10 @@ def _with_fault(
         )
 
     nearest = F.array_min(F.transform("suspects", candidate))
-    fault = F.when(nearest["distance"] <= NEAR_NS, nearest["it"])
+    is_calm = _is((exact_ns > F.col("calm_from_ns")) & (exact_ns < F.col("calm_until_ns")))
+    fault = F.when((nearest["distance"] <= NEAR_NS) & ~is_calm, nearest["it"])
     return (
-        rows.withColumn("nearest", fault)
+        rows.withColumns({"nearest": fault, "is_calm": is_calm})
         .withColumns(
             {
                 "fault_id": F.col("nearest.fault_id"),
@@ -273,6 +374,7 @@ def _with_fault(
             }
         )
         .drop("nearest", "suspects", "commits", "output_names", "before", "rule", "kept_load")
+        .drop("begun", "alternatives", "divided", "stops")
     )
 
 

@@ -19,14 +19,37 @@ class Expected:
     """What is required of the ids of one input topic.
 
     Attributes:
-        ready_ns: only later inputs are tested.
+        ready_ns, begun: the inputs that were sent later are tested, and so are those from the
+            position in each partition at which the program had begun.
         rule: bit sets of outputs. An input must reach one output of each.
+        alternatives: bit sets of outputs. An input may reach only one output of each.
+        divided: those of each of the `alternatives` that are known to exclude each other.
         outputs: the bit of each output, by name.
+        is_spread: its keys do not repeat, so any later input of the partition overtakes one.
     """
 
     ready_ns: int
+    begun: Mapping[int, int]
     rule: tuple[int, ...]
+    alternatives: tuple[int, ...]
+    divided: tuple[int, ...]
     outputs: Mapping[str, int]
+    is_spread: bool
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Start:
+    """What some ids of one topic show of the program's start.
+
+    Attributes:
+        begun: by partition, the first position that has reached any output.
+        first_ns: the earliest acknowledgement of an input that has.
+        routes: the distinct sets of outputs that the inputs of the control have reached.
+    """
+
+    begun: Mapping[int, int]
+    first_ns: int
+    routes: list[int]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -47,12 +70,20 @@ class Tally:
 def _flags(ids: Columns, expected: Expected) -> dict[str, Flags]:
     """The conditions are those of suspects.py."""
     copies, invoke_ns = ids["copies"], ids["invoke_ns"]
-    tested = (copies > 0) & (invoke_ns != NULL) & (invoke_ns > expected.ready_ns)
+    is_late = invoke_ns > expected.ready_ns
+    early = np.flatnonzero(~is_late)
+    begun = [expected.begun.get(partition, NULL) for partition in ids["partition"][early].tolist()]
+    is_late[early] = ids["position"][early] >= np.array(begun, np.int64)
+    tested = (copies > 0) & (invoke_ns != NULL) & is_late
+    repeated = ids["repeats"] > np.maximum(copies, 1)
+    for bits in expected.alternatives:
+        reached = ids["final_in"] & bits
+        repeated |= (reached & (reached - 1) != 0) & (copies <= 1)
     met = [ids["final_in"] & bits != 0 for bits in expected.rule]
     return {
         "tested": tested,
         "arrived": np.logical_and.reduce([tested, *met]),
-        "repeated": ids["repeats"] > np.maximum(copies, 1),
+        "repeated": repeated,
         "phantoms": (ids["outcome"] >= TYPES.index("fail")) & (copies == 0) & (ids["outputs"] > 0),
         "lost_by_kafka": (ids["outcome"] == TYPES.index("ok")) & (copies == 0),
     }
@@ -81,29 +112,37 @@ def tally(ids: Columns, expected: Expected, bin_ns: int) -> Tally:
 
 
 def suspects_in(ids: Columns, expected: Expected, gaps: Mapping[int, Numbers]) -> Flags:
-    """Flag the violations, each key's newest output, and the last output before each gap.
+    """Flag the violations, each lane's newest output, and the outputs on both sides of each gap.
 
     `gaps` are those of all tasks.
     """
     flags, position = _flags(ids, expected), ids["position"]
     wanted = flags["repeated"] | flags["phantoms"] | (flags["tested"] & ~flags["arrived"])
-    is_placed = position != NULL
+    is_placed, lane = position != NULL, ids["partition" if expected.is_spread else "key"]
     for bits in expected.rule:
         reached = is_placed & ((ids["final_in"] | ids["seen_in"]) & bits != 0)
         newest = np.full(KEYS, -1)
-        np.maximum.at(newest, ids["key"][reached], position[reached])
-        wanted |= reached & (position == newest[ids["key"]])
+        np.maximum.at(newest, lane[reached], position[reached])
+        wanted[reached] |= position[reached] == newest[lane[reached]]
     was_seen = is_placed & (ids["first_ns"] != NULL)
     for partition, positions in gaps.items():
         seen = np.flatnonzero(was_seen & (ids["partition"] == partition))
         seen = seen[np.argsort(position[seen], kind="stable")]
         before = np.searchsorted(position[seen], positions, "right") - 1
-        wanted[seen[before[before >= 0]]] = True
+        around = np.concatenate([before, before + 1])
+        wanted[seen[around[(around >= 0) & (around < len(seen))]]] = True
     return wanted
 
 
-def routes_in(ids: Columns, from_ns: int, until_ns: int) -> list[int]:
-    """Return the distinct sets of outputs that the inputs of an interval have reached."""
-    invoke_ns = ids["invoke_ns"]
-    rows = (invoke_ns != NULL) & (from_ns <= invoke_ns) & (invoke_ns <= until_ns)
-    return list(np.unique((ids["final_in"] | ids["seen_in"])[rows]).tolist())
+def start_of(ids: Columns, from_ns: int, until_ns: int) -> Start:
+    """The control is the inputs that were sent in an interval."""
+    invoke_ns, routes = ids["invoke_ns"], ids["final_in"] | ids["seen_in"]
+    is_control = (invoke_ns != NULL) & (from_ns <= invoke_ns) & (invoke_ns <= until_ns)
+    # The control follows the start, so later inputs cannot be the first of their partition.
+    reached = (routes != 0) & (ids["position"] != NULL) & (invoke_ns <= until_ns)
+    partition, position = ids["partition"][reached], ids["position"][reached]
+    return Start(
+        begun={int(each): int(position[partition == each].min()) for each in np.unique(partition)},
+        first_ns=int(ids["complete_ns"][reached].min(initial=NULL)),
+        routes=np.unique(routes[is_control]).tolist(),
+    )

@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 
-from harness.core.app_dependencies import KILLED_SERVICE
+from harness.core.app_dependencies import DUMPED_NS, KILLED_SERVICE
 from harness.journals.app import InstanceChange
 from harness.journals.faults import RecordedFault
 from harness.journals.reasons import fault_text
@@ -41,7 +41,7 @@ class Suspect:
 
 
 def suspects(events: RunEvents, app: AppRecord) -> list[Suspect]:
-    """Return every fault that was injected or, with a checklist, the first one of each case."""
+    """Return every fault that was injected or, for a case of the checklist, its first one."""
     faults = [
         Suspect(
             fault_id=fault.id,
@@ -54,15 +54,33 @@ def suspects(events: RunEvents, app: AppRecord) -> list[Suspect]:
         for fault in events.run.decided_faults
         if fault.injected_ns is not None
     ]
-    if not app.cases:
-        return faults
-    ends_ns = [*(case.from_ns for case in app.cases[1:]), END_NS]
+    of_cases = {fault_id for case in app.cases for fault_id in case.faults}
+    others = [fault for fault in faults if fault.fault_id not in of_cases]
     tried = [
-        replace(own[0], from_ns=case.from_ns, to_ns=end_ns, handicap_ns=0, is_case=True)
-        for case, end_ns in zip(app.cases, ends_ns, strict=True)
-        if (own := [fault for fault in faults if fault.fault_id in case.faults])
+        (c, own[0]) for c in app.cases if (own := [f for f in faults if f.fault_id in c.faults])
     ]
-    return [*tried[:-1], *(replace(last, to_ns=END_NS) for last in tried[-1:])]
+    last_ns = app.cases[-1].time_ns if others and app.cases else END_NS
+    ends_ns = [*(case.from_ns for case, _ in tried[1:]), last_ns]
+    return others + [
+        replace(
+            fault, from_ns=case.from_ns, handicap_ns=0, is_case=True,
+            to_ns=app.calm_ns[0] if case is app.first_case else end_ns,
+        )
+        for (case, fault), end_ns in zip(tried, ends_ns, strict=False)
+    ]  # fmt: skip
+
+
+def own_stops(events: RunEvents, app: AppRecord) -> list[tuple[int, str]]:
+    """Return when the run stopped an instance to "heal" a fault, or to "restart" a hung one."""
+    exits_ns = [each.time_ns for each in app.changes if each.event == "exited" and each.is_expected]
+    heals = [
+        (exit_ns, "heal")
+        for fault in events.run.decided_faults
+        if fault.instances and fault.injected_ns and fault.is_healed
+        for exit_ns in exits_ns
+        if fault.injected_ns < exit_ns <= fault.end_ns
+    ]
+    return sorted([*heals, *((hang.time_ns, "restart") for hang in app.hangs)])
 
 
 def _text(fault: RecordedFault, change: InstanceChange | None, when: str) -> str:
@@ -74,6 +92,8 @@ def _text(fault: RecordedFault, change: InstanceChange | None, when: str) -> str
     who = f"instances {', '.join(others)} and {last} were" if others else f"instance {last} was"
     side = "before" if fault.parameters.get("before") not in (None, "Produce") else "after"
     after = "".join(f", just {side} {hit.details.get('api')}" for hit in fault.hits[:1])
+    if fault.details("inject").get("delayed"):
+        after += ", while its Produce requests were held back"
     return f"{who} {verb} at {when}{after} (fault {fault.id})"
 
 
@@ -108,7 +128,10 @@ def kafka_losses(events: RunEvents, windows: Sequence[CauseWindow]) -> Iterator[
 
 
 def killed_services(events: RunEvents) -> Iterator[CauseWindow]:
-    """Yield each kill of a dependency, and the time after it, in which it may lack its data."""
+    """Yield each kill of a dependency, and the time after it, in which it may lack its data.
+
+    The store can have lost only the rows that the dump just before the kill still had.
+    """
     for fault in events.run.decided_faults:
         if fault.injected_ns and (service := fault.details("inject").get(KILLED_SERVICE)):
             kill = CauseWindow(
@@ -119,3 +142,5 @@ def killed_services(events: RunEvents) -> Iterator[CauseWindow]:
                 to_ns=fault.injected_ns,
             )
             yield from (kill, replace(kill, cause=Cause.SERVICE_RESTART, to_ns=END_NS))
+            if dumped_ns := fault.details("inject").get(DUMPED_NS):
+                yield replace(kill, cause=Cause.STORE_LOSS, from_ns=dumped_ns)

@@ -8,17 +8,14 @@ from collections.abc import Sequence
 import numpy as np
 from pyspark.sql import DataFrame
 
-from harness.core.app_outputs import OutputRule, bits_of
 from harness.core.grouping import by_key
 from verifiers.facts.app import summary, suspects
 from verifiers.facts.app.join import each_part, joined, packed_ids, recorded_outputs
-from verifiers.facts.app.outputs import ambiguous_lines, output_rules
-from verifiers.facts.app.tally import Expected, Tally, suspects_in, tally
+from verifiers.facts.app.outputs import ambiguous_lines, requirements
+from verifiers.facts.app.tally import Tally, suspects_in, tally
 from verifiers.facts.causes import app as causes
-from verifiers.facts.causes.window import END_NS
 from verifiers.facts.features.feature import FeatureFrames, FeatureInputs, feature
 from verifiers.facts.scanning.scan import Numbers
-from verifiers.run_folder.app import AppRecord
 from verifiers.run_folder.shared_job import number_of
 from verifiers.spark.arrow import nothing_like
 from verifiers.spark.plans import keep
@@ -39,17 +36,9 @@ def application(inputs: FeatureInputs) -> FeatureFrames:
     apps = [(member, app) for member in members if (app := member.run.app)]
     outputs = recorded_outputs(spark, inputs.history, members)
     packed = keep(packed_ids(inputs.history, members, rows=inputs.rows))
-    rules, ambiguous = output_rules(packed, apps), ambiguous_lines(outputs, apps)
-    described = [
-        (member, app, causes.suspects(inputs.events[member.number], app), rules[member.number])
-        for member, app in apps
-    ]
-    runs = suspects.runs_frame(spark, described)
-    expected = {
-        member.named(topic): _expected(app, rules[member.number])
-        for member, app in apps
-        for topic in app.spec.inputs
-    }
+    required, ambiguous = requirements(packed, apps), ambiguous_lines(outputs, apps)
+    runs = suspects.runs_frame(spark, apps, inputs.events, required)
+    expected = {topic: each for own in required.values() for topic, each in own.by_topic.items()}
     bin_ns = summary.bin_width_ns(members)
     tallies = each_part(packed, lambda topic, ids: tally(ids, expected[topic], bin_ns))
     by_run = by_key(tallies, lambda part: number_of(part[0]))
@@ -61,8 +50,11 @@ def application(inputs: FeatureInputs) -> FeatureFrames:
     ids, gaps = joined(packed), _gaps(tallies)
     few = joined(packed, lambda topic, ids: suspects_in(ids, expected[topic], gaps[topic]))
     few = keep(ids if inputs.exact else few)
+    assert inputs.history.outputs is not None  # noqa: S101 (the history of a run folder has it)
+    vanished = suspects.vanished_frame(spark, inputs.history.outputs, apps)
     candidates = {
-        "app-missing": suspects.absent(few, runs, suspects.pending_frame(spark, apps)),
+        "app-missing": suspects.absent(few, runs, suspects.pending_frame(spark, apps), vanished),
+        "app-stuck": suspects.hangs(spark, apps, runs),
         "app-duplicate": suspects.repeats(few, runs),
         "app-disorder": suspects.disorder(ids, outputs, runs),
         "app-phantom": suspects.phantoms(few, runs),
@@ -70,6 +62,7 @@ def application(inputs: FeatureInputs) -> FeatureFrames:
     # A frame that is known to be empty is neither planned nor computed.
     may_have_rows = {
         "app-missing": any(t["tested"] > t["arrived"] for t in totals),
+        "app-stuck": any(app.hangs for _, app in apps),
         "app-duplicate": any(t["repeated"] for t in totals),
         "app-disorder": any(app.spec.ordered for _, app in apps),
         "app-phantom": any(t["phantoms"] for t in totals),
@@ -89,30 +82,31 @@ def application(inputs: FeatureInputs) -> FeatureFrames:
             "app_inputs": ids,
             "app_outputs": outputs.where("is_final").select(*_OUTPUT_COLUMNS),
             "app_absent": frame_of("app-missing"),
+            "app_hangs": frame_of("app-stuck"),
             "app_repeats": frame_of("app-duplicate"),
             "app_disorder": frame_of("app-disorder"),
             "app_phantoms": frame_of("app-phantom"),
         },
         kept=(packed, few, *found.values()),
         figures={
-            number: {**each.totals, "ambiguous_lines": ambiguous.get(number, 0)}
+            number: {
+                **each.totals,
+                "ambiguous_lines": ambiguous.get(number, 0),
+                "unclear_rules": int(number in required and not required[number].is_clear),
+            }
             for number, each in counted.items()
         },
         app={
             member.number: summary.section(
-                member, app, rule, counted[member.number], groups.get(member.number, ()), faults
+                member,
+                app,
+                required[member.number],
+                counted[member.number],
+                groups.get(member.number, ()),
+                causes.suspects(inputs.events[member.number], app),
             )
-            for member, app, faults, rule in described
+            for member, app in apps
         },
-    )
-
-
-def _expected(app: AppRecord, rule: OutputRule) -> Expected:
-    names = app.spec.outputs
-    return Expected(
-        ready_ns=app.ready.time_ns if app.ready else END_NS,
-        rule=tuple(bits_of(requirement, names) for requirement in rule),
-        outputs={name: bits_of([name], names) for name in names},
     )
 
 

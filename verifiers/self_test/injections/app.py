@@ -8,11 +8,12 @@ from typing import Any
 
 import numpy as np
 
-from harness.core.app import key_of
+from harness.core.app import VANISHED, key_of
 from harness.core.op import value_of
 from harness.journals.app import (
     APP_EVENTS,
     AppAwaited,
+    AppBaseline,
     AppCase,
     AppCommits,
     AppProgress,
@@ -124,6 +125,14 @@ def the_program_was_idle(copy: RunCopy) -> InjectedChange:
     return injected("no input reached the output before any fault")
 
 
+@injection(rule="app-control", feature=APPLICATION)
+def the_control_failed(copy: RunCopy) -> InjectedChange:
+    failed = AppBaseline(time_ns=0, until_ns=0, rule=(), failure="app-missing")
+    baseline = replace(_app(copy.contents).baseline or failed, failure=failed.failure)
+    copy.edit_lines(APP_EVENTS, lambda events: [baseline, *events])
+    return injected("the run saw inputs get lost in the calm period")
+
+
 @injection(rule="app-cases-reached", feature=APPLICATION)
 def a_case_was_not_reached(copy: RunCopy) -> InjectedChange:
     missed = AppCase(
@@ -181,7 +190,7 @@ def _followed_input(contents: RunContents) -> _Input:
     followed = (
         first
         for first, second in pairwise(inputs)
-        if key_of(first.value) == key_of(second.value)
+        if (key_of(first.value), first.partition) == (key_of(second.value), second.partition)
         and all(first.output[name] == second.output[name] for name in ("topic", "partition"))
     )
     return first_of(followed, "no two inputs of a key have exactly one output each")
@@ -194,4 +203,5 @@ def _outputs_of(contents: RunContents, values: Collection[int]) -> Flags:
 
 
 def _free_offset(contents: RunContents) -> int:
-    return int(contents.rows("output").numbers("offset").max(initial=0)) + 1
+    rows = contents.rows("output")
+    return int(rows.numbers("offset")[~rows.among("topic", VANISHED)].max(initial=0)) + 1

@@ -52,7 +52,7 @@ from harness.configuration.overrides import Overrides, configure
 from harness.core.scenario import SCENARIOS
 from harness.run.nemesis import plan_json
 app = Overrides(workload={"app": "./a", "app_input": "in", "app_output": "out"})
-asked = [(name, app if name == "app" else Overrides()) for name in SCENARIOS]
+asked = [(name, app if name in ("app", "checklist") else Overrides()) for name in SCENARIOS]
 for name, overrides in [*asked, ("mixed", Overrides(workload_name="consumer_group"))]:
     scenario = configure(name, overrides)
     sys.stdout.write(plan_json(scenario, 7))

@@ -1,7 +1,9 @@
 """Which cases of the checklist are planned and tried, and the advice for a failed one."""
 
+import json
 import math
 import threading
+from collections import Counter
 from dataclasses import replace
 from itertools import count
 from types import SimpleNamespace
@@ -9,26 +11,30 @@ from unittest.mock import Mock
 
 import pytest
 
+import kafka_chaos
 from faults.app_bad_input import AppBadInput
-from faults.scheduling.checklist import CHECKLIST
 from harness.cli.scenario_file import read_scenario_file, scenario_text
 from harness.cli.settings import scenario_of
 from harness.configuration.overrides import repeated
-from harness.core.app import APP
+from harness.core.app import APP, FEED
+from harness.core.app_advice import Symptom, advice_lines
+from harness.core.app_case import CASES
 from harness.core.app_traffic import AppProfile, Traffic
 from harness.core.errors import UsageError
 from harness.core.fault import Evidence
+from harness.core.schedule import schedule_of
 from harness.journals.records import as_json
-from harness.run.app.checklist import ChecklistRun
-from harness.run.nemesis import plan
+from harness.run.app import checklist
+from harness.run.app.app_run import AppRun, run_of
+from harness.run.app.applicability import why_untried
+from harness.run.nemesis import plan, plan_json
 from harness.run.scenario_run import settings_of
 from tests.documented import ROOT
-from verifiers.report.app_advice import ADVICE, advice_for
 from verifiers.verdict.app_cases import counted_faults
 
 FLAGS = {"app": "./billing", "app_input": "orders", "app_output": "invoices"}
 PLAIN = AppProfile(acks=("all",), groups=("g",), apis=("JoinGroup", "OffsetCommit", "Produce"))
-FOR_COMMANDS = {name for name in CHECKLIST if not name.startswith(("dependency-", "endpoint-"))}
+FOR_COMMANDS = {name for name in CASES if not name.startswith(("dependency-", "endpoint-"))}
 ON_REQUEST = {"duplicate-input", "aborted-input", "malformed-input"}
 
 
@@ -43,6 +49,10 @@ def names(scenario):
         ({"duration": "5s", "security": "ssl"}, FOR_COMMANDS - ON_REQUEST),
         ({"app_cases": "all"}, FOR_COMMANDS),
         ({"app_cases": "frozen, aborted_input"}, {"frozen", "aborted-input"}),
+        ({"scenario": "checklist"}, FOR_COMMANDS - ON_REQUEST),
+        ({"duration": "8h"}, FOR_COMMANDS - ON_REQUEST | {None}),
+        ({"duration": "8h", "bootstrap": "127.0.0.1:1"}, FOR_COMMANDS - ON_REQUEST | {None}),
+        ({"duration": "8h", "app_cases": "frozen"}, {"frozen"}),
         ({"faults": "app_kill"}, {None}),
         ({"hold": "2s-3s"}, {None}),
     ],
@@ -56,6 +66,8 @@ def test_the_checklist_is_the_plan_unless_faults_are_configured(settings, expect
     [
         ({"app_cases": "frosen"}, "Did you mean .?frozen"),
         ({"app_cases": "frozen", "faults": "app_kill"}, "leave out --faults"),
+        ({"scenario": "checklist", "faults": "app_kill"}, "has fixed steps"),
+        ({"fail_fast": True, "faults": "app_kill"}, "--fail-fast skips cases"),
         ({"faults": "app_kill(after=Produce, before=EndTxn)"}, "only one of"),
         ({"faults": "app_write_error", "security": "ssl"}, "without TLS"),
     ],
@@ -77,30 +89,74 @@ def test_a_stored_run_and_a_scenario_file_keep_their_cases(tmp_path):
     assert names(repeated(run_dir, "sigterm")[0]) == ["sigterm"]
 
 
-def tried(cases, *, profile=PLAIN, confirmed=(True,), brokers=3, recovers=True, **settings):
-    """Return the outcome and the fault ids of each case, given which injections are confirmed."""
-    scenario, lines, answers = (
-        scenario_of(FLAGS | {"app_cases": cases, **settings}),
-        [],
-        iter(confirmed),
-    )
-    injector, writes = Mock(), count(step=int(not settings.get("app_dump")))
+def test_only_a_scenario_with_a_program_gets_the_run_of_an_application():
+    assert isinstance(run_of(scenario_of(FLAGS)), AppRun)
+    assert not isinstance(run_of(scenario_of({})), AppRun)
+
+
+def test_a_duration_is_filled_with_the_faults_that_the_mix_alone_would_have(tmp_path):
+    filled = scenario_of(FLAGS | {"duration": "1h"})
+    mix = scenario_of(FLAGS | {"duration": "1h", "gap": "3s"})
+    stored = {"scenario": "app", "seed": 1, "settings": as_json(settings_of(filled))}
+
+    again, _ = repeated(SimpleNamespace(meta=lambda: stored, path=tmp_path))
+
+    rest = [step for step in plan(filled, 1) if not step.case]
+    assert [(s.at_s, type(s.fault)) for s in rest] == [
+        (s.at_s, type(s.fault)) for s in plan(mix, 1)
+    ]
+    assert rest[-1].at_s > 3500
+    assert plan_json(again, 1) == plan_json(filled, 1)
+    assert schedule_of(plan(filled, 1)).steps(1, 3600) == plan(filled, 1)
+
+
+def test_a_short_duration_begins_with_one_case_of_each_family():
+    cases = [step.case for step in plan(scenario_of(FLAGS | {"duration": "60s"}), 1) if step.case]
+    families = {case.family for case in cases}
+
+    assert {case.family for case in cases[: len(families)]} == families
+    assert cases[0].is_first
+
+
+def run_cases(*, profile=PLAIN, confirmed=None, once=(), recovers=True, missing=0, **settings):
+    """Return the journal's lines and the console's, given which injections are confirmed.
+
+    The number of each request grows, except for those in `once`.
+    """
+    scenario, lines, console = scenario_of(FLAGS | settings), [], []
+    answers, sent = iter(confirmed or [True] * 99), count(1)
+    injector = Mock(heal=lambda _: Evidence("heal", observed=True))
     injector.inject.side_effect = lambda *_: Mock(evidence=Evidence("inject", next(answers)))
+    lost = [Mock(route=0)] * missing
     app = Mock(
-        stop=threading.Event(), startup_s=1,
-        routes=Mock(ports=() if profile.unseen else ((1, 9094),)),
-        traffic=lambda: Traffic(profile=profile, requests=dict.fromkeys(profile.apis, 1),
-                                writes={1: next(writes)}),
-        await_caught_up=lambda _: recovers or not injector.inject.called,
-        ledger=Mock(overtaken=lambda _: [], unreached=lambda _: 0), record=lines.append,
+        stop=threading.Event(), startup_s=1, control_failure="", record=lines.append,
+        traffic=lambda: Traffic(
+            profile=profile, writes={1: 1 if "Produce" in once else next(sent)},
+            requests={api: 1 if api in once else next(sent) for api in profile.apis},
+        ),
+        await_caught_up=lambda _: recovers or not injector.inject.called, vanished=lambda: 0,
+        recovery=Mock(hangs=0), dependencies=lambda: ["db"], may_be_launcher=lambda: False,
+        ledger=Mock(
+            overtaken=lambda _: [], unreached=lambda _: 0, oddities=Counter(),
+            missing=lambda *_: lost, read_from_start=set(),
+        ),
     )  # fmt: skip
-    cluster = Mock(brokers=range(brokers))
-    app.spec, cluster.spec = scenario.workload.application, scenario.cluster
+    app.spec = scenario.workload.application
+    context = Mock(deadline_s=math.inf, progress=Mock(say=console.append), note=console.extend)
     steps = [replace(step, hold_s=0) for step in plan(scenario, 1)]
-    ChecklistRun(
-        scenario, steps, app, Mock(deadline_s=math.inf, cluster=cluster), injector
-    ).try_all()
-    return [(line.outcome, *line.faults) for line in lines]
+    run = checklist.ChecklistRun(scenario, scenario.schedule, steps, app, context, injector)
+    run.start_program()
+    run.try_all()
+    return lines, console
+
+
+def tried(cases, **given):
+    """Return the outcome and the fault ids of each case."""
+    return [(line.outcome, *line.faults) for line in run_cases(app_cases=cases, **given)[0]]
+
+
+SPRING = replace(PLAIN, apis=(*PLAIN.apis, "TxnOffsetCommit", "EndTxn"))
+SILENT = AppProfile(unseen="no request could be read", groups=("g",))
 
 
 @pytest.mark.parametrize(
@@ -109,10 +165,12 @@ def tried(cases, *, profile=PLAIN, confirmed=(True,), brokers=3, recovers=True, 
         ("kill-after-commit", {}, ("reached", "1")),
         ("kill-after-commit", {"confirmed": [False, True]}, ("reached", "1", "2")),
         ("kill-after-commit", {"confirmed": [False] * 3}, ("not reached", "1", "2", "3")),
-        ("frozen", {"confirmed": [True] * 3}, ("not reached", "1", "2", "3")),
+        ("frozen", {}, ("not reached", "1", "2", "3")),
         ("kill-after-end-txn", {}, ("not applicable",)),
         ("response-lost", {"profile": replace(PLAIN, acks=("0",))}, ("not applicable",)),
-        ("kill-after-produce", {"app_dump": "a sink with dead letters"}, ("not applicable",)),
+        ("kill-after-produce", {"once": ["Produce"]}, ("not applicable",)),
+        ("kill-after-commit", {"profile": SPRING, "once": ["OffsetCommit"]}, ("not applicable",)),
+        ("kill-after-commit", {"profile": SPRING}, ("reached", "1")),
         ("frozen", {"app_instances": 1}, ("not applicable",)),
         (
             "kill-after-commit",
@@ -120,16 +178,96 @@ def tried(cases, *, profile=PLAIN, confirmed=(True,), brokers=3, recovers=True, 
             ("not tried",),
         ),
         ("kill-after-commit", {"profile": AppProfile(unseen="no proxy")}, ("not reached",)),
-        ("leader-deposed", {"brokers": 1}, ("not tried",)),
-        ("frozen", {"duration": "30s"}, ("not tried",)),
+        ("writes-refused", {"profile": SILENT}, ("not reached",)),
+        ("leader-deposed", {"brokers": 1, "replication_factor": 1, "min_isr": 1}, ("not tried",)),
+        ("frozen", {"duration": "30s"}, ("not reached",)),
     ],
 )
-def test_a_case_is_reached_only_with_evidence(case, given, expected):
+def test_a_case_is_reached_only_with_evidence(monkeypatch, case, given, expected):
+    monkeypatch.setattr(checklist, "_AUTO_COMMIT_S", 0)
+
     assert tried(case, **given) == [expected]
+
+
+def test_a_case_that_the_user_did_not_name_is_not_tried_once_a_given_duration_is_over():
+    lines, _ = run_cases(duration="1ms", profile=AppProfile(unseen="TLS"), security="ssl")
+
+    assert {line.outcome for line in lines if line.name == "sigterm"} == {"not tried"}
 
 
 def test_the_cases_after_a_program_has_stopped_are_not_reached():
     assert tried("sigterm,frozen", recovers=False) == [("reached", "1"), ("not reached",)]
+
+
+@pytest.mark.parametrize(("fail_fast", "second"), [(None, "reached"), (True, "not tried")])
+def test_a_suspected_failure_is_printed_at_once_with_its_advice(fail_fast, second):
+    lines, console = run_cases(
+        app_cases="kill-before-produce,sigterm", missing=3, fail_fast=fail_fast,
+        app_stuck_after="1ms",
+    )  # fmt: skip
+
+    assert console[0] == "case 1 of 2: kill-before-produce · about 1 min of cases left"
+    assert "probably failed (unconfirmed): 3 inputs are missing" in console[1]
+    assert console[2].startswith("  likely cause: An offset was committed before")
+    assert (lines[0].suspected, lines[1].outcome) == ({"app-missing": 3}, second)
+    assert any("--fail-fast skipped" in line for line in console) == bool(fail_fast)
+
+
+@pytest.mark.parametrize(
+    ("settings", "ruled_out", "possible"),
+    [
+        ({}, set(), "kill-before-produce"),
+        ({"security": "ssl"}, {"kill-before-first-commit", "writes-refused"}, "leader-deposed"),
+        ({"app_instances": 1}, {"frozen"}, "sigterm"),
+        ({"bootstrap": "127.0.0.1:1"}, {"leader-deposed", "kill-after-commit"}, "sigterm"),
+    ],
+)
+def test_the_settings_alone_rule_some_cases_out(settings, ruled_out, possible):
+    scenario = scenario_of(FLAGS | settings)
+    spec, cases = scenario.workload.application, [step.case for step in plan(scenario, 1)]
+
+    untried = {case.name for case in cases if why_untried(case, scenario, spec)}
+
+    assert untried >= ruled_out
+    assert bool(untried) == bool(ruled_out)
+    assert possible not in untried
+
+
+@pytest.fixture
+def custom_case(monkeypatch):
+    CASES.load()
+    monkeypatch.setattr(CASES, "_entries", dict(CASES._entries))
+    advice = kafka_chaos.Advice(anomaly="app-missing", cause="It gives up.", fix="Retry.")
+    kafka_chaos.register_case(
+        "input-leader-killed", "the leader of the input was killed", kafka_chaos.BrokerKill(),
+        target=kafka_chaos.LeaderOf("orders", 0), advice=[advice],
+    )  # fmt: skip
+
+
+@pytest.mark.usefixtures("custom_case")
+def test_a_custom_case_is_planned_before_the_outages_with_its_target():
+    scenario = scenario_of(FLAGS | {"app_input": "events", "app_endpoint": "auto"})
+
+    steps = json.loads(plan_json(scenario, 1))["steps"]
+
+    assert [step["case"] for step in steps[-3:-1]] == ["input-leader-killed", "endpoint-fails"]
+    assert steps[-3]["target"]["parameters"] == {"topic": "events", "partition": 0}
+    assert advice("input-leader-killed") == "likely cause: It gives up. usual fix: Retry."
+
+
+@pytest.mark.parametrize(
+    ("name", "settings", "error"),
+    [
+        ("a,b", {}, UsageError),
+        ("all", {}, UsageError),
+        ("mine", {"api": "Produse"}, UsageError),
+        ("mine", {"hold_s": 0}, UsageError),
+        ("sigterm", {}, ValueError),
+    ],
+)
+def test_a_wrong_custom_case_is_rejected(name, settings, error):
+    with pytest.raises(error):
+        kafka_chaos.register_case(name, "", kafka_chaos.AppStop(), **settings)
 
 
 @pytest.mark.parametrize("written", [0, 6])
@@ -139,28 +277,54 @@ def test_bad_inputs_count_only_if_they_were_acknowledged(written):
     assert AppBadInput().inject(cluster, ()).observed == bool(written)
 
 
+def advice(case, anomaly="app-missing", *, source="orders", profile=PLAIN, **seen):
+    spec = replace(scenario_of(FLAGS).workload.application, input=source)
+    symptom = Symptom(anomaly=anomaly, spec=spec, profile=profile, **seen)
+    return " ".join(advice_lines(symptom, CASES[case].advice))
+
+
 @pytest.mark.parametrize(
     ("acks", "library", "fix"),
     [
         ("1", "apache-kafka-java 4.4.0", "Set acks=all."),
         ("0", "kafka-python 3.0", 'Pass acks="all".'),
         ("1", "confluent-kafka-python 2.16", "Set acks=all."),
-        ("all", "apache-kafka-java 4.4.0", None),
+        ("all", "apache-kafka-java 4.4.0", "only after all of its writes have succeeded"),
     ],
 )
 def test_advice_fits_the_library_and_needs_the_setting_that_it_blames(acks, library, fix):
     profile = replace(PLAIN, acks=(acks,), libraries=(library,))
 
-    advice = advice_for({"name": "leader-deposed", "violations": {"app-missing": 1}}, profile)
-
-    assert (advice and advice.fix_for(profile)) == fix
+    assert fix in advice("leader-deposed", profile=profile)
 
 
-def test_the_advice_and_the_manual_name_the_cases_of_the_checklist():
+@pytest.mark.parametrize(
+    ("case", "seen", "expected"),
+    [
+        ("kill-before-first-commit", {}, "auto.offset.reset"),
+        ("kill-before-first-commit", {"is_calm": True}, "without any fault"),
+        ("kill-before-first-commit", {"reads_from_start": True}, "while it starts"),
+        ("kill-before-produce", {}, "An offset was committed"),
+        ("kill-before-produce", {"source": FEED}, "before responding"),
+        ("kill-before-produce", {"is_partial": True}, "never wrote the other"),
+        ("kill-before-commit", {"kind": "vanished"}, "created at each start"),
+        ("instance-joins", {"own_stop": "heal"}, "got SIGTERM"),
+        ("writes-refused", {"own_stop": "restart"}, "when the run restarted it"),
+    ],
+)
+def test_advice_follows_the_evidence_and_not_only_the_case(case, seen, expected):
+    assert expected in advice(case, **seen)
+
+
+@pytest.mark.parametrize("anomaly", ["missing", "stuck", "duplicate", "disorder", "phantom"])
+def test_every_failure_of_every_case_has_a_cause_and_a_fix(anomaly):
+    assert [name for name in CASES if "usual fix" not in advice(name, f"app-{anomaly}")] == []
+
+
+def test_the_manual_names_every_case():
     page = (ROOT / "docs/reference/checklist.md").read_text()
 
-    assert {name for advice in ADVICE for name in advice.cases} <= set(CHECKLIST)
-    assert [name for name in CHECKLIST if f"`{name}`" not in page] == []
+    assert [name for name in CASES if f"`{name}`" not in page] == []
 
 
 @pytest.mark.parametrize(

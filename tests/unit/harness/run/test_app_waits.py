@@ -11,9 +11,10 @@ import pytest
 from harness.core.app import FEED, AppSpec, key_of
 from harness.core.errors import UsageError
 from harness.core.op import value_of
+from harness.core.wait import occurs
 from harness.run.app import probes
-from harness.run.app.baseline import observe_baseline
 from harness.run.app.catch_up import CatchUp
+from harness.run.app.control import observe_control
 from harness.run.app.ledger import Ledger
 from harness.run.app.throttle import Throttle
 
@@ -38,7 +39,8 @@ class Simulation:
             spec=SimpleNamespace(settings={"rate_per_s": 200}),
             order=lambda order: setattr(self, "rate", 25 if order["is_slow"] else 200),
         )
-        self.throttle = Throttle(self.spec, self.ledger, [producer])
+        self.throttle = Throttle(self.spec, self.ledger)
+        self.throttle.take([producer])
         self.throttle.follow_backlog()
 
     def wait(self, seconds):
@@ -47,11 +49,28 @@ class Simulation:
             values = [value_of(1, self.sent + n) for n in range(round(self.rate * STEP_S))]
             self.sent += len(values)
             for value in values:
-                self.ledger._acknowledge(value, time.monotonic_ns(), time.monotonic_ns())
+                now_ns = time.monotonic_ns()
+                self.ledger._acknowledge(value, now_ns, now_ns, self.partition_of(value), value)
             for value, output in self.program(values, self.now_s):
                 self.ledger._reach(value, output)
             self.throttle.adjust()
         return False
+
+    def is_set(self):
+        return False
+
+    def partition_of(self, value):
+        return key_of(value) % self.spec.partitions
+
+    def control(self, count_lost=len):
+        def await_past(time_ns):
+            return occurs(
+                lambda: all(self.ledger.processed_since(time_ns)), timeout_s=90, stop=self, what=""
+            )
+
+        return observe_control(
+            self.spec, self.ledger, self, await_past=await_past, count_lost=count_lost
+        )
 
     def finish(self):
         context = SimpleNamespace(
@@ -142,8 +161,7 @@ def test_a_loss_at_a_low_rate_is_not_a_stall(monkeypatch, is_dropped, outcome):
 @pytest.mark.parametrize(("loses_at_s", "outcome"), [(math.inf, "caught-up"), (15, "quiet")])
 def test_the_run_waits_for_an_output_that_lags_behind_another(monkeypatch, loses_at_s, outcome):
     run = Simulation(monkeypatch, outbox(5, loses_at_s), outputs=("a", "b"), stuck_after_s=20)
-    rule = observe_baseline(run.spec, run.ledger, run).rule
-    run.ledger.require(rule)
+    rule = run.control().baseline.rule
     run.wait(10)
 
     assert rule == (("a",), ("b",))
@@ -158,15 +176,16 @@ def probed(monkeypatch, writers, **settings):
         return [(v, FIRST) for v in values for n in writers(key_of(v) % 2) if n not in frozen]
 
     run = Simulation(monkeypatch, program, **settings)
-    run.wait(2)
+    control = run.control()
     instances = SimpleNamespace(
         running=lambda: [n for n in (0, 1) if n not in frozen],
         signal=lambda n, signal: frozen.add(n) if signal == "SIGSTOP" else frozen.discard(n),
         state=lambda n: "paused" if n in frozen else "running",
     )
     app = SimpleNamespace(
-        spec=run.spec, instances=instances, stop=run, processed_since=run.ledger.processed_since
-    )
+        spec=run.spec, instances=instances, stop=run, processed_since=run.ledger.processed_since,
+        control=control,
+    )  # fmt: skip
     return app, run.ledger
 
 
@@ -178,7 +197,7 @@ def test_instances_that_each_process_everything_are_rejected(monkeypatch, groups
 
     with pytest.raises(UsageError, match="Use --app-instances 1"):
         probes.reject_redundant_instances(app, ledger, groups, is_repeated=is_repeated)
-    assert probes.repeats_inputs(ledger)
+    assert probes.repeats_inputs(app.control)
 
 
 @pytest.mark.parametrize(
@@ -192,7 +211,9 @@ def test_instances_that_each_process_everything_are_rejected(monkeypatch, groups
 def test_instances_that_divide_the_work_are_accepted(monkeypatch, writers, source):
     app, ledger = probed(monkeypatch, writers, input=source)
 
-    probes.reject_redundant_instances(app, ledger, [], is_repeated=probes.repeats_inputs(ledger))
+    probes.reject_redundant_instances(
+        app, ledger, [], is_repeated=probes.repeats_inputs(app.control)
+    )
 
     assert app.instances.running() == [0, 1]
 

@@ -9,7 +9,7 @@ import pytest
 
 from harness.core.app import AppSpec
 from harness.core.registry import first_sentence
-from harness.journals.app import AppAwaited, AppCase, AppProgress, OutputsRead
+from harness.journals.app import AppAwaited, AppBaseline, AppCase, AppProgress, OutputsRead
 from tests.unit.evidence_fixture import CONSUMER, PRODUCER, READER, RECORDS, Given, complete
 from verifiers.run_folder.app import AppRecord
 from verifiers.verdict.adequacy.counts import ReadCount
@@ -36,6 +36,7 @@ def with_app(arrived=100, **changes):
     return lambda given: given.set(app=replace(app, **changes), figures=figures)
 
 
+FAILED_CONTROL = AppBaseline(time_ns=2, from_ns=1, until_ns=2, rule=(), failure="app-missing")
 BROKEN: dict[str, list[tuple[str, Change, str]]] = {
     "app-processing": [
         ("too few outputs", with_app(arrived=99), "Only 99 inputs reached 'invoices'"),
@@ -47,6 +48,7 @@ BROKEN: dict[str, list[tuple[str, Change, str]]] = {
             "No fault hit the program while it was processing",
         ),
     ],
+    "app-control": [("a loss in it", with_app(baseline=FAILED_CONTROL), "The control failed")],
     "app-cases-reached": [("a missed case", with_app(cases=[MISSED]), "did not reach frozen: why")],
     "app-output-read": [
         ("no final read", with_app(read=None), "There was no final read"),
@@ -374,6 +376,7 @@ def test_complete_evidence_breaks_no_rule(given: Given) -> None:
     states = {name: answer.state for name, answer in answers.items()}
     assert states == dict.fromkeys(RULES, RuleState.HELD) | {
         "app-cases-reached": RuleState.NOT_APPLICABLE,
+        "app-control": RuleState.NOT_APPLICABLE,
         "app-output-read": RuleState.NOT_APPLICABLE,
         "app-processing": RuleState.NOT_APPLICABLE,
         "invariants-checked": RuleState.NOT_APPLICABLE,

@@ -1,4 +1,4 @@
-"""The rules `app-processing`, `app-cases-reached` and `app-output-read`."""
+"""The rules `app-processing`, `app-control`, `app-cases-reached` and `app-output-read`."""
 
 from harness.core.grouping import by_key
 from verifiers.facts.features.app import APPLICATION
@@ -38,6 +38,22 @@ def app_processing(evidence: RunEvidence) -> RuleResult:
     return rule_result(reasons, arrived=arrived, hit_while_processing=hit)
 
 
+@rule("app-control")
+def app_control(evidence: RunEvidence) -> RuleResult:
+    """The program passed the calm period, and it is clear which outputs must have each input."""
+    app = evidence.run.app
+    if app is None:
+        return not_applicable(_NO_APPLICATION)
+    if app.baseline and app.baseline.failure:
+        return rule_result(["The control failed, so the remaining faults were not injected."])
+    is_unclear = evidence.figures[APPLICATION].get("unclear_rules")
+    reason = (
+        "It is unclear which outputs must have each input, because one lacked some inputs before "
+        "the faults. Repeat the run with --app-require."
+    )
+    return rule_result([reason] if is_unclear else [])
+
+
 @rule("app-cases-reached")
 def app_cases_reached(evidence: RunEvidence) -> RuleResult:
     """Each case of the checklist that was tried happened while records were in flight."""
@@ -62,12 +78,14 @@ def app_output_read(evidence: RunEvidence) -> RuleResult:
     reasons = [f"The program's output was not read to its end. {text}" for text in problems]
     if lines := evidence.figures[APPLICATION].get("ambiguous_lines"):
         reasons.append(
-            f"The dump has several ids on {lines:,} of its lines, which hides duplicates and their "
-            "order. Let --app-dump print one record per line."
+            f"The dump or the endpoint has several ids on {lines:,} of its lines, which hides "
+            "duplicates and their order. Each line of --app-dump, and each request, must have one "
+            "record."
         )
     if app.awaited is None or app.awaited.outcome == "unfinished":
+        advice = "" if evidence.run.info.stopped else " If the program is slow, lower --rate."
         reasons.append(
             "The wait for the program ended before it had caught up or become idle on a healthy "
-            "cluster. If the program is slow, lower --rate."
+            f"cluster.{advice}"
         )
     return rule_result(reasons, wait=app.awaited and app.awaited.outcome)

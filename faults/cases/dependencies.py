@@ -5,15 +5,14 @@ from dataclasses import replace
 from typing import Any
 
 from faults.endpoint_error import EndpointError
-from faults.scheduling.targets import TheApp
 from faults.service_cut import ServiceCut
 from faults.service_kill import ServiceKill
 from faults.service_pause import ServicePause
 from harness.core.app import Application, AppSpec
-from harness.core.app_case import Case
+from harness.core.app_advice import SEMANTICS, Advice
+from harness.core.app_case import CASES, Case
 from harness.core.app_traffic import AppProfile
 from harness.core.fault import Fault
-from harness.core.scenario import Step
 
 _OUTAGE_S = 35.0
 """Above the common timeout of 30 s, and above five retries whose backoff doubles from 1 s."""
@@ -38,27 +37,43 @@ def _without_endpoint(spec: AppSpec, _: AppProfile) -> str:
     return "" if spec.endpoint else "the run has no recording endpoint"
 
 
-def _of_endpoint(name: str, what: str, fault: Fault) -> Step:
-    case = Case(name=name, what=what, inapplicable=_without_endpoint, hold_s=_outage_s)
-    return Step(at_s=0, fault=fault, target=TheApp(), hold_s=_OUTAGE_S, case=case)
+_ADVICE = (
+    Advice(
+        anomaly="app-missing", source=SEMANTICS,
+        cause="The program stopped retrying a failed call, and continued past its input.",
+        fix="Retry without a limit, stop without committing, or use a dead-letter topic.",
+        by_library={
+            "Java": "Retry without a limit, or use a dead-letter topic. Spring's "
+            "DefaultErrorHandler skips a record after ten attempts unless it has another BackOff.",
+        },
+    ),
+    Advice(
+        anomaly="app-stuck", source="docs/guides/services.md",
+        cause="The program does not recover after a call has failed.",
+        fix="Give each call a timeout, and reconnect or exit after an error.",
+    ),
+)  # fmt: skip
+
+
+def _of_endpoint(name: str, what: str, fault: Fault) -> Case:
+    return Case(
+        name=name, what=what, fault=fault, hold_s=_OUTAGE_S, family="endpoint", advice=_ADVICE,
+        inapplicable=_without_endpoint, outage_s=_outage_s,
+    )  # fmt: skip
 
 
 def _of_service(
-    name: str, what: str, fault: Fault, hold_s: Callable[[Application], float] = _outage_s
-) -> Step:
-    case = Case(name=name, what=what, by_service=_for_each_service, hold_s=hold_s)
-    return Step(at_s=0, fault=fault, target=TheApp(), hold_s=_OUTAGE_S, case=case)
+    name: str, what: str, fault: Fault, outage_s: Callable[[Application], float] = _outage_s
+) -> Case:
+    return Case(
+        name=name, what=what, fault=fault, hold_s=_OUTAGE_S, family="dependency", advice=_ADVICE,
+        by_service=_for_each_service, outage_s=outage_s,
+    )  # fmt: skip
 
 
-def _by_name(*steps: Step) -> dict[str, Step]:
-    return {step.case.name: step for step in steps if step.case}
-
-
-ENDPOINT_CASES = _by_name(
+_IN_ORDER = (
     _of_endpoint("endpoint-fails", "the endpoint responded with 503", EndpointError()),
     _of_endpoint("endpoint-times-out", "the endpoint did not respond", EndpointError("timeout")),
-)
-DEPENDENCY_CASES = _by_name(
     _of_service(
         "dependency-reset",
         "its connections to a service were reset",
@@ -70,3 +85,6 @@ DEPENDENCY_CASES = _by_name(
     # Last, because the service may come back without its data.
     _of_service("dependency-killed", "a service was killed", ServiceKill()),
 )
+
+for _position, _case in enumerate(_IN_ORDER, start=100):
+    CASES.register(_case.name)(replace(_case, position=_position))

@@ -1,0 +1,359 @@
+"""The cases in which the program, its requests or the brokers are hit."""
+
+from collections.abc import Iterable
+from dataclasses import replace
+from random import Random
+from typing import Any
+
+from faults.app_bad_input import AppBadInput
+from faults.app_kill import AppKill
+from faults.app_pause import AppPause
+from faults.app_scale import AppScale
+from faults.app_stop import AppStop
+from faults.app_write_error import AppWriteError
+from faults.broker_kill import BrokerKill
+from faults.partition import Partition
+from faults.scheduling.targets import CoordinatorOf, TransactionCoordinatorOf
+from harness.core.app import FEED, Application, AppSpec
+from harness.core.app_advice import SEMANTICS, Advice
+from harness.core.app_case import CASES, Attempt, Case
+from harness.core.app_traffic import AppProfile
+from harness.core.cluster import Broker, Cluster
+from harness.core.fault import Fault, Target
+
+_PRODUCER = "Kafka's documentation, Producer Configs"
+_CONSUMER = "Kafka's documentation, Consumer Configs"
+_TAKEOVER_MARGIN_S = 25.0
+"""Brokers look for expired transactions every 10 s, and the group must then rebalance."""
+_FASTEST_TAKEOVER_S = 3.0
+"""A session timeout is at least 6 s, and heartbeats come every 3 s by default."""
+
+
+def _without_topic(spec: AppSpec, _: AppProfile) -> str:
+    return "the program reads no input topic" if spec.input == FEED else ""
+
+
+def _without_group(_: AppSpec, profile: AppProfile) -> str:
+    return "" if profile.groups else "the program has no group"
+
+
+def _without_offsets(spec: AppSpec, profile: AppProfile) -> str:
+    return _without_topic(spec, profile) or _without_group(spec, profile)
+
+
+def _without_rebalances(spec: AppSpec, profile: AppProfile) -> str:
+    if spec.instances == 1:
+        return "the program has one instance"
+    return "" if profile.is_member else "the program joins no group"
+
+
+def _without_output_topic(spec: AppSpec, profile: AppProfile) -> str:
+    may_write = spec.output_topics and (profile.unseen or "Produce" in profile.apis)
+    return "" if may_write else "the program writes to no output topic"
+
+
+def _without_responses(_: AppSpec, profile: AppProfile) -> str:
+    return "with acks=0 the program gets no response" if profile.acks == ("0",) else ""
+
+
+def _permits_repeats(spec: AppSpec, profile: AppProfile) -> str:
+    is_permitted = spec.guarantee == "at-least-once"
+    return "at-least-once permits repeats" if is_permitted else _without_topic(spec, profile)
+
+
+def _chosen(targets: Iterable[Target], cluster: Cluster) -> list[Broker]:
+    return [broker for each in targets for broker in each.choose(cluster, Random(0))]  # noqa: S311 (they draw nothing)
+
+
+def _group_coordinators(app: Application, cluster: Cluster) -> list[Broker]:
+    return _chosen(map(CoordinatorOf, reversed(app.traffic().profile.groups)), cluster)
+
+
+def _transaction_coordinators(app: Application, cluster: Cluster) -> list[Broker]:
+    newest_first = reversed(app.traffic().profile.transactional_ids)
+    return _chosen(map(TransactionCoordinatorOf, newest_first), cluster)
+
+
+def _output_leaders(app: Application, cluster: Cluster, witness: Broker) -> set[Broker]:
+    """Return the leaders according to one broker. One that is cut off still names itself."""
+    places = ((t, n) for t in app.spec.output_topics for n in range(app.spec.partitions))
+    return {leader for place in places if (leader := cluster.leader_known_by(witness, *place))}
+
+
+def _leaders_to_depose(app: Application, cluster: Cluster) -> list[Broker]:
+    """A program whose commits hang stops writing, so its coordinators come last."""
+    coordinators, controller = _group_coordinators(app, cluster), cluster.controller()
+    writes = app.traffic().writes
+    return sorted(
+        _output_leaders(app, cluster, cluster.brokers[0]),
+        key=lambda b: (not writes.get(b.node_id), b in coordinators, b == controller, b.node_id),
+    )
+
+
+def _is_deposed(attempt: Attempt) -> bool:
+    witness = next(broker for broker in attempt.cluster.brokers if broker not in attempt.victims)
+    leaders = _output_leaders(attempt.app, attempt.cluster, witness)
+    return bool(leaders) and leaders.isdisjoint(attempt.victims)
+
+
+def _missed_leader(attempt: Attempt) -> str:
+    if not _is_deposed(attempt):
+        return "no other broker took over as leader"
+    now, node = attempt.app.traffic(), attempt.victims[0].node_id
+    # With acks=all, the first request after the cut may be the last one.
+    earlier = attempt.before if now.profile.acks == ("all",) else attempt.injected
+    has_written = now.writes.get(node, 0) > earlier.writes.get(node, 0)
+    return "" if has_written or now.profile.unseen else "the program sent nothing to that leader"
+
+
+def _has_rebalanced(attempt: Attempt) -> bool:
+    """Only the classic protocol shows a rebalance in a request of its own."""
+    before = attempt.before.requests.get("SyncGroup")
+    return not before or attempt.app.traffic().requests.get("SyncGroup", 0) > before
+
+
+def _leave(fault: Fault, app: Application, _: int) -> Fault:
+    """`app_scale` waits for outputs, which an open transaction of the old instance would hide."""
+    profile = app.traffic().profile
+    return AppStop() if profile.transactional_ids and "SyncGroup" in profile.apis else fault
+
+
+def _freeze(_: Fault, app: Application, attempt: int) -> Fault:
+    takeover_s = app.traffic().profile.takeover_s + _TAKEOVER_MARGIN_S
+    return AppPause(instance=attempt % app.spec.instances, takeover_s=takeover_s)
+
+
+def _missed_takeover(attempt: Attempt) -> str:
+    if attempt.app.spec.input == FEED:
+        return ""
+    if not attempt.details.get("taken_over"):
+        return "no other instance took over its partitions"
+    is_shared = "ShareFetch" in attempt.before.requests
+    had_partitions = is_shared or attempt.injection_s > _FASTEST_TAKEOVER_S
+    return "" if had_partitions else "the frozen instance had no partitions"
+
+
+_WEAK_ACKS = Advice(
+    anomaly="app-missing", given=lambda seen: bool({"0", "1"} & set(seen.profile.acks)),
+    cause="The program does not wait until its records are replicated.",
+    fix="Set acks=all.", by_library={"kafka-python": 'Pass acks="all".'}, source=_PRODUCER,
+)  # fmt: skip
+_EARLY_COMMIT = Advice(
+    anomaly="app-missing", given=lambda seen: seen.commits_inputs and not seen.is_partial,
+    cause="An offset was committed before the output of its input was durable.", source=SEMANTICS,
+    fix="Turn auto-commit off, and commit only after every write has succeeded.",
+    by_library={
+        "librdkafka": "Set enable.auto.commit=false, and commit only after every write has "
+        "succeeded: for a producer, after its delivery reports.",
+        "Java": "Wait for every write, such as the future of send(), before the listener "
+        "returns or the consumer polls or commits.",
+        "kafka-python": "Pass enable_auto_commit=False, and wait for every write, such as the "
+        "future of send(), before commit().",
+    },
+)  # fmt: skip
+_EARLY_RESPONSE = Advice(
+    anomaly="app-missing", given=lambda seen: seen.spec.input == FEED, source=SEMANTICS,
+    cause="The program confirmed an input before Kafka had acknowledged its record.",
+    fix="Wait for the delivery report before responding, or store the input in an outbox.",
+)  # fmt: skip
+_NOT_ATOMIC = Advice(
+    anomaly="app-duplicate", source=SEMANTICS,
+    given=lambda seen: seen.commits_inputs and "TxnOffsetCommit" not in seen.profile.apis,
+    cause="The output and the input's offset are not stored atomically.",
+    fix="Send the offsets in the output's transaction or, in a database, use a unique key.",
+)  # fmt: skip
+_NO_FLUSH = Advice(
+    anomaly="app-missing", given=lambda seen: seen.commits_inputs, source=SEMANTICS,
+    cause="An instance gave up partitions and committed inputs that it had not written.",
+    fix="On shutdown and on revocation, finish and flush the inputs before their commit.",
+)  # fmt: skip
+_HANGING_CALL = Advice(
+    anomaly="app-stuck", source="docs/results/findings.md, finding 12",
+    given=lambda seen: seen.library == "librdkafka" and "TxnOffsetCommit" in seen.profile.apis,
+    cause="librdkafka's send_offsets_to_transaction can hang after a broker has died.",
+    fix="It ignores its timeout, so let a watchdog restart the program.",
+)  # fmt: skip
+_NO_IDEMPOTENCE = tuple(
+    Advice(
+        anomaly=anomaly, cause=cause, given=lambda seen: False in seen.profile.idempotence,
+        fix="Set enable.idempotence=true and acks=all.", source=_PRODUCER,
+        by_library={"kafka-python": 'Pass enable_idempotence=True and acks="all".'},
+    )
+    for anomaly, cause in (
+        ("app-duplicate", "The producer retried a batch that the broker had."),
+        ("app-disorder", "A retried batch was appended after later ones."),
+    )
+)  # fmt: skip
+
+
+def _kills(name: str, api: Any) -> tuple[Case, Case]:  # noqa: ANN401 (a value of AppKill.before)
+    killed = "the program was killed just"
+    before = Case(
+        name=f"kill-before-{name}", what=f"{killed} before {api}", fault=AppKill(before=api),
+        family="kill", api=api, advice=(_EARLY_COMMIT, _EARLY_RESPONSE, _NOT_ATOMIC),
+    )  # fmt: skip
+    after = replace(
+        before, name=f"kill-after-{name}", what=f"{killed} after {api}", fault=AppKill(api)
+    )
+    return before, replace(after, inapplicable=_without_responses) if api == "Produce" else after
+
+
+_IN_ORDER = (
+    Case(
+        name="kill-before-first-commit", what="the program was killed before its first commit",
+        fault=AppKill(after="nothing", every_instance=True), hold_s=1, family="start",
+        inapplicable=_without_offsets, is_first=True,
+        advice=(
+            Advice(
+                anomaly="app-missing", source=_CONSUMER,
+                given=lambda seen: not (seen.reads_from_start or seen.is_partial),
+                cause="Without a committed offset, the program skipped what was sent while it was "
+                "down.",
+                fix="Set auto.offset.reset=earliest.",
+                by_library={"kafka-python": 'Pass auto_offset_reset="earliest".'},
+            ),
+            Advice(
+                anomaly="app-missing", source=SEMANTICS,
+                cause="The program drops writes while it starts, or does not finish an input that "
+                "it had begun before the kill.",
+                fix="Take no input until every output is connected, and repeat all writes of an "
+                "input that comes again.",
+            ),
+            _NOT_ATOMIC,
+        ),
+    ),
+    *_kills("produce", "Produce"),
+    Case(
+        name="leader-deposed", fault=Partition(), family="partition",
+        what="a leader of the output was cut from its followers, and then deposed",
+        inapplicable=_without_output_topic, candidates=_leaders_to_depose, until=_is_deposed,
+        missed=_missed_leader, advice=(_WEAK_ACKS, *_NO_IDEMPOTENCE, _HANGING_CALL),
+    ),
+    *_kills("commit", "OffsetCommit"),
+    *_kills("txn-commit", "TxnOffsetCommit"),
+    *_kills("end-txn", "EndTxn"),
+    Case(
+        name="kill-with-backlog", what="the program was killed with a backlog",
+        fault=AppKill(backlog_s=2.0), family="kill",
+        advice=(
+            Advice(
+                anomaly="app-missing", given=_EARLY_COMMIT.given, source=SEMANTICS,
+                cause="An offset was committed while earlier inputs were still in progress.",
+                fix="Commit only up to the oldest input that no worker has finished.",
+            ),
+            _EARLY_RESPONSE, _NOT_ATOMIC,
+        ),
+    ),
+    Case(
+        name="writes-refused", what="writes were refused with an error that clients do not retry",
+        fault=AppWriteError("fatal"), hold_s=5, family="write error", api="Produce",
+        inapplicable=_without_responses,
+        advice=(
+            Advice(
+                anomaly="app-missing", source=SEMANTICS,
+                cause="The program continued past writes that had failed.",
+                fix="Check the result of every send, and retry or stop instead of committing.",
+                by_library={
+                    "librdkafka": "Check the error in every delivery report, and retry or stop "
+                    "instead of committing. flush() does not report it.",
+                    "Java": "Check the future or callback of every send(), and retry without a "
+                    "limit or stop instead of committing. flush() does not report the error.",
+                },
+            ),
+            Advice(
+                anomaly="app-stuck", source="docs/reference/checklist.md",
+                cause="After a failed write, the program neither retries nor exits.",
+                fix="Retry the write, or exit so that a supervisor restarts the process. If a "
+                "liveness probe would restart it, use --app-liveness.",
+            ),
+        ),
+    ),
+    Case(
+        name="response-lost", what="responses to Produce requests were lost",
+        fault=AppWriteError("lost"), hold_s=1, family="write error", api="Produce",
+        inapplicable=_without_responses, advice=_NO_IDEMPOTENCE,
+    ),
+    Case(
+        name="request-failed", what="Produce requests failed while the next ones succeeded",
+        fault=AppWriteError("retriable"), hold_s=3, family="write error", api="Produce",
+        inapplicable=_without_responses, advice=_NO_IDEMPOTENCE,
+    ),
+    Case(
+        name="sigterm", what="an instance got SIGTERM", fault=AppStop(), family="stop",
+        needs_members=True, advice=(_NO_FLUSH,),
+    ),
+    Case(
+        name="instance-joins", what="an instance joined the group", fault=AppScale("join"),
+        hold_s=2, family="scale", inapplicable=_without_rebalances, needs_members=True,
+        until=_has_rebalanced, advice=(_NO_FLUSH,),
+        missed=lambda attempt: "" if _has_rebalanced(attempt) else "the group did not rebalance",
+    ),
+    Case(
+        name="instance-leaves", what="an instance left the group", fault=AppScale("leave"),
+        hold_s=2, family="scale", inapplicable=_without_rebalances, adapt=_leave,
+        until=_has_rebalanced, advice=(_NO_FLUSH,),
+    ),
+    Case(
+        name="group-coordinator-killed", what="the group's coordinator was killed",
+        fault=BrokerKill(), hold_s=3, family="broker kill", inapplicable=_without_group,
+        candidates=_group_coordinators, advice=(_WEAK_ACKS, _HANGING_CALL),
+    ),
+    Case(
+        name="txn-coordinator-killed", what="a transaction's coordinator was killed",
+        fault=BrokerKill(), hold_s=3, family="broker kill", api="EndTxn",
+        candidates=_transaction_coordinators, advice=(_HANGING_CALL,),
+    ),
+    Case(
+        name="frozen", what="an instance was frozen until its partitions had moved",
+        fault=AppPause(), family="freeze", inapplicable=_without_rebalances, adapt=_freeze,
+        missed=_missed_takeover, needs_members=True, waits_for_timeout=True,
+        advice=(
+            Advice(
+                anomaly="app-duplicate", source=SEMANTICS,
+                cause="The frozen instance and its successor both wrote the same inputs.",
+                fix="Send the offsets in a transaction with the group's metadata or, in a "
+                "database, use a unique key.",
+            ),
+        ),
+    ),
+    Case(
+        name="duplicate-input", what="inputs were sent twice", fault=AppBadInput("duplicate"),
+        family="bad input", inapplicable=_permits_repeats, is_on_request=True,
+        advice=(
+            Advice(
+                anomaly="app-duplicate", source=SEMANTICS,
+                cause="The program does not recognise an input that it gets at a second offset.",
+                fix="Deduplicate by an id in the record.",
+            ),
+        ),
+    ),
+    Case(
+        name="aborted-input", what="inputs were part of an aborted transaction",
+        fault=AppBadInput("aborted"), family="bad input", inapplicable=_without_topic,
+        is_on_request=True,
+        advice=(
+            Advice(
+                anomaly="app-phantom", source=_CONSUMER,
+                given=lambda seen: "read_uncommitted" in seen.profile.isolation,
+                cause="The consumer reads aborted transactions.",
+                fix="Set isolation.level=read_committed.",
+                by_library={"kafka-python": 'Pass isolation_level="read_committed".'},
+            ),
+        ),
+    ),
+    Case(
+        name="malformed-input", what="inputs were malformed", fault=AppBadInput("malformed"),
+        family="bad input", inapplicable=_without_topic, is_on_request=True,
+        advice=(
+            Advice(
+                anomaly="app-stuck", source=SEMANTICS,
+                cause="The program does not get past a record that it cannot parse.",
+                fix="Catch the error, and skip the record or write it to a dead-letter topic.",
+            ),
+        ),
+    ),
+)  # fmt: skip
+"""The cases that show the most common losses come first."""
+
+for _position, _case in enumerate(_IN_ORDER):
+    CASES.register(_case.name)(replace(_case, position=_position))

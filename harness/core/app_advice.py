@@ -1,0 +1,146 @@
+"""The likely cause and the usual fix of a program's failure. A case has further advice."""
+
+from collections.abc import Callable, Iterable, Mapping
+from dataclasses import dataclass, field
+
+from harness.core.app import FEED, AppSpec
+from harness.core.app_traffic import AppProfile
+
+SEMANTICS = "Kafka's documentation, Message Delivery Semantics"
+_LIBRARIES = {
+    "librdkafka": ("rdkafka", "confluent-kafka"),
+    "Java": ("apache-kafka-java",),
+    "kafka-python": ("kafka-python", "aiokafka"),
+}
+"""Families with the same settings, and parts of the names that their clients report."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Symptom:
+    """Some violations of one `anomaly` and `kind`, and what was seen of the program.
+
+    Attributes:
+        is_partial: another output has the missing inputs.
+        is_calm: the same anomaly also happened without a fault.
+        own_stop: they were in progress when the run stopped an instance: "restart" or "heal".
+        reads_from_start: the program processed inputs that were sent before it was started.
+    """
+
+    anomaly: str
+    spec: AppSpec
+    profile: AppProfile
+    kind: str = ""
+    is_partial: bool = False
+    is_calm: bool = False
+    own_stop: str = ""
+    reads_from_start: bool = False
+
+    @property
+    def library(self) -> str:
+        names = " ".join(self.profile.libraries)
+        return next((f for f, parts in _LIBRARIES.items() if any(p in names for p in parts)), "")
+
+    @property
+    def commits_inputs(self) -> bool:
+        """The inputs of a feed have no offsets, even if the program consumes some topic."""
+        return self.spec.input != FEED and "OffsetCommit" in self.profile.apis
+
+
+@dataclass(frozen=True, slots=True, kw_only=True, eq=False)
+class Advice:
+    """The likely `cause` of an `anomaly`, such as "app-missing", and the usual `fix`.
+
+    Attributes:
+        source: where the fix is documented.
+        by_library: replaces the fix for "librdkafka", "Java" or "kafka-python".
+        given: whether the advice fits a `Symptom`.
+    """
+
+    anomaly: str
+    cause: str
+    fix: str
+    source: str = ""
+    by_library: Mapping[str, str] = field(default_factory=dict)
+    given: Callable[[Symptom], bool] = lambda _: True
+
+
+_GUIDE = "docs/guides/applications.md"
+_WHATEVER_THE_CASE = (
+    Advice(
+        anomaly="app-missing", given=lambda seen: seen.kind == "vanished", source=_GUIDE,
+        cause="Rows that had been stored were removed, as when a table is created at each start.",
+        fix="Keep the table across restarts. In Hibernate, ddl-auto must not be create.",
+    ),
+    Advice(
+        anomaly="app-missing", given=lambda seen: seen.kind == "output-lost", source=_GUIDE,
+        cause="Kafka lost outputs that a consumer had already read.",
+        fix="This is not the program's fault. Check the brokers' settings and logs.",
+    ),
+    Advice(
+        anomaly="app-missing", given=lambda seen: seen.is_calm, source=_GUIDE,
+        cause="The program also loses inputs without any fault. It may filter or reject them.",
+        fix="Read its log in the run folder. Give --app-record a record that it accepts, and name "
+        "all of its outputs.",
+    ),
+    Advice(
+        anomaly="app-duplicate", given=lambda seen: seen.is_calm, source=_GUIDE,
+        cause="The program also repeats inputs without any fault.",
+        fix="If it writes an id several times on purpose, use --guarantee at-least-once.",
+    ),
+    Advice(
+        anomaly="app-missing", given=lambda seen: seen.own_stop == "heal", source=SEMANTICS,
+        cause="An instance got SIGTERM, or its partitions moved back, before it had written inputs "
+        "that it had already committed or confirmed.",
+        fix="On shutdown and on revocation, finish and flush the inputs before their commit.",
+    ),
+    Advice(
+        anomaly="app-missing", given=lambda seen: seen.own_stop == "restart", source=SEMANTICS,
+        cause="The program had committed or confirmed inputs that it had not written when the run "
+        "restarted it.",
+        fix="Commit or confirm an input only after all of its writes have succeeded.",
+    ),
+)  # fmt: skip
+_OTHERWISE = (
+    Advice(
+        anomaly="app-missing", given=lambda seen: seen.is_partial, source=SEMANTICS,
+        cause="The program wrote one output, and never wrote the other.",
+        fix="Commit only after both writes have succeeded, and repeat both if an input comes "
+        "again. Or publish from an outbox table.",
+    ),
+    Advice(
+        anomaly="app-missing", source=SEMANTICS,
+        cause="The program treated inputs as done before their outputs were durable.",
+        fix="Mark, commit or confirm an input only after all of its writes have succeeded.",
+    ),
+    Advice(
+        anomaly="app-stuck", source=_GUIDE,
+        cause="The program does not continue after the fault.",
+        fix="Give each call a timeout, and retry or exit after an error. If a liveness probe "
+        "would restart it, use --app-liveness.",
+    ),
+    Advice(
+        anomaly="app-duplicate", source=SEMANTICS,
+        cause="The program processed inputs again, and its writes are not idempotent.",
+        fix="Write the output and the offset in one transaction, or deduplicate by an id.",
+    ),
+    Advice(
+        anomaly="app-disorder", source=_GUIDE,
+        cause="Inputs of one key were processed or retried concurrently.",
+        fix="Let one worker finish each input of a key before it takes the next.",
+    ),
+    Advice(
+        anomaly="app-phantom", source=_GUIDE,
+        cause="The program passed on inputs that were never committed.",
+        fix="Read with isolation.level=read_committed.",
+    ),
+)  # fmt: skip
+
+
+def advice_lines(symptom: Symptom, of_case: Iterable[Advice] = ()) -> list[str]:
+    """Return the first advice that fits, for display. A case's own comes before general advice."""
+    for advice in (*_WHATEVER_THE_CASE, *of_case, *_OTHERWISE):
+        if advice.anomaly == symptom.anomaly and advice.given(symptom):
+            fix = advice.by_library.get(symptom.library, advice.fix)
+            source = f" ({advice.source})" if advice.source else ""
+            return [f"likely cause: {advice.cause}", f"usual fix: {fix}{source}"]
+    return []

@@ -1,0 +1,52 @@
+"""The run that tests a user's program."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Any
+
+from harness.core.app import AppSpec
+from harness.core.app_formats import AppSetup
+from harness.core.fault import fault_traits
+from harness.core.scenario import Scenario
+from harness.core.schedule import Checklist
+from harness.core.workload_hooks import workload_hooks
+from harness.run.app.checklist import run_checklist
+from harness.run.app.session import AppSession
+from harness.run.context import RunContext
+from harness.run.nemesis import plan
+from harness.run.scenario_run import ScenarioRun
+
+
+def run_of(scenario: Scenario) -> ScenarioRun:
+    """Return the kind of run that a scenario needs."""
+    spec = workload_hooks(scenario.workload).application
+    return AppRun(scenario, spec) if spec else ScenarioRun(scenario)
+
+
+@dataclass(frozen=True, slots=True)
+class AppRun(ScenarioRun):
+    """Starts the program, tries the cases of the plan, and then injects its other faults."""
+
+    spec: AppSpec
+
+    def described(self) -> Mapping[str, Any]:
+        # A dataclass with slots is recreated, which breaks `super()` without arguments.
+        return {**ScenarioRun.described(self), "app": self.spec}
+
+    def _apply_load(self, context: RunContext) -> None:
+        scenario, steps = self.scenario, plan(self.scenario, context.seed)
+        setup = workload_hooks(scenario.workload).app_setup_plan or AppSetup()
+        app, used_s = AppSession(self.spec, setup, context, scenario.duration_s), 0.0
+        context.start_clock()
+        if isinstance(scenario.schedule, Checklist):
+            used_s = run_checklist(scenario, scenario.schedule, steps, app, context)
+            if all(step.at_s < used_s for step in steps):
+                return
+        else:
+            with context.phase("steady"):
+                app.launch(scenario.workload.clients(self.contract))
+                app.await_first_output()
+                app.finish_start(is_hit=any(fault_traits(step.fault).hits_app for step in steps))
+        if not app.control_failure:
+            app.ledger.forget_arrived()
+            self._inject_faults(context, app=app, await_load=app.await_processing, from_s=used_s)

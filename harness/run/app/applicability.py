@@ -1,0 +1,46 @@
+"""Decides whether a case of the checklist can be tried with a program and a cluster."""
+
+from harness.core.app import FEED, AppSpec
+from harness.core.app_case import Case
+from harness.core.app_traffic import AppProfile
+from harness.core.fault import fault_traits
+from harness.core.kafka_apis import API_NAMES
+from harness.core.scenario import Scenario
+from harness.journals.app import CaseOutcome
+from harness.security.access import why_requests_are_unseen
+
+Untried = tuple[CaseOutcome, str]
+"""The outcome of a case that is not tried, and the reason."""
+
+_FAILOVER_BROKERS = 3
+
+
+def why_untried(
+    case: Case, scenario: Scenario, spec: AppSpec, profile: AppProfile | None = None
+) -> Untried | None:
+    """Return why a case cannot be tried; without a `profile`, as far as the settings show it."""
+    hidden = why_requests_are_unseen(scenario.cluster)
+    profile = profile or AppProfile(unseen=hidden or "", groups=("any",), apis=tuple(API_NAMES))
+    # TLS rules a case out, but a proxy that has seen nothing is missing evidence.
+    unseen: Untried = (
+        "not tried" if hidden else "not reached",
+        f"its requests are not seen ({profile.unseen})",
+    )
+    if case.is_first and profile.unseen and spec.input != FEED:
+        return unseen
+    if reason := case.inapplicable(spec, profile):
+        return "not applicable", reason
+    if case.api and profile.unseen:
+        return unseen
+    if case.api and case.api not in profile.apis:
+        return "not applicable", f"the program sends no {case.api} request for its inputs"
+    reason = "" if fault_traits(case.fault).hits_app else _why_no_failover(scenario)
+    return ("not tried", reason) if reason else None
+
+
+def _why_no_failover(scenario: Scenario) -> str:
+    if scenario.cluster.bootstrap is not None:
+        return "the brokers are outside Docker"
+    if scenario.cluster.brokers < _FAILOVER_BROKERS:
+        return "a failover needs three brokers: use --brokers 3"
+    return "" if scenario.contract.replication_factor > 1 else "a failover needs replicated topics"

@@ -1,0 +1,97 @@
+"""Waits for the program to continue after a fault, and restarts it if it hangs."""
+
+import math
+import time
+from collections.abc import Callable
+from dataclasses import dataclass
+
+from harness.core.app import Application
+from harness.core.progress import Say
+from harness.core.wait import occurs
+from harness.journals.app import AppEvent, AppHang
+from harness.run.app.instances import InstanceSet
+from harness.run.app.ledger import Ledger
+from harness.run.app.throttle import Throttle
+
+_SLOW_S = 300.0
+"""How much longer a wait lasts for a program that makes progress."""
+_REBALANCE_S = 15.0
+_FULL_RATE_SHARE = 2 / 3
+"""After this share of the limit, the input has its full rate, so that any batch fills."""
+_EXITS = 2
+"""A program with more exits for each instance in one wait fails in a loop."""
+
+
+@dataclass(slots=True, kw_only=True)
+class Recovery:
+    """The waits for one program.
+
+    Attributes:
+        can_judge: given the last acknowledgement before a wait, returns whether the cluster, the
+            input and the readers of the output have all worked.
+        hangs: counts the restarts.
+    """
+
+    app: Application
+    instances: InstanceSet
+    ledger: Ledger
+    throttle: Throttle
+    can_judge: Callable[[int], bool]
+    record: Callable[[AppEvent], None]
+    say: Say
+    hangs: int = 0
+    _recovered_s: float = 0.0
+
+    def wait(self, is_recovered: Callable[[], bool], limit_s: float = math.inf) -> bool:
+        """Wait for a condition while the program makes progress; return whether it came true."""
+        spec, end_s = self.app.spec, time.monotonic() + limit_s
+        still_s = max(spec.liveness_s or spec.stuck_after_s, self.app.startup_s)
+        if self._is_hung(is_recovered, still_s, end_s):
+            self.hangs += 1
+            self.say(f"The program has done no work for {still_s:.0f} s, and is restarted.")
+            self.record(AppHang(time_ns=time.monotonic_ns(), still_s=round(still_s, 1)))
+            self.instances.restart()
+            self._is_hung(is_recovered, max(spec.stuck_after_s, self.app.startup_s), end_s)
+        if has_recovered := is_recovered():
+            self._recovered_s = time.monotonic()
+        return has_recovered
+
+    def _is_hung(self, is_recovered: Callable[[], bool], still_s: float, end_s: float) -> bool:
+        """Wait for the condition. Return True if instead the program stays up and is still."""
+        app, ledger, instances = self.app, self.ledger, self.instances
+        acknowledged_ns, exits = ledger.await_acknowledged(), len(instances.unexpected_exits)
+        is_hung = False
+
+        def is_decided() -> bool:
+            nonlocal is_hung
+            silent_s = (time.monotonic_ns() - ledger.progress_ns) / 1e9
+            if is_recovered():
+                return True
+            if silent_s > _FULL_RATE_SHARE * still_s:
+                self.throttle.lift()
+            if silent_s < still_s:
+                return False
+            is_looping = len(instances.unexpected_exits) - exits > _EXITS * app.spec.instances
+            # One that has never read some partition has not stopped working.
+            if is_looping or not all(ledger.active_since(0)):
+                return True
+            if instances.since_start_s() < still_s or self._awaits_timeout():
+                return False
+            is_hung = self.can_judge(acknowledged_ns)
+            return True
+
+        try:
+            occurs(
+                is_decided, timeout_s=min(still_s + _SLOW_S, end_s - time.monotonic()),
+                stop=app.stop, what="the program to catch up in every partition",
+            )  # fmt: skip
+        finally:
+            self.throttle.follow_backlog()
+        return is_hung
+
+    def _awaits_timeout(self) -> bool:
+        """Return whether Kafka may still wait for the session or transaction of a dead instance."""
+        exited_s = self.instances.exited_s
+        return exited_s > self._recovered_s and time.monotonic() < (
+            exited_s + self.app.traffic().profile.takeover_s + _REBALANCE_S
+        )

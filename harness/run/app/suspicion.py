@@ -1,0 +1,58 @@
+"""What the run itself sees of a failed case, long before the verifier confirms it."""
+
+from collections import Counter
+
+from harness.core.app_advice import Symptom, advice_lines
+from harness.core.app_case import Case
+from harness.run.app.session import AppSession
+
+_EFFECTS = {
+    ("app-stuck", "hung"): "the program stopped working",
+    ("app-missing", "vanished"): "{:,} stored inputs have vanished",
+    ("app-missing", ""): "{:,} inputs are missing so far",
+    ("app-duplicate", ""): "{:,} inputs were repeated",
+    ("app-disorder", ""): "{:,} inputs were out of order",
+    ("app-phantom", ""): "{:,} aborted inputs were passed on",
+}
+
+
+class Suspicion:
+    """Counts what the guarantee forbids, by anomaly and kind, from a time on."""
+
+    def __init__(self, app: AppSession, from_ns: int) -> None:
+        self._app, self._from_ns, self._before = app, from_ns, _totals(app)
+
+    def counts(self, until_ns: int) -> Counter[tuple[str, str]]:
+        counts = _totals(self._app) - self._before
+        if self._app.spec.guarantee != "at-most-once":
+            counts["app-missing", ""] = len(self._app.ledger.missing(self._from_ns, until_ns))
+        return +counts
+
+    def lines(self, case: Case, until_ns: int) -> list[str]:
+        """Return each suspected failure with its cause and fix, for the console."""
+        app, counts, lines = self._app, self.counts(until_ns), []
+        missing = app.ledger.missing(self._from_ns, until_ns)
+        for anomaly, kind in (each for each in _EFFECTS if counts[each]):
+            symptom = Symptom(
+                anomaly=anomaly, kind=kind, spec=app.spec, profile=app.traffic().profile,
+                is_partial=2 * sum(bool(each.route) for each in missing) > len(missing),
+                own_stop="restart" if counts["app-stuck", "hung"] else "",
+                reads_from_start=bool(app.ledger.read_from_start),
+            )  # fmt: skip
+            effect = _EFFECTS[anomaly, kind].format(counts[anomaly, kind])
+            lines.append(f"case {case.name} has probably failed (unconfirmed): {effect}")
+            lines += [f"  {line}" for line in advice_lines(symptom, case.advice)]
+        return lines
+
+
+def _totals(app: AppSession) -> Counter[tuple[str, str]]:
+    spec, oddities = app.spec, app.ledger.oddities
+    return Counter(
+        {
+            ("app-stuck", "hung"): 0 if spec.liveness_s else app.recovery.hangs,
+            ("app-missing", "vanished"): app.vanished() * (spec.guarantee != "at-most-once"),
+            ("app-duplicate", ""): oddities["app-duplicate"] * (spec.guarantee != "at-least-once"),
+            ("app-disorder", ""): oddities["app-disorder"] * spec.ordered,
+            ("app-phantom", ""): oddities["app-phantom"],
+        }
+    )
