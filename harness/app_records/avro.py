@@ -130,10 +130,10 @@ def load(path: Path, text: str, name: str) -> AvroSchema:
             if len(chosen) != 1:
                 raise UsageError(f"Write {path.name}#NAME with one of: {', '.join(own)}.")
             document = chosen[0]
-        imports = {full: json.dumps(definition) for full, definition in known.items()}
+        imports = {full: [json.dumps(definition)] for full, definition in known.items()}
         schema = AvroSchema(_inlined(document, known, ""), path)
-        written = imports.get(str(document), text)
-        schema.source = Source(kind="AVRO", texts=[written, *schema.source.texts], imports=imports)
+        texts = [*imports.get(str(document), [text]), *schema.source.texts]
+        schema.source = Source(kind="AVRO", texts=texts, imports=imports)
     except UnknownType as error:
         raise UsageError(f"No .avsc file in {path.parent} defines the type {error}.") from error
     except (*_MALFORMED, SchemaParseException, RecursionError) as error:

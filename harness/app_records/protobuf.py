@@ -2,6 +2,7 @@
 
 import subprocess
 import sys
+from base64 import b64encode
 from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
@@ -49,7 +50,7 @@ class ProtobufSchema:
         return framed[: len(framed) - len(content)]
 
 
-def load(path: Path, text: str, name: str) -> ProtobufSchema:
+def load(path: Path, _text: str, name: str) -> ProtobufSchema:
     """Without a `name`, the message is the only one of the file that no other one contains."""
     pool, files = descriptor_pool.DescriptorPool(), _compile(path)
     for file in files:
@@ -60,13 +61,18 @@ def load(path: Path, text: str, name: str) -> ProtobufSchema:
     if len(chosen) != 1:
         names = ", ".join(each.name for each in messages) or "it has no message"
         raise UsageError(f"Write {path.name}#NAME with one of: {names}.")
-    found = ((f.name, folder / f.name) for f in files[:-1] for folder in reversed(path.parents))
-    imports = {name: read_text(str(file), name) for name, file in found if file.is_file()}
+    # Python's serializer registers a descriptor, which Apicurio does not convert to text.
+    texts = {
+        f.name: [read_text(str(file), f.name), b64encode(f.SerializeToString()).decode()]
+        for f in files
+        for folder in reversed(path.parents)
+        if (file := folder / f.name).is_file()
+    }
     # A list of one index, in zigzag varints. A zero stands for the first message.
     index = 2 * [each.name for each in files[-1].message_type].index(chosen[0].name)
     varint = [index & 0x7F | 0x80, index >> 7] if index >> 7 else [index]
     position = bytes([2, *varint] if index else [0])
-    source = Source(kind="PROTOBUF", texts=[text], imports=imports, position=position)
+    source = Source(kind="PROTOBUF", texts=texts[files[-1].name], imports=texts, position=position)
     return ProtobufSchema(chosen[0], path, source)
 
 

@@ -54,14 +54,17 @@ class Registry:
     def _id_if_same(
         self, subject: str, version: int, texts: Sequence[str], source: Source
     ) -> int | None:
-        """Let the registry compare. A file does not name the subjects of its references."""
+        """Compare with the version's own references: a file does not name their subjects."""
         from confluent_kafka.schema_registry import Schema as RegistrySchema
 
         registered = self._client.get_version(subject, version)
         for each in registered.schema.references or ():
-            text = source.imports.get(each.name)
-            if text and not self._id_if_same(each.subject, each.version, [text], source):
+            imported = source.imports.get(each.name)
+            if imported and not self._id_if_same(each.subject, each.version, imported, source):
                 return None
+        # Apicurio compares bytes, so it would not find a text with another layout.
+        if _content(registered.schema.schema_str) in map(_content, texts):
+            return int(registered.schema_id)
         for text, normalizes in product(texts, (False, True)):
             own = RegistrySchema(text, source.kind, registered.schema.references)
             found = _or_none(self._client.lookup_schema, subject, own, normalizes)
@@ -112,6 +115,10 @@ class Registry:
             referenced = self._client.get_version(reference.subject, reference.version).schema
             yield from self._references(referenced)
             yield reference.name, referenced.schema_str
+
+
+def _content(text: str) -> object:
+    return json.loads(text) if text.lstrip().startswith(("{", "[")) else text.split()
 
 
 def _or_none(request: Callable[..., Any], *arguments: object) -> Any:  # noqa: ANN401 (confluent-kafka's)

@@ -21,13 +21,13 @@ class Source:
     Attributes:
         kind: the registry's name of the format.
         texts: its equivalent forms, starting with that of the file.
-        imports: the text of what it may refer to, by the name of the reference.
+        imports: the texts of what it may refer to, by the name of the reference.
         position: the bytes that follow the schema's id in a record.
     """
 
     kind: str
     texts: Sequence[str]
-    imports: Mapping[str, str] = field(default_factory=dict)
+    imports: Mapping[str, Sequence[str]] = field(default_factory=dict)
     position: bytes = b""
 
 

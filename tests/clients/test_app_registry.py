@@ -1,6 +1,7 @@
 """What a run reads from a schema registry and writes to it, against a mock on loopback."""
 
 import json
+import re
 import threading
 from http.server import BaseHTTPRequestHandler, HTTPServer
 from urllib.parse import unquote, urlsplit
@@ -16,18 +17,19 @@ ORDER = {"title": "Order", "type": "object"}
 LINE = {"type": "record", "name": "shop.Line", "fields": [{"name": "n", "type": "int"}]}
 FIELDS = [{"name": "id", "type": "string"}, {"name": "line", "type": ["null", "shop.Line"]}]
 AVRO = {"type": "record", "name": "shop.Order", "fields": FIELDS}
-LINE_PROTO = 'syntax = "proto3"; message Line { int32 n = 1; }'
+LINE_PROTO = 'syntax = "proto3"; message Line { string id = 1; }'
 PROTO = """syntax = "proto3"; import "line.proto"; import "google/protobuf/timestamp.proto";
 message Other {} message Order { string id = 1; Line line = 2; }"""
 FILES = {
-    "order.json": json.dumps(ORDER, indent=2), "order.avsc": json.dumps(AVRO, indent=2),
+    "order.json": json.dumps(ORDER, indent=1), "order.avsc": json.dumps(AVRO, indent=2),
     "line.avsc": json.dumps(LINE), "order.proto": PROTO, "line.proto": LINE_PROTO,
 }  # fmt: skip
 
 
 def content(schema):
+    """Like Confluent's registry it ignores comments, and like Apicurio it compares the layout."""
     text = schema["schema"]
-    return json.loads(text) if text.startswith("{") else text, schema.get("references") or []
+    return re.sub("//.*", "", text), schema.get("references") or []
 
 
 class Registry(HTTPServer):
@@ -114,9 +116,10 @@ def prefix(tmp_path, registry):
             AVRO | {"fields": [FIELDS[0], {"name": "line", "type": ["null", LINE]}]},
             None,
         ),
-        ("order.proto#Order", PROTO, ("line.proto", LINE_PROTO)),
+        ("order.proto#Order", f"{PROTO}\n", ("line.proto", LINE_PROTO)),
+        ("order.proto#Order", f"{PROTO}// A comment", ("line.proto", LINE_PROTO)),
     ],
-    ids=["json", "avro with a reference", "avro in one piece", "protobuf"],
+    ids=["json", "avro with a reference", "avro in one piece", "protobuf", "comment"],
 )
 def test_a_registered_file_is_found_and_nothing_is_written(
     registry, prefix, permission, file, schema, imported
@@ -159,9 +162,9 @@ def test_a_refused_lookup_is_not_taken_for_a_missing_schema(registry, prefix):
 
 
 @pytest.mark.parametrize("permission", [{"is_own": True}, {"app_register_schemas": "on"}])
-@pytest.mark.parametrize("file", ["order.json", "order.avsc"])
+@pytest.mark.parametrize("file", ["order.json", "order.avsc", "line.proto"])
 def test_a_schema_is_registered_with_permission_and_then_found(registry, prefix, permission, file):
-    assert prefix(file, **permission) == prefix(file) == "0000000065"
+    assert prefix(file, **permission) == prefix(file) == "0000000065" + "00" * ("proto" in file)
     assert registry.writes == ["in-value"]
 
 
