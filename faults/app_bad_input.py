@@ -19,7 +19,7 @@ from harness.core.workload_hooks import workload_hooks
 @fault("app_bad_input")
 @dataclass(frozen=True, slots=True)
 class AppBadInput:
-    """Write one extra record to each partition of the input topic. There is nothing to heal.
+    """Write one extra record to each partition that gets inputs. There is nothing to heal.
 
     A `duplicate` repeats a recent input, and a second output for it is an `app-duplicate`. An
     `aborted` record has a new id and is part of an aborted transaction, so an output for it is an
