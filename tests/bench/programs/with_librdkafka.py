@@ -174,17 +174,17 @@ def skips_while_connecting(is_wrong):
     """Connects its producer at the first use. Wrong: publishes nothing until that has finished."""
 
     def connect():
-        time.sleep(0.5)  # Stands for the request for credentials.
+        time.sleep(0.1)  # Stands for the request for credentials.
         return new_producer()
 
     consumer, connection = subscribe(), None
     for records in batches(consumer):
         connection = connection or ThreadPoolExecutor(1).submit(connect)
-        store(records)
         if connection.done() or not is_wrong:
             producer = connection.result()
             send(producer, records)
             producer.flush()
+        store(records)
         commit(consumer)
 
 
