@@ -139,7 +139,7 @@ class RecordedFault:
             victims=self.ordered_victims,
             injected_at_s=seconds_since(origin_ns, self.injected_ns),
             healed_at_s=seconds_since(origin_ns, self.healed_ns),
-            proven=self.was_observed("inject") and self.was_observed("heal"),
+            proven=self.is_decided and self.was_observed("inject") and self.was_observed("heal"),
             evidence={
                 phase: {**line, "details": without_hits(line["details"])}
                 if isinstance(line.get("details"), Mapping)
@@ -183,7 +183,7 @@ def _fault(fault_id: str, events: Mapping[str, FaultEvent]) -> RecordedFault:
         healed_ns=healed_ns,
         end_ns=FOR_EVER_NS if healed_ns is None else healed_ns,
         evidence={phase: event.evidence or {} for phase, event in phases.items() if event},
-        error=errors.get("failed"),
+        error=errors.get("failed", None if "decided" in events else "its decision is not recorded"),
     )
     if "skipped" not in events:
         return fault

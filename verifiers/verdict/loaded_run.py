@@ -5,6 +5,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
+from harness.core.grouping import by_key
 from harness.history.seal import seal
 from harness.journals.final_read import read_ends
 from verifiers.facts.causes.internal_topics import internal_topics
@@ -18,6 +19,7 @@ from verifiers.facts.causes.run_events import RunEvents
 from verifiers.facts.causes.window import CauseWindow
 from verifiers.facts.causes.windows import cause_windows
 from verifiers.facts.replicas.copied import CopiedReplicas, read_copied
+from verifiers.facts.replicas.truncations import Truncation
 from verifiers.facts.timeline.builder import TimelineRows, read_rows
 from verifiers.oracle.causes import Cause
 from verifiers.oracle.circumstances import Circumstances
@@ -77,15 +79,29 @@ def _trusted_ceilings(
 ) -> list[Mapping[str, Any]]:
     """Leave out the high watermarks that do not bound earlier reads.
 
-    A leader whose data was destroyed may restart with a lower one. One that an unclean election
-    deposed may serve records that its successor lacks.
+    A leader whose data was destroyed may restart with a lower one, and begin its epoch again at a
+    lower offset. One that an unclean election deposed may serve records that its successor lacks.
     """
-    destroyed = {cut.topic_partition for _, cut in events.cuts if cut.cause}
+    cuts = by_key((each for each in events.cuts if each[1].cause), lambda c: c[1].topic_partition)
+    intact_until_ns = {tp: _last_intact_sample_ns(events, *own[0]) for tp, own in cuts.items()}
+    lowest = {tp: min(cut.to for _, cut in own) for tp, own in cuts.items()}
     unclean = [window for window in windows if window.cause is Cause.UNCLEAN_ELECTION]
 
     def is_trusted(row: Mapping[str, Any]) -> bool:
         tp, since_ns = (row["topic"], row["partition"]), row["from_ns"] - round(CLIENT_S * 1e9)
         is_deposed = any(w.tp == tp and w.overlaps(since_ns, row["to_ns"]) for w in unclean)
-        return tp not in destroyed and not is_deposed
+        is_intact = tp not in cuts or (
+            row["asked_ns"] <= intact_until_ns[tp]
+            and (row["leader_epoch"] == 0 or row["epoch_start"] < lowest[tp])
+        )
+        return is_intact and not is_deposed
 
     return list(filter(is_trusted, ceilings))
+
+
+def _last_intact_sample_ns(events: RunEvents, at_ns: int, cut: Truncation) -> int:
+    """Return until when every high watermark request was answered before a truncating fault."""
+    fault = events.fault_on(cut.broker, at_ns)
+    began_ns = min(at_ns, fault.decided_ns) if fault else 0
+    samples = events.watermarks.get(cut.topic_partition, ())
+    return min([began_ns, *(s.asked_ns for s in samples if s.answered_ns >= began_ns)]) - 1

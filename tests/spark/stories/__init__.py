@@ -22,6 +22,7 @@ from tests.spark.stories import (
     timeline,
     transactions,
     unanswered_commits,
+    unrelated_faults,
     values,
 )
 
@@ -46,6 +47,7 @@ STORIES = (
     *compaction.STORIES,
     *retention.STORIES,
     *causes.STORIES,
+    *unrelated_faults.STORIES,
     *machine.STORIES,
     *applications.STORIES,
 )

@@ -9,7 +9,7 @@ from harness.journals.faults import RecordedFault
 from harness.journals.reasons import fault_text
 from verifiers.facts.causes.run_events import RunEvents
 from verifiers.facts.causes.window import RECONNECT_NS, CauseWindow, S, at, fault_window
-from verifiers.facts.timeline.late_requests import sender_of
+from verifiers.facts.timeline.late_requests import is_of_producer, sender_of
 from verifiers.oracle.causes import Cause
 
 _GROUP_APIS = frozenset(
@@ -67,6 +67,9 @@ def _windows(
     if cause is Cause.SHARE_HIT:
         members = events.run.sharing
         hits = [hit for hit in hits if _attempts(hit) and sender_of(hit) in (None, *members)]
+    if cause is Cause.GROUP_HIT:
+        # A reset connection names no request, but a producer has none to a group's coordinator.
+        hits = [hit for hit in hits if not is_of_producer(hit)]
     for process, own in by_key(hits, sender_of).items():
         yield _window(events, fault, cause, own, aftermath_ns, process=process)
 

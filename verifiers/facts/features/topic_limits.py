@@ -12,6 +12,7 @@ from verifiers.facts.scanning.removed_blocks import key_blocks
 from verifiers.facts.timeline.clock import clock_shifts
 from verifiers.facts.timeline.machine import forward_steps, machine_events
 from verifiers.run_folder.folder import RunInput
+from verifiers.run_folder.replica_holders import replica_holders
 from verifiers.run_folder.retention import compacted_topics, expiring_topics
 from verifiers.run_folder.shared_job import JobRun
 from verifiers.spark.arrow import frame_of
@@ -45,7 +46,8 @@ def removals_of(spark: SparkSession, members: Sequence[JobRun], history: History
     keyed = blocks = None
     if compacted:
         may_repeat = not all(run.contract.idempotent for run in compacted.values())
-        limits, is_shifted = compacted_limits(spark, members), any(map(_shifts, compacted.values()))
+        limits = compacted_limits(spark, members)
+        is_shifted = any(_shifts(m.run, [t.name]) for m in members for t in compacted_topics(m.run))
         keyed = keep(updates(history, limits, may_repeat=may_repeat, is_shifted=is_shifted))
         blocks = keep(key_blocks(keyed))
     return Removals(
@@ -76,7 +78,7 @@ def compacted_limits(spark: SparkSession, members: Sequence[JobRun]) -> DataFram
                     _at_least_ns(cleanup.delete_retention_ms, member.run),
                     _at_least_ns(cleanup.min_compaction_lag_ms, member.run),
                     not member.run.contract.idempotent,
-                    _shifts(member.run, longest_ms),
+                    _shifts(member.run, [topic.name], longest_ms),
                 )  # fmt: skip
 
     return frame_of(spark, list(rows()), _COMPACTED_SCHEMA)
@@ -90,7 +92,7 @@ def expiring_limits(spark: SparkSession, members: Sequence[JobRun]) -> DataFrame
             None if (ms := topic.cleanup.retention_ms) is None else _at_least_ns(ms, member.run),
             topic.cleanup.retention_bytes,
             topic.record_bytes,
-            _shifts(member.run, ms or 0),
+            _shifts(member.run, [topic.name], ms or 0),
         )
         for member in members
         for topic in expiring_topics(member.run)
@@ -98,11 +100,13 @@ def expiring_limits(spark: SparkSession, members: Sequence[JobRun]) -> DataFrame
     return frame_of(spark, rows, _EXPIRING_SCHEMA)
 
 
-def _shifts(run: RunInput, limit_ms: int = 0) -> list[dict[str, int]]:
-    """Return the injected shifts and the machine's steps, for a time limit of this length."""
+def _shifts(run: RunInput, topics: Sequence[str], limit_ms: int = 0) -> list[dict[str, int]]:
+    """Return the shifts on the topics' brokers and the machine's steps, for a time limit."""
+    holders = replica_holders(run, topics)
     shifts = [
         {"from_ns": shift.from_ns, "to_ns": shift.to_ns, "by_ns": shift.by_ms * 1_000_000}
         for shift in clock_shifts(run.journal)
+        if holders is None or shift.nodes & holders
     ]
     steps = forward_steps(machine_events(run.path))
     for number, step in enumerate(steps):

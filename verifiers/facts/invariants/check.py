@@ -38,6 +38,11 @@ def check_invariants(events: RunEvents) -> Findings:
         if numbers(run.info.kafka) >= FIRST_STRICT_MIN_ISR:
             offsets.check_min_isr(history, findings)
         offsets.check_truncations(history, evidence.truncations[name], findings)
+        for until_ns, earlier in history.before_damage():
+            uncounted = Findings(violations=findings.violations)
+            offsets.check_members(earlier, uncounted)
+            cuts = [cut for cut in evidence.truncations[name] if cut.by_ns < until_ns]
+            offsets.check_truncations(earlier, cuts, uncounted)
         membership.check_changes(
             history, [change.fenced for change in changes.get(tp, ())], findings,
             since_ns=run.origin_ns, may_be_unclean=_may_be_unclean(tp[0], events),
@@ -46,8 +51,9 @@ def check_invariants(events: RunEvents) -> Findings:
         removals.check_deletions(
             history, deletions.get(tp, ()), partial(_stayed_alive, events), findings
         )
+        shifted_ns = _first_shift_ns(events, history)
         derived = [
-            s
+            s._replace(expiry_ns=min(s.expiry_ns, shifted_ns))
             for own in evidence.nodes.values()
             for s in own.derived[name]
             if s.time_ns > run.origin_ns
@@ -164,10 +170,15 @@ def _stayed_alive(events: RunEvents, broker: int, from_ns: int, to_ns: int) -> b
     return not is_hit and not any(first <= to_ns and from_ns <= last for first, last in spans)
 
 
+def _first_shift_ns(events: RunEvents, history: PartitionHistory) -> int:
+    """Return when a replica's clock was first shifted, by which it expires producers."""
+    nodes = {node for state in history.states for node in (*state.replicas, *state.isr)}
+    shifts = events.timeline.clock.shifts
+    return min((each.from_ns for each in shifts if each.nodes & nodes), default=FOR_EVER_NS)
+
+
 def _varying_parts(events: RunEvents) -> tuple[str, ...]:
-    """Replicas expire producers by their own clocks, and drop uploaded segments independently."""
+    """Replicas expire producers, and drop uploaded segments, independently."""
     cluster = events.run.info.cluster
-    may_expire = events.timeline.clock.shifts or any(
-        ".id.expiration" in key for key in cluster.config
-    )
+    may_expire = any(".id.expiration" in key for key in cluster.config)
     return DERIVED_PARTS[:2] if cluster.tiered else DERIVED_PARTS[:1] if may_expire else ()

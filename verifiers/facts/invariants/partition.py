@@ -7,7 +7,7 @@ records. It begins a new *lineage*, which owes nothing to the earlier ones.
 
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cached_property
 from itertools import pairwise
 from operator import attrgetter, itemgetter
@@ -81,6 +81,24 @@ class PartitionHistory:
         rises = self._rises.get(self.lineage(epoch), [])
         place = bisect_right(rises, time_ns, key=_REACHED)
         return rises[place - 1] if place else None
+
+    def before_damage(self) -> Iterator[tuple[int, "PartitionHistory"]]:
+        """Yield the time of each damage that discards an epoch under way, and the history until it.
+
+        What that epoch had committed was owed until then. Each history's readings begin where those
+        of the previous one end.
+        """
+        times_ns = {each.at_ns for each, state in self._damaged_leads if state.from_ns < each.at_ns}
+        for from_ns, to_ns in pairwise([0, *sorted(times_ns)]):
+            readings = {
+                node: own[
+                    bisect_left(own, from_ns, key=_LAST) : bisect_left(own, to_ns, key=_REACHED)
+                ]
+                for node, own in self.readings.items()
+            }
+            states = [replace(s, to_ns=min(s.to_ns, to_ns)) for s in self.states_before(to_ns)]
+            damage = [each for each in self.damage if each.at_ns < to_ns]
+            yield to_ns, replace(self, readings=readings, states=states[::-1], damage=damage)
 
     def lineage(self, epoch: int) -> int:
         return bisect_right(self._first_epochs, epoch)

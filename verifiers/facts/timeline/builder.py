@@ -39,6 +39,7 @@ from verifiers.facts.timeline.windows import (
 from verifiers.run_folder.broker_logs import broker_logs
 from verifiers.run_folder.folder import RunInput
 from verifiers.run_folder.group import GroupRecord
+from verifiers.run_folder.replica_holders import replica_holders
 from verifiers.run_folder.shared_job import JobRun
 from verifiers.spark.columns import BOOL, DOUBLE, INT, LONG, TEXT, struct
 
@@ -181,10 +182,17 @@ def _rows(
         "clients": [
             asdict(client) | _shifts(timeline) | stalls(faults) for client in read_clients(run.path)
         ],
-        "explanations": list(explanations(faults, processes)),
+        "explanations": list(explanations(faults, processes, _holders(timeline, run))),
         "late_requests": list(late_requests(faults, processes, run.origin_ns)),
         **_rows_of_cluster(timeline, run),
     }
+
+
+def _holders(timeline: Timeline, run: RunInput) -> frozenset[int] | None:
+    """Return the brokers with a replica of any topic, including the coordinators."""
+    tested = replica_holders(run, run.info.topic_names)
+    states = (state for own in timeline.states.values() for state in own)
+    return tested and tested.union(*(state.replicas for state in states))
 
 
 def _shifts(timeline: Timeline) -> dict[str, list[int]]:

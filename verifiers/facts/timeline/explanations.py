@@ -15,15 +15,16 @@ that long (`request.timeout.ms`)."""
 
 
 def explanations(
-    faults: Sequence[RecordedFault], processes: Sequence[int]
+    faults: Sequence[RecordedFault], processes: Sequence[int], holders: frozenset[int] | None = None
 ) -> Iterator[Mapping[str, Any]]:
     """Yield the rows of the `explanations` frame.
 
     A fault counts from the moment it was scheduled, since a partial injection can do harm, until it
-    is healed or the run ends.
+    is healed or the run ends. If `holders` gives the brokers with a replica, the disks and clocks
+    of other nodes explain nothing.
     """
     for family in FAMILIES:
-        explaining = [fault for fault in faults if _explains(fault, family)]
+        explaining = [fault for fault in faults if _explains(fault, family, holders)]
         for process in processes:
             yield {
                 "process": process,
@@ -33,7 +34,12 @@ def explanations(
             }
 
 
-def _explains(fault: RecordedFault, family: ErrorFamily) -> bool:
+def _explains(fault: RecordedFault, family: ErrorFamily, holders: frozenset[int] | None) -> bool:
+    # Any broker can return stale metadata, and any connection can carry corrupted bytes.
+    may_be_in_transit = fault.traits.damages_data and not fault.traits.stops_process
+    needs_replica = ANY_FAULT not in family.explained_by and not may_be_in_transit
+    if needs_replica and holders is not None and fault.victims and not fault.victims & holders:
+        return False
     traits = asdict(fault.traits)
     traits[ANY_FAULT] = not fault.traits.is_operation
     return any(traits[name] for name in family.explained_by)

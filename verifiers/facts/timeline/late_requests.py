@@ -19,6 +19,10 @@ def sender_of(hit: Hit) -> int | None:
     return process_of_client(str(hit.details.get("client_id")))
 
 
+def is_of_producer(hit: Hit) -> bool:
+    return sender_of(hit) is not None and hit.details["client_id"].split("-")[-2] == "producer"
+
+
 def process_of_client(client_id: str) -> int | None:
     """Return the process that has a client id; None if it is not one of the run's clients."""
     match = _CLIENT_ID.fullmatch(client_id)

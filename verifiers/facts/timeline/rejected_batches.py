@@ -12,7 +12,7 @@ def read_refusals(run: RunInput) -> list[dict[str, Any]]:
 
     A restart resets the count, so rejections between a process's last sample and its exit are lost.
     """
-    kind = "damaged" if any(fault.traits.damages_data for fault in run.journal) else None
+    damaged_ns = [fault.decided_ns for fault in run.journal if fault.traits.damages_data]
     begin, *lines = REFUSALS.read(run.path) or [RefusalsSample(asked_ns=0, brokers=())]
     seen = {(node, process): batches for node, process, batches in _counts(begin)}
     known = {node for node, _ in seen}
@@ -23,7 +23,11 @@ def read_refusals(run: RunInput) -> list[dict[str, Any]]:
                 continue
             new = batches - seen.get((node, process), 0)
             seen[node, process] = batches
-            row = rows.setdefault(node, {"topic": "", "node": node, "kind": kind, "batches": 0})
+            row = rows.setdefault(node, {"topic": "", "node": node, "batches": 0})
+            if not row["batches"]:
+                # The first rejection decides. A sample's time follows the brokers' responses.
+                is_damaged = any(at_ns <= line.asked_ns for at_ns in damaged_ns)
+                row["kind"] = "damaged" if is_damaged else None
             if new or not row["batches"]:
                 row["at_ns"] = line.asked_ns
             row["batches"] += new

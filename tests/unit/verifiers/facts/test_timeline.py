@@ -329,9 +329,10 @@ def test_an_epoch_binds_its_own_records_only(tmp_path: Path) -> None:
     [
         (None, None, [(0, 5), (0, 25), (0, 90), (1, 25)]),
         (2, None, [(0, 5), (0, 90), (1, 25)]),
-        (None, {"1": {"orders-0": {"end_after": 7}}}, [(1, 25)]),
+        (None, {"1": {"orders-0": {"end_after": 7}}}, [(0, 5), (1, 25)]),
+        (None, {"1": {"orders-0": {"end_after": 3}}}, [(1, 25)]),
     ],
-    ids=["only the setting", "an unclean election", "destroyed data"],
+    ids=["only the setting", "an unclean election", "destroyed data", "a destroyed epoch start"],
 )
 def test_high_watermarks_bound_reads_unless_an_event_shortened_that_log(
     tmp_path, elected, cut, bounded
@@ -342,7 +343,8 @@ def test_high_watermarks_bound_reads_unless_an_event_shortened_that_log(
     events = story.state(20, elected or 1, (elected or 1,)).fault(15, 18, 1, cut=cut).events()
     events.run = replace(events.run, contract=Contract(unclean_election=True))
     rows = [
-        {"topic": "orders", "partition": partition, "from_ns": at_s * 10**9, "to_ns": at_s * 10**9}
+        {"topic": "orders", "partition": partition, "leader_epoch": 1, "epoch_start": 3}
+        | dict.fromkeys(("from_ns", "to_ns", "asked_ns"), at_s * 10**9)
         for partition, at_s in ((0, 5), (0, 25), (0, 90), (1, 25))
     ]
 

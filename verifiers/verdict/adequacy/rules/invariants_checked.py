@@ -8,7 +8,7 @@ from verifiers.verdict.adequacy.rule import RuleResult, not_applicable, rule, ru
 
 @rule("invariants-checked")
 def invariants_checked(evidence: RunEvidence) -> RuleResult:
-    """If a run recorded the states of its replicas, it has those of every node.
+    """If a run recorded the states of its replicas, it has those of every node, and its log.
 
     The figures count the transitions on which each invariant was checked. An invariant with a count
     of 0 is not checked, and the other checkers still find the consequences of a violation.
@@ -19,5 +19,10 @@ def invariants_checked(evidence: RunEvidence) -> RuleResult:
         f"The states of the replicas on {log.parent.name} are missing ({REPLICA_STATES})."
         for log in sorted(evidence.run.path.glob("cluster/*/server.log"))
         if not log.with_name(REPLICA_STATES).is_file()
+    ]
+    reasons += [
+        f"The log of {states.parent.name} is missing (server.log), so its truncations are unknown."
+        for states in sorted(evidence.run.path.glob(f"cluster/*/{REPLICA_STATES}"))
+        if not states.with_name("server.log").is_file()
     ]
     return rule_result(reasons, **evidence.figures[INVARIANTS])
