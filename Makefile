@@ -68,7 +68,8 @@ random-histories: $(INSTALLED)
 	@echo "== 5,000 random histories"
 	@DRAWN_HISTORIES=5000 DRAWN_SEED=$$(date +%s) \
 	  $(BIN)/pytest --hypothesis-profile=night -m "spark or not nightly" \
-	  tests/unit tests/clients tests/spark/test_run_reference.py tests/spark/test_op_reference.py
+	  tests/unit tests/clients tests/spark/test_run_reference.py tests/spark/test_op_reference.py \
+	  tests/spark/test_worse_runs.py
 
 mutants: $(INSTALLED)
 	@echo "== mutation tests"

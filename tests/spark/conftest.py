@@ -20,7 +20,7 @@ from verifiers.spark.session import open_session
 SLOWEST_FIRST = (
     "test_self_test.py", "test_several.py", "test_verify.py", "test_op_reference.py",
     "test_op_plots.py", "test_op_metrics.py", "test_run_reference.py", "test_stories.py",
-    "test_op_histories.py",
+    "test_op_histories.py", "test_worse_runs.py",
 )  # fmt: skip
 """Workers take files in this order, the others after: no long one is left to the end."""
 
@@ -48,6 +48,19 @@ def spark() -> Iterator[SparkSession]:
     session.conf.set("spark.sql.shuffle.partitions", "1")
     yield session
     session.stop()
+
+
+@pytest.fixture(scope="session")
+def gate_sample(tmp_path_factory):
+    """The runs of test_worse_runs.py, which join the job of test_stories.py if there is one.
+
+    Planning a job takes longer than verifying them.
+    """
+    # Imported here, since building the stories would slow down every other Spark test's start.
+    from tests.spark.worse_plans import gate_plan
+    from tests.spark.worse_runs import Sample
+
+    return Sample.written(gate_plan(), tmp_path_factory.mktemp("worse"), seed=0)
 
 
 def member_at(path: Path, *, high: int) -> JobRun:

@@ -15,8 +15,8 @@ _STATES = ((0, 2, (1, 2, 3)), (1, 1, (1, 3)), (2, 1, (1, 3, 2)))
 """From when on, in seconds, who led and who was in the ISR: the fault at 1 s is felt."""
 
 
-def write_end_of_run(path: Path) -> None:
-    """Write down what the history has, as sealing does, who wrote it, and how the run ended."""
+def write_inventory(path: Path) -> dict[int, str]:
+    """Write history/sealed.json, as sealing does, and return the role of each client."""
     entries: dict[int, dict[str, Any]] = {}
     roles: dict[int, str] = {}
     for dataset in ("event", "txn", "poll", "send", "final", "output"):
@@ -30,6 +30,12 @@ def write_end_of_run(path: Path) -> None:
                 roles[process] = _ROLES[dataset]
     inventory = {f"process-{process}.arrows": entry for process, entry in entries.items()}
     (path / "history" / "sealed.json").write_text(json.dumps(inventory))
+    return roles
+
+
+def write_end_of_run(path: Path) -> None:
+    """Write down what the history has, who wrote it, and how the run ended."""
+    roles = write_inventory(path)
     meta = json.loads((path / "run.json").read_text())
     known = {client["process"]: client for client in meta["clients"]}
     meta["clients"] = [

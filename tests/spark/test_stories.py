@@ -15,6 +15,7 @@ from harness.journals.verdict import AnomalyFinding
 from tests.spark.skipping import column_types
 from tests.spark.stories import STORIES
 from tests.spark.story import Row, Story
+from tests.spark.worse_runs import Sample
 from verifiers.checks.checker import CHECKERS, checkers_of_runs
 from verifiers.checks.execution import run_checkers
 from verifiers.checks.frame import Frame, Frames, Input
@@ -87,16 +88,22 @@ def judged(
         if item.path == request.path and hasattr(item, "callspec")
     ]
 
+    is_shared = any(item.name.endswith("better_verdict[gate]") for item in request.session.items)
+    sample = request.getfixturevalue("gate_sample") if is_shared else None
+
     def noting(session: Any, frames: Frames, decisions: Any, *rest: Any) -> Any:
-        seen.note(frames, list(decisions))
+        if not seen.columns:
+            seen.note(frames, list(decisions))
         return run_checkers(session, frames, decisions, *rest)
 
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(verification, "run_checkers", noting)
-        return verified(selected or STORIES, folder, exact=True)
+        return verified(selected or STORIES, folder, exact=True, sample=sample)
 
 
-def verified(selected: Sequence[Story], folder: Path, *, exact: bool) -> dict[str, Judged]:
+def verified(
+    selected: Sequence[Story], folder: Path, *, exact: bool, sample: Sample | None = None
+) -> dict[str, Judged]:
     paths = {folder / str(number): story for number, story in enumerate(selected)}
     for path, story in paths.items():
         story.write(path)
@@ -104,6 +111,8 @@ def verified(selected: Sequence[Story], folder: Path, *, exact: bool) -> dict[st
     def loaded(path: Path) -> LoadedRun:
         # A folder has what a timeline is made from; a story has what came of it.
         made = load_run(path)
+        if path not in paths:
+            return made
         return replace(
             made,
             timeline=replace(made.timeline, rows={**made.timeline.rows, **paths[path].timeline}),
@@ -111,9 +120,12 @@ def verified(selected: Sequence[Story], folder: Path, *, exact: bool) -> dict[st
 
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(job, "load_run", loaded)
-        reports = verify_all(list(paths), master="local[2]", say=lambda _: None, exact=exact)
+        every = [*paths, *(sample.paths if sample else ())]
+        reports = verify_all(every, master="local[2]", say=lambda _: None, exact=exact)
+    if sample:
+        sample.note(reports[len(paths) :])
     found = {}
-    for report, (path, story) in zip(reports, paths.items(), strict=True):
+    for report, (path, story) in zip(reports[: len(paths)], paths.items(), strict=True):
         assert isinstance(report, Report), report
         rows = pq.read_table(path / "anomalies").to_pylist()
         found[story.title] = Judged(report=report, rows=[plain(row) for row in rows])
