@@ -3,7 +3,8 @@
 Usage: `kafka-chaos bench checklist [NAME…]`. Each of 21 programs has one bug and a corrected twin.
 The goal is that at most one bug is missed, and that every twin is VALID. All but two programs keep
 their library's default timeouts. Identical twins run once, and runs that are in `--store` already
-are not repeated. The Java programs need Maven and a JDK.
+are not repeated. With `--alone`, a wrong program gets only its expected case, which saves an hour.
+The Java programs need Maven and a JDK.
 """
 
 import argparse
@@ -71,6 +72,7 @@ class Program:
             *(self.outputs or (_DUMP if is_sink else _INVOICES)),
             *self.flags,
             *(cases if is_alone or self.case.endswith("-input") else ()),
+            *(("--app-stuck-after", "15s") if is_alone else ()),
         ]  # fmt: skip
 
 
@@ -132,13 +134,15 @@ _SAME_TWIN = {
 """Correcting these gives the same code, settings and flags as correcting another program."""
 
 
-def _result(program, variant, store):
+def _result(program, variant, store, *, is_alone):
     if variant == "right":
         program = PROGRAMS[_SAME_TWIN.get(program.name, program.name)]
-    folder = store / f"{program.name}-{variant}"
+    is_alone = is_alone and variant == "wrong"
+    folder = store / f"{program.name}-{variant}{'-alone' * is_alone}"
     file = folder / "latest" / "verdict.json"
     if not file.is_file():
-        command = [sys.executable, "-m", "kafka_chaos", "run", *program.arguments(variant)]
+        words = program.arguments(variant, is_alone=is_alone)
+        command = [sys.executable, "-m", "kafka_chaos", "run", *words]
         subprocess.run([*command, "--store", folder], check=False)
     verdict = json.loads(file.read_text()) if file.is_file() else {}
     cases = verdict.get("app", {}).get("cases", ())
@@ -154,11 +158,15 @@ def main(arguments):
     parser = argparse.ArgumentParser(prog="kafka-chaos bench checklist", description=__doc__)
     parser.add_argument("names", nargs="*", metavar="NAME")
     parser.add_argument("--store", type=Path, default=Path("runs", "bench-checklist"))
+    parser.add_argument("--alone", action="store_true")
     options = parser.parse_args(arguments)
     if unknown := set(options.names) - set(PROGRAMS):
         parser.error(f"unknown: {', '.join(sorted(unknown))}; choose from {', '.join(PROGRAMS)}")
     results = {
-        name: {each: _result(PROGRAMS[name], each, options.store) for each in ("wrong", "right")}
+        name: {
+            each: _result(PROGRAMS[name], each, options.store, is_alone=options.alone)
+            for each in ("wrong", "right")
+        }
         for name in options.names or PROGRAMS
     }
     sys.stdout.write(json.dumps(results, indent=2) + "\n")

@@ -97,7 +97,7 @@ def test_the_checklist_names_the_failed_case_and_its_fix(tmp_path):
 def test_a_bug_fails_its_case_alone(tmp_path, program):
     words = program.arguments("wrong", is_alone=True)
 
-    done = execute(*CLI, "run", *words, "--app-stuck-after", "15s", "--store", tmp_path)
+    done = execute(*CLI, "run", *words, "--store", tmp_path)
 
     assert done.returncode == 1, done.stderr
     assert f"Case {program.case} failed" in done.stderr
