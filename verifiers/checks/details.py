@@ -41,9 +41,14 @@ def pair_span() -> Column:
     return written(now_ns - client_ns, now_ns + client_ns)
 
 
-def input_span(until_ns: Column | None = None) -> Column:
-    """Return the span of a program's input: from its send until the program was done with it."""
-    return written("invoke_ns", until_ns)
+def input_span(until_ns: Column | None = None, *, since_ns: Column | None = None) -> Column:
+    """Return the span of a program's input: from its send until the program was done with it.
+
+    No event after the final read, at `read_ns`, explains a violation.
+    """
+    since = "invoke_ns" if since_ns is None else since_ns
+    until = F.col("read_ns") if until_ns is None else F.coalesce(until_ns, "read_ns")
+    return written(since, until).withField("seen_ns", F.col("read_ns"))
 
 
 def difference_details() -> dict[str, Column]:

@@ -143,6 +143,7 @@ def several_outputs():
     yield case(
         "its database is empty at the end, and its topic is not",
         [*FOUR, *seen, outputs(0, 1, 2, 3)], ("app-missing", "vanished", FORBIDDEN), meta=meta,
+        more=both,
     )  # fmt: skip
 
 
@@ -288,7 +289,7 @@ def feeds_and_dumps():
     ):
         written = outputs(*lines, topic=meta["app"]["outputs"][0])
         story = case(f"a line with several ids hides {title}", [*FOUR, written], meta=meta)
-        yield replace(story, reasons=["has several ids on 1 of its lines"])
+        yield replace(story, reasons=["The dump or the endpoint has several ids on 1 of"])
 
 
 def losses_of_kafka():

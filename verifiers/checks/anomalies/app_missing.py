@@ -6,7 +6,6 @@ from pyspark.sql import functions as F
 from verifiers.checks.checker import Severity, checker, offences
 from verifiers.checks.details import columns, input_span
 from verifiers.facts.app.suspects import NEAR_NS
-from verifiers.facts.causes.matching import written
 
 
 @checker(
@@ -41,7 +40,7 @@ def app_missing(app_absent: DataFrame) -> DataFrame:
     Source: Kafka's documentation, Message Delivery Semantics.
     """
     # A store loses a row between two dumps, and a write only until the next ones have come out.
-    stored = written(F.coalesce("had_ns", "invoke_ns"), "gone_ns")
+    stored = input_span(F.col("gone_ns"), since_ns=F.coalesce("had_ns", "invoke_ns"))
     in_flight = input_span(F.greatest("reached_ns", "complete_ns") + NEAR_NS)
     return offences(
         app_absent.where(F.col("kind").isNotNull()),

@@ -5,7 +5,6 @@ from pyspark.sql import functions as F
 
 from verifiers.checks.checker import Severity, checker, offences
 from verifiers.checks.details import columns, input_span
-from verifiers.facts.causes.matching import written
 from verifiers.facts.causes.time_limits import overdue
 
 
@@ -46,7 +45,7 @@ def app_stuck(app_absent: DataFrame, app_hangs: DataFrame) -> DataFrame:
         time_ns="from_ns",
         span=overdue(
             until_ns=F.col("until_ns"), waited_s=hung_s, limit_s=hung_s,
-            span=written("from_ns", "until_ns"),
+            span=input_span(F.col("until_ns"), since_ns=F.col("from_ns")),
         ),
         detail={"still_s": hung_s} | columns("fault_id", nearest_fault="fault"),
     )  # fmt: skip
@@ -54,7 +53,10 @@ def app_stuck(app_absent: DataFrame, app_hangs: DataFrame) -> DataFrame:
         app_absent.where(is_unreached),
         kind=F.when(is_stalled, "stalled").otherwise("unfinished"),
         span=overdue(
-            until_ns=F.col("awaited_ns"), waited_s=still_s, limit_s=still_s, span=input_span()
+            until_ns=F.col("awaited_ns"),
+            waited_s=still_s,
+            limit_s=still_s,
+            span=input_span(),
         ),
         detail=columns(
             "key",

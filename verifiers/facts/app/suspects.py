@@ -37,7 +37,7 @@ _RUNS_SCHEMA = struct(
     commits=MapType(INT, struct(offset=LONG, group=TEXT)), rule=ArrayType(_REQUIREMENT),
     kept_load=BOOL, begun=MapType(INT, LONG), is_spread=BOOL, alternatives=ArrayType(LONG),
     divided=ArrayType(LONG), calm_from_ns=LONG, calm_until_ns=LONG, records_vanished=BOOL,
-    stops=ArrayType(struct(at_ns=LONG, why=TEXT)),
+    stops=ArrayType(struct(at_ns=LONG, why=TEXT)), read_ns=LONG,
 )  # fmt: skip
 _HANGS_SCHEMA = struct(topic=TEXT, kind=TEXT, from_ns=LONG, until_ns=LONG)
 _VANISHED_SCHEMA = struct(vanished_topic=TEXT, topic=TEXT)
@@ -76,6 +76,7 @@ def runs_frame(
             *app.calm_ns,
             bool(app.baseline and app.baseline.from_ns),
             [{"at_ns": at_ns, "why": why} for at_ns, why in own_stops(events[member.number], app)],
+            app.read.time_ns if app.read else END_NS,
         )
         for member, app in apps
         for topic in app.spec.inputs
