@@ -59,14 +59,18 @@ def observe_control(
     Raises:
         UsageError: it is unclear which outputs are required.
     """
-    if spec.stated_rule:
-        ledger.require(spec.stated_rule)
     from_ns = time.monotonic_ns()
     pause(_CALM_S, stop)
     until_ns = time.monotonic_ns()
     is_past = await_past(until_ns)
     inputs = ledger.sent_between(from_ns, until_ns)
-    if is_past:
+    if spec.stated_rule:
+        ledger.require(spec.stated_rule)
+    # A whole output may lag, as that of a relay does, for as long as the program may be still.
+    if is_past and occurs(
+        lambda: all(ledger.processed_since(until_ns)), timeout_s=spec.stuck_after_s, stop=stop,
+        what="every required output to get past the calm period",
+    ):  # fmt: skip
         _settle(spec, ledger, inputs.values(), stop)
     rule = spec.stated_rule or infer_rule({each.route for each in inputs.values()}, spec.outputs)
     ledger.require(rule or (spec.outputs,))

@@ -114,7 +114,11 @@ class Ledger:
             sent = {value: each for value, each in self._inputs.items() if each.sent_ns}
             self._waiting = {v: each for v, each in sent.items() if not self.has_arrived(each)}
             self.arrived = len(sent) - len(self._waiting)
-            self._newest_of_lane = {sent[v].lane: v for v in sorted(sent.keys() - self._waiting)}
+            arrived = sorted(sent.keys() - self._waiting)
+            self._newest_of_lane = {sent[value].lane: value for value in arrived}
+            self._newest_sent_ns = dict.fromkeys(self._newest_sent_ns, 0) | dict(
+                sorted((sent[value].place, sent[value].sent_ns) for value in arrived)
+            )
 
     def forget_arrived(self) -> None:
         """From now on keep only the waiting inputs, so that a long run needs no more memory."""

@@ -72,6 +72,7 @@ class AppSession:
     Attributes:
         control_failure: why no fault may follow the control; empty if they may.
         is_stalled: it did not catch up in the latest wait of `await_caught_up`.
+        has_other_lanes: operations or dense faults run beside its recovery, so it cannot be judged.
     """
 
     def __init__(
@@ -106,7 +107,7 @@ class AppSession:
             app=self, instances=self.instances, ledger=self.ledger, throttle=self._throttle,
             can_judge=self._can_judge, record=self.record, say=context.progress.say,
         )  # fmt: skip
-        self.control_failure, self.is_stalled = "", False
+        self.control_failure, self.is_stalled, self.has_other_lanes = "", False, False
         self._watchers = [self.instances.watcher]
         self._observers: list[ClientProcess] = []
         self._producers: list[ClientProcess] = []
@@ -270,7 +271,7 @@ class AppSession:
             for each in self._observers
         )
         is_healthy = context.cluster.has_full_isr(context.topics) and not context.note_failures()
-        return bool(is_fed) and is_read and is_healthy
+        return bool(is_fed) and is_read and is_healthy and not self.has_other_lanes
 
     def processed_since(self, time_ns: int) -> list[bool]:
         return self.ledger.processed_since(time_ns)

@@ -11,7 +11,7 @@ from harness.core.errors import UsageError
 from harness.core.op import sequence_of
 from harness.run.app.commits import CommitWatch
 from harness.run.app.recovery import Recovery
-from tests.unit.harness.run.test_app_waits import FIRST, SECOND, Simulation, batching
+from tests.unit.harness.run.test_app_waits import FIRST, SECOND, Simulation, batching, outbox
 
 
 def writing(outputs_of):
@@ -87,6 +87,15 @@ def test_a_stated_rule_turns_the_same_gap_into_a_loss(monkeypatch):
     run = Simulation(monkeypatch, program, outputs=("a", "b"), required=(("a",), ("b",)))
 
     assert run.control().lost == 1
+
+
+@pytest.mark.parametrize(("delay_s", "is_lost"), [(60, False), (math.inf, True)])
+def test_a_required_output_may_lag_but_must_not_stay_empty(monkeypatch, delay_s, is_lost):
+    run = Simulation(monkeypatch, outbox(delay_s), outputs=("a", "b"), required=(("a",), ("b",)))
+
+    control = run.control()
+
+    assert control.lost == control.total * is_lost
 
 
 @pytest.mark.parametrize(
