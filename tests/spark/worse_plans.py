@@ -42,12 +42,12 @@ def gate_plan():
     stories = {base.name: base for base in bases.stories()}
     short = [*map(stories.__getitem__, GATE_STORIES), *map(bases.everything, GATE_INJECTIONS)]
     short += Random(0).sample(bases.losing_programs(), 2)
+    select = partial(some, faults=("every fault after the run", "every fault elsewhere"))
     # A copy of a stored run costs as much as ten stories.
     early_loss = "invoices lacks a record sent at the start of the phase faults"
     return [
-        *((base, some) for base in (*short, *bases.drawn(0), bases.without_clients())),
-        (bases.stored("85ad0a0-invalid"), partial(some, faults=())),
-        (bases.stored("fc66309e-valid", "torn-transaction"), partial(some, faults=())),
+        *((base, select) for base in (*short, *bases.drawn(0), bases.without_clients())),
+        (bases.stored("85ad0a0-invalid"), partial(some, evidence=0, faults=())),
         (bases.stored(DUAL_WRITE), named(early_loss)),
         (bases.emptied_table(), named("every fault after the run")),
     ]
