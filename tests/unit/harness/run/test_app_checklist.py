@@ -189,7 +189,10 @@ def test_a_case_is_reached_only_with_evidence(monkeypatch, case, given, expected
     assert tried(case, **given) == [expected]
 
 
-def test_a_case_that_the_user_did_not_name_is_not_tried_once_a_given_duration_is_over():
+def test_a_case_that_the_user_did_not_name_is_not_tried_once_a_given_duration_is_over(monkeypatch):
+    clock = SimpleNamespace(monotonic=count().__next__, monotonic_ns=count().__next__)
+    monkeypatch.setattr(checklist, "time", clock)
+
     lines, _ = run_cases(duration="1ms", profile=AppProfile(unseen="TLS"), security="ssl")
 
     assert {line.outcome for line in lines if line.name == "sigterm"} == {"not tried"}
