@@ -1,5 +1,6 @@
 """The partitions of the records that a run writes for a program, on a mock cluster."""
 
+import gc
 from contextlib import closing
 from dataclasses import asdict, replace
 from types import SimpleNamespace
@@ -23,7 +24,9 @@ from workloads.clients.producer import ProducerProcessSettings, SendingProducer
 
 @pytest.fixture
 def kafka():
-    return MockKafka(brokers=1)
+    yield MockKafka(brokers=1)
+    # Producers in reference cycles would log their lost connections during later tests.
+    gc.collect()
 
 
 def workload(**flags):
