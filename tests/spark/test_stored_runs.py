@@ -102,7 +102,8 @@ def test_a_stored_dual_write_opens_and_is_now_invalid(tmp_path):
     verdict = json.loads(json.dumps(result.document))
     counts = verdict["app"]["by_output"]
     assert _outcome(verdict) == ("INVALID", {"app-missing": counts["(dump)"] - counts["invoices"]})
-    assert counts["(dump)"] == stored["app"]["arrived"]
+    # That release also exempted the 73 inputs that came out before the program was ready.
+    assert counts["(dump)"] == stored["app"]["arrived"] + 73
     assert {reason["code"] for reason in verdict["reason_details"]} == {"forbidden-anomaly"}
     assert _keys(stored) <= _keys(verdict)
     console = " ".join(CliRunner().invoke(app, ["report", str(folder)]).output.split())

@@ -98,6 +98,7 @@ def test_a_correct_run_with_a_confirmed_fault_is_valid(judged: Mapping[str, Judg
     states = {name: answer["state"] for name, answer in report.adequacy.items()}
     unused = (
         "app-cases-reached",
+        "app-control",
         "app-output-read",
         "app-processing",
         "invariants-checked",
