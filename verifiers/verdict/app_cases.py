@@ -36,9 +36,9 @@ def ruled(
 
 
 def _has_kind(cause: AppCause, kinds: Collection[str]) -> bool:
-    if cause["anomaly"] == "app-stuck" and not cause["kind"]:
-        # The kind of an input that the program has not reached depends on the final wait.
-        return "stalled" in kinds or "unfinished" in kinds
+    if not cause["kind"] and cause["anomaly"] in ("app-stuck", "app-phantom"):
+        # Their checkers choose the kind of an input. A hang has its kind from the start.
+        return not set(kinds) <= {"hung", "probed"}
     return cause["kind"] in kinds or not (cause["kind"] or kinds)
 
 

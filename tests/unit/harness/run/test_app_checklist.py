@@ -23,6 +23,7 @@ from harness.core.app_traffic import AppProfile, Traffic
 from harness.core.errors import UsageError
 from harness.core.fault import Evidence
 from harness.core.schedule import schedule_of
+from harness.journals.app import AppCase
 from harness.journals.records import as_json
 from harness.run.app import checklist
 from harness.run.app.app_run import AppRun, run_of
@@ -30,7 +31,7 @@ from harness.run.app.applicability import why_untried
 from harness.run.nemesis import plan, plan_json
 from harness.run.scenario_run import settings_of
 from tests.documented import ROOT
-from verifiers.verdict.app_cases import counted_faults
+from verifiers.verdict.app_cases import counted_faults, with_cases
 
 FLAGS = {"app": "./billing", "app_input": "orders", "app_output": "invoices"}
 PLAIN = AppProfile(acks=("all",), groups=("g",), apis=("JoinGroup", "OffsetCommit", "Produce"))
@@ -210,7 +211,7 @@ def test_a_suspected_failure_is_printed_at_once_with_its_advice(fail_fast, secon
     )  # fmt: skip
 
     assert console[0] == "case 1 of 2: kill-before-produce · about 1 min of cases left"
-    assert "probably failed (unconfirmed): 3 inputs are missing" in console[1]
+    assert "probably failed (unconfirmed); inputs missing so far: 3" in console[1]
     assert console[2].startswith("  likely cause: An offset was committed before")
     assert (lines[0].suspected, lines[1].outcome) == ({"app-missing": 3}, second)
     assert any("--fail-fast skipped" in line for line in console) == bool(fail_fast)
@@ -328,6 +329,32 @@ def test_the_manual_names_every_case():
     page = (ROOT / "docs/reference/checklist.md").read_text()
 
     assert [name for name in CASES if f"`{name}`" not in page] == []
+
+
+@pytest.mark.parametrize(
+    ("anomaly", "kind", "forbidden_kind", "state"),
+    [
+        ("app-missing", "skipped", "skipped", "failed"),
+        ("app-missing", "pending", "skipped", "passed"),
+        ("app-phantom", "", "unsent", "failed"),
+        ("app-stuck", "", "stalled", "failed"),
+        ("app-stuck", "", "hung", "passed"),
+        ("app-stuck", "hung", "hung", "failed"),
+        ("app-duplicate", "", "", "failed"),
+        ("app-duplicate", "divided", "divided", "failed"),
+        ("app-disorder", "overtaken", "overtaken", "failed"),
+    ],
+)
+def test_a_case_fails_by_each_forbidden_violation_in_it(anomaly, kind, forbidden_kind, state):
+    case = AppCase(
+        time_ns=2, name="sigterm", what="", outcome="reached", reason="", faults=("1",), from_ns=1
+    )
+    cause = {"anomaly": anomaly, "kind": kind, "count": 1, "fault_id": "1"}
+    finding = Mock(by_ruling=lambda: [Mock(ruling="forbidden", kinds={forbidden_kind: 1})])
+
+    section = with_cases({"causes": [cause]}, Mock(app=Mock(cases=[case])), {anomaly: finding})
+
+    assert [each["state"] for each in section["cases"]] == [state]
 
 
 @pytest.mark.parametrize(
