@@ -8,11 +8,11 @@ from harness.run.app.session import AppSession
 
 _EFFECTS = {
     ("app-stuck", "hung"): "the program stopped working",
-    ("app-missing", "vanished"): "{:,} stored inputs have vanished",
-    ("app-missing", ""): "{:,} inputs are missing so far",
-    ("app-duplicate", ""): "{:,} inputs were repeated",
-    ("app-disorder", ""): "{:,} inputs were out of order",
-    ("app-phantom", ""): "{:,} aborted inputs were passed on",
+    ("app-missing", "vanished"): "stored inputs that have vanished: {:,}",
+    ("app-missing", ""): "inputs missing so far: {:,}",
+    ("app-duplicate", ""): "inputs repeated: {:,}",
+    ("app-disorder", ""): "inputs out of order: {:,}",
+    ("app-phantom", ""): "aborted inputs passed on: {:,}",
 }
 
 
@@ -40,7 +40,7 @@ class Suspicion:
                 reads_from_start=bool(app.ledger.read_from_start),
             )  # fmt: skip
             effect = _EFFECTS[anomaly, kind].format(counts[anomaly, kind])
-            lines.append(f"case {case.name} has probably failed (unconfirmed): {effect}")
+            lines.append(f"case {case.name} has probably failed (unconfirmed); {effect}")
             lines += [f"  {line}" for line in advice_lines(symptom, case.advice)]
         return lines
 
