@@ -201,7 +201,7 @@ class ChecklistRun:
         may_go_on = not (self._obstacle or self._shortcut)
         if case.api == "OffsetCommit" and case.api not in self._regular and may_go_on:
             self._await_commit(end_s)
-        if untried := self._untried(tried):
+        if untried := self._untried(tried, self._profile()):
             return untried
         if self._shortcut:
             return "not tried", self._shortcut
@@ -213,10 +213,10 @@ class ChecklistRun:
             return "not tried", "the run's duration was over"
         return "not reached", "there was no time left; give a longer --duration"
 
-    def _untried(self, tried: _Tried) -> Untried | None:
+    def _untried(self, tried: _Tried, profile: AppProfile) -> Untried | None:
         if not tried.case.by_service(tried.step.fault, self._app):
             return "not applicable", "the program has connected to no other service"
-        return why_untried(tried.case, self._scenario, self._app.spec, self._profile())
+        return why_untried(tried.case, self._scenario, self._app.spec, profile)
 
     def _waits_s(self, tried: _Tried) -> float:
         """Return the time that a case spends in outages and timeouts."""
@@ -229,7 +229,9 @@ class ChecklistRun:
     def _time_left(self) -> str:
         usual_s = _CASE_S + self._app.startup_s
         mean_s = (usual_s + sum(self._times_s)) / (1 + len(self._times_s))
-        left_s = sum(mean_s + self._waits_s(t) for t in self._pending if not self._untried(t))
+        profile = self._profile()
+        possible = (each for each in self._pending if not self._untried(each, profile))
+        left_s = sum(mean_s + self._waits_s(each) for each in possible)
         return f"about {math.ceil(left_s / 60)} min of cases left"
 
     def _await_commit(self, end_s: float) -> None:
