@@ -63,7 +63,7 @@ class Ledger:
         read_from_start: the topics of which it has processed an input from before its launch.
     """
 
-    def __init__(self, files: Iterable[Path], spec: AppSpec) -> None:
+    def __init__(self, spec: AppSpec) -> None:
         self.acknowledged = self.arrived = self.outputs = self.with_ids = 0
         self.without_id, self.oddities = b"", Counter[str]()
         self.progress_ns = self.late_ns = self.launched_ns = self.ready_ns = 0
@@ -73,7 +73,7 @@ class Ledger:
         self._bits = {name: bits_of([name], spec.outputs) for name in spec.outputs}
         self._rule = [bits_of(spec.outputs, spec.outputs)]
         self._checked = bits_of(filter(spec.is_checked, spec.outputs), spec.outputs)
-        self._positions = dict.fromkeys(files, 0)
+        self._positions: dict[Path, int] = {}
         self._lock = threading.RLock()
         self._inputs: dict[int, Input] = {}
         self._waiting: dict[int, Input] = {}

@@ -101,7 +101,7 @@ class AppSession:
         self._connections = None
         if isinstance(runtime, CommandRuntime) and (brokers := admin.addresses()):
             self._connections = ConnectionWatch(runtime.pids, brokers.values())
-        self.ledger = Ledger((), spec)
+        self.ledger = Ledger(spec)
         self._throttle = Throttle(spec, self.ledger)
         self.recovery = Recovery(
             app=self, instances=self.instances, ledger=self.ledger, throttle=self._throttle,

@@ -211,10 +211,8 @@ def run(tmp_path):
         sends.completed(value(sequence), OpType.OK, partition=sequence // 4)
     sends.close(used=8)
     recorder = OutputRecorder(observer_settings(tmp_path))
-    ledger = Ledger(
-        [tmp_path / "feeder", tmp_path / "observer"],
-        AppSpec(input=FEED, outputs=("out",), partitions=2),
-    )
+    ledger = Ledger(AppSpec(input=FEED, outputs=("out",), partitions=2))
+    ledger.follow([tmp_path / "feeder", tmp_path / "observer"])
 
     def arrive(*sequences):
         recorder.output(("out", 0, 0), list(map(value, sequences)), None, None)

@@ -34,7 +34,7 @@ class Simulation:
         monkeypatch.setattr(time, "monotonic", lambda: self.now_s)
         monkeypatch.setattr(time, "monotonic_ns", lambda: round(self.now_s * 1e9))
         self.spec = AppSpec(**{"input": "in", "outputs": ("a",), "partitions": 2, **settings})
-        self.ledger = Ledger((), self.spec)
+        self.ledger = Ledger(self.spec)
         producer = SimpleNamespace(
             spec=SimpleNamespace(settings={"rate_per_s": 200}),
             order=lambda order: setattr(self, "rate", 25 if order["is_slow"] else 200),
