@@ -1,6 +1,7 @@
 """Hypothesis profiles, the selection of tiers, and fixtures for all tests."""
 
 import re
+import sys
 import threading
 import time
 
@@ -22,6 +23,9 @@ settings.register_profile(
     "night", parent=settings.get_profile("gate"), derandomize=False, max_examples=1000
 )
 settings.load_profile("gate")
+
+# The agent and the brokers' supervisor run only in Linux containers.
+collect_ignore = [] if sys.platform == "linux" else ["unit/compose"]
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:

@@ -38,7 +38,7 @@ class ShellCommand:
         self._held = os.fdopen(held, "wb")
         try:
             self.process = subprocess.Popen(  # noqa: S603 (the user's command)
-                [sys.executable, "-I", "-S", supervisor.__file__, str(watched), command],
+                [sys.executable, "-P", supervisor.__file__, str(watched), command],
                 # Buffered lines would be late, or lost when the program is killed.
                 env={"PYTHONUNBUFFERED": "1", **os.environ, **variables},
                 cwd=cwd, stdin=stdin, stdout=stdout, stderr=stderr, pass_fds=(watched,),
@@ -48,7 +48,7 @@ class ShellCommand:
             os.close(watched)
 
     def states(self) -> Mapping[int, str]:
-        """Return the kernel's state of each of its processes, by pid."""
+        """Return psutil's status of each of its processes, by pid."""
         return supervisor.descendants(self.process.pid) if self.process.poll() is None else {}
 
     def signal(self, number: int) -> None:

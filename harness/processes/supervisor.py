@@ -4,7 +4,7 @@ It kills them all when the descriptor's pipe is closed, which the kernel does wh
 holds its other end dies. It also does when the shell exits, as a service manager would. SIGTERM is
 passed on to all of them, and they may then take their time. The exit status is the shell's.
 
-It is started as a script without site packages, so it imports only the standard library.
+It is started as a script, so it imports nothing of the harness.
 """
 
 import ctypes
@@ -13,35 +13,39 @@ import signal
 import sys
 import threading
 from contextlib import suppress
-from pathlib import Path
+
+import psutil
 
 _PR_SET_CHILD_SUBREAPER = 36
 """Orphans become children of this process, so even a daemon stays a descendant (prctl(2))."""
+_POLL_S = 0.02
 
 
 def descendants(pid: int) -> dict[int, str]:
-    """Return the state of each living descendant of a process, such as R or T, by pid."""
-    children: dict[int, list[tuple[int, str]]] = {}
-    for entry in os.listdir("/proc"):
-        if entry.isdecimal():
-            with suppress(OSError, ValueError):
-                # The command name in parentheses may contain spaces.
-                stat = Path(f"/proc/{entry}/stat").read_bytes().rpartition(b")")[2]
-                state, parent = stat.split()[:2]
-                children.setdefault(int(parent), []).append((int(entry), state.decode()))
-    states, parents = {}, [pid]
-    while parents:
-        for child, state_name in children.pop(parents.pop(), ()):
-            parents.append(child)
-            if state_name != "Z":
-                states[child] = state_name
+    """Return psutil's status of each living descendant of a process, by pid.
+
+    Only Linux keeps orphans in the tree, so the members of a session that it leads count too.
+    """
+    members: set[psutil.Process] = set()
+    with suppress(psutil.Error):
+        members.update(psutil.Process(pid).children(recursive=True))
+    for other in psutil.pids():
+        with suppress(OSError, psutil.Error):
+            if other not in (0, pid) and os.getsid(other) == pid:
+                members.add(psutil.Process(other))
+    states = {}
+    for member in members:
+        with suppress(psutil.Error):
+            if (status := member.status()) != psutil.STATUS_ZOMBIE:
+                states[member.pid] = str(status)
     return states
 
 
 def signal_descendants(pid: int, number: int) -> bool:
     """Send a signal to all descendants of a process; return whether any could be signalled."""
     has_sent = False
-    for child in descendants(pid):
+    # Parents first, so that a shell does not see its child end.
+    for child in sorted(descendants(pid)):
         with suppress(ProcessLookupError, PermissionError):
             os.kill(child, number)
             has_sent = True
@@ -56,7 +60,8 @@ def _kill_all() -> None:
 
 def main(watched: int, command: str) -> int:
     """Run the command, and return its exit status once all of its processes have exited."""
-    ctypes.CDLL(None).prctl(_PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
+    with suppress(AttributeError):
+        ctypes.CDLL(None).prctl(_PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
     is_stopping = threading.Event()
 
     def stop(*_: object) -> None:
@@ -81,6 +86,9 @@ def main(watched: int, command: str) -> int:
                 code = os.waitstatus_to_exitcode(status)
                 if not is_stopping.is_set():
                     _kill_all()
+    # Without prctl, an orphan may still be shutting down.
+    while descendants(os.getpid()):
+        threading.Event().wait(_POLL_S)
     return code if code >= 0 else 128 - code
 
 

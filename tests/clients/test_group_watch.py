@@ -3,6 +3,7 @@
 import os
 import signal
 
+import psutil
 import pytest
 
 from harness.core.wait import wait_until
@@ -22,7 +23,7 @@ def test_a_dead_process_is_restarted_and_none_is_left_at_the_end() -> None:
     watch.close()
 
     assert (watch.deaths, watch.view) == (1, None)
-    assert not os.path.exists(f"/proc/{second}")
+    assert not psutil.pid_exists(second)
 
 
 def test_a_hung_process_is_restarted(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -2,6 +2,8 @@
 
 from pathlib import Path
 
+import psutil
+
 from tests.suites.witnesses import shell
 
 
@@ -17,8 +19,9 @@ def loop_images(project):
 
 
 def host_loop_mounts():
-    lines = Path("/proc/mounts").read_text().splitlines()
-    return [line for line in lines if line.startswith("/dev/loop")]
+    return [
+        each for each in psutil.disk_partitions(all=True) if each.device.startswith("/dev/loop")
+    ]
 
 
 def write_error(container, folder):

@@ -7,6 +7,7 @@ import subprocess
 import sys
 from pathlib import Path
 
+import psutil
 import pytest
 import yaml
 from junitparser import JUnitXml
@@ -212,11 +213,13 @@ def test_no_process_of_the_program_outlives_a_killed_harness(tmp_path):
     words = [*CLI, "run", "--app", program, *TOPICS, "--store", tmp_path / "runs"]
     with subprocess.Popen(words, stderr=subprocess.DEVNULL) as harness:
         wait_until((tmp_path / "started").is_file, timeout_s=600, what="the program")
-        processes = [Path(f"/proc/{pid}") for pid in descendants(harness.pid)]
+        processes = list(descendants(harness.pid))
         harness.kill()
 
     try:
-        wait_until(lambda: not any(map(Path.exists, processes)), timeout_s=120, what="their end")
+        wait_until(
+            lambda: not any(map(psutil.pid_exists, processes)), timeout_s=120, what="their end"
+        )
     finally:
         execute(*CLI, "clean")
 

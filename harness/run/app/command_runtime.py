@@ -6,6 +6,8 @@ import subprocess
 from collections.abc import Mapping
 from pathlib import Path
 
+import psutil
+
 from harness.core.app import Signal
 from harness.processes.command import ShellCommand
 from harness.processes.masked_log import MaskedLog
@@ -46,7 +48,7 @@ class CommandRuntime:
         return []
 
     def is_paused(self, number: int) -> bool:
-        return set(self._running[number].states().values()) == {"T"}
+        return set(self._running[number].states().values()) == {psutil.STATUS_STOPPED}
 
     def signal(self, number: int, signal: Signal) -> None:
         self._running[number].signal(signals.Signals[signal])

@@ -10,8 +10,8 @@ import signal
 import subprocess
 import sys
 import textwrap
-from pathlib import Path
 
+import psutil
 import pytest
 
 from tests.documented import ROOT
@@ -32,7 +32,7 @@ def idle(program, *arguments, group):
 
 
 def is_stopped(process):
-    return Path(f"/proc/{process.pid}/stat").read_text().rpartition(")")[2].split()[0] == "T"
+    return psutil.Process(process.pid).status() == psutil.STATUS_STOPPED
 
 
 @pytest.fixture

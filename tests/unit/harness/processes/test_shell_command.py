@@ -6,13 +6,33 @@ import subprocess
 import sys
 from pathlib import Path
 
+import psutil
 import pytest
 
 from harness.core.wait import wait_until
 from harness.processes.command import ShellCommand
 
-DAEMON = "(setsid sh -c 'echo $$ > pid.new; mv pid.new pid; exec sleep 600' &)"
-"""Leaves its session and its parent, and writes its pid to a file."""
+DAEMON = "($DETACH sh -c 'echo $$ > pid.new; mv pid.new pid; exec sleep 600' &)"
+"""Leaves its parent, and on Linux its session, and writes its pid to a file."""
+WITHOUT_PROC = Path(__file__).parents[3] / "hosts" / "without_proc"
+
+
+@pytest.fixture(autouse=True, params=["linux", "without-proc-and-prctl"])
+def system(request, monkeypatch):
+    if request.param != "linux":
+        monkeypatch.setenv("PYTHONPATH", str(WITHOUT_PROC))
+    elif sys.platform == "linux":
+        monkeypatch.setenv("DETACH", "setsid")
+    else:
+        pytest.skip("only Linux has prctl")
+    return request.param
+
+
+def has_exited(pid):
+    try:
+        return psutil.Process(pid).status() == psutil.STATUS_ZOMBIE
+    except psutil.NoSuchProcess:
+        return True
 
 
 def daemon_in(folder):
@@ -21,7 +41,7 @@ def daemon_in(folder):
 
 
 def await_exit(pid):
-    wait_until(lambda: not Path(f"/proc/{pid}").exists(), timeout_s=60, what="the daemon's end")
+    wait_until(lambda: has_exited(pid), timeout_s=60, what="the daemon's end")
 
 
 def test_closing_a_command_kills_even_its_daemons(tmp_path):
@@ -31,7 +51,7 @@ def test_closing_a_command_kills_even_its_daemons(tmp_path):
 
     command.close()
 
-    assert not Path(f"/proc/{daemon}").exists()
+    assert has_exited(daemon)
     assert command.process.returncode == 128 + signal.SIGKILL
 
 
@@ -40,7 +60,7 @@ def test_a_command_that_exits_takes_its_daemons_with_it(tmp_path):
     command = ShellCommand(text, {"STATUS": "3"}, cwd=str(tmp_path))
 
     assert command.process.wait(60) == 3
-    assert not Path(f"/proc/{daemon_in(tmp_path)}").exists()
+    assert has_exited(daemon_in(tmp_path))
     command.close()
 
 
@@ -69,4 +89,19 @@ def test_after_sigterm_a_program_may_outlast_its_shell(tmp_path):
 
     command.process.wait(60)
     assert (tmp_path / "flushed").is_file()
+    command.close()
+
+
+def test_a_stopped_command_shows_it(tmp_path, system):
+    has_both = "os.path.exists('/proc/1') == hasattr(ctypes.CDLL(None), 'prctl')"
+    check = f"import ctypes, os; assert {has_both} == {system == 'linux'}"
+    text = f'{sys.executable} -c "{check}" && {DAEMON}; sleep 600'
+    command = ShellCommand(text, {}, cwd=str(tmp_path))
+    daemon_in(tmp_path)
+
+    def is_stopped():
+        command.signal(signal.SIGSTOP)
+        return set(command.states().values()) == {psutil.STATUS_STOPPED}
+
+    assert wait_until(is_stopped, timeout_s=60, what="all of its processes to stop")
     command.close()
