@@ -10,7 +10,7 @@ from pathlib import Path
 import pyspark
 
 from harness.core.wait import wait_until
-from verifiers.spark.session import find_java
+from harness.host.java import find_java
 
 _START_S = 300
 
@@ -23,7 +23,7 @@ class Node:
         spark = Path(pyspark.__file__).parent
         environment = {
             "PATH": os.environ["PATH"],
-            "JAVA_HOME": str(find_java().parents[1]),
+            "JAVA_HOME": str(find_java().program.parents[1]),
             "SPARK_HOME": str(spark),
             "SPARK_NO_DAEMONIZE": "1",
             "SPARK_LOCAL_IP": "127.0.0.1",

@@ -1,7 +1,5 @@
-"""The session: its Java, its settings, and what it need not ask twice."""
+"""The session: its settings, and what it need not ask twice."""
 
-import shutil
-import stat
 import subprocess
 import sys
 from pathlib import Path
@@ -10,8 +8,8 @@ from typing import Any
 import pytest
 from pyspark.sql import SparkSession
 
-from harness.core.errors import EnvironmentBroken
 from tests.bench._runs import run_child
+from tests.unit.harness.host.test_java import fake_java
 from verifiers.spark import session
 from verifiers.spark.arrow import frame_of
 from verifiers.spark.columns import INT, TEXT, struct
@@ -21,36 +19,8 @@ from verifiers.spark.session import (
     TINY_ROWS,
     archive_of,
     archive_options,
-    find_java,
     tuned,
 )
-
-
-def fake_java(home: Path, version: str) -> Path:
-    java = home / "bin" / "java"
-    java.parent.mkdir(parents=True)
-    java.write_text(f"#!/bin/sh\necho 'openjdk version \"{version}\"' >&2\n")
-    java.chmod(java.stat().st_mode | stat.S_IXUSR)
-    return java
-
-
-@pytest.fixture(autouse=True)
-def bare_machine(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    monkeypatch.delenv("JAVA_HOME", raising=False)
-    monkeypatch.setattr(shutil, "which", lambda _: None)
-    monkeypatch.setattr(session, "_USUAL_PLACES", (str(tmp_path / "usual"),))
-
-
-def test_without_java_the_error_says_how_to_get_it() -> None:
-    with pytest.raises(EnvironmentBroken, match=r"no Java was found: install a JRE"):
-        find_java()
-
-
-def test_a_java_that_is_too_old_is_named(tmp_path: Path) -> None:
-    fake_java(tmp_path / "usual", "1.8.0_402")
-
-    with pytest.raises(EnvironmentBroken, match="is version 8"):
-        find_java()
 
 
 def test_the_jvms_exception_is_reported_instead_of_its_wrapper(tmp_path: Path) -> None:
@@ -67,14 +37,6 @@ def test_the_jvms_exception_is_reported_instead_of_its_wrapper(tmp_path: Path) -
         )
 
 
-def test_java_home_is_preferred(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    fake_java(tmp_path / "usual", "17.0.15")
-    mine = fake_java(tmp_path / "mine", "21.0.1")
-    monkeypatch.setenv("JAVA_HOME", str(tmp_path / "mine"))
-
-    assert find_java() == mine
-
-
 def test_s3a_gets_the_settings_that_it_does_not_read_from_variables(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
@@ -89,16 +51,6 @@ def test_s3a_gets_the_settings_that_it_does_not_read_from_variables(
         "endpoint": "http://127.0.0.1:9000",
         "path.style.access": "true",
     }
-
-
-def test_an_old_java_home_does_not_hide_a_good_java(
-    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
-) -> None:
-    good = fake_java(tmp_path / "usual", "17.0.15")
-    fake_java(tmp_path / "old", "11.0.2")
-    monkeypatch.setenv("JAVA_HOME", str(tmp_path / "old"))
-
-    assert find_java() == good
 
 
 @pytest.mark.skipif(not Path("/proc/self/fd").is_dir(), reason="asks Linux what is open")

@@ -21,9 +21,9 @@ import pyspark
 
 from harness.core.wait import wait_until
 from harness.host.cache import cache_folder
+from harness.host.java import find_java
 from harness.machine import apt
 from tests.spark.verifying import environment
-from verifiers.spark.session import find_java
 
 SPARK_JARS = Path(pyspark.__file__).parent / "jars"
 _FETCH_S = 900
@@ -158,7 +158,7 @@ class Hdfs:
 
 def _java(conf: Path) -> list[str]:
     classpath = f"{conf}:{server_jars()}/*:{SPARK_JARS}/*"
-    return [str(find_java()), *_JVM, "-cp", classpath]
+    return [str(find_java().program), *_JVM, "-cp", classpath]
 
 
 def write_settings(file: Path, settings: Mapping[str, str]) -> None:

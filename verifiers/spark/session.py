@@ -8,9 +8,6 @@ JVMs on this machine map instead.
 import hashlib
 import logging
 import os
-import re
-import shutil
-import subprocess
 import sys
 import tempfile
 import zipfile
@@ -28,6 +25,7 @@ from pyspark.sql import SparkSession
 
 from harness.core.errors import EnvironmentBroken, SparkEnded
 from harness.host.cache import cache_folder
+from harness.host.java import find_java
 from verifiers.spark import storage
 from verifiers.spark.errors import first_line
 from verifiers.spark.hadoop import hadoop_files
@@ -45,7 +43,6 @@ OPTIMISED_ROWS = 5_000_000
 """Below this, the JVM's optimising compiler takes more time than it saves."""
 MANY_ROWS = 50_000_000
 """Below this, adaptive query execution costs more time than it saves."""
-OLDEST_JAVA = 17
 _SHORT = "spark.kafkaChaos.shortHistory"
 _OFF_IF_SHORT = (
     "spark.sql.constraintPropagation.enabled",
@@ -53,9 +50,6 @@ _OFF_IF_SHORT = (
     "spark.sql.codegen.aggregate.map.twolevel.enabled",
 )
 """Optimisations that take longer to plan than they save on a short history."""
-_VERSION = re.compile(r'version "(?:1\.)?(\d+)')
-_USUAL_PLACES = ("/usr/lib/jvm/default-java", "/usr/lib/jvm/java-21-openjdk-amd64",
-                 "/usr/lib/jvm/java-17-openjdk-amd64")  # fmt: skip
 
 
 def open_session(
@@ -80,7 +74,7 @@ def open_session(
     active = SparkSession.getActiveSession()
     if active is not None and active.sparkContext.master == wanted:
         return active
-    java = find_java()
+    java = find_java().program
     archive = [f'"-XX:ArchiveClassesAtExit={archive_to}"'] if archive_to else archive_options(java)
     compiler = ["-XX:TieredStopAtLevel=1"] if rows < OPTIMISED_ROWS else []
     conf = _configuration(wanted, heap_mib, [*compiler, *archive])
@@ -281,43 +275,6 @@ def tuned(session: SparkSession, *, rows: int) -> Iterator[None]:
 def is_short(session: SparkSession) -> bool:
     """Return whether the session is `tuned` for a history that one local task can process."""
     return session.conf.get(_SHORT, None) is not None
-
-
-def find_java() -> Path:
-    """Return a Java 17+ executable from JAVA_HOME, the PATH or Debian's default locations.
-
-    Raises:
-        EnvironmentBroken: none was found.
-    """
-    found: list[str] = []
-    chosen, on_path = os.environ.get("JAVA_HOME"), shutil.which("java")
-    candidates = [Path(home) / "bin" / "java" for home in (chosen, *_USUAL_PLACES) if home]
-    if on_path is not None:
-        candidates.insert(1 if chosen else 0, Path(on_path).resolve())
-    for candidate in candidates:
-        version = _version_of(candidate)
-        if version is not None and version >= OLDEST_JAVA:
-            return candidate
-        if version is not None:
-            found.append(f"{candidate} is version {version}")
-    tried = "; ".join(found) or "no Java was found"
-    raise EnvironmentBroken(
-        f"The verifier needs Java {OLDEST_JAVA} or later, and {tried}: "
-        "install a JRE (Debian: apt-get install openjdk-17-jre-headless) or set JAVA_HOME."
-    )
-
-
-def _version_of(java: Path) -> int | None:
-    if not java.is_file():
-        return None
-    try:
-        process = subprocess.run(  # noqa: S603  (the path is not untrusted input)
-            [str(java), "-version"], capture_output=True, text=True, timeout=20, check=False
-        )
-    except (OSError, subprocess.TimeoutExpired):
-        return None
-    match = _VERSION.search(process.stderr + process.stdout)
-    return int(match[1]) if match else None
 
 
 def _configuration(master: str, heap_mib: int, flags: Sequence[str]) -> SparkConf:

@@ -17,8 +17,9 @@ from pyspark.sql.pandas.types import to_arrow_schema
 
 from harness.core.errors import EnvironmentBroken
 from harness.core.op import value_of
+from harness.host.java import find_java
 from verifiers.run_folder.schema import HISTORY_SCHEMAS
-from verifiers.spark.session import TINY_ROWS, archive_of, find_java, open_session
+from verifiers.spark.session import TINY_ROWS, archive_of, open_session
 from verifiers.verdict.job import verify
 
 _DUMP_S = 120
@@ -32,7 +33,7 @@ def make_archive() -> Path:
     Building stops the process's only JVM, so nothing can be verified in this process afterwards.
     Raises EnvironmentBroken if there is no Java or the JVM wrote no archive.
     """
-    archive = archive_of(find_java())
+    archive = archive_of(find_java().program)
     if archive.is_file():
         return archive
     # Another process may be building one too. The last to finish wins.
