@@ -12,7 +12,7 @@ from faults.support.checks import killed
 from faults.support.node_version import version_of
 from harness.core.cluster import Broker, Cluster, Nodes, ProcessState
 from harness.core.errors import ClusterBroken, WaitTimeout
-from harness.core.hit import Hit
+from harness.core.hit import ERROR_NS, Hit
 from harness.core.wait import wait_until
 
 EXIT_S = 15.0
@@ -72,6 +72,7 @@ class Armed:
             if hit := response["hit"]:
                 where = f" on {hit['partition']}" if hit["partition"] else ""
                 details = {"thread": hit["thread"], "partition": hit["partition"] or None}
+                details |= {key: hit[key] for key in hit.keys() & {ERROR_NS}}
                 new.append(
                     Hit(node=victim.node_id, at_ns=hit["at_ns"], what=what + where, details=details)
                 )

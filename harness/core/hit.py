@@ -7,6 +7,8 @@ from typing import Any
 HITS = "hits"
 HIT_COUNT = "hit_count"
 """The keys in `Evidence.details`."""
+ERROR_NS = "error_ns"
+"""The key in `Hit.details` of the error of times that were converted from the engine's clock."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -23,6 +25,11 @@ class Hit:
     at_ns: int
     what: str
     details: Mapping[str, Any] = field(default_factory=dict)
+
+    @property
+    def error_ns(self) -> int:
+        """How far `at_ns` and the times in `details` can be off, either way."""
+        return int(self.details.get(ERROR_NS, 0))
 
 
 def hit_details(hits: Iterable[Hit], count: int | None = None) -> dict[str, Any]:

@@ -121,13 +121,13 @@ class RecordedFault:
     def started_ns(self, node: int) -> int | None:
         """Return the start time of the process that a victim had after healing.
 
-        None if it is not recorded or is outside the fault's interval. That can happen because the
-        kernel's start time includes the time the machine slept, and the monotonic clock does not.
+        None if it is not recorded or is outside the fault's interval. Earlier releases stored only
+        the kernel's start time, which includes the time that the machine slept.
         """
         process = self.details("heal").get("process", {}).get(str(node))
         if not process:
             return None
-        start_ns = int(process["start_ticks"]) * _TICK_NS
+        start_ns = int(process.get("started_ns") or int(process["start_ticks"]) * _TICK_NS)
         return start_ns if self.covers(start_ns) else None
 
     def verdict_entry(self, origin_ns: int) -> VerifiedFault:

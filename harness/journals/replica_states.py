@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from harness.core.errors import HistoryUnreadable
+from harness.journals.clock import EngineClock
 from harness.journals.faults import FOR_EVER_NS
 
 REPLICA_STATES = "replica-states.log"
@@ -32,6 +33,7 @@ class ReplicaState(NamedTuple):
         epoch, version: the leader epoch and the partition epoch that the broker knows. For the
             metadata log, `epoch` is the last one in the log.
         isr: without pending changes; empty unless the broker acts as the leader.
+        error_ns: how much later both times can be, if they were converted from another clock.
     """
 
     broker: int
@@ -44,21 +46,23 @@ class ReplicaState(NamedTuple):
     version: int = 0
     min_isr: int = 0
     isr: tuple[int, ...] = ()
+    error_ns: int = 0
 
     @property
     def reached_ns(self) -> int:
         """The replica had these values by this time."""
-        return self.first_ns + READING_NS
+        return self.first_ns + READING_NS + self.error_ns
 
     def line(self, partition: str) -> str:
         isr = ",".join(map(str, self.isr)) or "-"
-        return f"R {partition} {' '.join(map(str, self[1:-1]))} {isr} .\n"
+        return f"R {partition} {' '.join(map(str, self[1:-2]))} {isr} .\n"
 
 
 class DerivedState(NamedTuple):
     """The DERIVED_PARTS of a log that is committed from 0 to `end`, and ends in `epoch`.
 
     The producers are those that Kafka cannot have expired, and stay the same until `expiry_ns`.
+    `error_ns` is as in `ReplicaState`.
     """
 
     broker: int
@@ -67,6 +71,7 @@ class DerivedState(NamedTuple):
     epoch: int
     parts: tuple[str, ...]
     expiry_ns: int = FOR_EVER_NS
+    error_ns: int = 0
 
 
 @dataclass(slots=True)
@@ -76,6 +81,28 @@ class NodeStates:
     replicas: dict[str, list[ReplicaState]] = field(default_factory=lambda: defaultdict(list))
     derived: dict[str, list[DerivedState]] = field(default_factory=lambda: defaultdict(list))
     clock: list[tuple[int, int]] = field(default_factory=list)
+
+    def convert(self, clock: EngineClock) -> None:
+        """Replace each time by the earliest that it can be on the harness's clock."""
+        for own in self.replicas.values():
+            # The bounds must stay in order, and the order of the file narrows them.
+            last_ns = latest_ns = -FOR_EVER_NS
+            for number, state in enumerate(own):
+                first, last = clock.span_ns(state.first_ns), clock.span_ns(state.last_ns)
+                first_ns, latest_ns = max(first[0], last_ns), max(first[1], latest_ns)
+                last_ns = max(last[0], first_ns)
+                error_ns = max(latest_ns - first_ns, last[1] - last_ns, 0)
+                latest_ns = first_ns + error_ns
+                own[number] = state._replace(first_ns=first_ns, last_ns=last_ns, error_ns=error_ns)
+        for derived in self.derived.values():
+            for number, each in enumerate(derived):
+                first_ns, last_ns = clock.span_ns(each.time_ns)
+                expiry_ns = each.expiry_ns
+                if expiry_ns < FOR_EVER_NS:
+                    expiry_ns = clock.span_ns(expiry_ns)[0]
+                derived[number] = each._replace(
+                    time_ns=first_ns, error_ns=last_ns - first_ns, expiry_ns=expiry_ns
+                )
 
 
 def read_replica_states(file: Path, broker: int) -> NodeStates:

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from typing import Literal, TypeVar
 
 from harness.journals.files import LinesFile
+from harness.journals.records import optional
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -18,10 +19,11 @@ class Sample:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ClockSample(Sample):
-    """The wall clock of the brokers' machine, in ns since 1970."""
+    """The wall clock of the brokers' machine, in ns since 1970, and its monotonic clock."""
 
     sample: Literal["clock"] = "clock"
     host_ns: int
+    monotonic_ns: int | None = optional()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

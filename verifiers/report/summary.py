@@ -99,7 +99,7 @@ def _limit(line: str, *, is_long: bool) -> int:
         ("  again:", "  report:", "  shrink:", "  bug report:", "  this case", "  these cases")
     ):
         return 4000
-    return 400 if is_long or line.startswith("  matches ") else 200
+    return 400 if is_long or line.startswith(("  matches ", "  invariants")) else 200
 
 
 def markdown(record: RunRecord) -> str:

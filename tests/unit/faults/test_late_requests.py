@@ -40,6 +40,12 @@ def test_a_delivered_request_belongs_to_the_process_in_its_client_id(app_formats
     ]  # fmt: skip
 
 
+def test_the_error_of_the_engines_clock_widens_the_request_by_no_more_than_itself():
+    (row,) = rows(RequestHold(), ENTRY | {"answered_ns": 6, "error_ns": 2})
+
+    assert (row["held_ns"], row["delivered_ns"], row["answered_ns"]) == (1, 3, 8)
+
+
 def test_a_request_without_a_response_may_take_effect_at_any_time():
     assert [row["answered_ns"] for row in rows(RequestHold(), ENTRY)] == [FOR_EVER_NS]
 

@@ -27,6 +27,7 @@ from verifiers.catalogue.history import (
     transaction_of,
 )
 from verifiers.catalogue.logs import logged, logged_about
+from verifiers.facts.timeline import late_requests
 from verifiers.facts.timeline.late_requests import delivered_late, sender_of, stalls
 
 _FIRST_TRANSACTION_VERSION_2 = (4, 0)
@@ -127,9 +128,9 @@ def _held_end_txns(evidence: RunEvidence, process: int) -> list[tuple[int, int, 
     """Return when each of a client's held requests was held, delivered and answered."""
     return [
         (
-            hit.details["hit_ns"],
-            hit.at_ns,
-            hit.details.get("answered_ns", hit.at_ns + _UNANSWERED_NS),
+            hit.details["hit_ns"] - hit.error_ns,
+            hit.at_ns - hit.error_ns,
+            late_requests.answered_ns(hit) or hit.at_ns + _UNANSWERED_NS,
         )
         for fault in evidence.run.journal
         for hit in delivered_late(fault)

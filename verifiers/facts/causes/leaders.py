@@ -183,7 +183,7 @@ def _died_ns(fault: RecordedFault, node: int) -> int | None:
     if not fault.traits.is_crash or node not in fault.victims:
         return None
     if fault.traits.hits_code:
-        return next((hit.at_ns for hit in fault.hits if hit.node == node), None)
+        return next((hit.at_ns + hit.error_ns for hit in fault.hits if hit.node == node), None)
     return fault.injected_ns
 
 

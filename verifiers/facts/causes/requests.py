@@ -84,7 +84,8 @@ def _window(
     process: int | None,
 ) -> CauseWindow:
     times_ns = [hit.details.get(name, hit.at_ns) for hit in hits for name in _TIMES]
-    from_ns = min(times_ns)
+    error_ns = max(hit.error_ns for hit in hits)
+    from_ns = min(times_ns) - error_ns
     more = f" and {len(hits) - 1:,} more" if len(hits) > 1 else ""
     name = fault_text(fault.name, fault.id)
     return CauseWindow(
@@ -92,7 +93,7 @@ def _window(
         text=f"{hits[0].what} at {at(events, from_ns)}{more}, by {name}",
         at_ns=from_ns,
         from_ns=from_ns,
-        to_ns=max(times_ns) + aftermath_ns,
+        to_ns=max(times_ns) + error_ns + aftermath_ns,
         process=process,
         attempts=sum(map(_attempts, hits)),
     )

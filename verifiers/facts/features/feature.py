@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from typing import Any
 
 from pyspark.sql import DataFrame, SparkSession
 
@@ -14,8 +15,8 @@ from verifiers.facts.replicas.comparison import ReplicaComparison
 from verifiers.run_folder.folder import RunInput
 from verifiers.run_folder.shared_job import JobRun
 
-Figures = Mapping[str, int]
-"""Counts about one run, from which evidence rules decide whether the feature was exercised."""
+Figures = Mapping[str, Any]
+"""Mostly counts, from which evidence rules decide whether a run exercised the feature."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

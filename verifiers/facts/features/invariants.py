@@ -10,6 +10,8 @@ from verifiers.spark.arrow import frame_of
 from verifiers.spark.columns import INT, LONG, TEXT, struct
 
 INVARIANTS = "invariants"
+NOT_CHECKED = "not_checked"
+"""The figure that has the reason for each invariant with a count of 0."""
 NOT_RECORDED = "the run did not record the states of its replicas"
 
 VIOLATIONS_SCHEMA = struct(
@@ -25,10 +27,11 @@ VIOLATIONS_SCHEMA = struct(
 )
 def invariants(inputs: FeatureInputs) -> FeatureFrames:
     """The violations of the replication protocol's invariants."""
-    rows, figures = list[tuple[object, ...]](), {}
+    rows, figures = list[tuple[object, ...]](), dict[int, dict[str, object]]()
     for member in inputs.members:
         findings = check_invariants(inputs.events[member.number])
         figures[member.number] = {str(each): findings.checked[each] for each in Invariant}
+        figures[member.number][NOT_CHECKED] = findings.why_not_checked()
         rows += [
             (
                 member.named(each.tp[0]), each.tp[1], str(each.invariant), each.kind, each.broker,

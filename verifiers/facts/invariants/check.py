@@ -7,6 +7,7 @@ from itertools import zip_longest
 
 from harness.core.grouping import by_key
 from harness.core.version import FIRST_STRICT_MIN_ISR, numbers
+from harness.journals.clock import Span
 from harness.journals.faults import FOR_EVER_NS, RecordedFault
 from harness.journals.internal_topics import INTERNAL_TOPICS
 from harness.journals.log_starts import read_log_starts
@@ -16,7 +17,6 @@ from verifiers.facts.invariants import derived_state, membership, offsets, quoru
 from verifiers.facts.invariants.evidence import Evidence
 from verifiers.facts.invariants.findings import Findings
 from verifiers.facts.invariants.partition import Damage, PartitionHistory
-from verifiers.facts.timeline.clock import Span
 from verifiers.run_folder.folder import TopicPartition, partition_name
 from verifiers.run_folder.internal_topics import internal_settings
 
@@ -60,6 +60,7 @@ def check_invariants(events: RunEvents) -> Findings:
         ]
         derived_state.check_derived(history, derived, _varying_parts(events), findings)
     _check_quorum(metadata, events, evidence, findings)
+    findings.why_no_readings = evidence.why_no_readings
     return findings
 
 

@@ -25,12 +25,15 @@ def check_derived(
     known = (
         each
         for each in states
-        if each.epoch >= 0 and not history.is_damaged(each.broker, each.time_ns)
+        if each.epoch >= 0
+        and not history.is_damaged(each.broker, each.time_ns)
+        and not history.is_damaged(each.broker, each.time_ns + each.error_ns)
     )
     for first, *others in by_key(known, lambda each: (each.end, each.epoch)).values():
         for other in others:
             findings.checked[Invariant.DERIVED_STATE] += 1
-            may_expire = max(first.time_ns, other.time_ns) >= min(first.expiry_ns, other.expiry_ns)
+            read_ns = max(each.time_ns + each.error_ns for each in (first, other))
+            may_expire = read_ns >= min(first.expiry_ns, other.expiry_ns)
             skipped = (*ignored, "producers") if may_expire else ignored
             for number, kind in enumerate(DERIVED_PARTS):
                 if kind not in skipped and first.parts[number] != other.parts[number]:

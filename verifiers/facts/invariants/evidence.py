@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from operator import attrgetter
 from pathlib import Path
 
+from harness.journals.clock import EngineClock
 from harness.journals.replica_states import REPLICA_STATES, NodeStates, read_replica_states
 from harness.journals.run_dir import RunDir
 from verifiers.facts.causes.run_events import RunEvents
@@ -14,6 +15,8 @@ from verifiers.run_folder.broker_logs import broker_logs, logged_ms, utc_offset_
 from verifiers.run_folder.folder import partition_name
 
 _SAME_CLOCK_NS = 100_000_000
+_NO_SAMPLER = "the nodes ran without the sampler"
+_UNKNOWN_CLOCK = "the offset of the nodes' clock was not measured"
 _CLEANS = re.compile(
     r"Building offset map for log (\S+) for \d+ segments in offset range \[(\d+), (\d+)\)"
 )
@@ -52,7 +55,8 @@ class Evidence:
     """The records of one run since the start of its load.
 
     Attributes:
-        nodes: by node id; empty if the Docker host has another monotonic clock than the harness.
+        nodes: by node id, on the harness's clock.
+        why_no_readings: why `nodes` has none; empty if it has some.
         truncations, cleanings: by partition name, in order.
     """
 
@@ -66,12 +70,7 @@ class Evidence:
             self._read_log(node, log)
             if (file := log.with_name(REPLICA_STATES)).is_file():
                 self.nodes[node] = read_replica_states(file, node)
-        if not any(
-            self._is_our_clock(node, *line)
-            for node, own in self.nodes.items()
-            for line in own.clock
-        ):
-            self.nodes = {}
+        self.why_no_readings = self._convert_times(events.timeline.clock.monotonic)
         for cut in (cut for cut in events.truncations if not (cut.cause or cut.is_emptied)):
             if event := self.timed(cut.broker, cut.at_ms, cut.to):
                 self.truncations[partition_name(cut.topic_partition)].append(event)
@@ -87,9 +86,20 @@ class Evidence:
             return None
         return Logged(broker=node, after_ns=span[0], by_ns=span[1], offset=offset)
 
-    def _is_our_clock(self, node: int, time_ns: int, wall_ms: int) -> bool:
-        line = self.timed(node, wall_ms)
-        return line is not None and abs(line.by_ns - time_ns) < _SAME_CLOCK_NS
+    def _convert_times(self, clock: EngineClock) -> str:
+        """Convert the nodes' times, or drop their readings and return the reason."""
+        lines = [(node, *line) for node, own in self.nodes.items() for line in own.clock]
+        if not any(
+            (line := self.timed(node, wall_ms))
+            and abs(line.by_ns - clock.span_ns(time_ns)[1]) < _SAME_CLOCK_NS
+            for node, time_ns, wall_ms in lines
+        ):
+            self.nodes = {}
+            return _UNKNOWN_CLOCK if lines else _NO_SAMPLER
+        if not clock.is_ours:
+            for own in self.nodes.values():
+                own.convert(clock)
+        return ""
 
     def _read_log(self, node: int, log: Path) -> None:
         utc_offset_ms, started_ns = utc_offset_of(log), 0

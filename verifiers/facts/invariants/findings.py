@@ -22,6 +22,16 @@ class Invariant(StrEnum):
     DERIVED_STATE = "derived-state-divergence"
 
 
+_NO_OCCASION = {
+    Invariant.WATERMARK: "no follower was read in an ISR",
+    Invariant.COMPLETENESS: "no record was committed",
+    Invariant.MEMBERSHIP: "no leader or ISR changed",
+    Invariant.TRUNCATION: "no replica with committed records truncated",
+    Invariant.REMOVAL: "no compaction or DeleteRecords was seen",
+    Invariant.QUORUM: "no KRaft quorum of several voters was seen",
+    Invariant.DERIVED_STATE: "no two whole logs were idle at one offset",
+}
+
 Step = tuple[int, str, str]
 """A time, who acted or was observed, and a text for display."""
 
@@ -46,6 +56,15 @@ class Findings:
 
     checked: Counter[Invariant] = field(default_factory=Counter)
     violations: dict[tuple[object, ...], Violation] = field(default_factory=dict)
+    why_no_readings: str = ""
+
+    def why_not_checked(self) -> dict[str, str]:
+        """Return the reason for each invariant that was never checked."""
+        return {
+            str(each): reason if each is Invariant.MEMBERSHIP else self.why_no_readings or reason
+            for each, reason in _NO_OCCASION.items()
+            if not self.checked[each]
+        }
 
     def add(self, each: Violation) -> None:
         self.violations.setdefault(

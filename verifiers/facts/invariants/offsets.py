@@ -30,7 +30,8 @@ def check_members(history: PartitionHistory, findings: Findings) -> None:
             is_excused = history.is_damaged if broker in state.isr else history.is_unregistered
             for reading, time_ns in _readings_during(history, broker, state):
                 commit = history.committed(state.leader_epoch, time_ns)
-                if commit is None or is_excused(broker, time_ns):
+                times_ns = {time_ns, time_ns + reading.error_ns}
+                if commit is None or any(is_excused(broker, each) for each in times_ns):
                     continue
                 findings.checked[Invariant.COMPLETENESS] += 1
                 findings.checked[Invariant.WATERMARK] += broker in state.isr and not reading.isr
@@ -55,7 +56,7 @@ def _readings_during(
 ) -> Iterator[tuple[ReplicaState, int]]:
     """Yield a replica's values during a state, each with the last time at which both held."""
     for reading in history.since(broker, state.from_ns):
-        time_ns = min(reading.last_ns, state.to_ns - READING_NS)
+        time_ns = min(reading.last_ns, state.to_ns - READING_NS - reading.error_ns)
         if time_ns < max(reading.first_ns, state.from_ns):
             return
         yield reading, time_ns

@@ -4,7 +4,7 @@ from collections.abc import Callable, Sequence
 from itertools import takewhile
 
 from harness.journals.log_starts import LogStart
-from harness.journals.replica_states import READING_NS
+from harness.journals.replica_states import READING_NS, ReplicaState
 from verifiers.facts.causes.window import states_during
 from verifiers.facts.invariants.evidence import Logged
 from verifiers.facts.invariants.findings import Findings, Invariant, Violation, reading_step
@@ -24,10 +24,7 @@ def check_cleaner(history: PartitionHistory, passes: Sequence[Logged], findings:
             around.append(reading)
             if reading.last_ns >= each.by_ns:
                 break
-        if (
-            not around
-            or not around[-1].first_ns - _SAME_PROCESS_NS <= each.by_ns <= around[-1].last_ns
-        ):
+        if not around or around[-1].last_ns < each.by_ns or _is_later(around[-1], each.by_ns):
             continue
         # Under a new leader, a follower's high watermark can fall.
         if around[0].epoch != around[-1].epoch or around[0].reached_ns > each.after_ns:
@@ -63,11 +60,12 @@ def check_deletions(
             continue
         for broker in states[0].replicas:
             reading = next(history.since(broker, request.answered_ns), None)
-            if reading is None or reading.first_ns > request.answered_ns + _SAME_PROCESS_NS:
+            if reading is None or _is_later(reading, request.answered_ns):
                 continue
             time_ns = max(reading.first_ns, request.answered_ns)
             joined_ns = _known_alive_ns(history, broker, states[0].leader_epoch, request.asked_ns)
-            if joined_ns is None or not stayed_alive(broker, joined_ns, time_ns + READING_NS):
+            read_ns = time_ns + READING_NS + reading.error_ns
+            if joined_ns is None or not stayed_alive(broker, joined_ns, read_ns):
                 continue
             findings.checked[Invariant.REMOVAL] += 1
             if reading.start < request.offset:
@@ -84,6 +82,11 @@ def check_deletions(
                         steps=steps,
                     )
                 )  # fmt: skip
+
+
+def _is_later(reading: ReplicaState, time_ns: int) -> bool:
+    """Return whether a reading may come from a later process than the one at a time."""
+    return reading.first_ns + reading.error_ns > time_ns + _SAME_PROCESS_NS
 
 
 def _known_alive_ns(history: PartitionHistory, broker: int, epoch: int, by_ns: int) -> int | None:

@@ -7,34 +7,34 @@ of the machine's clock, and the order of a log narrows them again.
 """
 
 import math
-from bisect import bisect_left
 from collections import deque
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from itertools import pairwise
 from operator import attrgetter
 
+from harness.journals.clock import (
+    NEAREST_SAMPLES,
+    UNSAMPLED_NS,
+    EngineClock,
+    Reading,
+    Span,
+    span_by,
+)
 from harness.journals.faults import FOR_EVER_NS, RecordedFault
-from harness.journals.machine import DRIFT_IN, ClockStep, clock_step
+from harness.journals.machine import ClockStep, clock_step
 from harness.journals.samples import ClockSample, Sample, samples_of
 
-_NEAREST_SAMPLES = 4
 _MS_NS = 1_000_000
-_UNSAMPLED_NS = 600 * 10**9
-"""Nodes write timestamps for less than this before the first sample and after the last."""
 _DISORDER_NS = 10**9
 """A record's timestamp is taken at most this long before that of the previous record of its log."""
-
-Span = tuple[int, int]
-"""The earliest and the latest time of an event on the harness's clock."""
-_Reading = tuple[int, int, int]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class _Period:
     """The readings between two steps back, and the longest that this period can have lasted."""
 
-    readings: tuple[_Reading, ...]
+    readings: tuple[Reading, ...]
     from_ns: int
     to_ns: int
 
@@ -69,19 +69,26 @@ class BrokerClock:
 
     A reading is its time in ns since the epoch, and the lowest and highest possible offset from
     that to the harness's clock. `narrowed` has the spans that `in_order` found, by timestamp.
-    A clock that was set back has shown some times twice, so it also has `periods`.
+    A clock that was set back has shown some times twice, so it also has `periods`. `monotonic`
+    is the other clock of the same machine.
     """
 
-    readings: tuple[_Reading, ...] = ()
+    readings: tuple[Reading, ...] = ()
     periods: tuple[_Period, ...] = ()
     shifts: tuple[ClockShift, ...] = ()
     narrowed: Mapping[int, Span] = field(default_factory=dict)
+    monotonic: EngineClock = field(default_factory=EngineClock, compare=False)
 
     @classmethod
     def read(cls, samples: Iterable[Sample], faults: Iterable[RecordedFault] = ()) -> "BrokerClock":
         """Return the clock that the lines of samples.jsonl describe."""
         own = samples_of(ClockSample, samples)
-        return cls(readings=_readings(own), periods=_periods(own), shifts=clock_shifts(faults))
+        return cls(
+            readings=_readings(own),
+            periods=_periods(own),
+            shifts=clock_shifts(faults),
+            monotonic=EngineClock(own),
+        )
 
     def of_nodes(self, nodes: Collection[int]) -> "BrokerClock":
         """Return the clock for timestamps that one of these nodes wrote."""
@@ -138,10 +145,10 @@ class BrokerClock:
     def _unshifted_spans(self, at_ms: int) -> list[Span]:
         """Return a span for each time that the machine's own clock showed a timestamp."""
         if not self.periods:
-            return [_span_by(self.readings, at_ms)] if self.readings else []
+            return [span_by(self.readings, at_ms * _MS_NS, _MS_NS)] if self.readings else []
         near, far = list[Span](), list[Span]()
         for period in self.periods:
-            first_ns, last_ns = _span_by(period.readings, at_ms)
+            first_ns, last_ns = span_by(period.readings, at_ms * _MS_NS, _MS_NS)
             span = max(first_ns, period.from_ns), min(last_ns, period.to_ns)
             if span[0] <= span[1]:
                 (near if _is_during(period.readings, at_ms) else far).append(span)
@@ -150,7 +157,7 @@ class BrokerClock:
 
 def sampled_steps(samples: Iterable[Sample]) -> list[ClockStep]:
     """Return the steps of the brokers' clock that its samples show, in order."""
-    steps, recent = [], deque[ClockSample](maxlen=2 * _NEAREST_SAMPLES)
+    steps, recent = [], deque[ClockSample](maxlen=2 * NEAREST_SAMPLES)
     for sample in sorted(samples_of(ClockSample, samples), key=attrgetter("asked_ns")):
         # A slow sample agrees with those on both sides of a small step.
         if step := next(filter(None, (clock_step(each, sample) for each in recent)), None):
@@ -160,7 +167,7 @@ def sampled_steps(samples: Iterable[Sample]) -> list[ClockStep]:
     return steps
 
 
-def _readings(samples: Iterable[ClockSample]) -> tuple[_Reading, ...]:
+def _readings(samples: Iterable[ClockSample]) -> tuple[Reading, ...]:
     return tuple(
         sorted((s.host_ns, s.asked_ns - s.host_ns, s.answered_ns - s.host_ns) for s in samples)
     )
@@ -181,28 +188,8 @@ def _periods(samples: Sequence[ClockSample]) -> tuple[_Period, ...]:
     )
 
 
-def _is_during(readings: Sequence[_Reading], at_ms: int) -> bool:
-    return readings[0][0] - _UNSAMPLED_NS <= at_ms * _MS_NS <= readings[-1][0] + _UNSAMPLED_NS
-
-
-def _span_by(readings: Sequence[_Reading], at_ms: int) -> Span:
-    """Return the span of a timestamp, given readings of a clock that was not set back."""
-    shown_ns = at_ms * _MS_NS
-    place = bisect_left(readings, (shown_ns,))
-    around = readings[max(0, place - _NEAREST_SAMPLES) : place + _NEAREST_SAMPLES]
-    drifts = [abs(shown_ns - host_ns) // DRIFT_IN for host_ns, _, _ in around]
-    least = max(low - drift for (_, low, _), drift in zip(around, drifts, strict=True))
-    most = min(high + drift for (_, _, high), drift in zip(around, drifts, strict=True))
-    if least <= most:
-        return shown_ns + least, shown_ns + _MS_NS + most
-    # The samples contradict each other, so the clock was set forward in between. A virtual machine
-    # does that to catch up after a pause. It still shows the order.
-    before = [host_ns + low for host_ns, low, _ in around if host_ns <= shown_ns]
-    after = [host_ns + high for host_ns, _, high in around if host_ns >= shown_ns + _MS_NS]
-    return (
-        max(before) if before else after[0] - _UNSAMPLED_NS,
-        min(after) if after else before[-1] + _UNSAMPLED_NS,
-    )
+def _is_during(readings: Sequence[Reading], at_ms: int) -> bool:
+    return readings[0][0] - UNSAMPLED_NS <= at_ms * _MS_NS <= readings[-1][0] + UNSAMPLED_NS
 
 
 def _covering(spans: Sequence[Span]) -> Span:

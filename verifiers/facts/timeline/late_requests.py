@@ -38,6 +38,11 @@ def delivered_late(fault: RecordedFault) -> list[Hit]:
     ]
 
 
+def answered_ns(hit: Hit) -> int | None:
+    """Return the time by which the broker had responded to a held request, if it did."""
+    return hit.details["answered_ns"] + hit.error_ns if "answered_ns" in hit.details else None
+
+
 def late_requests(
     faults: Sequence[RecordedFault], processes: Sequence[int], origin_ns: int = 0
 ) -> Iterator[Mapping[str, Any]]:
@@ -52,9 +57,9 @@ def late_requests(
                     yield {
                         "process": process,
                         "api": hit.details["api"],
-                        "held_ns": hit.details["hit_ns"],
-                        "delivered_ns": hit.at_ns,
-                        "answered_ns": hit.details.get("answered_ns", FOR_EVER_NS),
+                        "held_ns": hit.details["hit_ns"] - hit.error_ns,
+                        "delivered_ns": hit.at_ns - hit.error_ns,
+                        "answered_ns": answered_ns(hit) or FOR_EVER_NS,
                         "cause": f"{hit.what}, which {fault_text(fault.name, fault.id)} delivered "
                         f"at {(hit.at_ns - origin_ns) / 1e9:.1f} s",
                     }

@@ -28,7 +28,10 @@ _UNUSED = 9999
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class _Setting:
-    """A partition at the start of the load. `wall_ms` is the brokers' clock at `at_ns`."""
+    """A partition at the start of the load. `wall_ms` is the brokers' clock at `at_ns`.
+
+    The brokers' monotonic clock is `ahead_ns` ahead of the harness's.
+    """
 
     copy: RunCopy
     folders: dict[int, str]
@@ -38,14 +41,15 @@ class _Setting:
     follower: int
     at_ns: int
     wall_ms: int
+    ahead_ns: int
 
     def append(self, broker: int, file: str, line: str) -> None:
         self.copy.edit_bytes(f"{self.folders[broker]}/{file}", lambda old: old + line.encode())
 
     def read(self, broker: int, end: int, *, since_ns: int) -> None:
         reading = ReplicaState(
-            broker, since_ns, self.at_ns + _ORDER_NS, 0, end, end, self.state.leader_epoch,
-            isr=self.state.isr if broker == self.leader else (),
+            broker, since_ns + self.ahead_ns, self.at_ns + _ORDER_NS + self.ahead_ns, 0, end, end,
+            self.state.leader_epoch, isr=self.state.isr if broker == self.leader else (),
         )  # fmt: skip
         self.append(broker, REPLICA_STATES, reading.line(partition_name(self.tp)))
 
@@ -82,13 +86,14 @@ def _setting(copy: RunCopy) -> _Setting:
     at_ns = max(at_ns, state.from_ns)
     clock = read_replica_states(logs[follower].with_name(REPLICA_STATES), follower).clock
     time_ns, wall_ms = first_of(clock, "the replicas were not sampled")
+    ahead_ns = time_ns - sum(contents.timeline.clock.monotonic.span_ns(time_ns)) // 2
     setting = _Setting(
         copy=copy, tp=tp, state=state, leader=leader, follower=follower, at_ns=at_ns,
         folders={node: contents.name_within(log.parent) for node, log in logs.items()},
-        wall_ms=wall_ms + (at_ns - time_ns) // 1_000_000,
+        wall_ms=wall_ms + (at_ns + ahead_ns - time_ns) // 1_000_000, ahead_ns=ahead_ns,
     )  # fmt: skip
     for folder in setting.folders.values():
-        line = f"C {at_ns + _STEP_NS} {setting.wall_ms + _STEP_NS // 1_000_000} .\n"
+        line = f"C {at_ns + ahead_ns + _STEP_NS} {setting.wall_ms + _STEP_NS // 1_000_000} .\n"
         copy.write(f"{folder}/{REPLICA_STATES}", line.encode())
     return setting
 
@@ -136,7 +141,8 @@ def other_stable_offset(copy: RunCopy) -> InjectedChange:
     """Give two replicas with the same log different last stable offsets."""
     s = _setting(copy)
     for stable, broker in enumerate((s.follower, s.leader)):
-        line = f"D {partition_name(s.tp)} {s.at_ns + 1} 1 0 none none 0:0 {stable} .\n"
+        time_ns = s.at_ns + s.ahead_ns + _STEP_NS
+        line = f"D {partition_name(s.tp)} {time_ns} 1 0 none none 0:0 {stable} .\n"
         s.append(broker, REPLICA_STATES, line)
     what = "had another last stable offset than its leader"
     return s.result(what, Invariant.DERIVED_STATE, "last-stable-offset", 1)

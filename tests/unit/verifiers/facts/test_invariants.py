@@ -69,6 +69,22 @@ FIVE_COMMITTED = (state(1, 1, (1, 2)), read(1, 10, 5, isr=(1, 2)))
     follower_lacks_a_record=([read(2, 11, 4)], "past-isr"),
     follower_has_all=([read(2, 11, 5)], ""),
     order_of_readings_unknown=([read(2, 10.005, 4)], ""),
+    order_within_the_clock_error=(
+        [read(1, 12, 6, isr=(1, 2), error_ns=ns(0.5)), read(2, 12.4, 5)],
+        "",
+    ),
+    order_beyond_the_clock_error=(
+        [read(1, 12, 6, isr=(1, 2), error_ns=ns(0.5)), read(2, 12.6, 5)],
+        "past-isr",
+    ),
+    may_have_left_within_the_clock_error=(
+        [state(11.4, 1, (1,)), read(2, 11, 4, error_ns=ns(0.5))],
+        "",
+    ),
+    left_beyond_the_clock_error=(
+        [state(11.6, 1, (1,)), read(2, 11, 4, error_ns=ns(0.5))],
+        "past-isr",
+    ),
     follower_has_left=([state(9, 1, (1,)), read(2, 11, 4)], ""),
     shrink_is_only_pending=([state(12, 1, (1,)), read(2, 11, 4)], "past-isr"),
     joins_too_early=([state(20, 1, (1, 2, 3)), read(3, 21, 4)], "joined"),

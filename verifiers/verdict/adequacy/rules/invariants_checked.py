@@ -11,7 +11,8 @@ def invariants_checked(evidence: RunEvidence) -> RuleResult:
     """If a run recorded the states of its replicas, it has those of every node, and its log.
 
     The figures count the transitions on which each invariant was checked. An invariant with a count
-    of 0 is not checked, and the other checkers still find the consequences of a violation.
+    of 0 is not checked, for the reason in `not_checked`. The other checkers still find the
+    consequences of a violation.
     """
     if INVARIANTS not in evidence.figures:
         return not_applicable(f"{NOT_RECORDED.capitalize()}.")
