@@ -27,6 +27,7 @@ RUN install -D -t /opt/kafka-chaos/faketime /usr/lib/*/faketime/libfaketimeMT.so
 COPY faketime/java /opt/kafka-chaos/faketime/
 COPY --from=jars /build/gcstorm.jar /build/mbeans.jar /build/scratch.jar /build/failpoints.jar /build/byteman.jar /opt/kafka-chaos/
 COPY --from=jars /build/replicas.jar /opt/kafka-chaos/replicas/
+COPY supervisor /opt/kafka-chaos/kafka-chaos-supervisor/
 COPY agent.py /opt/kafka-chaos/
 COPY fault_agent/ /opt/kafka-chaos/fault_agent/
 RUN python3 -m compileall -q /opt/kafka-chaos/fault_agent \

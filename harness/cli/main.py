@@ -333,7 +333,9 @@ def heal() -> None:
 
 
 def clean(
-    everything: Annotated[bool, typer.Option("--all", help="Include runs in progress.")] = False,
+    everything: Annotated[
+        bool, typer.Option("--all", help="Include runs in progress, except those of other jobs.")
+    ] = False,
 ) -> None:
     """Remove the containers, networks and volumes that runs left behind."""
     from harness.cluster import cleanup

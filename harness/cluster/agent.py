@@ -3,6 +3,8 @@
 import base64
 import json
 import logging
+import threading
+import time
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Sequence
 from contextlib import closing
@@ -21,8 +23,12 @@ from tenacity import (
 from harness.cluster.agent_channel import AgentChannel
 from harness.core.cluster import Lease
 from harness.core.errors import ClusterBroken
+from harness.core.hit import ERROR_NS
 from harness.core.wait import wait_until
+from harness.journals.clock import EngineClock
+from harness.journals.samples import ClockSample
 from harness.machine.engine import ENGINE_ERRORS
+from harness.machine.execution import STDOUT, Execution
 
 log = logging.getLogger(__name__)
 
@@ -47,6 +53,7 @@ class Agent:
         self._channel = AgentChannel(self._engine, str(container.id))
         # By fault id, the requests that may have changed something.
         self._changes: defaultdict[str, set[str]] = defaultdict(set)
+        self._clock, self._clock_lock = EngineClock(), threading.Lock()
 
     @property
     def name(self) -> str:
@@ -80,6 +87,15 @@ class Agent:
         response = self.ask("mbeans", container_pid=container_pid, names=list(names))
         return {(row["name"], row["attribute"]): float(row["value"]) for row in response["values"]}
 
+    def sample_clock(self) -> ClockSample:
+        """Read the clocks of the engine's machine between two readings of ours."""
+        asked_ns = time.monotonic_ns()
+        clock = self.ask("clock")
+        return ClockSample(
+            asked_ns=asked_ns, answered_ns=time.monotonic_ns(), host_ns=clock["wall_ns"],
+            monotonic_ns=clock.get("at_ns"),
+        )  # fmt: skip
+
     def heal_all(self) -> list[str]:
         """Heal all leases and return one line per undone action."""
         healed = self.ask("heal")["healed"]
@@ -103,6 +119,9 @@ class Agent:
     ) -> dict[str, Any]:
         """Run an agent command and return its response.
 
+        Except for `clock`, its times are on the harness's clock. If the engine has another clock,
+        each object with a time also has `error_ns`, by which the times may be off either way.
+
         The request is retried if the connection drops. Under a lease the agent stores responses by
         request id, so a retry returns the first response and does not run the command again.
 
@@ -113,18 +132,36 @@ class Agent:
             arguments["lease"] = {"id": lease.fault_id, "limit_s": lease.limit_s}
             arguments["request"] = uuid4().hex
             self._changes[lease.fault_id].add(arguments["request"])
+        asked_ns = time.monotonic_ns()
         try:
             response = self._send(verb, json.dumps(arguments))
         except (*ENGINE_ERRORS, OSError) as error:
             raise ClusterBroken(
                 f"The fault agent {self.name} does not respond ({error})."
             ) from error
+        answered_ns = time.monotonic_ns()
+        with self._clock_lock:
+            if "at_ns" in response:
+                self._clock.add(asked_ns, response["at_ns"], answered_ns)
+            if verb != "clock" and not self._clock.is_ours:
+                self._convert_times(response)
         if response.pop("unchanged", False) and lease is not None:
             self._changes[lease.fault_id].discard(arguments["request"])
         if "error" in response:
             raise ClusterBroken(f"The fault agent could not {verb}: {response['error']}")
         log.debug("agent %s %s → %s", verb, arguments, response)
         return response
+
+    def _convert_times(self, value: object) -> None:
+        """Convert, in place, each integer whose key ends in `_ns`."""
+        if isinstance(value, list | dict):
+            for inner in value.values() if isinstance(value, dict) else value:
+                self._convert_times(inner)
+        if isinstance(value, dict):
+            for key in [key for key in value if key.endswith("_ns") and type(value[key]) is int]:
+                first_ns, last_ns = self._clock.span_ns(value[key])
+                value[key] = (first_ns + last_ns) // 2
+                value[ERROR_NS] = max(value.get(ERROR_NS, 0), last_ns - value[key])
 
     @retry(
         retry=retry_if_exception_type(ConnectionError),
@@ -149,28 +186,20 @@ class Agent:
         Raises:
             ClusterBroken: the exit code is not in `may_end_in`, or the engine does not respond.
         """
-        err, is_garbled = b"", False
+        err = b""
         try:
-            execution = self._engine.exec_create(self._container.id, list(command))["Id"]
-            parts = self._engine.exec_start(execution, demux=True, stream=True)
-            # docker-py leaves a stream's connection to the garbage collector, and its close() does
-            # not release the response.
-            with closing(parts._response):  # type: ignore[union-attr]  # it has, in every version
-                try:
-                    for out, more in parts:
-                        err += more or b""
-                        if out:
-                            yield out
-                except ValueError as error:
-                    # A busy engine can garble the frames. Treat it like truncated output.
-                    log.warning("the engine garbled the output of %s: %s", command[0], error)
-                    is_garbled = True
-            exit_code = self._exit_code(execution, command[0])
-        except ENGINE_ERRORS as error:
+            with closing(Execution(self._engine, str(self._container.id), command)) as execution:
+                for source, part in execution.frames():
+                    if source == STDOUT:
+                        yield part
+                    else:
+                        err += part
+            exit_code = self._exit_code(execution.id, command[0])
+        except (*ENGINE_ERRORS, OSError) as error:
             raise ClusterBroken(
                 f"The fault agent {self.name} does not respond ({error})."
             ) from error
-        if is_garbled or (exit_code == _NOT_ATTACHED and not err):
+        if exit_code == _NOT_ATTACHED and not err:
             log.warning("the engine ended the output of %s early", command[0])
         elif exit_code not in may_end_in:
             raise ClusterBroken(

@@ -1,21 +1,18 @@
 """One connection to the fault agent, shared by concurrent requests."""
 
-import contextlib
 import itertools
 import json
 import logging
-import socket
 import threading
-from collections.abc import Iterator
 from concurrent.futures import Future
-from typing import Any, cast
+from typing import Any
 
 from docker.api.client import APIClient
-from docker.utils.socket import frames_iter_no_tty
+
+from harness.machine.execution import STDOUT, Execution
 
 log = logging.getLogger(__name__)
 
-_STDOUT = 1
 _COMMAND = ("agent.py", "serve")
 
 
@@ -56,11 +53,7 @@ class _Connection:
     """One server process, and a thread that matches its responses to pending requests."""
 
     def __init__(self, engine: APIClient, container: str) -> None:
-        execution = engine.exec_create(container, list(_COMMAND), stdin=True)["Id"]
-        self._stream: Any = engine.exec_start(execution, socket=True)
-        # The stream's type depends on how the engine is reached.
-        self._socket: Any = getattr(self._stream, "_sock", self._stream)
-        self._socket.settimeout(None)
+        self._server = Execution(engine, container, _COMMAND, stdin=True)
         self._numbers = itertools.count(1)
         self._lock = threading.Lock()
         self._waiting: dict[int, Future[dict[str, Any]]] = {}
@@ -75,23 +68,20 @@ class _Connection:
             try:
                 if self.has_ended:
                     raise ConnectionError("The connection to the agent is closed.")
-                self._socket.sendall(f"{number} {request}\n".encode())
+                self._server.send(f"{number} {request}\n".encode())
             except OSError as error:
                 self._waiting.pop(number).set_exception(ConnectionError(str(error)))
         return response
 
     def close(self) -> None:
         self.has_ended = True
-        # close() alone would leave the reader thread blocked.
-        with contextlib.suppress(OSError):
-            self._socket.shutdown(socket.SHUT_RDWR)
+        self._server.interrupt()
 
     def _read(self) -> None:
         line = b""
         try:
-            parts = cast("Iterator[tuple[int, bytes]]", frames_iter_no_tty(self._stream))
-            for source, part in parts:
-                if source != _STDOUT:
+            for source, part in self._server.frames():
+                if source != STDOUT:
                     log.warning("agent stderr: %s", part.decode(errors="replace").strip())
                     continue
                 *lines, line = (line + part).split(b"\n")
@@ -109,12 +99,7 @@ class _Connection:
             self._waiting.clear()
         for response in waiting:
             response.set_exception(ConnectionError("The connection to the agent is closed."))
-        # All wrap the same descriptor. An HTTP response that outlives its stream fails when it is
-        # collected, which Python prints since 3.13.
-        if (http_response := getattr(self._stream, "_response", None)) is not None:
-            http_response.close()
-        self._stream.close()
-        self._socket.close()
+        self._server.close()
 
     def _deliver(self, line: bytes) -> None:
         number, _, text = line.partition(b" ")

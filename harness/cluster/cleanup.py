@@ -1,23 +1,23 @@
 """Heal faults and remove Docker objects that runs left behind, found by label."""
 
-import os
 from collections import Counter, defaultdict
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import closing
 from dataclasses import dataclass
-from pathlib import Path
 from typing import Any
 
 import docker.errors
 from docker.models.containers import Container
 
-from harness.cluster import private_folder
+from harness.cluster import other_jobs, private_folder
 from harness.cluster.agent import Agent
 from harness.cluster.compose_files.app_service import DEPENDENCY_LABEL
 from harness.cluster.containers import PROJECT_LABEL
 from harness.cluster.loop_disks import DISKS_LABEL, release_disks
 from harness.core.errors import HealFailed, KafkaChaosError
+from harness.core.grouping import by_key
 from harness.core.progress import Say
+from harness.host.owner import is_foreign, is_running
 from harness.machine.engine import ENGINE_ERRORS, connect
 
 LABEL = "kafka-chaos"
@@ -41,26 +41,20 @@ class Removed:
     volumes: int = 0
 
 
-def owner() -> str:
-    """Return `pid@start time`, which identifies this process even if its pid is reused."""
-    return f"{os.getpid()}@{_start_ticks(os.getpid())}"
-
-
-def is_running(owner: str) -> bool:
-    """Return whether the process that `owner()` identified is still running."""
-    pid, _, ticks = owner.partition("@")
-    return pid.isdigit() and ticks != "" and _start_ticks(int(pid)) == ticks
-
-
 def heal(*, say: Say) -> list[str]:
     """Heal the faults of every run, and return a description of each action.
 
-    Active runs are healed too, without being notified. A stopped fault agent is restarted, because
-    its leases outlive it. Raises HealFailed if an agent fails or cannot be reached.
+    Active runs are healed too, without being notified, except those of other jobs. A stopped fault
+    agent is restarted, because its leases outlive it. Raises HealFailed if an agent fails or cannot
+    be reached.
     """
     clusters: dict[str, list[Container]] = defaultdict(list)
-    for container in _containers(connect(timeout_s=30)):
-        if project := container.labels.get(PROJECT_LABEL):
+    engine = connect(timeout_s=30)
+    labelled = _containers(engine)
+    elsewhere = _running_elsewhere(engine, labelled, say)
+    for container in labelled:
+        is_ours = container.labels.get(OWNER_LABEL) not in elsewhere
+        if is_ours and (project := container.labels.get(PROJECT_LABEL)):
             clusters[project].append(container)
     healed: list[str] = []
     failures: list[str] = []
@@ -114,8 +108,10 @@ def clean(*, everything: bool = False, owner: str | None = None, say: Say) -> Re
     """Remove the containers, networks, volumes and loop devices of runs whose process has exited.
 
     Their temporary Compose files are removed too.
-    `everything` includes active runs; `owner` limits the removal to one process's runs. Faults end
-    with their containers, except a frozen file system. Raises HealFailed if an object remains.
+    `everything` includes active runs, but never those of another job on the same engine. `owner`
+    limits the removal to the runs of one process, which is known to have ended if it is foreign.
+    Faults end with their containers, except a frozen file system. Raises HealFailed if an object
+    remains.
     """
     engine = connect(timeout_s=30)
     labelled: list[_Object] = [
@@ -126,10 +122,11 @@ def clean(*, everything: bool = False, owner: str | None = None, say: Say) -> Re
     selected: list[_Object] = []
     with_disks: dict[str, Mapping[str, str]] = {}
     active_runs = set()
+    elsewhere = _running_elsewhere(engine, [] if owner else [each for _, each, _ in labelled], say)
     for kind, entry, options in labelled:
         labels = _labels_of(entry)
         made_by = labels.get(OWNER_LABEL, "")
-        if owner not in (None, made_by):
+        if owner not in (None, made_by) or made_by in elsewhere:
             continue
         if is_running(made_by) and not everything:
             active_runs.add(labels.get(RUN_LABEL, ""))
@@ -158,6 +155,18 @@ def clean(*, everything: bool = False, owner: str | None = None, say: Say) -> Re
     return Removed(**counts)
 
 
+def _running_elsewhere(engine: docker.DockerClient, objects: Sequence[Any], say: Say) -> set[str]:
+    """Return the foreign owners of these objects that may still run, and report their runs."""
+    owners = set()
+    for owner, own in by_key(objects, lambda each: _labels_of(each).get(OWNER_LABEL, "")).items():
+        agents = [each for each in own if AGENT_LABEL in _labels_of(each)]
+        if is_foreign(owner) and not other_jobs.has_ended(engine, own, agents):
+            owners.add(owner)
+            run = _labels_of(own[0]).get(RUN_LABEL, owner)
+            say(f"skipped: run {run} belongs to another machine or job, and may still be running")
+    return owners
+
+
 def _remove_private_folders(
     removed: list[_Object], *, everything: bool, owner: str | None, say: Say
 ) -> None:
@@ -165,7 +174,9 @@ def _remove_private_folders(
     abandoned = [
         folder
         for folder, made_by in private_folder.folders_with_owners()
-        if owner in (None, made_by) and (everything or not is_running(made_by))
+        if owner in (None, made_by)
+        and (made_by == owner or not is_foreign(made_by))
+        and (everything or not is_running(made_by))
     ]
     for folder in dict.fromkeys(filter(None, (*started_from, *abandoned))):
         if private_folder.remove_folder(folder):
@@ -196,13 +207,3 @@ def _containers(engine: docker.DockerClient) -> list[Container]:
 def _labels_of(entry: object) -> Mapping[str, str]:
     attributes = getattr(entry, "attrs", {})
     return attributes.get("Labels") or attributes.get("Config", {}).get("Labels") or {}
-
-
-def _start_ticks(pid: int) -> str:
-    """Return a process's start time in clock ticks since boot; empty if it does not exist."""
-    try:
-        text = Path(f"/proc/{pid}/stat").read_text(encoding="utf-8")
-    except OSError:
-        return ""
-    # The command name in parentheses may contain spaces; field 22 is the 20th after it.
-    return text.rpartition(")")[2].split()[19]

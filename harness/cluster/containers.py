@@ -12,10 +12,12 @@ from docker.models.containers import Container
 from tenacity import retry, retry_if_exception_type, stop_after_attempt, wait_fixed
 from testcontainers.compose import DockerCompose
 
-from harness.cluster.compose_files.adapt import explain_collision
+from harness.cluster.compose_files.adapt import PORT_COLLISION, explain_collision, in_use
 from harness.cluster.compose_files.app_service import DEPENDENCY_LABEL
 from harness.cluster.compose_files.egress import filter_script
 from harness.cluster.compose_files.mount_copies import MountCopies
+from harness.cluster.compose_files.redaction import without_variables
+from harness.cluster.compose_files.services import host_ports
 from harness.cluster.compose_files.stages import PROFILE
 from harness.cluster.loop_disks import release_disks
 from harness.cluster.mount_check import RunStorage
@@ -23,10 +25,18 @@ from harness.cluster.topology import Topology
 from harness.core.errors import ClusterBroken, EnvironmentBroken
 from harness.core.masking import MASKS
 from harness.core.wait import waiting_for
-from harness.machine.engine import ENGINE_ERRORS, connect
+from harness.machine.engine import ENGINE_ERRORS, connect, exec_command, is_podman
+from harness.machine.execution import READABLE_LOG, run_to_end
+from harness.machine.images import agent_image
 from harness.machine.programs import last_error_line, run
+from harness.machine.routes import Routes, is_in_use, published_ports
+from harness.machine.templates import read_yaml
 
 PROJECT_LABEL = "com.docker.compose.project"
+
+
+class PortInUse(ClusterBroken):
+    """A port to publish is in use, on this machine or on the engine's."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -80,7 +90,7 @@ class Compose(DockerCompose):
         except EnvironmentBroken as error:
             raise ClusterBroken(str(error)) from error
         if result.returncode != 0:
-            raise ClusterBroken(
+            raise (PortInUse if PORT_COLLISION.search(result.stderr) else ClusterBroken)(
                 explain_collision(result.stderr)
                 or f"`{' '.join(command)}` failed: {MASKS.apply(result.stderr).strip()[-800:]}"
             )
@@ -119,23 +129,62 @@ class ComposeProject:
         # Override any project name in the environment.
         self._compose.compose_command_property.extend(["--project-name", topology.project])
         self._engine = connect()
+        self.routes = Routes(self._engine, image=agent_image(), labels=labels)
 
     def start(self) -> None:
         """Start the containers and check their mounts. Does not wait for Kafka."""
-        if gates := self._topology.gates:
-            self._compose.execute("up", "--detach", *gates)
+        services, gates = read_yaml(self._topology.compose)["services"], self._topology.gates
+        # A remote engine would not notice such a port, and the clients would reach another server.
+        for _, port in (ports for each in services.values() for ports in host_ports(each)):
+            if is_in_use(port):
+                raise PortInUse(in_use(f"host port {port}"))
+        first = list(gates)
+        if is_podman(self._engine.version()):
+            # It fills the volumes from the agent's image only when the agent starts.
+            agent = self._topology.agent
+            first += [
+                name for name, each in services.items() if each.get("container_name") == agent
+            ]
+        if first:
+            self._compose.execute("up", "--detach", *first)
             for name in gates.values():
                 self._close_gate(self.find(name))
             # A gate that was created again would have no filters.
             self._compose.execute("up", "--detach", "--no-recreate")
         else:
             self._compose.start()
-        self.storage().check_mounts()
+        containers = self._containers()
+        self.storage(containers).check_mounts()
+        self._publish(containers)
+
+    def _publish(self, containers: Sequence[Container]) -> None:
+        running = (each for each in containers if each.status == "running")
+        self.routes.publish(port for each in running for port in published_ports(each))
+
+    def require_running(self) -> None:
+        """Raise ClusterBroken if the container of a node or of the agent has exited."""
+        for name in (*(node.container for node in self._topology.nodes), self._topology.agent):
+            self.running(name)
+
+    def running(self, name: str) -> Container:
+        """Return a container that must not exit before the cluster is removed."""
+        container = self.find(name)
+        if container.status == "running":
+            return container
+        state, log = container.attrs["State"], b""
+        with contextlib.suppress(*ENGINE_ERRORS):
+            log = container.logs(tail=15)
+        private = {pair for node in self._topology.nodes for pair in node.private_variables}
+        lines = without_variables(log, private).decode(errors="replace").rstrip()
+        why = "ran out of memory" if state.get("OOMKilled") else f"exited with {state['ExitCode']}"
+        raise ClusterBroken(
+            MASKS.apply(f"The container {name} {why}; its last lines:\n{lines or '(none)'}")
+        )
 
     def _close_gate(self, gate: Container) -> None:
         script = filter_script(gate.attrs["NetworkSettings"]["Networks"])
         result = run(
-            ["docker", "exec", str(gate.id), "sh", "-c", script], timeout_s=self._compose.limit_s
+            [*exec_command(str(gate.id)), "sh", "-c", script], timeout_s=self._compose.limit_s
         )
         if result.returncode != 0:
             raise ClusterBroken(
@@ -157,6 +206,7 @@ class ComposeProject:
     def start_service(self, name: str) -> None:
         """Start a service once its dependencies meet their conditions."""
         self._compose.execute("up", "--detach", "--no-recreate", name)
+        self._publish(self._containers())
 
     def start_stage(self, stage: str) -> None:
         """Start the services of a stage, and wait for the conditions that others have on them."""
@@ -175,42 +225,47 @@ class ComposeProject:
 
     def dependencies(self) -> dict[str, Container]:
         """Return a container of each service that is neither a node nor the program."""
-        labels = [f"{PROJECT_LABEL}={self.name}", DEPENDENCY_LABEL]
+        return {each.labels[DEPENDENCY_LABEL]: each for each in self._containers(DEPENDENCY_LABEL)}
+
+    def _containers(self, *more_labels: str) -> list[Container]:
+        labels = [f"{PROJECT_LABEL}={self.name}", *more_labels]
         try:
-            containers = self._engine.containers.list(all=True, filters={"label": labels})
+            return self._engine.containers.list(all=True, filters={"label": labels})
         except ENGINE_ERRORS as error:
             raise ClusterBroken(f"Cannot list the services: {error}") from error
-        return {each.labels[DEPENDENCY_LABEL]: each for each in containers}
 
     def network_of(self, container: Container) -> NodeContainer:
         """Return the container that has a service's addresses: its gate, if it has one."""
-        gate = container.attrs["HostConfig"]["NetworkMode"].partition(":")[2]
+        gate = container.attrs["HostConfig"]["NetworkMode"].partition("container:")[2]
         return NodeContainer.of(self.find(gate or str(container.id)))
 
     def run_on_volume(self, volume: str, target: str, script: str) -> str:
         """Run a shell script in a new container that mounts a volume, and return its output."""
         image = self.find(self._topology.agent).attrs["Image"]
         try:
-            output = self._engine.containers.run(
+            container = self._engine.containers.create(
                 image, ["-c", script], entrypoint="sh", volumes=[f"{volume}:{target}"],
-                network_mode="none", labels=dict(self._labels), remove=True,
+                network_mode="none", labels=dict(self._labels), log_config=READABLE_LOG,
             )  # fmt: skip
+            try:
+                exit_code, output = run_to_end(container, timeout_s=self._compose.limit_s)
+            finally:
+                container.remove(force=True)
         except ENGINE_ERRORS as error:
             raise ClusterBroken(f"Cannot change the volume {volume}: {error}") from error
-        return output.decode()
+        if exit_code:
+            raise ClusterBroken(f"Cannot change the volume {volume}: {output}")
+        return output
 
-    def storage(self) -> RunStorage:
-        """Inspect the project's containers and the run's volumes."""
-        project = f"{PROJECT_LABEL}={self._topology.project}"
-        run_labels = [f"{name}={value}" for name, value in self._labels.items()]
+    def storage(self, containers: Sequence[Container] = ()) -> RunStorage:
+        """Inspect the project's containers, unless they are given, and the volumes."""
         try:
-            containers = self._engine.containers.list(all=True, filters={"label": project})
-            volumes = self._engine.volumes.list(filters={"label": run_labels})
+            volumes = self._engine.volumes.list()
         except ENGINE_ERRORS as error:
             raise ClusterBroken(f"Cannot inspect the cluster's mounts: {error}") from error
         return RunStorage(
             labels=self._labels,
-            containers=[container.attrs for container in containers],
+            containers=[container.attrs for container in containers or self._containers()],
             volumes=[volume.attrs for volume in volumes],
         )
 
@@ -242,6 +297,7 @@ class ComposeProject:
                     container.kill()
         # Before the volumes are removed, because `clean` finds the devices by their labels.
         release_disks(self._engine, self._topology.project, self._labels, await_detached=True)
+        self.routes.close()
         self._compose.stop()
         self._copies.remove()
         if self._private:

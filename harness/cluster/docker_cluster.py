@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Any
 
 from harness.cluster.agent import Agent
+from harness.cluster.app_services import AppServices
 from harness.cluster.broker_socket import Address
 from harness.cluster.compose_files.properties import data_folders
 from harness.cluster.compose_files.redaction import without_variables
@@ -23,8 +24,10 @@ from harness.cluster.metadata import ReplicaEnd
 from harness.cluster.operation_undo import BrokerProcess
 from harness.cluster.processes import processes
 from harness.cluster.rejected_batches import refusals
+from harness.cluster.run_container import RunContainer
 from harness.cluster.security import Security
 from harness.cluster.start_priority import StartPriority
+from harness.cluster.tiered_storage import copy_remote_segments
 from harness.cluster.topology import Node, Topology
 from harness.cluster.voter_states import voter_states
 from harness.cluster.zookeeper import ZooKeeper
@@ -39,11 +42,13 @@ from harness.core.cluster import (
     ProcessState,
 )
 from harness.core.errors import ClusterBroken
+from harness.core.hit import ERROR_NS
 from harness.deprecated.members import renamed_methods
 from harness.journals.processes import PROCESSES
 from harness.journals.quorum import QUORUM
 from harness.journals.refusals import REFUSALS
 from harness.journals.replicas import REPLICA_LIMIT_BYTES
+from harness.journals.samples import ClockSample
 from harness.machine.engine import ENGINE_ERRORS
 
 log = logging.getLogger(__name__)
@@ -92,9 +97,11 @@ class DockerCluster(KafkaCluster):
         self._spares = {node.node_id for node in topology.nodes if node.is_spare}
         self._retired: set[int] = set()
         self._containers = {
-            node.node_id: NodeContainer.of(project.find(node.container)) for node in topology.nodes
+            node.node_id: NodeContainer.of(project.running(node.container))
+            for node in topology.nodes
         }
-        self.agent = Agent(project.find(topology.agent))
+        self.agent = Agent(project.running(topology.agent))
+        self.services = AppServices(project, self.agent) if spec.compose else None
         self._start_priority = StartPriority(self.agent)
         self.logs = ClusterLogs(self.agent, {n: c.pid for n, c in self._containers.items()})
 
@@ -162,6 +169,12 @@ class DockerCluster(KafkaCluster):
         """Return the host pid of the first process in a node's container."""
         return self._containers[node.node_id].pid
 
+    def container_of(self, node: Broker) -> RunContainer:
+        return RunContainer(self._containers[node.node_id].container)
+
+    def require_routes(self) -> None:
+        self.project.routes.require_intact()
+
     def container_log(self, node: Broker | Node, *, lines: int) -> bytes:
         content = self._containers[node.node_id].container.logs(tail=lines)
         private = {pair for each in self.topology.nodes for pair in each.private_variables}
@@ -193,8 +206,9 @@ class DockerCluster(KafkaCluster):
     # -- processes and probes ----------------------------------------------------------------------
 
     def process_of(self, broker: Broker) -> ProcessState | None:
-        process = self.agent.ask("state", container_pid=self.pid(broker))["process"]
-        return process and ProcessState(**process)
+        state = self.agent.ask("state", container_pid=self.pid(broker))
+        started_ns = state.get("started_ns") and state["started_ns"] - state.get(ERROR_NS, 0)
+        return state["process"] and ProcessState(**state["process"], started_ns=started_ns)
 
     def running(self) -> tuple[Broker, ...]:
         return tuple(broker for broker in self.brokers if self.process_of(broker) is not None)
@@ -256,7 +270,10 @@ class DockerCluster(KafkaCluster):
 
     def host_clock_ns(self) -> int:
         """Return the wall clock of the Docker host, in nanoseconds since the epoch."""
-        return int(self.agent.ask("clock")["wall_ns"])
+        return self.sample_clock().host_ns
+
+    def sample_clock(self) -> ClockSample:
+        return self.agent.sample_clock()
 
     def jmx(
         self, broker: Broker, object_names: str | Sequence[str], attribute: str
@@ -464,6 +481,11 @@ class DockerCluster(KafkaCluster):
                 QUORUM.write(self._folder, voter_states(pids, self.agent))
             nodes = [replace(s, log_dirs=self._data_folders(node)) for node, s in sources.items()]
             copy_metadata(self.agent, nodes, folder)
+
+    def copy_remote_segments(self, topic: str) -> None:
+        if self.spec.tiered:
+            pid = self.pid(self.brokers[0])
+            copy_remote_segments(self.agent, pid, topic, self._folder / "cluster")
 
     def _source_of(self, node: Node) -> BrokerDisk:
         settings = self._settings.get(node.node_id, {})

@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Any, Self
 
 from harness.cluster.admin import Admin
+from harness.cluster.app_services import AppServices
 from harness.cluster.broker_metadata import BrokerMetadata
 from harness.cluster.broker_socket import Address
 from harness.cluster.links import probe_listeners
@@ -44,6 +45,9 @@ class KafkaCluster(ClusterAliases, FaultMethodAliases, ABC):
     `place_on` restricts replicas to these brokers; if empty, Kafka chooses. `timing_s` holds the
     duration of each startup and shutdown step.
     """
+
+    services: AppServices | None = None
+    """The other services of the user's Compose file; None if the cluster has no such file."""
 
     def __init__(
         self,
@@ -94,6 +98,14 @@ class KafkaCluster(ClusterAliases, FaultMethodAliases, ABC):
     @abstractmethod
     def address_of(self, broker: Broker) -> Address | None:
         """Return a broker's address for clients on this machine, or None if it has none."""
+
+    @abstractmethod
+    def require_routes(self) -> None:
+        """Raise ClusterBroken if the harness's own path from the clients to the brokers failed."""
+
+    @abstractmethod
+    def copy_remote_segments(self, topic: str) -> None:
+        """Copy a topic's last segments in tiered storage into the run folder, if there are any."""
 
     @abstractmethod
     def _folder_of(self, broker: Broker) -> Path:

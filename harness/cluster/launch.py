@@ -7,9 +7,10 @@ from contextlib import ExitStack, closing, suppress
 from dataclasses import replace
 from pathlib import Path
 
+from tenacity import Retrying, retry_if_exception_type, stop_after_attempt
+
 from harness.cluster import private_folder
 from harness.cluster.broker_socket import BrokerSocket
-from harness.cluster.cleanup import owner
 from harness.cluster.compose_files.adapt import (
     adapt_compose_file,
     adapt_services,
@@ -22,14 +23,15 @@ from harness.cluster.compose_files.mount_copies import MountCopies
 from harness.cluster.compose_files.read import read_compose_cluster
 from harness.cluster.compose_files.redaction import add_secrets
 from harness.cluster.compose_files.stages import JOBS
-from harness.cluster.containers import ComposeProject
+from harness.cluster.containers import ComposeProject, PortInUse
 from harness.cluster.docker_cluster import PROBE_TOPIC, DockerCluster
 from harness.cluster.effective_config import reject_ignored_config
 from harness.cluster.kafka_cluster import unknown_node
 from harness.cluster.kafka_messages import InitProducerIdRequest
-from harness.cluster.logs import EXITS, settings_in
+from harness.cluster.logs import settings_in
 from harness.cluster.loop_disks import create_disks, disk_labels
 from harness.cluster.security import Security, make_security
+from harness.cluster.start_checks import StartChecks
 from harness.cluster.topology import (
     OFFSETS_PARTITIONS,
     TRANSACTIONS_PARTITIONS,
@@ -45,6 +47,7 @@ from harness.core.masking import MASKS
 from harness.core.progress import Say
 from harness.core.version import FIRST_IDEMPOTENCE, numbers
 from harness.core.wait import wait_until
+from harness.host.owner import owner
 from harness.machine.derived_images import ensure_cluster_image
 from harness.machine.images import ensure_agent_image
 
@@ -53,7 +56,6 @@ log = logging.getLogger(__name__)
 _COMPOSE_S = 120.0
 _USER_COMPOSE_S = 900.0  # a user's file may have more images to pull and build
 _READY_S = 120.0
-_EXIT_CHECK_INTERVAL_S = 1.0
 
 # As GroupCoordinator and TransactionStateManager create them in every version.
 _OFFSETS = {"cleanup.policy": "compact", "segment.bytes": "104857600"}
@@ -68,6 +70,13 @@ def launch(spec: ClusterSpec, *, run: str, folder: Path, say: Say) -> DockerClus
     """
     if spec.bootstrap is not None:
         raise UsageError(f"Cannot start a cluster: the brokers at {spec.bootstrap} are external.")
+    # The ports that the run chooses are free here, but the engine may be on another machine.
+    attempts = stop_after_attempt(1 if spec.compose else 3)
+    retrying = Retrying(retry=retry_if_exception_type(PortInUse), stop=attempts, reraise=True)
+    return retrying(_launch, spec, run, folder, say)
+
+
+def _launch(spec: ClusterSpec, run: str, folder: Path, say: Say) -> DockerCluster:
     agent_image = ensure_agent_image(say=say)
     run_labels = labels(run, owner()) | disk_labels(spec, agent_image)
     copies = MountCopies(image=agent_image, labels=run_labels)
@@ -116,6 +125,8 @@ def launch(spec: ClusterSpec, *, run: str, folder: Path, say: Say) -> DockerClus
         undo.callback(_remove, project.remove)
         project.start()
         cluster = DockerCluster(spec, topology, project, folder, security=security)
+        # This opens the connection to the agent, which shows other jobs that the run is alive.
+        cluster.sample_clock()
         create_disks(cluster.agent, {cluster.pid(node): node.disks for node in topology.nodes})
         undo.callback(cluster.save_logs)
         if cluster.zookeeper:
@@ -189,30 +200,13 @@ def _reject_unknown_brokers(cluster: DockerCluster) -> None:
 
 def _await_registered(cluster: DockerCluster) -> None:
     expected = {broker.node_id for broker in cluster.brokers}
-    next_check = time.monotonic()
+    checks = StartChecks(cluster)
 
     def all_registered() -> bool:
-        nonlocal next_check
-        if time.monotonic() >= next_check:
-            _raise_if_node_exited(cluster)
-            next_check = time.monotonic() + _EXIT_CHECK_INTERVAL_S
+        checks.check()
         return cluster.registered(timeout_s=1.0) >= expected
 
     wait_until(all_registered, timeout_s=_READY_S, what="all brokers to register", interval_s=0.1)
-
-
-def _raise_if_node_exited(cluster: DockerCluster) -> None:
-    # The container stays up when its JVM exits, and does not restart it.
-    paths = {f"/proc/{cluster.pid(node)}/root{EXITS}": node for node in cluster.nodes}
-    # grep exits with 1 if no file has a line and with 2 if a file is missing; both are normal.
-    exit_files = b"".join(cluster.agent.stream(["grep", "-ls", "", *paths], may_end_in={0, 1, 2}))
-    for path in exit_files.decode().splitlines():
-        if path in paths:
-            node = paths[path]
-            raise ClusterBroken(
-                f"Node {node.node_id} exited while the cluster was starting; its last lines:\n"
-                f"{cluster.container_log(node, lines=15).decode(errors='replace')}"
-            )
 
 
 def _prefer_extra_controllers(cluster: DockerCluster, zookeeper: ZooKeeper) -> None:

@@ -3,21 +3,24 @@
 This is independent of how the Compose file was rewritten, and applies to built-in clusters too.
 """
 
+import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
+from datetime import datetime
 from pathlib import PurePosixPath
 from typing import Any
 
-from harness.cluster.compose_files.mounts import is_regular_file
 from harness.core.errors import ClusterBroken
 
 Inspection = Mapping[str, Any]
 """A container, a volume or a mount, as the engine describes it."""
 
+_GENERATED_NAME = re.compile(r"[0-9a-f]{64}")
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RunStorage:
-    """The storage that one run created. Volumes without the run's labels are ignored.
+    """The storage that one run created, among all `volumes` of the engine.
 
     It consists of the labelled local volumes, and the writable layers, tmpfs mounts and anonymous
     volumes of the labelled containers.
@@ -28,7 +31,7 @@ class RunStorage:
     volumes: Sequence[Inspection]
 
     def check_mounts(self) -> None:
-        """Raise ClusterBroken unless each mount is the run's storage or a read-only regular file.
+        """Raise ClusterBroken unless each mount is the run's storage.
 
         Privileged containers and host devices are refused too.
         """
@@ -37,11 +40,10 @@ class RunStorage:
             if host.get("Privileged") or host.get("Devices"):
                 raise ClusterBroken(f"Refusing to use {name}: it can access the host's devices.")
             for mount in self._foreign_mounts(container):
-                if mount["RW"] or not is_regular_file(mount["Source"]):
-                    raise ClusterBroken(
-                        f"Refusing to use {name}: it mounts {_name_of(mount)}, which this run "
-                        f"did not create, at {mount['Destination']}."
-                    )
+                raise ClusterBroken(
+                    f"Refusing to use {name}: it mounts {_name_of(mount)}, which this run "
+                    f"did not create, at {mount['Destination']}."
+                )
 
     def check_log_dirs(self, container_id: str, log_dirs: Sequence[str]) -> None:
         """Raise ClusterBroken unless the log directories are entirely on the run's storage."""
@@ -62,12 +64,26 @@ class RunStorage:
     def _is_labelled(self, described: Inspection) -> bool:
         return (described.get("Labels") or {}).items() >= self.labels.items()
 
+    def _came_with(self, container: Inspection, volume: Inspection) -> bool:
+        """Podman lists anonymous volumes like requested ones, but creates them with a container."""
+        if not _GENERATED_NAME.fullmatch(volume.get("Name", "")):
+            return False
+        created = datetime.fromisoformat(container["Created"]).replace(microsecond=0)
+        is_new = datetime.fromisoformat(volume["CreatedAt"]) >= created
+        is_mounted = any(mount.get("Name") == volume["Name"] for mount in container["Mounts"])
+        return is_new and is_mounted and self._is_labelled(container["Config"])
+
     def _foreign_mounts(self, container: Inspection) -> list[Inspection]:
         roots = [
             volume["Mountpoint"]
             for volume in self.volumes
             # With driver options, a labelled volume can still be a view of a host directory.
-            if self._is_labelled(volume) and volume["Driver"] == "local" and not volume["Options"]
+            if volume["Driver"] == "local"
+            and not volume["Options"]
+            and (
+                self._is_labelled(volume)
+                or any(self._came_with(each, volume) for each in self.containers)
+            )
         ]
         for each in self.containers:
             if self._is_labelled(each["Config"]):

@@ -104,6 +104,10 @@ class OutsideCluster(KafkaCluster):
             )
         super().create_topic(topic)
 
+    def require_routes(self) -> None: ...
+
+    def copy_remote_segments(self, topic: str) -> None: ...
+
     def save_processes(self) -> None: ...
 
     def save_refusals(self) -> None: ...
@@ -121,7 +125,9 @@ class OutsideCluster(KafkaCluster):
     exit_statuses = process_of = signal = start = hold_down = _needs_container
     ask_agent = record_address = probe = layout_of = writable_log_dirs = _needs_container
     cut = cut_clients = drop_requests = remove_filters = dropped_packets = _needs_container
-    admit = retire = host_clock_ns = replica_ends = jmx = _needs_container
+    admit = retire = host_clock_ns = sample_clock = replica_ends = jmx = container_of = (
+        _needs_container
+    )
 
 
 def connect(spec: ClusterSpec, *, folder: Path, say: Say) -> OutsideCluster:

@@ -8,7 +8,7 @@ from pathlib import Path
 FILE = "compose.yaml"
 
 _PREFIX = "kafka-chaos-compose-"
-_OWNED = re.compile(rf"{_PREFIX}(\d+@\d+)-\w+")
+_OWNED = re.compile(rf"{_PREFIX}(\d+@\d*(?:@\w+)?)-\w+")
 _FOLDER_LABEL = "com.docker.compose.project.working_dir"
 
 

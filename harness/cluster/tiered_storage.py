@@ -3,7 +3,7 @@
 import re
 from pathlib import Path
 
-from harness.cluster.docker_cluster import DockerCluster
+from harness.cluster.agent import Agent
 from harness.cluster.topology import REMOTE_STORAGE
 from harness.core.grouping import by_key
 from harness.journals.topic_cleanup import REMOTE_SEGMENTS
@@ -12,13 +12,15 @@ _LAST_SEGMENTS = 3
 """Successive leaders upload overlapping segments, so the last to begin may not end last."""
 
 
-def copy_remote_segments(cluster: DockerCluster, topic: str, folder: Path) -> None:
-    """Copy each partition's last segments, which show how far its log has been uploaded."""
-    pid = cluster.pid(cluster.brokers[0])
+def copy_remote_segments(agent: Agent, pid: int, topic: str, folder: Path) -> None:
+    """Copy each partition's last segments, which show how far its log has been uploaded.
+
+    `pid` is that of any broker's container.
+    """
     root = f"/proc/{pid}/root{REMOTE_STORAGE}"
     # find exits with 1 if a segment is deleted meanwhile.
     command = ["find", f"{root}/", "-name", "*.log", "-printf", "%P\\n"]
-    listing = b"".join(cluster.agent.stream(command, may_end_in={0, 1})).decode()
+    listing = b"".join(agent.stream(command, may_end_in={0, 1})).decode()
     # <topic>-<partition>-<topic id>/<base offset>-<segment id>.log
     pattern = rf"^(.*/{re.escape(topic)}-(\d+)-[\w-]{{22}}/(\d{{20}}-[\w-]+\.log))$"
     found = re.findall(pattern, listing, re.MULTILINE)
@@ -27,4 +29,4 @@ def copy_remote_segments(cluster: DockerCluster, topic: str, folder: Path) -> No
         target = folder / REMOTE_SEGMENTS / f"{topic}-{partition}"
         target.mkdir(exist_ok=True)
         for path, _, name in segments[-_LAST_SEGMENTS:]:
-            (target / name).write_bytes(cluster.agent.read(pid, f"{REMOTE_STORAGE}/{path}"))
+            (target / name).write_bytes(agent.read(pid, f"{REMOTE_STORAGE}/{path}"))

@@ -2,10 +2,8 @@
 
 import base64
 import itertools
-import socket
 import uuid
 from collections.abc import Mapping, Sequence
-from contextlib import ExitStack
 from dataclasses import dataclass, field, replace
 
 from harness.cluster.agent import Protocol
@@ -28,6 +26,7 @@ from harness.core.version import (
     numbers,
 )
 from harness.journals.replica_states import REPLICA_STATES
+from harness.machine.routes import free_ports
 from harness.machine.templates import read_yaml, rendered
 from harness.security.access import Access
 
@@ -318,14 +317,3 @@ def _service(node_id: int) -> str:
         return "zookeeper"
     kind = "broker" if node_id < FIRST_CONTROLLER else "controller"
     return f"{kind}-{node_id}"
-
-
-def free_ports(count: int) -> list[int]:
-    """Return distinct ports that are currently free."""
-    with ExitStack() as stack:
-        ports = []
-        for _ in range(count):
-            listener = stack.enter_context(socket.socket())
-            listener.bind(("127.0.0.1", 0))
-            ports.append(listener.getsockname()[1])
-        return ports

@@ -13,6 +13,9 @@ ENDPOINT_SERVICE = "kafka-chaos-endpoint"
 AUTO_ENDPOINT = f"{ENDPOINT_SERVICE}:8080"
 """Where a service calls the recording endpoint with `--app-endpoint auto`."""
 
+RELAY_GREETING = "+"
+"""What the relay sends to the feeder first, once the service has accepted the connection."""
+
 KILLED_SERVICE = "killed_service"
 """The key, in a fault's evidence, of a service that may have lost data."""
 DUMPED_NS = "dumped_ns"

@@ -396,11 +396,13 @@ class ProcessState:
         pid: in the Docker host's pid namespace.
         start_ticks: start time in clock ticks since boot; distinguishes reused pids.
         state: R, S and D are running, T is stopped, Z is dead.
+        started_ns: the earliest time on the harness's clock at which it can have started.
     """
 
     pid: int
     start_ticks: int
     state: str
+    started_ns: int | None = field(default=None, compare=False)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

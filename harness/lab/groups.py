@@ -5,6 +5,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import asdict, dataclass
 from typing import Any, Literal
 
+from harness.cluster.run_container import RunContainer
 from harness.cluster.topology import REPLICATION_PORT
 from harness.core.cluster import Broker
 from harness.core.coordinators import OFFSETS_TOPIC, coordinating_partition
@@ -14,7 +15,6 @@ from harness.core.wait import wait_until
 from harness.journals.lab import LabNote, MemberNote
 from harness.journals.run_info import ClientInfo, add_client
 from harness.lab.clients import WAIT_S, await_precondition, start_client
-from harness.machine.engine import ENGINE_ERRORS, connect
 from harness.run.client_process import ClientProcess
 from harness.run.context import RunContext
 from workloads.clients.client_config import Config
@@ -144,7 +144,7 @@ class JavaMember(GroupMember):
         group: str,
         note: Callable[[LabNote], None],
         *,
-        container: str,
+        container: RunContainer,
         pid_file: str,
     ) -> None:
         super().__init__(client, group, note)
@@ -163,19 +163,15 @@ class JavaMember(GroupMember):
         Raises PreconditionUnmet unless it was part-way through the records of a poll.
         """
         self._note_event("killed")
-        command = ["sh", "-c", f"kill -9 $(cat {self._pid_file})"]
+        # Detached, because the engine may not report this command's exit until the member's
+        # pending output has been read, which happens later.
+        self._container.run_detached(["sh", "-c", f"kill -9 $(cat {self._pid_file})"])
         try:
-            container = connect().containers.get(self._container)
-            # Detached, because the engine may not report this command's exit until the member's
-            # pending output has been read, which happens later.
-            container.exec_run(command, detach=True)
             wait_until(
-                lambda: not _has_java_member(container.top()),
+                lambda: "VerifiableConsumer" not in " ".join(self._container.command_lines()),
                 timeout_s=20,
                 what="the Java member to die",
             )
-        except ENGINE_ERRORS as error:
-            raise ClusterBroken(f"The Java member cannot be killed: {error}") from error
         except WaitTimeout as error:
             raise PreconditionUnmet(str(error)) from error
         reply = self._command({"do": "go"})
@@ -231,19 +227,18 @@ class LabGroup:
             f"--group-id {self.name} --session-timeout {SESSION_MS} --reset-policy earliest "
             f"--enable-autocommit --verbose --consumer.config {stem}.properties"
         )
+        container = self.context.cluster.container_of(broker)
         client = self._start(
             "verifiable_consumer",
             {
-                "command": ["docker", "exec", broker.container, "sh", "-c", command],
+                "command": container.command(["sh", "-c", command]),
                 "topic": self.context.topics[0],
                 "group": self.name,
                 "stall_after": stall_after,
                 "interval_s": 0.2,
             },
         )
-        return JavaMember(
-            client, self.name, self.note, container=broker.container, pid_file=f"{stem}.pid"
-        )
+        return JavaMember(client, self.name, self.note, container=container, pid_file=f"{stem}.pid")
 
     def committed(self, partition: int = 0) -> int | None:
         """Return the committed offset; None if the coordinator returns none."""
@@ -282,11 +277,6 @@ class LabGroup:
         entry = ClientInfo(process=client.spec.process, role="consumer", mode="subscribe")
         add_client(self.context.run_dir, entry)
         return client
-
-
-def _has_java_member(top: Mapping[str, Any]) -> bool:
-    processes = top.get("Processes") or []
-    return any("VerifiableConsumer" in process[-1] for process in processes)
 
 
 def _records(pairs: list[list[int]]) -> frozenset[tuple[int, int]]:

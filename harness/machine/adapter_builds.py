@@ -16,7 +16,7 @@ from harness.core.progress import Say
 from harness.host.cache import cache_folder
 from harness.machine import python_packages
 from harness.machine.build_lock import build_lock
-from harness.machine.programs import run_checked, run_logged
+from harness.machine.programs import run_checked, run_logged, try_lookup
 
 _ROOT = Path(__file__).resolve().parents[2]
 _SOURCES = _ROOT / "workloads" / "clients" / "adapters"
@@ -77,8 +77,8 @@ def reject_unbuildable(library: ClientLibrary, adapter: Adapter, *, say: Say) ->
             )
     if is_built or library.checkout:
         return
-    versions = _published_versions(adapter.toolchain, adapter.package, say)
-    if library.version not in versions:
+    versions = try_lookup(lambda: _published_versions(adapter.toolchain, adapter.package, say), say)
+    if versions and library.version not in versions:
         raise UsageError(
             f"There is no release {library.version} of {adapter.package}. The latest are "
             f"{', '.join(versions[:_LISTED_VERSIONS])}."

@@ -11,12 +11,12 @@ from docker.models.containers import Container
 
 from harness.core.errors import EnvironmentBroken
 from harness.core.progress import Say
+from harness.host.owner import owner
 from harness.machine.engine import ENGINE_ERRORS, connect
 from harness.machine.images import ensure_agent_image
 from harness.machine.programs import in_parallel
 from harness.machine.templates import agent_rights
 
-_LABELS = {"kafka-chaos": "1", "kafka-chaos.run": "doctor"}
 _CHECKS_S = 300
 _IDLE = "exec sleep 900"
 # As a broker's JVM is started in a cluster with `fake_clock`.
@@ -24,6 +24,10 @@ _JVM = (
     "mkdir -p /run/kafka-chaos; /opt/kafka-chaos/faketime/java -Xmx48m -XX:+UseSerialGC "
     f"-XX:TieredStopAtLevel=1 -jar /opt/kafka-chaos/scratch.jar & {_IDLE}"
 )
+
+
+def scratch_labels() -> dict[str, str]:
+    return {"kafka-chaos": "1", "kafka-chaos.run": "doctor", "kafka-chaos.owner": owner()}
 
 
 def try_agent(agent_image: str) -> str:
@@ -63,17 +67,18 @@ def _self_check(agent_image: str, only: list[str] | None = None) -> bytes:
 
 def _check_scratch(agent_image: str, scratch: str, only: list[str] | None) -> bytes:
     """Start a scratch container and an agent with the rights that it has in a run."""
+    labels = scratch_labels()
     try:
         with ExitStack() as undo:
             engine = undo.enter_context(closing(connect(timeout_s=_CHECKS_S)))
             start = cast(
                 "Callable[..., Container]",
-                partial(engine.containers.run, agent_image, detach=True, labels=_LABELS),
+                partial(engine.containers.run, agent_image, detach=True, labels=labels),
             )
             network = "none"
             if scratch == "plain":
                 network = f"kc-doctor-{uuid4().hex[:8]}"
-                undo.callback(engine.networks.create(network, internal=True, labels=_LABELS).remove)
+                undo.callback(engine.networks.create(network, internal=True, labels=labels).remove)
             command = _JVM if scratch == "jvm" else _IDLE
             victim = start(entrypoint=["sh", "-c", command], network_mode=network)
             undo.callback(victim.remove, force=True, v=True)

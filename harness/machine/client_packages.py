@@ -18,7 +18,7 @@ from harness.machine.adapter_builds import ensure_adapter, reject_unbuildable
 from harness.machine.build_lock import build_lock
 from harness.machine.images import reject_unknown_kafka
 from harness.machine.java_client import java_command
-from harness.machine.programs import run_logged
+from harness.machine.programs import run_logged, try_lookup
 
 _PACKAGE = "confluent-kafka"
 _INSTALL_S = 600
@@ -46,8 +46,8 @@ def reject_unknown_client(library: ClientLibrary, *, say: Say) -> None:
         return
     if package_folder(library).is_dir():
         return
-    versions = python_packages.published_versions(_PACKAGE, say)
-    if library.version not in versions:
+    versions = try_lookup(lambda: python_packages.published_versions(_PACKAGE, say), say)
+    if versions and library.version not in versions:
         python = ".".join(map(str, sys.version_info[:2]))
         raise UsageError(
             f"The package index has no {_PACKAGE} {library.version} for Python {python}, so the "

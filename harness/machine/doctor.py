@@ -1,10 +1,9 @@
 """Check that this machine has everything that a run needs, and optionally install it."""
 
 import json
-import os
 import re
-import shutil
 import sys
+import tempfile
 import threading
 import time
 from collections.abc import Callable, Iterator, Sequence
@@ -18,13 +17,13 @@ from harness.core.errors import EnvironmentBroken, WaitTimeout
 from harness.core.progress import Say
 from harness.core.version import DEFAULT_KAFKA
 from harness.host.cache import cache_folder
+from harness.host.java import find_java
 from harness.machine import engine, images, install
 from harness.machine.agent_check import try_agent
 from harness.machine.programs import in_parallel, last_error_line, run, run_checked
+from harness.machine.route_check import try_routes
 
-_FIRST_JAVA = 17
-_CLI_S = 30
-_SPARK_S = 180
+_SPARK_S = 600
 _ARCHIVE_S = 900
 _REPORT_AFTER_S, _REPORT_EVERY_S = 2.0, 30.0
 _ONE_REPAIR = threading.Lock()
@@ -126,8 +125,7 @@ def checks(versions: Sequence[str] = ()) -> tuple[Check, ...]:
         Check(
             name="images",
             cost="no cluster can be started, except with custom images",
-            remedy="a registry or debootstrap (apt-get install debootstrap) for the base; "
-            "Maven Central and a Debian mirror for the rest",
+            remedy="see the message above; a build needs Maven Central and a Debian mirror",
             attempt=lambda say: _try_images(versions, say),
             usual_s=130,
             repair=lambda say: install.provide_debootstrap(say=say),
@@ -143,9 +141,18 @@ def checks(versions: Sequence[str] = ()) -> tuple[Check, ...]:
             needs=("images",),
         ),
         Check(
+            name="routes",
+            cost="no client can reach a cluster",
+            remedy="an engine that can publish ports on 127.0.0.1 and run a container on its "
+            "host's network, and no firewall between that host and its containers",
+            attempt=lambda _: try_routes(images.agent_image()),
+            needs=("images",),
+        ),
+        Check(
             name="Java",
             cost="no run can be verified; clusters and faults still work",
-            remedy="apt-get install openjdk-17-jre-headless, or set JAVA_HOME",
+            remedy="apt-get install openjdk-17-jre-headless or brew install openjdk@17, or set "
+            "JAVA_HOME",
             attempt=_try_java,
             usual_s=30,
             repair=lambda say: install.provide_java(say=say),
@@ -247,25 +254,33 @@ def _run_check(check: Check, *, fix: bool, say: Say) -> tuple[bool, str]:
 
 
 def _try_engine(_: Say) -> str:
-    process = run(
-        ["docker", "version", "--format", "{{.Server.Version}}, API {{.Server.APIVersion}}"],
-        timeout_s=_CLI_S,
-    )
+    # Both the CLI and the API are needed, and Podman's CLI works without its API.
+    process = run(["docker", "version"], timeout_s=engine.CALL_S)
     if process.returncode != 0:
         engine.reject_denied_access(process.stderr)
         raise EnvironmentBroken(f"Could not get the engine's version: {last_error_line(process)}")
-    return process.stdout.strip()
+    return str(engine.engine_info())
 
 
 def _try_compose(_: Say) -> str:
-    process = run(["docker", "compose", "version", "--short"], timeout_s=_CLI_S)
-    version = process.stdout.strip().removeprefix("v")
-    parts = re.match(r"(\d+)\.(\d+)\.(\d+)", version) if process.returncode == 0 else None
-    if parts is None or tuple(map(int, parts.groups())) < install.MIN_COMPOSE:
-        found = f"Compose {version}" if parts else "no Compose plug-in"
+    process = run(["docker", "compose", "version", "--short"], timeout_s=engine.CALL_S)
+    version = process.stdout.strip().removeprefix("v") if process.returncode == 0 else ""
+    parts = re.match(r"(\d+)\.(\d+)\.(\d+)", version)
+    is_old = parts and tuple(map(int, parts.groups())) < install.MIN_COMPOSE
+    if not version or is_old or not (parts or _has_inline_configs()):
+        found = f"Compose {version}" if version else "no Compose plug-in"
         needed = ".".join(map(str, install.MIN_COMPOSE))
         raise EnvironmentBroken(f"the Docker CLI has {found}, and {needed} or later is needed")
     return version
+
+
+def _has_inline_configs() -> bool:
+    """Try the feature, for a build of Compose that has no version number."""
+    with tempfile.NamedTemporaryFile("w", suffix=".yaml") as file:
+        file.write("{name: a, services: {a: {image: a, configs: [a]}}, configs: {a: {content: a}}}")
+        file.flush()
+        command = ["docker", "compose", "--file", file.name, "config", "--quiet"]
+        return run(command, timeout_s=engine.CALL_S).returncode == 0
 
 
 def _try_images(versions: Sequence[str], say: Say) -> str:
@@ -275,29 +290,14 @@ def _try_images(versions: Sequence[str], say: Say) -> str:
     return ", ".join(in_parallel([*brokers, partial(images.ensure_agent_image, say=say)]))
 
 
-def _java() -> Path | None:
-    """Return the java that Spark will start: JAVA_HOME's, else the one on PATH."""
-    home = os.environ.get("JAVA_HOME")
-    found = f"{home}/bin/java" if home else shutil.which("java")
-    return Path(found).resolve() if found and Path(found).exists() else None
-
-
 def _try_java(_: Say) -> str:
-    java = _java()
-    if java is None:
-        home = os.environ.get("JAVA_HOME")
-        place = f"in JAVA_HOME ({home}), which Spark would use" if home else "on PATH"
-        raise EnvironmentBroken(f"there is no java {place}")
-    output = run([str(java), "-version"], timeout_s=_CLI_S).stderr
-    version = re.search(r'version "(\d+)', output)
-    if version is None or int(version[1]) < _FIRST_JAVA:
-        first = output.strip().splitlines()[:1]
-        raise EnvironmentBroken(f"{java} is not Java {_FIRST_JAVA} or later: {first}")
-    return f"{version[1]}, {java}"
+    java = find_java()
+    return f"{java.version}, {java.program}"
 
 
 def _try_spark(_: Say) -> str:
-    process = run([sys.executable, "-c", _SPARK_SCRIPT], timeout_s=_SPARK_S)
+    home = {"JAVA_HOME": str(find_java().program.parents[1])}
+    process = run([sys.executable, "-c", _SPARK_SCRIPT], timeout_s=_SPARK_S, variables=home)
     if process.returncode != 0 or not process.stdout.strip().startswith("counted 10"):
         raise EnvironmentBroken(
             f"a local session did not count ten rows: {last_error_line(process)}"
@@ -324,13 +324,8 @@ def _stamp() -> Path:
 
 def _fingerprint() -> str:
     """Return a string that changes when a skipped check could have a different result."""
-    engine = run_checked(
-        ["docker", "info", "--format", "{{.ID}} {{.ServerVersion}}"],
-        timeout_s=_CLI_S,
-        purpose="get the engine's id",
-    )
-    broker = images.broker_image(DEFAULT_KAFKA)
-    return " ".join([engine, images.agent_image(), broker, str(_java()), sys.prefix])
+    info, broker = engine.engine_info(), images.broker_image(DEFAULT_KAFKA)
+    return f"{info.id} {info} {images.agent_image()} {broker} {find_java().program} {sys.prefix}"
 
 
 def _load_passed() -> dict[str, str]:

@@ -6,29 +6,39 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
+from harness.host.owner import owner
+from harness.machine.engine import CALL_S
 from harness.machine.programs import run_checked
 
-_CLI_S = 60
 _COPY_S = 600
+
+
+@contextmanager
+def created_container(*arguments: str) -> Iterator[str]:
+    """Yield the id of a container from the arguments of `docker create`, and then remove it."""
+    labels = ("--label", f"kafka-chaos.owner={owner()}")
+    container = run_checked(
+        ["docker", "create", *labels, *arguments], timeout_s=CALL_S, purpose="create a container"
+    )
+    try:
+        yield container
+    finally:
+        command = ["docker", "rm", "--force", "--volumes", container]
+        run_checked(command, timeout_s=CALL_S, purpose="remove a container")
+
+
+def copy_files(source: str | Path, target: str | Path) -> None:
+    """Copy the content of a folder to or from `CONTAINER:PATH`."""
+    command = ["docker", "cp", f"{source}/.", str(target)]
+    run_checked(command, timeout_s=_COPY_S, purpose=f"copy {source} to {target}")
 
 
 @contextmanager
 def jars_of(image: str) -> Iterator[Path]:
     """Yield a temporary folder with the jars on the class path of an image's brokers."""
     with tempfile.TemporaryDirectory(prefix="kafka-chaos-jars-") as folder:
-        container = run_checked(
-            ["docker", "create", image], timeout_s=_CLI_S, purpose=f"open the image {image}"
-        )
-        try:
-            run_checked(
-                ["docker", "cp", f"{container}:/opt/kafka/libs/.", folder],
-                timeout_s=_COPY_S,
-                purpose=f"copy the jars from the image {image}",
-            )
-        finally:
-            run_checked(
-                ["docker", "rm", "-v", container], timeout_s=_CLI_S, purpose="remove a container"
-            )
+        with created_container(image) as container:
+            copy_files(f"{container}:/opt/kafka/libs", folder)
         yield Path(folder)
 
 

@@ -14,16 +14,21 @@ import subprocess
 import tempfile
 import time
 from collections.abc import Callable, Sequence
+from contextlib import closing
 from pathlib import Path
+
+import docker.errors
 
 from harness.core.errors import EnvironmentBroken, UsageError
 from harness.core.progress import Say
 from harness.core.version import DEFAULT_KAFKA, numbers
 from harness.host.cache import cache_folder
+from harness.host.owner import owner
 from harness.machine.build_lock import build_lock
-from harness.machine.programs import last_error_line, run, run_checked, run_logged
+from harness.machine.engine import CALL_S, ENGINE_ERRORS, connect
+from harness.machine.programs import last_error_line, run, run_checked, run_logged, try_lookup
 
-_BASE_SOURCE = "debian:bookworm-slim"
+_BASE_SOURCE = "docker.io/library/debian:bookworm-slim"
 _BASE_RECIPE = "debian bookworm minbase 1"
 _PACKAGES = {
     "JAVA": "openjdk-17-jre-headless",
@@ -37,12 +42,11 @@ _BROKERS = ("kafka_2.12", "kafka_2.13")
 _TOOLS = "kafka-tools-api"
 _FIRST_TOOLS_API = (3, 5)
 
-_PULL_S = 90
-_DEBOOTSTRAP_S = 900
+_PULL_S = 900
+_DEBOOTSTRAP_S = 1800
 _BUILD_S = 1800
 _LOCK_S = 2 * _BUILD_S
-_CLI_S = 60
-_LIST_S = 50
+_LIST_S = 90
 
 
 def compose_folder() -> Path:
@@ -61,8 +65,15 @@ def base_image() -> str:
     return f"kafka-chaos/base:{_short_hash([_BASE_RECIPE.encode()])}"
 
 
+@functools.cache
 def agent_image() -> str:
-    return f"kafka-chaos/agent:{recipe_hash('agent')}"
+    parts = [recipe_hash("agent").encode(), _supervisor().read_bytes()]
+    return f"kafka-chaos/agent:{_short_hash(parts)}"
+
+
+def _supervisor() -> Path:
+    """The agent's image has a copy for the nodes of a user's Compose file."""
+    return compose_folder() / "broker" / "supervisor"
 
 
 def broker_image(kafka: str) -> str:
@@ -97,15 +108,14 @@ def copy_recipe(folder: Path, context: Path) -> None:
 
 
 def image_exists(tag: str) -> bool:
-    result = _docker(["image", "inspect", "--format", "{{.Id}}", tag])
-    if result.returncode == 0:
-        return True
-    if "no such image" in result.stderr.lower():
+    try:
+        with closing(connect()) as engine:
+            engine.images.get(tag)
+    except docker.errors.NotFound:
         return False
-    raise EnvironmentBroken(
-        f"The Docker engine is not responding ({result.stderr.strip()}): "
-        "`kafka-chaos doctor --fix` installs or starts it."
-    )
+    except ENGINE_ERRORS as error:
+        raise EnvironmentBroken(f"The Docker engine cannot look up {tag}: {error}") from error
+    return True
 
 
 def ensure_base_image(*, say: Say) -> str:
@@ -118,7 +128,7 @@ def ensure_base_image(*, say: Say) -> str:
             return tag
         if _try_pull_base(say):
             run_checked(
-                ["docker", "tag", _BASE_SOURCE, tag], timeout_s=_CLI_S, purpose=f"tag {tag}"
+                ["docker", "tag", _BASE_SOURCE, tag], timeout_s=CALL_S, purpose=f"tag {tag}"
             )
         else:
             _debootstrap(tag, say)
@@ -138,7 +148,10 @@ def ensure_package_images(*, say: Say) -> dict[str, str]:
 
 
 def ensure_agent_image(*, say: Say) -> str:
-    return ensure_image(agent_image(), "agent", {}, "the fault-agent image", say)
+    def add_supervisor(context: Path) -> None:
+        Path(shutil.copyfile(_supervisor(), context / "supervisor")).chmod(0o755)
+
+    return ensure_image(agent_image(), "agent", {}, "the fault-agent image", say, add_supervisor)
 
 
 def ensure_broker_image(kafka: str, *, say: Say) -> str:
@@ -157,8 +170,8 @@ def reject_unknown_kafka(kafka: str, *, say: Say) -> None:
         )
     if kafka == DEFAULT_KAFKA or image_exists(broker_image(kafka)):
         return
-    versions = kafka_versions(say)
-    if kafka not in versions:
+    versions = try_lookup(lambda: kafka_versions(say), say)
+    if versions and kafka not in versions:
         raise UsageError(
             f"Maven has no supported Kafka {kafka}. Available versions: {', '.join(versions)}."
         )
@@ -172,7 +185,8 @@ def kafka_versions(say: Say) -> list[str]:
     artifacts = (*_BROKERS, _TOOLS)
     say(f"Querying Maven for the versions of Kafka (at most {_LIST_S} s).")
     lines = run_checked(
-        ["docker", "run", "--rm", "--network", "host", "--label", "kafka-chaos=1", tag,
+        ["docker", "run", "--rm", "--network", "host", "--label", "kafka-chaos=1",
+         "--label", f"kafka-chaos.owner={owner()}", tag,
          *(f"{_GROUP}:{artifact}" for artifact in artifacts)],
         timeout_s=_LIST_S,
         purpose="query Maven for the versions of Kafka; check the network and its proxy",
@@ -330,6 +344,6 @@ def _short_hash(parts: Sequence[bytes]) -> str:
 
 
 def _docker(
-    arguments: Sequence[str], *, timeout_s: float = _CLI_S
+    arguments: Sequence[str], *, timeout_s: float = CALL_S
 ) -> subprocess.CompletedProcess[str]:
     return run(["docker", *arguments], timeout_s=timeout_s)

@@ -16,7 +16,7 @@ from harness.machine.programs import last_error_line, run, run_checked, run_logg
 MIN_COMPOSE = (2, 23, 1)
 """The first release with inline `configs.content`, which compose/cluster.yaml.j2 uses."""
 
-_ENGINE_S = 60
+_ENGINE_S = 180
 _PLUGIN_FOLDER = Path("/usr/local/lib/docker/cli-plugins")
 _MIRROR_FORMAT = "$(LABEL)|$(COMPONENT)|$(REPO_URI)"
 
@@ -28,10 +28,22 @@ def provide_engine(*, say: Say) -> None:
             f"{selection} selects another Docker engine, so none is installed or started here: "
             "start that engine and run as the user who selected it, or select the default one."
         )
+    if _is_podman():
+        raise EnvironmentBroken(
+            "`docker` is Podman, whose API is not served: `systemctl start podman.socket`, and set "
+            "DOCKER_HOST=unix:///run/podman/podman.sock."
+        )
     if shutil.which("dockerd") is None or shutil.which("docker") is None:
         apt.update_lists(say=say)
         apt.install(_missing_engine_packages(), say=say)
     _start_engine(say)
+
+
+def _is_podman() -> bool:
+    if shutil.which("docker") is None:
+        return False
+    # Under the name `docker`, Podman calls itself that, so the version does not show it.
+    return "podman" in run(["docker", "--help"], timeout_s=engine.CALL_S).stdout.lower()
 
 
 def _missing_engine_packages() -> list[str]:

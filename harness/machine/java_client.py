@@ -10,8 +10,9 @@ from pathlib import Path
 from harness.core.progress import Say
 from harness.host.cache import cache_folder
 from harness.machine.build_lock import build_lock
+from harness.machine.image_jars import copy_files, created_container
 from harness.machine.images import compose_folder, ensure_agent_image, ensure_broker_image
-from harness.machine.programs import run_checked, run_logged
+from harness.machine.programs import run_logged
 
 _LIMIT_S = 600.0
 _CLASS = "KafkaChaosClient"
@@ -51,29 +52,24 @@ def _is_built(folder: Path, sources: list[Path]) -> bool:
 def _build(folder: Path, sources: list[Path], *, image: str, compiler: str, say: Say) -> None:
     shutil.rmtree(folder, ignore_errors=True)
     (folder / "classes").mkdir(parents=True)
-    container = run_checked(["docker", "create", image], timeout_s=60, purpose="open the image")
-    try:
-        run_checked(
-            ["docker", "cp", f"{container}:/opt/kafka/libs", str(folder / "libs")],
-            timeout_s=_LIMIT_S,
-            purpose="copy the jars from the image",
-        )
-    finally:
-        run_checked(["docker", "rm", "-v", container], timeout_s=60, purpose="remove the container")
+    with created_container(image) as container:
+        copy_files(f"{container}:/opt/kafka/libs", folder / "libs")
     for source in sources:
         shutil.copy(source, folder / "classes")
-    run_logged(
-        [
-            *("docker", "run", "--rm", "--volume", f"{folder}:/made", "--entrypoint", "javac"),
-            *(compiler, "--release", "8", "-Xlint:none", "-cp", "/made/libs/*"),
-            *("-d", "/made/classes"),
-            *(f"/made/classes/{source.name}" for source in sources),
-        ],
-        log=cache_folder() / f"build-{folder.name}.log",
-        timeout_s=_LIMIT_S,
-        what=f"the client {folder.name}",
-        say=say,
+    javac = (
+        *("--release", "8", "-Xlint:none", "-cp", "/made/libs/*", "-d", "/made/classes"),
+        *(f"/made/classes/{source.name}" for source in sources),
     )
+    with created_container("--entrypoint", "javac", compiler, *javac) as container:
+        copy_files(folder, f"{container}:/made")
+        run_logged(
+            ["docker", "start", "--attach", container],
+            log=cache_folder() / f"build-{folder.name}.log",
+            timeout_s=_LIMIT_S,
+            what=f"the client {folder.name}",
+            say=say,
+        )
+        copy_files(f"{container}:/made/classes", folder / "classes")
     # Copying the sources last marks the build as complete.
     for source in sources:
         shutil.copy(source, folder)

@@ -85,6 +85,16 @@ def run_checked(command: Sequence[str], *, timeout_s: float, purpose: str) -> st
     return result.stdout.strip()
 
 
+def try_lookup(published: Callable[[], Sequence[str]], say: Say) -> Sequence[str]:
+    """Return a registry's list of versions, or none if that fails, since a build may still work."""
+    try:
+        return published()
+    except EnvironmentBroken as error:
+        reason = str(error).rstrip(".")
+        say(f"The versions could not be listed, so the build will show if it exists: {reason}.")
+        return ()
+
+
 def last_error_line(result: subprocess.CompletedProcess[str]) -> str:
     """Return the last line of stderr, or the exit code if stderr is empty."""
     lines = result.stderr.strip().splitlines()

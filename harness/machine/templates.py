@@ -1,6 +1,6 @@
 """Render the Compose templates of a built-in cluster and of the fault agent."""
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from functools import cache
 from typing import Any
 
@@ -35,12 +35,17 @@ def read_yaml(text: str) -> Any:  # noqa: ANN401 (any YAML value)
 
 
 def agent_service(
-    container: str, *, image: str, labels: Mapping[str, str], has_disks: bool = False
+    container: str,
+    *,
+    image: str,
+    labels: Mapping[str, str],
+    has_disks: bool = False,
+    shared_folders: Sequence[str] = (),
 ) -> dict[str, Any]:
     """Return the fault agent's Compose service definition."""
     text = rendered(
         "agent.yaml.j2", agent=container, agent_image=image, labels=dict(labels),
-        has_disks=has_disks, shared_folders=(),
+        has_disks=has_disks, shared_folders=shared_folders,
     )  # fmt: skip
     service: dict[str, Any] = read_yaml(text)
     return service

@@ -6,8 +6,6 @@ segments while they are copied.
 
 from functools import partial
 
-from harness.cluster.docker_cluster import DockerCluster
-from harness.cluster.tiered_storage import copy_remote_segments
 from harness.core.cluster import TopicSpec
 from harness.core.errors import KafkaChaosError
 from harness.journals.log_starts import LOG_STARTS
@@ -73,9 +71,7 @@ def _stop_cleanup(topic: TopicSpec, context: RunContext) -> None:
 
 
 def _copy_remote(topic: TopicSpec, context: RunContext) -> None:
-    if not isinstance(context.cluster, DockerCluster) or not context.cluster.spec.tiered:
-        return
     try:
-        copy_remote_segments(context.cluster, topic.name, context.run_dir.path / "cluster")
+        context.cluster.copy_remote_segments(topic.name)
     except (KafkaChaosError, OSError) as error:
         context.note([f"The remote segments of {topic.name} were not copied: {error}"])

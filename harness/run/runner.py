@@ -174,6 +174,7 @@ class Runner:
             # The machine is watched until the brokers' files have been copied.
             until_disposed = stack.enter_context(ExitStack())
             stack.callback(self._dispose, cluster, phase)
+            stack.callback(cluster.require_routes)
             unreplicated = create_topics(cluster, topics, self.progress.say)
             cluster.await_full_isr(names, timeout_s=_STEADY_S)
             # With a custom Compose file, the Kafka version is known only after start-up.

@@ -13,7 +13,6 @@ from harness.core.errors import KafkaChaosError
 from harness.core.view import Partition, PartitionState
 from harness.journals.run_dir import Journal
 from harness.journals.samples import (
-    ClockSample,
     IsrCountSample,
     ReplicaSample,
     Sample,
@@ -60,15 +59,10 @@ class Sampler:
         self._confirm_small_isrs(states)
 
     def _sample_clock(self) -> None:
-        asked_ns = time.monotonic_ns()
         try:
-            host_ns = self._cluster.host_clock_ns()
+            self._write(self._cluster.sample_clock())
         except KafkaChaosError as error:
             log.debug("No clock: %s", error)
-            return
-        self._write(
-            ClockSample(asked_ns=asked_ns, answered_ns=time.monotonic_ns(), host_ns=host_ns)
-        )
 
     def _sample_high_watermarks(self, states: Mapping[Partition, PartitionState]) -> None:
         led = [partition for partition, state in states.items() if state.leader is not None]

@@ -32,8 +32,15 @@ def records_per_s(cluster: DockerCluster, records: int, *, is_proxied: bool) -> 
     if is_proxied:
         lease = Lease(fault_id="bench", hold_s=_LIMIT_S, limit_s=_LIMIT_S)
         ConnectionReset("client").prepare(cluster.leased(lease))
+    rate = produce(cluster.access.config(), records)
+    cluster.agent.heal_all()
+    return rate
+
+
+def produce(access: dict[str, str], records: int) -> float:
+    """Return the records per second."""
     config = {"acks": "all", "queue.buffering.max.messages": records, "log_level": 2}
-    producer = Producer({**cluster.access.config(), **config})
+    producer = Producer({**access, **config})
     # Connect to every leader before the clock starts.
     for partition in range(PARTITIONS):
         producer.produce(TOPIC, _RECORD, partition=partition)
@@ -42,9 +49,7 @@ def records_per_s(cluster: DockerCluster, records: int, *, is_proxied: bool) -> 
     for number in range(records):
         producer.produce(TOPIC, _RECORD, partition=number % PARTITIONS)
     unsent = producer.flush(_LIMIT_S)
-    rate = (records - unsent) / (time.monotonic() - begin)
-    cluster.agent.heal_all()
-    return rate
+    return (records - unsent) / (time.monotonic() - begin)
 
 
 def main(arguments: list[str]) -> int:

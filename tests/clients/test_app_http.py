@@ -1,6 +1,7 @@
 """The HTTP feed against the recording endpoint, on loopback."""
 
 import gzip
+import sys
 import threading
 from contextlib import closing
 from types import SimpleNamespace
@@ -13,8 +14,8 @@ from faults.endpoint_error import EndpointError
 from harness.app_records.finder import IdFinder
 from harness.app_records.render import Renderer
 from harness.app_records.templates import SAMPLE_RUN
-from harness.cluster.topology import free_ports
 from harness.core.app import APP, ENDPOINT, FEED, AppSpec, id_of, values_of_ids
+from harness.core.app_dependencies import RELAY_GREETING
 from harness.core.app_formats import AppFormats, InputFormat
 from harness.core.cluster import Lease
 from harness.core.errors import ClusterBroken
@@ -22,6 +23,7 @@ from harness.core.masking import MASKS
 from harness.core.op import OpType
 from harness.core.wait import wait_until
 from harness.history.format import SEND_TYPES
+from harness.machine.routes import Relay, free_ports
 from harness.run.app import readiness
 from harness.run.app.endpoint import RecordingEndpoint
 from harness.run.app.ledger import Ledger
@@ -56,13 +58,22 @@ def call(endpoint, request, key=None):
         return pool.request(method, endpoint.url + path, body="".join(body), headers=headers).status
 
 
-@pytest.mark.parametrize("mode", ["accept", "error", "timeout"])
-def test_only_accepted_requests_are_acknowledged_and_recorded(tmp_path, endpoint, mode):
-    closed = f"http://127.0.0.1:{free_ports(1)[0]}"
+@pytest.mark.parametrize(
+    ("mode", "is_relayed"),
+    [("accept", False), ("accept", True), ("error", False), ("timeout", False), ("timeout", True)],
+)
+def test_only_accepted_requests_are_acknowledged_and_recorded(
+    request, tmp_path, endpoint, mode, is_relayed
+):
+    """The first instance is down, so the input goes to the second."""
+    ports = [*free_ports(1), int(endpoint.url.rpartition(":")[2])]
+    if is_relayed:
+        request.addfinalizer((relay := Relay([sys.executable])).close)
+        ports = [relay.forward(0, ("127.0.0.1", port), RELAY_GREETING) for port in ports]
     settings = HttpFeederSettings(
         **CLIENT, process=0, history=str(tmp_path / "feeder"), topic=FEED, partitions=1,
         record_size_bytes=100, app_formats={"inputs": {FEED: {}}}, url=endpoint.url,
-        urls=[closed, endpoint.url],
+        urls=[f"http://127.0.0.1:{port}" for port in ports], is_relayed=is_relayed,
     )  # fmt: skip
     endpoint.switch(mode, 600)
 

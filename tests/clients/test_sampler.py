@@ -16,6 +16,7 @@ from harness.core.errors import ClusterBroken
 from harness.core.view import Partition, PartitionState
 from harness.core.wait import wait_until
 from harness.journals.run_dir import Journal
+from harness.journals.samples import ClockSample
 from harness.run.monitor import Monitor
 from harness.run.sampler import Sampler
 from harness.security.access import Access
@@ -46,10 +47,10 @@ class Cluster:
         end = ReplicaEnd(node_id=2, topic="orders", partition=0, log_end=41, high_watermark=None)
         return [end]
 
-    def host_clock_ns(self) -> int:
+    def sample_clock(self):
         if not self.has_clock:
             raise ClusterBroken("The fault agent does not answer.")
-        return 1_700_000_000_000_000_000
+        return ClockSample(asked_ns=1, answered_ns=2, host_ns=1_700_000_000_000_000_000)
 
     def jmx(
         self, broker: Broker, object_names: str | Sequence[str], attribute: str

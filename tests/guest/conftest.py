@@ -7,7 +7,6 @@ from dataclasses import replace
 import pytest
 import yaml
 
-from harness.cluster.cleanup import owner
 from harness.cluster.compose_files.mount_copies import MountCopies
 from harness.cluster.containers import ComposeProject
 from harness.cluster.docker_cluster import DockerCluster
@@ -15,6 +14,7 @@ from harness.cluster.loop_disks import create_disks, disk_labels
 from harness.cluster.topology import labels, render
 from harness.core.cluster import ClusterSpec
 from harness.core.wait import wait_until
+from harness.host.owner import owner
 from harness.machine import images
 from harness.machine.programs import run_checked
 from harness.machine.templates import agent_service

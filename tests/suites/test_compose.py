@@ -86,7 +86,7 @@ def test_faults_work_on_a_foreign_image_and_leave_the_users_data_unchanged(
     assert lost_records(folder) == {}
     facts = json.loads((folder / "run.json").read_text())
     assert (facts["kafka"], facts["cluster"]["brokers"]) == (DEFAULT_KAFKA, 3)
-    assert "/opt/kafka-chaos/supervisor" in (folder / "compose.yaml").read_text()
+    assert "kafka-chaos-supervisor/supervisor" in (folder / "compose.yaml").read_text()
     for name in ("kafka-1", "kafka-2", "kafka-3"):
         kept = {path.name for path in (folder / "cluster" / name).iterdir()}
         assert kept >= {"effective.json", "server.log", "gc.log"}

@@ -4,11 +4,12 @@ import docker
 import pytest
 
 from faults.disk_stall import DiskStall
-from harness.cluster.cleanup import clean, owner
+from harness.cluster.cleanup import clean
 from harness.cluster.launch import launch
 from harness.core.cluster import ClusterSpec, Lease
 from harness.core.errors import ClusterBroken, EnvironmentBroken
 from harness.core.wait import wait_until
+from harness.host.owner import owner
 from tests.suites.disk_checks import host_loop_mounts, loop_images
 from tests.suites.leftovers import left_behind
 from tests.suites.witnesses import shell

@@ -5,6 +5,7 @@ import struct
 import threading
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
+from types import SimpleNamespace
 
 _STDOUT = 1
 
@@ -27,7 +28,7 @@ def agent_stream(answer: Callable[[str], str | None]) -> socket.SocketIO:
             text = f"{number} {said}\n".encode()
             # The engine cuts where it likes.
             for part in (text[:3], text[3:]):
-                theirs.sendall(struct.pack(">BxxxL", _STDOUT, len(part)) + part)
+                theirs.sendall(frame(part))
 
     def serve() -> None:
         with theirs, theirs.makefile("rb") as requests, ThreadPoolExecutor() as executor:
@@ -36,6 +37,17 @@ def agent_stream(answer: Callable[[str], str | None]) -> socket.SocketIO:
                 executor.submit(carry_out, number, request)
 
     threading.Thread(target=serve, daemon=True).start()
-    stream = ours.makefile("rb", buffering=0)
-    ours.close()
-    return stream
+    return hijacked(ours)
+
+
+def frame(part, source=_STDOUT):
+    return struct.pack(">BxxxL", source, len(part)) + part
+
+
+def hijacked(connection):
+    """Return a connection as docker-py does: the raw stream below a buffered HTTP response."""
+    buffered = connection.makefile("rb")
+    connection.close()
+    raw = SimpleNamespace(_fp=SimpleNamespace(fp=buffered))
+    buffered.raw._response = SimpleNamespace(raw=raw, close=buffered.close)
+    return buffered.raw

@@ -2,6 +2,7 @@
 
 import json
 from dataclasses import dataclass, field
+from datetime import UTC, datetime, timedelta
 from types import SimpleNamespace
 from typing import Any
 
@@ -10,6 +11,7 @@ import docker.errors
 from tests.unit.agent_stream import agent_stream
 
 PROJECT = "com.docker.compose.project"
+NOW = datetime(2027, 1, 1, tzinfo=UTC)
 
 
 @dataclass
@@ -25,12 +27,16 @@ class FakeObject:
     is_stuck: bool = False
     asked: list[str] = field(default_factory=list)
     gone: bool = False
+    age_min: int = 0
+    is_connected: bool = False
     goes_meanwhile: bool = False
     """Whether it is listed, and gone when it is inspected."""
 
     @property
     def attrs(self) -> dict[str, Any]:
-        return {"Labels": self.labels}
+        created = (NOW - timedelta(minutes=self.age_min)).isoformat()
+        executions = ["ended", *["running"] * self.is_connected]
+        return {"Labels": self.labels, "Created": created, "ExecIDs": executions}
 
     @property
     def client(self) -> Any:
@@ -73,6 +79,10 @@ class FakeEngine:
         self.containers = _Listed(containers)
         self.networks = _Listed(networks)
         self.volumes = _Listed(volumes)
+        self.api = SimpleNamespace(exec_inspect=lambda name: {"Running": name == "running"})
+
+    def info(self):
+        return {"SystemTime": NOW.isoformat()}
 
 
 class _Listed:

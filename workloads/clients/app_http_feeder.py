@@ -1,5 +1,6 @@
 """The feeder process for a URL: posts each input, and takes a 2xx status as its acknowledgement."""
 
+import socket
 import sys
 import threading
 import time
@@ -10,10 +11,12 @@ from queue import Empty, SimpleQueue
 from urllib.parse import unquote, urlsplit
 
 import urllib3
-from urllib3.exceptions import ConnectTimeoutError, HTTPError
+from urllib3.connection import HTTPConnection, HTTPSConnection
+from urllib3.exceptions import ConnectTimeoutError, HTTPError, NewConnectionError
 
 from harness.app_records.render import InputRecord
 from harness.core.app import INPUT_HEADER, key_of
+from harness.core.app_dependencies import RELAY_GREETING
 from harness.core.command_secrets import with_passwords
 from harness.core.wait import pause
 from workloads.clients.app_feed import DRAIN_S, POLL_S, Feed
@@ -34,6 +37,33 @@ class HttpFeederSettings(SendingSettings):
 
     url: str
     urls: list[str]
+    is_relayed: bool = False
+
+
+class _Relayed(HTTPConnection):
+    """The relay accepts every connection, so its greeting shows whether the service has."""
+
+    def _new_conn(self) -> socket.socket:
+        connection = super()._new_conn()
+        try:
+            if not connection.recv(len(RELAY_GREETING)):
+                raise ConnectionResetError("The relay closed the connection.")
+        except OSError as error:
+            connection.close()
+            raise NewConnectionError(self, "The service accepted no connection.") from error
+        return connection
+
+
+class _RelayedTls(_Relayed, HTTPSConnection):
+    pass
+
+
+class _RelayedPool(urllib3.HTTPConnectionPool):
+    ConnectionCls = _Relayed
+
+
+class _RelayedTlsPool(urllib3.HTTPSConnectionPool):
+    ConnectionCls = _RelayedTls
 
 
 class HttpFeeder(Feed):
@@ -49,6 +79,8 @@ class HttpFeeder(Feed):
             # A framework may refuse a request for the container's IP address.
             self._headers["Host"] = urlsplit(settings.url).netloc.rpartition("@")[2]
         self._pool = urllib3.PoolManager(len(self._urls), maxsize=_THREADS, timeout=_TIMEOUT)
+        if settings.is_relayed:
+            self._pool.pool_classes_by_scheme = {"http": _RelayedPool, "https": _RelayedTlsPool}
         self._queues = [SimpleQueue[tuple[int, InputRecord] | None]() for _ in range(_THREADS)]
         self._outcomes = SimpleQueue[tuple[int, str | None]]()
         self._logged: set[str] = set()

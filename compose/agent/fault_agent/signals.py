@@ -1,5 +1,8 @@
 """Commands that inspect, signal and restart a broker's JVM."""
 
+import os
+import time
+
 from fault_agent import AgentError, actions, attach
 from fault_agent.leases import Action
 from fault_agent.processes import (
@@ -24,11 +27,18 @@ _UNDO_KINDS = {"SIGSTOP": "continue", "SIGKILL": "start", "SIGTERM": "start"}
 
 @query
 def state(container_pid: int) -> Response:
+    target = jvm_of(container_pid)
     return {
-        "process": process_fields(jvm_of(container_pid)),
+        "process": process_fields(target),
+        "started_ns": target and _monotonic_ns(target.start_ticks),
         "container": process(container_pid) is not None,
         "wish": wish_of(container_pid),
     }
+
+
+def _monotonic_ns(ticks_since_boot: int) -> int:
+    slept_ns = time.clock_gettime_ns(time.CLOCK_BOOTTIME) - time.monotonic_ns()
+    return ticks_since_boot * 10**9 // os.sysconf("SC_CLK_TCK") - slept_ns
 
 
 @query

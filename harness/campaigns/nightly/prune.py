@@ -10,9 +10,9 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
-from harness.cluster import cleanup
 from harness.core.errors import HistoryUnreadable
 from harness.core.verdict import Verdict
+from harness.host.owner import is_owned
 from harness.inputs.size import size_text
 from harness.journals.run_dir import RunDir, read_lines
 from harness.journals.run_info import salvage_info
@@ -203,11 +203,7 @@ def _skip_reason(folder: Path, busy: frozenset[str]) -> str:
 def _runs_of_live_campaigns(store: Path) -> Iterator[str]:
     """Yield the runs of campaigns that are still running, which may be verifying them now."""
     for owner_file in store.glob("*/owner"):
-        try:
-            owner = owner_file.read_text(encoding="utf-8")
-        except OSError:
-            continue
-        if cleanup.is_running(owner):
+        if is_owned(owner_file):
             try:
                 yield from (
                     str(line.get("run")) for line in read_lines(owner_file.parent / "made.jsonl")

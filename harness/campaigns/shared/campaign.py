@@ -39,6 +39,7 @@ from harness.core.errors import (
 from harness.core.progress import Progress
 from harness.core.version import DEFAULT_KAFKA
 from harness.core.wait import StopOf, pause
+from harness.host.owner import is_owned, owning
 from harness.journals.run_dir import (
     Journal,
     RunDir,
@@ -262,7 +263,7 @@ def _remove_leftovers(folder: Path, session: Session) -> None:
     if not owner_file.is_file():
         return
     owner = owner_file.read_text(encoding="utf-8")
-    if cleanup.is_running(owner):
+    if is_owned(owner_file):
         raise UsageError(
             f"Process {owner.partition('@')[0]} is still running the campaign in {folder}. "
             "Wait for it or stop it."
@@ -280,19 +281,17 @@ def run_campaign(campaign: Campaign[R, S], folder: Path, session: Session) -> S:
         UsageError: a cell cannot be run as configured.
         HealFailed: a fault may still be active, so the campaign was aborted.
     """
-    owner_file = folder / _OWNER
-    write_atomically(owner_file, cleanup.owner())
-    runs = _Runs(campaign, folder, session)
-    try:
-        runs.execute_missing()
-        runs.jobs.close(say=session.progress.say)
-        runs.take_results(leave=0)
-    except BaseException:
-        runs.abandon()
-        raise
-    finally:
-        runs.close()
-        owner_file.unlink()
+    with owning(folder / _OWNER):
+        runs = _Runs(campaign, folder, session)
+        try:
+            runs.execute_missing()
+            runs.jobs.close(say=session.progress.say)
+            runs.take_results(leave=0)
+        except BaseException:
+            runs.abandon()
+            raise
+        finally:
+            runs.close()
     return runs.write_summary(CampaignState.ENDED)
 
 

@@ -37,18 +37,22 @@ from harness.cluster.compose_files.replacement import insert_brokers
 from harness.cluster.compose_files.roles import chroot_of, looks_like_zookeeper
 from harness.cluster.compose_files.services import AGENT_SERVICE, Service
 from harness.cluster.compose_files.stages import DEPENDENCIES, JOBS, add_stages
-from harness.cluster.topology import Node, Topology, free_ports
+from harness.cluster.topology import Node, Topology
 from harness.core.errors import EnvironmentBroken
 from harness.core.progress import Say
 from harness.core.version import numbers
 from harness.host.cache import cache_folder
-from harness.machine.images import compose_folder
 from harness.machine.programs import last_error_line, run, run_logged
+from harness.machine.routes import free_ports
 from harness.machine.templates import agent_service
 
 ADDED_GC_LOG = "/tmp/kafka-chaos-gc-%p.log"  # noqa: S108  # writable by every image's user
 
-_SUPERVISOR = "/opt/kafka-chaos/supervisor"
+PORT_COLLISION = re.compile(r":(\d+)\b\D*?(?:port is already allocated|address already in use)")
+
+_SUPERVISOR_VOLUME = "kafka-chaos-supervisor"
+_SUPERVISOR_FOLDER = f"/opt/kafka-chaos/{_SUPERVISOR_VOLUME}"
+"""A folder of the agent's image, with which the engine fills the volume."""
 _RUN_FOLDER = "/run/kafka-chaos"
 _INSPECT_S = 60.0
 _FETCH_S = 900.0
@@ -61,7 +65,7 @@ _GC_LOG_ARGUMENT = re.compile(r"-Xlog:[^:]*\bgc\b[^:]*:(?:file=)?\"?([^:\"]+)|-X
 _JAR = re.compile(r"kafka-(?:server-common|clients)-(\d[\w.+-]*)\.jar")
 _COLLISIONS = (
     (re.compile(r"container name \"?/?([\w.-]+)\"? is already in use"), "container name"),
-    (re.compile(r":(\d+)\b\D*?(?:port is already allocated|address already in use)"), "host port"),
+    (PORT_COLLISION, "host port"),
     (re.compile(r"(Pool overlaps)"), "range of addresses"),
 )
 
@@ -136,7 +140,10 @@ def adapt_compose_file(
     document["name"] = project
     gates = _add_services(file, document, connected, labels=labels, image=agent_image, say=say)
     agent = f"{project}-agent"
-    document["services"][AGENT_SERVICE] = agent_service(agent, image=agent_image, labels=labels)
+    document["services"][AGENT_SERVICE] = agent_service(
+        agent, image=agent_image, labels=labels, shared_folders=[_SUPERVISOR_VOLUME]
+    )
+    document["volumes"][_SUPERVISOR_VOLUME] = {"labels": dict(labels)}
     topology = Topology(
         project=project, compose="", nodes=tuple(nodes), agent=agent, chroot=chroot, gates=gates
     )
@@ -268,13 +275,12 @@ def _add_supervisor(service: Service, image: ImageConfig) -> None:
     else:
         # As in Docker, setting an entry point discards the image's command.
         entry, command = list(service_entrypoint), service_command or []
-    service["entrypoint"] = ["/bin/bash", _SUPERVISOR, *entry, *command]
+    service["entrypoint"] = ["/bin/bash", f"{_SUPERVISOR_FOLDER}/supervisor", *entry, *command]
     service["command"] = []
     service["restart"] = "no"
     (service.get("deploy") or {}).pop("restart_policy", None)
-    source = escape(str(compose_folder() / "broker" / "supervisor"))
-    bound = {"type": "bind", "source": source, "target": _SUPERVISOR, "read_only": True}
-    service["volumes"] = [*(service.get("volumes") or []), bound]
+    volume = {"type": "volume", "source": _SUPERVISOR_VOLUME, "target": _SUPERVISOR_FOLDER}
+    service["volumes"] = [*(service.get("volumes") or []), {**volume, "read_only": True}]
     # The image may run as any user, so the engine creates a world-writable directory.
     service["tmpfs"] = [*(service.get("tmpfs") or []), f"{_RUN_FOLDER}:mode=0777"]
 
@@ -396,9 +402,12 @@ def explain_collision(stderr: str) -> str | None:
     """Explain Compose's error if it reports that a fixed name, port or subnet is in use."""
     for pattern, kind in _COLLISIONS:
         if match := pattern.search(stderr):
-            what = kind if match[1] == "Pool overlaps" else f"{kind} {match[1]}"
-            return (
-                f"The {what} in the Compose file is already in use: stop what uses it "
-                "(perhaps another instance of this cluster), or change it in the file."
-            )
+            return in_use(kind if match[1] == "Pool overlaps" else f"{kind} {match[1]}")
     return None
+
+
+def in_use(what: str) -> str:
+    return (
+        f"The {what} in the Compose file is already in use: stop what uses it "
+        "(perhaps another instance of this cluster), or change it in the file."
+    )

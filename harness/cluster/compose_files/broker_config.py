@@ -1,5 +1,6 @@
 """Read and change a service's broker properties, wherever its image takes them from."""
 
+import os
 import re
 import shlex
 from collections.abc import Iterator, Mapping
@@ -8,7 +9,7 @@ from dataclasses import dataclass
 from itertools import pairwise
 from pathlib import Path, PurePosixPath
 
-from harness.cluster.compose_files.mounts import Document, escape, is_regular_file
+from harness.cluster.compose_files.mounts import Document, escape
 from harness.cluster.compose_files.properties import properties_of, variable_of
 from harness.cluster.compose_files.services import Service, command_of, image_name
 from harness.core.errors import UsageError
@@ -193,7 +194,7 @@ def read_mounted(source: Path | str) -> str | None:
     if isinstance(source, str):
         return source
     with suppress(OSError, UsageError):
-        if is_regular_file(str(source)):
+        if os.path.isfile(source):
             return read_limited(source, what="mounted file").decode("utf-8-sig", errors="replace")
     return None
 
@@ -228,7 +229,7 @@ def _mounted_properties(
             inner += [PurePosixPath(name).name for name in named]
             candidates |= {f"{target}/{name}": source / name for name in inner if name[0] != "/"}
         for path, content in candidates.items():
-            is_file = isinstance(content, str) or is_regular_file(str(content))
+            is_file = isinstance(content, str) or os.path.isfile(content)
             if is_file and path.endswith(tuple(suffixes)):
                 yield path, content
 

@@ -131,7 +131,12 @@ def _add_dependency(service: Service, name: str) -> None:
 
 def filter_script(networks: Mapping[str, Mapping[str, Any]]) -> str:
     """Return the shell script that closes a gate, given its `NetworkSettings.Networks`."""
-    commands = []
+    # Podman resolves the services' names at the gateway, and Docker in the container.
+    commands = [
+        f"if grep -qx 'nameserver {gateway}' /etc/resolv.conf; then "
+        f"iptables -w -A OUTPUT -d {gateway} -p udp --dport 53 -j ACCEPT; fi"
+        for gateway in filter(None, (each.get("Gateway") for each in networks.values()))
+    ]
     for program, address, prefix, gateway in (
         ("iptables", "IPAddress", "IPPrefixLen", "Gateway"),
         ("ip6tables", "GlobalIPv6Address", "GlobalIPv6PrefixLen", "IPv6Gateway"),

@@ -9,11 +9,15 @@ from typing import Any
 
 import docker.errors
 from docker.models.volumes import Volume
-from docker.types import LogConfig, Mount
+from docker.types import Mount
 
+from harness.cluster.compose_files import copy_program
+from harness.cluster.compose_files.copy_program import Listing
+from harness.cluster.compose_files.mount_upload import readable_listing, upload
 from harness.cluster.compose_files.mounts import Copy, UserStorage
 from harness.core.errors import ClusterBroken
 from harness.machine.engine import ENGINE_ERRORS, connect
+from harness.machine.execution import READABLE_LOG, run_to_end
 
 _COPY_S = 900
 
@@ -21,8 +25,9 @@ _COPY_S = 900
 class MountCopies:
     """Creates and removes the copies for one cluster.
 
-    A short-lived container of the fault agent's `image` does the copying. It mounts the sources
-    read-only, and unlike the harness it can read every owner's files and keep their ownership.
+    A short-lived container of the fault agent's `image` does the copying. Local paths are
+    uploaded to it, and volumes are mounted read-only. So is a path that this user may not read,
+    which only an engine on this machine can copy.
     """
 
     def __init__(self, *, image: str, labels: Mapping[str, str]) -> None:
@@ -37,7 +42,7 @@ class MountCopies:
             with closing(connect()) as engine:
                 volumes = {source: self._create_volume(engine) for source in sources}
                 return self._copy(engine, volumes)
-        except ENGINE_ERRORS as error:
+        except (*ENGINE_ERRORS, OSError) as error:
             raise ClusterBroken(f"Cannot copy what the Compose file mounts: {error}") from error
 
     def remove(self) -> None:
@@ -61,55 +66,58 @@ class MountCopies:
         self, engine: docker.DockerClient, volumes: Mapping[UserStorage, Volume]
     ) -> dict[UserStorage, Copy]:
         mounts: list[Mount] = []
-        requests = []
+        requests, uploads = [], {}
         for source, volume in volumes.items():
             origin, target = f"/from/{volume.name}", f"/to/{volume.name}"
             mounts.append(Mount(target, volume.name))
-            if _exists(engine, source):
+            if source.kind == "bind" and (listing := readable_listing(Path(source.name))):
+                uploads[origin] = Path(source.name), listing
+            elif source.kind == "bind" or _exists(engine, source.name):
                 mounts.append(_read_only(source, origin))
             host_path = source.name if source.kind == "bind" else None
             requests.append({"source": origin, "volume": target, "host_path": host_path})
-        results = self._run_agent(engine, mounts, {"mounts": requests})["copies"]
+        results = self._run_program(engine, mounts, uploads, requests)
+        for request, result in zip(requests, results, strict=True):
+            if uploaded := uploads.get(str(request["source"])):
+                result["content"] = uploaded[1].content
         by_target = {f"/to/{volume.name}": volume for volume in volumes.values()}
         return {
             source: _copy_of(result, by_target[result["volume"]])
             for source, result in zip(volumes, results, strict=True)
         }
 
-    def _run_agent(
-        self, engine: docker.DockerClient, mounts: list[Mount], argument: Mapping[str, Any]
-    ) -> dict[str, Any]:
+    def _run_program(
+        self,
+        engine: docker.DockerClient,
+        mounts: list[Mount],
+        uploads: Mapping[str, tuple[Path, Listing]],
+        requests: Sequence[Mapping[str, str | None]],
+    ) -> list[dict[str, Any]]:
+        program = Path(copy_program.__file__).read_text(encoding="utf-8")
         container = engine.containers.create(
             self._image,
-            ["copy_mounts", json.dumps(argument)],
+            entrypoint=["python3", "-I", "-c", program, json.dumps(requests)],
             mounts=mounts,
             labels=self._labels,
             network_mode="none",
             # Under SELinux the alternative is to relabel the user's files.
             security_opt=["label=disable"],
-            log_config=LogConfig(type="json-file"),
+            log_config=READABLE_LOG,
         )
         try:
-            container.start()
-            exit_code = container.wait(timeout=_COPY_S)["StatusCode"]
-            output = container.logs().decode(errors="replace").strip()
+            upload(container, uploads)
+            exit_code, output = run_to_end(container, timeout_s=_COPY_S)
         finally:
             container.remove(force=True)
         if exit_code != 0:
             raise ClusterBroken(f"Cannot copy what the Compose file mounts: {output[-500:]}")
-        response: dict[str, Any] = json.loads(output)
-        return response
+        return list(json.loads(output))
 
 
-def _exists(engine: docker.DockerClient, source: UserStorage) -> bool:
+def _exists(engine: docker.DockerClient, volume: str) -> bool:
     try:
-        if source.kind == "volume":
-            engine.volumes.get(source.name)
-        else:
-            Path(source.name).stat()
-    except PermissionError:
-        return True  # the engine can still mount it
-    except (docker.errors.NotFound, FileNotFoundError, NotADirectoryError):
+        engine.volumes.get(volume)
+    except docker.errors.NotFound:
         return False
     return True
 

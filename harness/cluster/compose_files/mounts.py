@@ -35,8 +35,8 @@ class Copy:
     """The run's replacement for a `UserStorage`.
 
     Attributes:
-        root: the host path of the run's `volume`.
-        host_path: the copy's host path if it is only part of the volume, otherwise None.
+        root: the path of the run's `volume` on the engine's host.
+        host_path: the copy's path there if it is only part of the volume, otherwise None.
         content: `empty` if the source does not exist, `too-large` if it exceeds the limits and
             nothing was copied, `without-data` if Kafka and ZooKeeper data was left out.
     """
@@ -62,14 +62,13 @@ def isolate_storage(
 ) -> None:
     """Change a document in place so that its services mount only storage that the run creates.
 
-    The one exception is a config or secret that is a regular file, which Compose mounts read-only.
     The document must have passed `read_compose_file`. Each change is logged through `say`.
     """
     for name, service in document["services"].items():
         _remove_host_access(name, service, say)
         _remove_special_mounts(name, service, document, say)
     mounts = list(_mounts_of_user_storage(document))
-    files = list(_irregular_files(document))
+    files = list(_files_of_user(document))
     users: dict[UserStorage, list[str]] = {}
     for name, _, source in (*mounts, *files):
         users.setdefault(source, []).append(name)
@@ -136,14 +135,6 @@ def _is_special(path: Path) -> bool:
     return is_system or not (stat.S_ISREG(mode) or stat.S_ISDIR(mode))
 
 
-def is_regular_file(path: str) -> bool:
-    """Return whether a host path is known to be a regular file."""
-    try:
-        return Path(path).is_file()
-    except OSError:
-        return False
-
-
 def _mounts_of_user_storage(document: Document) -> Iterator[tuple[str, Document, UserStorage]]:
     for name, service in document["services"].items():
         for mount in service.get("volumes") or []:
@@ -151,12 +142,11 @@ def _mounts_of_user_storage(document: Document) -> Iterator[tuple[str, Document,
                 yield name, mount, source
 
 
-def _irregular_files(document: Document) -> Iterator[tuple[str, Document, UserStorage]]:
-    """Yield the configs and secrets whose `file` is a directory or anything else but a file."""
+def _files_of_user(document: Document) -> Iterator[tuple[str, Document, UserStorage]]:
+    """Yield the configs and secrets that have a `file`, which Compose would mount."""
     for kind in ("configs", "secrets"):
         for name, definition in (document.get(kind) or {}).items():
-            path = _unescape(definition.get("file") or "")
-            if path and not is_regular_file(path):
+            if path := _unescape(definition.get("file") or ""):
                 yield f"{kind}.{name}", definition, UserStorage("bind", path)
 
 

@@ -65,12 +65,19 @@ def host_ports(service: Service) -> list[tuple[int, int]]:
     """Return (container port, host port) for each fixed TCP port that 127.0.0.1 reaches."""
     return [
         (int(port["target"]), int(port["published"]))
-        for port in service.get("ports") or []
+        for port in map(_in_long_notation, service.get("ports") or [])
         if str(port.get("published") or "").isdecimal()
         and int(port["published"]) > 0
         and port.get("protocol", "tcp") == "tcp"
         and port.get("host_ip", "") in ("", "0.0.0.0", "127.0.0.1")  # noqa: S104 (nothing is bound)
     ]
+
+
+def _in_long_notation(port: str | dict[str, Any]) -> dict[str, Any]:
+    """Only the built-in nodes have the short one."""
+    if isinstance(port, dict):
+        return port
+    return dict(zip(("host_ip", "published", "target"), port.split(":"), strict=True))
 
 
 def dependencies(service: Service) -> list[str]:

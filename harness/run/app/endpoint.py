@@ -9,6 +9,7 @@ from pathlib import Path
 
 from harness.app_records.finder import IdFinder
 from harness.app_records.templates import SAMPLE_RUN
+from harness.cluster.run_container import RunContainer
 from harness.core.app_dependencies import EndpointMode, EndpointState
 from harness.core.app_formats import AppFormats
 from harness.core.errors import ClusterBroken
@@ -29,17 +30,13 @@ class RecordingEndpoint:
         address: str,
         response: str,
         log: Path,
-        container: str | None = None,
+        container: RunContainer | None = None,
         finder: IdFinder | None = None,
     ) -> None:
         self._host, _, self._port = address.partition(":")
         self.log, self._finder = log, finder or IdFinder(AppFormats(), SAMPLE_RUN)
         self._written: set[bytes] = set()
-        python = (
-            ["docker", "exec", "--interactive", container, "python3"]
-            if container
-            else [sys.executable]
-        )
+        python = container.command(["python3"], stdin=True) if container else [sys.executable]
         source = Path(__file__).with_name("endpoint_server.py").read_text(encoding="utf-8")
         bound = "" if container else "127.0.0.1"
         self._copy = MaskedLog(log, self._record_of)

@@ -165,7 +165,7 @@ class AppSession:
             "variables": self._around.variables,
             "cwd": os.getcwd(),
             "app_formats": asdict(self._formats),
-            "urls": self._setup.feed_url and self._around.urls(self._setup.feed_url),
+            **(self._around.feed_settings(self._setup.feed_url) if self._setup.feed_url else {}),
         }
         return self._context.start_clients([client.with_settings(**shared) for client in clients])
 

@@ -6,21 +6,19 @@ from pathlib import Path
 from urllib.parse import urlsplit
 
 from harness.app_records.finder import IdFinder
-from harness.cluster.compose_files.app_service import container_name
+from harness.cluster.app_services import AppServices
 from harness.cluster.compose_files.read import read_compose_cluster
 from harness.cluster.compose_files.service_urls import is_registry, registry_url
 from harness.cluster.compose_files.services import services_at
-from harness.cluster.compose_files.stages import DEPENDENCIES
 from harness.cluster.containers import NodeContainer
-from harness.cluster.docker_cluster import DockerCluster
+from harness.cluster.service_dependency import ServiceDependency
 from harness.core.app import AppSpec
-from harness.core.app_dependencies import ENDPOINT_SERVICE
+from harness.core.app_dependencies import ENDPOINT_SERVICE, RELAY_GREETING
 from harness.core.app_formats import AppSetup
 from harness.core.errors import ClusterBroken, NotInjected, UsageError
 from harness.core.masking import MASKS
-from harness.machine.engine import ENGINE_ERRORS
+from harness.machine.routes import LOOPBACK
 from harness.run.app.command_runtime import CommandRuntime
-from harness.run.app.dependency import ServiceDependency
 from harness.run.app.endpoint import RecordingEndpoint
 from harness.run.app.service_runtime import ServiceRuntime
 from harness.run.context import RunContext
@@ -37,9 +35,7 @@ class Surroundings:
 
     def __init__(self, spec: AppSpec, setup: AppSetup, context: RunContext, folder: Path) -> None:
         self._spec, self._folder, cluster = spec, folder, context.cluster
-        self._compose = (
-            cluster if isinstance(cluster, DockerCluster) and cluster.spec.compose else None
-        )
+        self._compose = cluster.services
         self._services = read_compose_cluster(cluster.spec).other_services if self._compose else {}
         self._dependencies: dict[str, ServiceDependency] = {}
         self.variables = {
@@ -60,9 +56,7 @@ class Surroundings:
             self.variables["SCHEMA_REGISTRY_URL"] = self.registry_url
         self.runtime: CommandRuntime | ServiceRuntime
         if spec.service and self._compose:
-            self.runtime = ServiceRuntime(
-                self._compose.project, spec.service, spec.instances, folder
-            )
+            self.runtime = ServiceRuntime(self._compose, spec.service, spec.instances, folder)
         else:
             command = (spec.command or "").replace("{bootstrap}", cluster.bootstrap)
             self.runtime = CommandRuntime(command, self.variables, folder)
@@ -72,22 +66,28 @@ class Surroundings:
         """The services at the host of --app-registry; none if it is outside the run."""
         return services_at(self._spec.registry_host or "", self._services)
 
-    def urls(self, url: str) -> list[str]:
+    def feed_settings(self, url: str) -> dict[str, object]:
+        """Return the settings with which the feeder reaches a URL."""
+        urls = self._urls(url, RELAY_GREETING)
+        is_service = bool(services_at(urlsplit(url).hostname or "", self._services))
+        return {"urls": urls, "is_relayed": is_service and urlsplit(urls[0]).hostname == LOOPBACK}
+
+    def _urls(self, url: str, greeting: str | None = None) -> list[str]:
         """Return the addresses of a URL for this machine: one per container or `{instance}`."""
-        parts, numbers = urlsplit(url), range(self._spec.instances)
+        parts, numbers, services = urlsplit(url), range(self._spec.instances), self._compose
         names = services_at(parts.hostname or "", self._services)
-        if not names or self._compose is None:
+        if not names or services is None:
             return list(dict.fromkeys(url.replace("{instance}", str(n)) for n in numbers))
-        project = self._compose.project
         if names[0] == self._spec.service:
             networks = self._program()[: len(numbers)]
         else:
-            networks = [project.network_of(project.dependencies()[names[0]])]
-        addresses = [next(iter(each.addresses.values()), "") for each in networks]
+            networks = [services.network_of(services.dependency_containers()[names[0]])]
+        port = parts.port or (443 if parts.scheme == "https" else 80)
+        addresses = [services.address_of(each, port, greeting) for each in networks]
         if not addresses or not all(addresses):
             raise UsageError(f"{url} cannot be reached, because {names[0]} is not running.")
-        login, port = "".join(parts.netloc.rpartition("@")[:2]), parts.port
-        hosts = (f"{login}{each}:{port}" if port else f"{login}{each}" for each in addresses)
+        login = "".join(parts.netloc.rpartition("@")[:2])
+        hosts = (f"{login}{host}:{port}" for host, port in filter(None, addresses))
         return [parts._replace(netloc=host).geturl() for host in hosts]
 
     def is_program(self, url: str) -> bool:
@@ -122,7 +122,7 @@ class Surroundings:
     ) -> RecordingEndpoint:
         container = None
         if self._spec.service and self._compose:
-            container = container_name(self._compose.project.name, ENDPOINT_SERVICE)
+            container = self._compose.container(ENDPOINT_SERVICE)
         log = self._folder.resolve() / "endpoint.log"
         finder = IdFinder(setup.formats, context.run_id)
         endpoint = RecordingEndpoint(address, setup.endpoint_response, log, container, finder)
@@ -130,20 +130,16 @@ class Surroundings:
         self.variables |= {"APP_ENDPOINT_URL": endpoint.url, "APP_ENDPOINT_LOG": str(log)}
         return endpoint
 
-    def _start_services(self, cluster: DockerCluster) -> None:
-        self.variables["COMPOSE_PROJECT_NAME"] = cluster.project.name
-        cluster.project.start_stage(DEPENDENCIES)
-        self._dependencies = {
-            name: ServiceDependency(name, container, cluster, self._program)
-            for name, container in cluster.project.dependencies().items()
-        }
+    def _start_services(self, services: AppServices) -> None:
+        self.variables["COMPOSE_PROJECT_NAME"] = services.project.name
+        self._dependencies = services.start_dependencies(self._program)
 
     def _registry_url(self, given: str) -> str:
-        return self.urls(given if "://" in given else registry_url(given, self._services))[0]
+        return self._urls(given if "://" in given else registry_url(given, self._services))[0]
 
     def _save_logs(self) -> None:
-        with suppress(ClusterBroken, *ENGINE_ERRORS):
-            containers = self._compose.project.dependencies() if self._compose else {}
+        with suppress(ClusterBroken):
+            containers = self._compose.dependency_containers() if self._compose else {}
             for name, container in containers.items():
-                log = MASKS.apply_to_bytes(container.logs(tail=_LOG_LINES))
+                log = MASKS.apply_to_bytes(container.log(lines=_LOG_LINES))
                 (self._folder / f"service-{name}.log").write_bytes(log)

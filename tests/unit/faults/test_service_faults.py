@@ -9,10 +9,10 @@ from faults.service_cut import ServiceCut
 from faults.service_kill import ServiceKill
 from faults.service_pause import ServicePause
 from faults.support import dependencies
+from harness.cluster.service_dependency import sockets_in
 from harness.core.app import APP
 from harness.core.cluster import Answer, Lease
 from harness.core.errors import NotInjected
-from harness.run.app.dependency import sockets_in
 
 FAULTS = [ServiceCut(), ServiceCut(how="reset"), ServicePause(), ServiceKill()]
 

@@ -32,6 +32,7 @@ from harness.core.errors import (
     SparkEnded,
     UsageError,
 )
+from harness.host.owner import owner as own_identity
 from harness.journals.run_dir import RunDir
 from harness.run.runner import Runner
 from tests.unit.campaign_fixture import Machine, Queue, machine, report
@@ -297,7 +298,7 @@ def test_a_campaign_whose_process_still_runs_is_left_to_it(
     machine: Machine, tmp_path: Path
 ) -> None:
     spend(Session(store=tmp_path), cells(1))
-    (folder_in(tmp_path) / "owner").write_text(cleanup.owner())
+    (folder_in(tmp_path) / "owner").write_text(own_identity())
 
     with pytest.raises(UsageError, match=f"Process {os.getpid()} is still running"):
         spend(Session(store=tmp_path, resume=True))

@@ -13,9 +13,9 @@ from harness.campaigns.nightly.prune import KEPT, prune, prune_run
 from harness.campaigns.shared.campaign import Session
 from harness.campaigns.shared.single_run import verify_and_report_all
 from harness.cli import main as cli
-from harness.cluster import cleanup
 from harness.core.errors import HistoryUnreadable, UsageError
 from harness.core.verdict import Verdict
+from harness.host.owner import owner as own_identity
 from harness.inputs.size import parse_size_bytes, size_text
 from harness.journals.run_dir import RunDir
 from harness.run.runner import Runner
@@ -101,7 +101,7 @@ def test_the_runs_of_an_active_campaign_are_not_pruned(tmp_path: Path) -> None:
     campaign = tmp_path / "20261124T000000-nightly-7"
     campaign.mkdir()
     (campaign / "made.jsonl").write_text('{"run": "run"}\n')
-    (campaign / "owner").write_text(cleanup.owner())
+    (campaign / "owner").write_text(own_identity())
 
     prune(tmp_path, max_bytes=0, now=NOW)
 

@@ -1,8 +1,10 @@
 """The agent's client, against an engine that loses answers, or goes away."""
 
 import json
+import socket
 import threading
-from collections.abc import Callable, Iterator
+import time
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from types import SimpleNamespace
 from typing import Any, cast
@@ -16,7 +18,7 @@ from harness.cluster.agent_channel import AgentChannel
 from harness.cluster.docker_cluster import DockerCluster
 from harness.core.cluster import Broker, Lease
 from harness.core.errors import ClusterBroken
-from tests.unit.agent_stream import agent_stream
+from tests.unit.agent_stream import agent_stream, frame, hijacked
 
 LEASE = Lease(fault_id="1", hold_s=1, limit_s=2)
 
@@ -170,45 +172,55 @@ def test_an_engine_that_has_gone_is_a_broken_cluster_and_no_traceback() -> None:
         engine.agent().ask("state", container_pid=100)
 
 
-class Stream:
-    """What the library hands out for a command whose output is read as it comes."""
-
-    def __init__(self, *parts: bytes | Exception) -> None:
-        self._parts = list(parts)
-        self._response = SimpleNamespace(close=lambda: None)
-
-    def __iter__(self) -> Iterator[tuple[bytes | None, bytes | None]]:
-        for part in self._parts:
-            if isinstance(part, Exception):
-                raise part
-            yield part, None
-
-
 class StreamingEngine(Engine):
-    """An engine whose only command writes a stream."""
+    """An engine whose command's first output arrives together with the HTTP headers."""
 
-    def __init__(self, *parts: bytes | Exception, exit_code: int = 0) -> None:
+    def __init__(self, *parts, exit_code=0):
         super().__init__(exit_code=exit_code)
-        self._output = Stream(*parts)
+        self._parts = parts
 
-    def exec_start(self, _: str, **how: bool) -> Any:
-        assert how == {"demux": True, "stream": True}
-        return self._output
+    def exec_start(self, _, **__):
+        ours, theirs = socket.socketpair()
+        with theirs:
+            theirs.sendall(b"HTTP/1.1 101 UPGRADED\r\n" + b"".join(map(frame, self._parts)))
+        stream = hijacked(ours)
+        stream._response.raw._fp.fp.readline()
+        return stream
 
 
-def test_output_that_is_garbled_ends_there(caplog: pytest.LogCaptureFixture) -> None:
-    engine = StreamingEngine(b"one", b"two", ValueError("129 is not a valid stream"))
+@pytest.mark.parametrize("exit_code", [0, 126])
+def test_output_that_is_already_in_a_buffer_is_read(exit_code):
+    engine = StreamingEngine(b"one", b"two", exit_code=exit_code)
 
     assert list(engine.agent().stream(["tar"])) == [b"one", b"two"]
-    assert "garbled the output of tar" in caplog.text
 
 
-@pytest.mark.parametrize("last", [b"two", ValueError("129 is not a valid stream")])
-def test_output_that_the_engine_could_not_hand_on_ends_there(last: bytes | Exception) -> None:
-    engine = StreamingEngine(b"one", last, exit_code=126)
+def answering_at(offset_ns):
+    def answer(_):
+        now_ns = time.monotonic_ns() + offset_ns
+        hits = [{"hit_ns": now_ns - 1000, "silent_ms": 7}]
+        return json.dumps({"at_ns": now_ns, "wall_ns": 5, "journal": {"hits": hits}})
 
-    assert next(engine.agent().stream(["tar"])) == b"one"
-    assert len(list(engine.agent().stream(["tar"]))) in (1, 2)
+    return agent_of(engine_that(answer))
+
+
+@pytest.mark.parametrize("offset_ns", [0, 86_400 * 10**9, -(10**11)])
+def test_every_time_of_a_response_is_on_our_clock(offset_ns):
+    agent, before_ns = answering_at(offset_ns), time.monotonic_ns()
+
+    response = agent.ask("proxy_journal")
+
+    (hit,), after_ns = response["journal"]["hits"], time.monotonic_ns()
+    assert before_ns <= response["at_ns"] <= after_ns
+    assert (response["at_ns"] - hit["hit_ns"], hit["silent_ms"]) == (pytest.approx(1000, abs=2), 7)
+    assert ("error_ns" in hit) == bool(offset_ns)
+
+
+def test_a_sample_of_the_clock_is_not_converted():
+    sample = answering_at(10**12).sample_clock()
+
+    assert sample.asked_ns <= sample.monotonic_ns - 10**12 <= sample.answered_ns
+    assert sample.host_ns == 5
 
 
 def test_a_program_that_fails_by_itself_is_an_error_however_it_ends() -> None:

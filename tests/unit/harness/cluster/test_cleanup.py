@@ -1,6 +1,5 @@
 """What is healed and removed by label, and what is left alone: on an engine in memory."""
 
-import subprocess
 import tempfile
 from collections.abc import Callable
 from typing import Any
@@ -9,6 +8,7 @@ import pytest
 
 from harness.cluster import cleanup, private_folder
 from harness.core.errors import HealFailed
+from harness.host.owner import owner as own_identity
 from tests.unit.fake_engine import PROJECT, FakeEngine, FakeObject
 
 GONE = "1@-"
@@ -53,7 +53,7 @@ def test_active_faults_are_healed_and_reported_with_their_run(use: Use) -> None:
 
 
 def test_healing_names_the_runs_in_progress(use: Use) -> None:
-    alive = cleanup.owner()
+    alive = own_identity()
     agent = made("kc-1-agent", healed=[CUT], owner=alive)
     use(FakeEngine(made("kc-1-broker-1", owner=alive), agent))
 
@@ -97,7 +97,7 @@ def test_a_cluster_whose_agent_is_gone_cannot_be_healed(use: Use) -> None:
 
 
 def test_a_run_that_starts_its_cluster_has_no_agent_yet(use: Use) -> None:
-    use(FakeEngine(made("kc-1-broker-1", owner=cleanup.owner())))
+    use(FakeEngine(made("kc-1-broker-1", owner=own_identity())))
 
     assert cleanup.heal(say=lambda _: None) == []
 
@@ -114,7 +114,7 @@ def test_nothing_is_broken_where_no_node_runs_and_scratch_containers_have_no_age
 
 
 def test_clean_removes_dead_runs_and_does_not_heal_live_ones(use: Use) -> None:
-    alive = cleanup.owner()
+    alive = own_identity()
     dead = [made("kc-1-broker-1", status="exited"), made("kc-1-agent")]
     living = [made("kc-2-b", run="r2", owner=alive), made("kc-2-agent", run="r2", owner=alive)]
     networks = (made("kc-1_cluster"), made("kc-2_cluster", run="r2", owner=alive))
@@ -140,7 +140,7 @@ def test_objects_removed_concurrently_are_skipped(use: Use) -> None:
 
 
 def test_clean_all_includes_runs_in_progress(use: Use) -> None:
-    living = made("kc-1-broker-1", owner=cleanup.owner())
+    living = made("kc-1-broker-1", owner=own_identity())
     use(FakeEngine(living))
 
     assert cleanup.clean(everything=True, say=lambda _: None).containers == 1
@@ -165,14 +165,47 @@ def test_a_failed_removal_is_an_error_and_the_rest_is_removed(use: Use) -> None:
     assert free.gone
 
 
-def test_a_reused_pid_is_not_the_owner() -> None:
-    ended = subprocess.run(["sh", "-c", "echo $$"], capture_output=True, text=True, check=True)
-    own_pid = cleanup.owner().partition("@")[0]
+FOREIGN = "7@7@elsewhere"
 
-    assert cleanup.is_running(cleanup.owner())
-    assert not cleanup.is_running(f"{own_pid}@1")
-    assert not cleanup.is_running(f"{ended.stdout.strip()}@")
-    assert not cleanup.is_running("")
+
+@pytest.mark.parametrize("everything", [False, True])
+@pytest.mark.parametrize(
+    ("agent", "age_min", "is_removed"),
+    [
+        ({"is_connected": True}, 600, False),
+        ({}, 29, False),
+        (None, 29, False),
+        ({}, 31, True),
+        (None, 31, True),
+        ({"status": "exited"}, 1, True),
+    ],
+    ids=["long", "starting", "pulling", "killed", "killed-early", "engine-restarted"],
+)
+def test_another_jobs_run_is_removed_only_when_it_has_ended(
+    use, agent, age_min, is_removed, everything
+):
+    volume = made("kc-1_data", owner=FOREIGN, age_min=age_min)
+    agents = [] if agent is None else [made("kc-1-agent", owner=FOREIGN, age_min=age_min, **agent)]
+    use(FakeEngine(*agents, volumes=(volume,)))
+    said = []
+
+    cleanup.clean(everything=everything, say=said.append)
+
+    assert {each.gone for each in (volume, *agents)} == {is_removed}
+    assert ("run r1 belongs to another machine or job" in said[0]) != is_removed
+
+
+def test_heal_leaves_the_faults_of_another_jobs_live_run(use):
+    agent = made("kc-1-agent", owner=FOREIGN, is_connected=True, healed=[CUT])
+    use(FakeEngine(made("kc-1-broker-1", owner=FOREIGN), agent))
+
+    assert (cleanup.heal(say=lambda _: None), agent.asked) == ([], [])
+
+
+def test_a_resumed_campaign_removes_what_its_earlier_job_left(use):
+    use(FakeEngine(made("kc-1-agent", owner=FOREIGN)))
+
+    assert cleanup.clean(owner=FOREIGN, say=lambda _: None).containers == 1
 
 
 def with_compose_file(folder):
@@ -187,7 +220,8 @@ def test_the_compose_file_of_a_killed_run_is_removed_and_nothing_else(use, tmp_p
     users = with_compose_file(tmp_path / "project")
     kept = [
         users,
-        with_compose_file(private_folder.create_folder(cleanup.owner())),
+        with_compose_file(private_folder.create_folder(FOREIGN)),
+        with_compose_file(private_folder.create_folder(own_identity())),
         with_compose_file(tmp_path / "kafka-chaos-compose-notes"),
         with_compose_file(private_folder.create_folder("2@1234567890")),
     ]
@@ -207,7 +241,7 @@ def test_the_compose_file_of_a_killed_run_is_removed_and_nothing_else(use, tmp_p
 def test_a_compose_file_in_another_temporary_directory_is_found_by_its_containers(use, tmp_path):
     names = ("kafka-chaos-compose-abcd1234", "kafka-chaos-compose-active", "run-folder")
     folders = [with_compose_file(tmp_path / "elsewhere" / name) for name in names]
-    containers = [made("a"), made("b", owner=cleanup.owner()), made("c")]
+    containers = [made("a"), made("b", owner=own_identity()), made("c")]
     for container, folder in zip(containers, folders, strict=True):
         container.labels["com.docker.compose.project.working_dir"] = str(folder)
     use(FakeEngine(*containers))

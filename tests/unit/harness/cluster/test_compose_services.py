@@ -102,7 +102,9 @@ def test_a_gate_rejects_the_host_although_it_is_in_the_subnet():
     )
 
     rules = [command.partition("OUTPUT ")[2] for command in script.split(" && ")]
-    assert rules[2:] == ["-d 10.1.0.1 -j REJECT", "-d 10.1.0.5/24 -j ACCEPT", "-j REJECT"]
+    assert script.startswith("if grep -qx 'nameserver 10.1.0.1' ")
+    assert rules[0] == "-d 10.1.0.1 -p udp --dport 53 -j ACCEPT; fi"
+    assert rules[3:] == ["-d 10.1.0.1 -j REJECT", "-d 10.1.0.5/24 -j ACCEPT", "-j REJECT"]
 
 
 def test_a_route_that_cannot_be_given_or_withheld_is_rejected(tmp_path):

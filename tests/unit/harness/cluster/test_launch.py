@@ -3,6 +3,7 @@
 import json
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
+from itertools import cycle
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any, cast
@@ -13,8 +14,8 @@ from harness.cluster import launch
 from harness.cluster.docker_cluster import DockerCluster
 from harness.cluster.logs import ClusterLogs
 from harness.cluster.topology import Node, Topology
-from harness.core.cluster import Broker, ClusterSpec
-from harness.core.errors import ClusterBroken
+from harness.core.cluster import Answer, Broker, ClusterSpec, NodeLayout
+from harness.core.errors import ClusterBroken, WaitTimeout
 
 NODE = Node(node_id=1, service="broker-1", container="kc-broker-1", port=32001)
 NODES = tuple(replace(NODE, node_id=n, service=f"broker-{n}") for n in (1, 2, 3))
@@ -25,6 +26,7 @@ class Agent:
 
     def __init__(self, files: dict[tuple[int, str], bytes] | None = None) -> None:
         self.files = files or {}
+        self.open = ()
         self.commands: list[Sequence[str]] = []
 
     def stream(self, command: Sequence[str], *, may_end_in: Collection[int]) -> Iterator[bytes]:
@@ -36,6 +38,11 @@ class Agent:
 
     def read(self, pid: int, path: str, *, offset: int = 0) -> bytes:
         return self.files.get((pid, path), b"")[offset:]
+
+    def ask(self, _, *, probes, timeout_ms):
+        return {
+            "answers": ["answered" if p["protocol"] in self.open else "refused" for p in probes]
+        }
 
     def jvm(self, pid: int) -> Any:
         return SimpleNamespace(pid_inside=900 + pid)
@@ -50,6 +57,10 @@ def cluster(agent: Agent, registered: set[int], nodes: Sequence[Node] = NODES) -
     made.topology = Topology(project="kc", compose="", nodes=tuple(nodes), agent="kc-agent")
     made.agent = cast("Any", agent)
     made.zookeeper = None
+    made.project = SimpleNamespace(
+        routes=SimpleNamespace(require_intact=lambda: None), require_running=lambda: None
+    )
+    made.layout_of = lambda _: NodeLayout(ports={"client": (9094,)})
     made._seen = dict
     made.timing_s = {}
     made.admin = cast("Any", SimpleNamespace(create_topic=lambda _: None))
@@ -93,6 +104,28 @@ def test_a_node_that_ends_while_the_cluster_starts_is_named_with_its_last_lines(
 
     with pytest.raises(ClusterBroken, match=r"Node 2 exited .*\n.*OutOfMemoryError"):
         launch._await_registered(cluster(agent, set()))
+
+
+@pytest.mark.parametrize(
+    ("inside", "outside", "error"),
+    [
+        (("tcp",), [Answer.REFUSED], ClusterBroken),
+        (("tcp", "kafka"), [Answer.SILENT], ClusterBroken),
+        ((), [Answer.REFUSED], WaitTimeout),
+        (("tcp",), [Answer.SILENT], WaitTimeout),
+        (("tcp", "kafka"), [Answer.SILENT] * 3 + [Answer.ANSWERED] * 3, WaitTimeout),
+    ],
+    ids=["closed", "dropped", "not-listening-yet", "not-serving-yet", "busy"],
+)
+def test_only_a_port_that_cannot_be_reached_ends_the_wait(instant_time, inside, outside, error):
+    agent, answers, begin_s = Agent(), cycle(outside), instant_time[0]
+    agent.open, made = inside, cluster(agent, set())
+    made.probe_from_outside = lambda brokers, **_: {brokers[0].node_id: next(answers)}
+
+    with pytest.raises(error, match=r"Broker 1 listens .*127.0.0.1:32001|to register"):
+        launch._await_registered(made)
+
+    assert (instant_time[0] - begin_s < 10) == (error is ClusterBroken)
 
 
 def test_a_broker_that_no_service_is_known_to_run_is_refused_at_the_start(

@@ -1,5 +1,6 @@
 """The check of containers' actual mounts, after the start and before a log is truncated."""
 
+from contextlib import nullcontext
 from types import SimpleNamespace
 
 import pytest
@@ -47,11 +48,10 @@ def storage(*mounts, labels=LABELS, **host):
         volume("own"),
         volume("anonymous"),
         bind("/volumes/own/nested"),
-        bind(__file__, "/etc/secret", writable=False),
         {"Type": "tmpfs", "Source": "", "Destination": "/data", "RW": True},
     ],
 )
-def test_the_runs_own_storage_and_read_only_files_are_accepted(mount):
+def test_the_runs_own_storage_is_accepted(mount):
     assert storage(mount).check_mounts() is None
     assert storage(mount).check_log_dirs("abc", ["/data/logs"]) is None
 
@@ -62,7 +62,7 @@ def test_the_runs_own_storage_and_read_only_files_are_accepted(mount):
         *(storage(volume(name)) for name in ("users", "other-run", "bound", "plugin")),
         storage(bind("/home/me/data")),
         storage(bind("/volumes/own-not")),
-        storage(bind(__file__, "/etc/secret")),
+        storage(bind(__file__, "/etc/secret", writable=False)),
         storage(bind("/", "/host", writable=False)),
         storage(volume("by-short-syntax"), Binds=["by-short-syntax:/data:rw"]),
         storage(volume("inherited"), VolumesFrom=["users-container:rw"]),
@@ -83,6 +83,23 @@ def test_anything_else_stops_the_start_and_the_truncation(found):
 def test_a_log_in_a_foreign_container_or_with_a_foreign_file_is_not_truncated(found):
     with pytest.raises(ClusterBroken, match="Refusing to truncate"):
         found.check_log_dirs("abc", ["/data/logs"])
+
+
+@pytest.mark.parametrize(
+    ("name", "created", "is_own"),
+    [("a" * 64, "10:00:05", True), ("a" * 64, "10:00:04", False), ("named", "10:00:05", False)],
+)
+def test_on_podman_only_a_volume_that_came_with_the_container_is_anonymous(name, created, is_own):
+    (container,) = storage(volume(name), Binds=[f"{name}:/data:rw"]).containers
+    listed = VOLUMES[1] | {"Name": name, "Mountpoint": f"/volumes/{name}"}
+    found = RunStorage(
+        labels=LABELS,
+        containers=[container | {"Created": "2027-01-01T10:00:05.674956597Z"}],
+        volumes=[listed | {"CreatedAt": f"2027-01-01T{created}Z"}],
+    )
+
+    with nullcontext() if is_own else pytest.raises(ClusterBroken, match="Refusing to use"):
+        found.check_mounts()
 
 
 def test_cut_tail_checks_the_storage_before_it_calls_the_agent():

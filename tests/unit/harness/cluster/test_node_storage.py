@@ -7,6 +7,7 @@ from harness.cluster.loop_disks import DISKS_LABEL
 from harness.cluster.topology import render
 from harness.core.cluster import ClusterSpec
 from harness.core.errors import ClusterBroken, HealFailed, UsageError
+from harness.host.owner import owner as own_identity
 from harness.machine.templates import read_yaml
 from tests.unit.fake_engine import PROJECT, FakeEngine, FakeObject
 
@@ -74,7 +75,7 @@ def broker(project, owner):
 
 
 def test_clean_thaws_before_it_removes_and_spares_active_runs(monkeypatch):
-    ended, active, calls = broker("kc-1", "0@0"), broker("kc-2", cleanup.owner()), []
+    ended, active, calls = broker("kc-1", "0@0"), broker("kc-2", own_identity()), []
 
     def release(_engine, project, _labels, *, await_detached):
         calls.append((project, ended.gone, await_detached))

@@ -298,7 +298,9 @@ def test_the_nodes_own_command_runs_below_our_supervisor() -> None:
     _, changed, _ = arranged(document(kafka_1=service(1, restart="always")))
 
     node = changed["services"]["kafka-1"]
-    assert node["entrypoint"][1:] == ["/opt/kafka-chaos/supervisor", "/start", "serve", "$$HOME"]
+    assert node["entrypoint"][1] == f"{node['volumes'][-1]['target']}/supervisor"
+    assert node["entrypoint"][2:] == ["/start", "serve", "$$HOME"]
+    assert node["volumes"][-1]["type"] == "volume"
     assert node["command"] == []
     assert node["restart"] == "no"
     assert "/run/kafka-chaos:mode=0777" in node["tmpfs"]

@@ -17,6 +17,7 @@ from harness.core.errors import UsageError
 pytestmark = pytest.mark.skipif(not shutil.which("docker"), reason="needs docker compose")
 
 LABELS = {"kafka-chaos.run": "r"}
+SUPERVISOR = "kafka-chaos-supervisor"
 BROKER = {"image": "mine", "ports": ["21091:9092"]}
 
 
@@ -84,8 +85,9 @@ def test_every_host_path_and_external_volume_of_every_service_is_replaced(tmp_pa
     ]
     assert sorted(copied) == sorted(expected)
     assert str(tmp_path) not in yaml.safe_dump(document)
-    assert all(name.startswith("copy-") for name in document["volumes"])
+    assert all(name.startswith(("copy-", SUPERVISOR)) for name in document["volumes"])
     assert [sum(f"{s.name} is not mounted" in line for line in lines) for s in copied] == [1] * 9
+    del document["services"]["kafka-chaos-agent"]
     mounts = {m["target"]: m for s in document["services"].values() for m in s.get("volumes", [])}
     assert mounts["/shared"]["source"] == mounts["/bitnami/kafka/data"]["source"]
     assert mounts["/shared"]["read_only"]
@@ -103,7 +105,7 @@ def test_named_volumes_lose_their_names_and_drivers(tmp_path):
 
     document, copied, lines = isolated(file)
 
-    assert document["volumes"] == {name: {"labels": LABELS} for name in volumes}
+    assert document["volumes"] == {name: {"labels": LABELS} for name in (*volumes, SUPERVISOR)}
     assert (copied, len(lines)) == ([], 5)
 
 
@@ -130,7 +132,7 @@ def test_sockets_devices_and_privileges_are_removed(tmp_path, monkeypatch):
     assert (copied, len(lines)) == ([], 13)
 
 
-def test_a_secret_stays_only_if_it_is_a_regular_file(tmp_path):
+def test_the_files_of_secrets_and_configs_are_copied(tmp_path):
     (tmp_path / "password").touch()
     (tmp_path / "folder").mkdir()
     file = read(
@@ -142,7 +144,7 @@ def test_a_secret_stays_only_if_it_is_a_regular_file(tmp_path):
 
     document, _, _ = isolated(file)
 
-    assert document["secrets"]["password"]["file"] == str(tmp_path / "password")
+    assert document["secrets"]["password"]["file"] == "/run-volumes/1"
     assert document["configs"]["folder"]["file"] == "/run-volumes/0"
 
 

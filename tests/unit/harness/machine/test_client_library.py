@@ -171,9 +171,7 @@ def test_a_version_that_is_not_published_is_answered_with_those_that_are(index: 
 def test_an_index_that_does_not_answer_is_not_taken_for_an_empty_one(index: Index) -> None:
     index.break_down()
 
-    with pytest.raises(
-        EnvironmentBroken, match=r"Could not query the package index.*network is go"
-    ):
+    with pytest.raises(EnvironmentBroken, match=r"Preparing the client(\n|.)*network is go"):
         ensure()
 
 

@@ -135,3 +135,16 @@ def test_a_command_that_takes_too_long_is_ended(tmp_path: Path) -> None:
 def test_a_missing_program_is_named() -> None:
     with pytest.raises(EnvironmentBroken, match="kafka-chaos-no-such-program"):
         run(["kafka-chaos-no-such-program"], timeout_s=5)
+
+
+def test_a_failed_lookup_of_the_versions_does_not_stop_the_build(monkeypatch):
+    def too_slow(_):
+        raise EnvironmentBroken("Maven did not finish within 90 s.")
+
+    monkeypatch.setattr(images, "image_exists", lambda tag: False)
+    monkeypatch.setattr(images, "kafka_versions", too_slow)
+    monkeypatch.setattr(images, "ensure_image", lambda tag, *_: tag)
+    said = []
+
+    assert images.ensure_broker_image("3.9.1", say=said.append) == images.broker_image("3.9.1")
+    assert "Maven did not finish" in said[0]

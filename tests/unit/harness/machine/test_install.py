@@ -90,6 +90,7 @@ def machine(tmp_path, monkeypatch):
         monkeypatch.setenv(name, str(value))
     monkeypatch.setattr(os, "geteuid", lambda: 0)
     monkeypatch.setattr(install, "_PLUGIN_FOLDER", tmp_path / "plugins")
+    monkeypatch.setattr("harness.host.java._USUAL_PLACES", ())
     return fake
 
 
@@ -195,6 +196,20 @@ def test_compose_must_support_inline_configs(machine, version, ok):
 
     assert finding.ok == ok
     assert ok or "2.23.1" in finding.detail
+
+
+@pytest.mark.parametrize("status", [0, 1])
+def test_a_compose_without_a_version_number_is_tried(machine, status):
+    machine.program("docker", f'case "$*" in *config*) exit {status} ;; esac; echo dev')
+
+    assert machine.doctor("Compose v2", fix=False).ok == (status == 0)
+
+
+def test_docker_is_not_installed_beside_podmans_command(machine):
+    machine.program("docker", f'[ "$1" != --help ] || echo podman.sock; {NO_DAEMON}')
+
+    assert "systemctl start podman.socket" in machine.doctor("Docker engine").detail
+    assert machine.installed == []
 
 
 @pytest.mark.parametrize(

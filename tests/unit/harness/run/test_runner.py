@@ -29,6 +29,7 @@ from harness.core.schedule import Script
 from harness.core.view import PartitionState
 from harness.journals.internal_topics import ReplicationSettings
 from harness.journals.run_dir import RunDir
+from harness.journals.samples import ClockSample
 from harness.run.backlog import await_appended
 from harness.run.context import RunContext
 from harness.run.runner import KeepCluster, Runner
@@ -88,8 +89,12 @@ class Cluster(FakeCluster):
     def save_refusals(self) -> None:
         return
 
-    def host_clock_ns(self) -> int:
-        return 1
+    def sample_clock(self):
+        now_ns = time.monotonic_ns()
+        return ClockSample(asked_ns=now_ns, answered_ns=now_ns, host_ns=1)
+
+    def require_routes(self):
+        return
 
     def high_watermarks(self, _: Any) -> dict[Any, Any]:
         return {}

@@ -1,11 +1,15 @@
 """Copies of a user's files: configuration is kept, Kafka and ZooKeeper data is not."""
 
-import json
 import os
+import subprocess
+import tarfile
+from types import SimpleNamespace
 
 import pytest
 
-from fault_agent import copies, program
+from harness.cluster.compose_files import copy_program
+from harness.cluster.compose_files.copy_program import CopyRequest
+from harness.cluster.compose_files.mount_upload import readable_listing, upload
 
 SEGMENT = f"{0:020}.log"
 
@@ -23,14 +27,26 @@ def write(folder, *names):
 
 
 def copied(tmp_path, *sources):
-    """Return the path and the content kind of each source's copy."""
-    mounts = []
+    """Upload the sources, copy them as the container does, and return each path and content."""
+
+    def put_archive(_, outer):
+        with tarfile.open(fileobj=outer) as archive:
+            inner = archive.extractfile("upload.tar").read()
+        subprocess.run(["tar", "-xpf", "-", "-C", tmp_path], input=inner, check=True)
+
+    uploads = {f"/from/{n}": (each, readable_listing(each)) for n, each in enumerate(sources)}
+    upload(SimpleNamespace(put_archive=put_archive), uploads)
+    requests = []
     for number, source in enumerate(sources):
-        volume = tmp_path / f"volume-{number}"
-        volume.mkdir()
-        mounts.append({"source": str(source), "volume": str(volume), "host_path": str(source)})
-    answer = program.perform("copy_mounts", json.dumps({"mounts": mounts}))
-    return [(tmp_path / c["volume"] / c["path"], c["content"]) for c in answer["copies"]]
+        (volume := tmp_path / f"volume-{number}").mkdir()
+        origin = f"{tmp_path}/from/{number}"
+        requests.append(CopyRequest(source=origin, volume=str(volume), host_path=str(source)))
+    return [
+        (tmp_path / each.volume / each.path, listing.content)
+        for each, (_, listing) in zip(
+            copy_program.copy_all(requests), uploads.values(), strict=True
+        )
+    ]
 
 
 def files_in(folder):
@@ -100,10 +116,26 @@ def test_a_link_is_never_returned_as_the_path_to_mount(tmp_path, user):
 def test_a_source_over_a_limit_is_not_copied_but_a_small_one_inside_it_is(
     tmp_path, user, monkeypatch, limit, value
 ):
-    monkeypatch.setattr(copies, limit, value)
+    monkeypatch.setattr(copy_program, limit, value)
     write(user, "first", "second", "certs/key")
 
     (outer, content), (inner, _) = copied(tmp_path, user, user / "certs/key")
 
     assert (files_in(outer), content) == (set(), "too-large")
     assert inner.read_text() == "certs/key"
+
+
+def test_kafka_data_is_not_even_uploaded(tmp_path, user):
+    write(user, "server.properties", "data/meta.properties", f"data/orders-0/{SEGMENT}")
+
+    copied(tmp_path, user)
+
+    assert files_in(tmp_path / "from") == {"0/server.properties"}
+
+
+def test_a_source_with_a_file_that_this_user_may_not_read_is_left_to_the_engine(user, monkeypatch):
+    write(user, "public", "key")
+    monkeypatch.setattr(os, "access", lambda path, _: path.name != "key")
+
+    assert readable_listing(user) is None
+    assert readable_listing(user / "public") is not None

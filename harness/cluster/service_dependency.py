@@ -3,17 +3,16 @@
 import socket
 import sys
 from collections.abc import Callable, Iterator, Sequence
-from pathlib import Path
 
 from docker.models.containers import Container
 
-from harness.cluster.containers import NodeContainer
-from harness.cluster.docker_cluster import DockerCluster
+from harness.cluster.agent import Agent
+from harness.cluster.containers import ComposeProject, NodeContainer
 from harness.core.app_dependencies import ServiceAction
 from harness.core.cluster import Answer, Lease
 from harness.core.errors import ClusterBroken
 from harness.machine.programs import last_error_line, run
-from harness.run.app.connections import Address
+from harness.machine.routes import Address
 
 _PROBE_S = 2.0
 _DOCKER_S = 60.0
@@ -30,10 +29,12 @@ class ServiceDependency:
         self,
         name: str,
         container: Container,
-        cluster: DockerCluster,
+        project: ComposeProject,
+        agent: Agent,
         program: Callable[[], Sequence[NodeContainer]],
     ) -> None:
-        self.name, self._container, self._cluster, self._program = name, container, cluster, program
+        self.name, self._container, self._program = name, container, program
+        self._project, self._agent = project, agent
         self._used_port: int | None = None
         self._open_port: int | None = None
 
@@ -46,7 +47,7 @@ class ServiceDependency:
                 port for (host, port), peer in sockets if not (peer[1] or host.startswith("127."))
             }
             # Only the side that closes first remembers a short connection.
-            sides: Sequence[NodeContainer | None] = self._program() or [None]
+            sides = self._callers()
             sockets += [(peer, local) for side in sides for local, peer in self._sockets(side)]
             addresses, peers = set(own.addresses.values()), self._peers(own)
             used = {
@@ -59,25 +60,22 @@ class ServiceDependency:
         return self._used_port is not None
 
     def state(self) -> str:
-        container = self._cluster.project.find(str(self._container.id))
+        container = self._project.find(str(self._container.id))
         is_unwell = container.status == "running" and container.health in ("starting", "unhealthy")
         return str(container.health if is_unwell else container.status)
 
     def probe(self) -> Answer:
-        own, port, program = self._network(), self._used_port or self._open_port, self._program()
+        own, port = self._network(), self._used_port or self._open_port
         if not port or not own.pid:
             return Answer.UNREACHABLE
-        if not program:
-            return _connect((next(iter(own.addresses.values())), port))
+        caller = self._callers()[0]
         probe = {
-            "container_pid": program[0].pid,
-            "host": own.address_from(program[0]),
+            "container_pid": caller.pid,
+            "host": own.address_from(caller),
             "port": port,
             "protocol": "tcp",
         }
-        response = self._cluster.agent.ask(
-            "probe", probes=[probe], timeout_ms=round(_PROBE_S * 1000)
-        )
+        response = self._agent.ask("probe", probes=[probe], timeout_ms=round(_PROBE_S * 1000))
         return Answer(response["answers"][0])
 
     def cut(self, lease: Lease, *, resets: bool) -> None:
@@ -89,7 +87,7 @@ class ServiceDependency:
             "direction": "in",
             "reset": resets,
         }
-        self._cluster.agent.ask("cut", lease=lease, rules=[rule])
+        self._agent.ask("cut", lease=lease, rules=[rule])
 
     def command(self, action: ServiceAction) -> Sequence[str]:
         return ["docker", action, str(self._container.id)]
@@ -99,7 +97,11 @@ class ServiceDependency:
             raise ClusterBroken(f"Cannot {action} {self.name}: {last_error_line(result)}")
 
     def _network(self) -> NodeContainer:
-        return self._cluster.project.network_of(self._container)
+        return self._project.network_of(self._container)
+
+    def _callers(self) -> Sequence[NodeContainer]:
+        """The connections of a command come from the network of the engine's host."""
+        return self._program() or [NodeContainer.of(self._project.routes.on_host())]
 
     def _peers(self, own: NodeContainer) -> list[str]:
         """The packets of a command come from the gateway."""
@@ -107,12 +109,9 @@ class ServiceDependency:
         of_instances = [address for each in self._program() for address in each.addresses.values()]
         return of_instances or [each["Gateway"] for each in networks if each["Gateway"]]
 
-    def _sockets(self, network: NodeContainer | None) -> Iterator[tuple[Address, Address]]:
+    def _sockets(self, network: NodeContainer) -> Iterator[tuple[Address, Address]]:
         for table in _TABLES:
-            if network is not None:
-                yield from sockets_in(self._cluster.agent.read(network.pid, f"/proc/1/net/{table}"))
-            elif (path := Path("/proc/net", table)).exists():
-                yield from sockets_in(path.read_bytes())
+            yield from sockets_in(self._agent.read(network.pid, f"/proc/1/net/{table}"))
 
 
 def sockets_in(table: bytes) -> Iterator[tuple[Address, Address]]:
@@ -125,11 +124,3 @@ def sockets_in(table: bytes) -> Iterator[tuple[Address, Address]]:
     for line in table.splitlines()[1:]:
         _, local, remote, *_ = line.split()
         yield address(local), address(remote)
-
-
-def _connect(address: Address) -> Answer:
-    try:
-        socket.create_connection(address, _PROBE_S).close()
-    except OSError as error:
-        return Answer.REFUSED if isinstance(error, ConnectionError) else Answer.UNREACHABLE
-    return Answer.ANSWERED

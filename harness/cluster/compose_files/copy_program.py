@@ -2,21 +2,26 @@
 
 Data is recognised by its content, because the path of a broker's log directory can come from an
 image, an entrypoint script or a mounted properties file.
+
+It runs in a container, with the requests as JSON in its argument, so it needs only the standard
+library. It prints the results as JSON.
 """
 
+import json
 import os
 import re
 import shutil
 import stat
+import subprocess
+import sys
 from collections.abc import Sequence
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
 
-from fault_agent.arguments import call
-from fault_agent.registry import Response, command
-
 LIMIT_BYTES = 1024**3
 LIMIT_ENTRIES = 50_000
+UPLOAD = "/opt/upload.tar"
+"""Where the container has the sources that are not mounted."""
 
 _LOG_DIR_FILES = frozenset(
     {
@@ -35,7 +40,7 @@ class CopyRequest:
     """One file or directory to copy.
 
     Attributes:
-        source: where it is mounted, read-only; nothing is there if it does not exist.
+        source: where it is unpacked, or mounted read-only; nothing is there if it does not exist.
         volume: where an empty volume for its copy is mounted.
         host_path: its path on the host; None for a Docker volume.
     """
@@ -62,7 +67,7 @@ class CopyResult:
 
 
 @dataclass(slots=True)
-class _Listing:
+class Listing:
     """What to copy from one source, parents first, as paths relative to it."""
 
     paths: list[Path] = field(default_factory=list)
@@ -75,19 +80,16 @@ class _Listing:
         return self.size_bytes > LIMIT_BYTES or len(self.paths) > LIMIT_ENTRIES
 
     @property
+    def copied(self) -> list[Path]:
+        return [] if self.is_too_large else self.paths
+
+    @property
     def content(self) -> str:
         if not self.exists:
             return "empty"
         if self.is_too_large:
             return "too-large"
         return "without-data" if self.has_data else "all"
-
-
-@command
-def copy_mounts(mounts: tuple[object, ...]) -> Response:
-    """Copy a user's files into a run's volumes; both are mounted in the agent's container."""
-    copies = copy_all([call(CopyRequest, mount) for mount in mounts])
-    return {"copies": [asdict(copied) for copied in copies]}
 
 
 def copy_all(requests: Sequence[CopyRequest]) -> list[CopyResult]:
@@ -98,21 +100,22 @@ def copy_all(requests: Sequence[CopyRequest]) -> list[CopyResult]:
     """
     results: dict[CopyRequest, CopyResult] = {}
     for request in sorted(requests, key=lambda each: len(each.host_path or "")):
-        listing = _list(Path(request.source))
+        listing = list_files(Path(request.source))
         volume, path = _in_earlier_copy(request, results) or _copy(request, listing)
         results[request] = CopyResult(volume=volume, path=path, content=listing.content)
     return [results[request] for request in requests]
 
 
-def _list(source: Path) -> _Listing:
+def list_files(source: Path) -> Listing:
+    """Return what to copy, without the file systems that are mounted below the source."""
     if not source.exists():
-        return _Listing(exists=False)
+        return Listing(exists=False)
     if not source.is_dir():
-        return _Listing(size_bytes=source.stat().st_size)
-    listing, pending = _Listing(), [source]
+        return Listing(size_bytes=source.stat().st_size)
+    listing, pending = Listing(), [source]
     while pending and not listing.is_too_large:
         folder = pending.pop()
-        children = list(folder.iterdir())
+        children = [] if folder != source and folder.is_mount() else list(folder.iterdir())
         names = {child.name for child in children}
         is_partition = any(map(_PARTITION_FILE.fullmatch, names))
         if folder != source and not is_partition:
@@ -147,7 +150,7 @@ def _in_earlier_copy(
     return None
 
 
-def _copy(request: CopyRequest, listing: _Listing) -> tuple[str, str]:
+def _copy(request: CopyRequest, listing: Listing) -> tuple[str, str]:
     source, volume = Path(request.source), Path(request.volume)
     if listing.exists and not source.is_dir():
         target = volume / "file"
@@ -157,7 +160,7 @@ def _copy(request: CopyRequest, listing: _Listing) -> tuple[str, str]:
             shutil.copyfile(source, target)
         _copy_attributes(source, target)
         return request.volume, target.name
-    paths = [] if listing.is_too_large else listing.paths
+    paths = listing.copied
     for path in paths:
         if stat.S_ISDIR((source / path).lstat().st_mode):
             (volume / path).mkdir()
@@ -177,3 +180,12 @@ def _copy_attributes(source: Path, target: Path) -> None:
     status = source.lstat()
     os.chown(target, status.st_uid, status.st_gid, follow_symlinks=False)
     shutil.copystat(source, target, follow_symlinks=False)
+
+
+if __name__ == "__main__":
+    subprocess.run(  # noqa: S603 (a fixed command)
+        ["/bin/tar", "--extract", "--numeric-owner", "--file", UPLOAD, "--directory", "/"],
+        check=True,
+    )
+    copies = copy_all([CopyRequest(**fields) for fields in json.loads(sys.argv[1])])
+    sys.stdout.write(json.dumps([asdict(copied) for copied in copies]))

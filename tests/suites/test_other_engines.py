@@ -1,0 +1,108 @@
+"""Runs on an engine that does not share the harness's clock, or its loopback.
+
+The harness gets a namespace of its own. `make hosts-test` tries whole environments.
+"""
+
+import shutil
+import subprocess
+
+import pytest
+import yaml
+
+from harness.journals.samples import SAMPLES, ClockSample, samples_of
+from tests.hosts.environments import OWN_CLOCK
+from tests.suites.leftovers import left_behind
+from tests.suites.test_applications import CLI, EXAMPLES, execute, verdict_of
+from tests.suites.verdicts import kinds_ruled
+from verifiers.facts.invariants.findings import Invariant
+from verifiers.self_test.runner import self_test
+
+pytestmark = pytest.mark.docker
+
+OWN_LOOPBACK = ("unshare", "--net", "sh", "-c", 'ip link set lo up && exec "$@"', "sh")
+HELD_REQUESTS = (
+    "--brokers", "3", "--idempotence", "off", "--retries", "0", "--max-in-flight", "1",
+    "--hold", "2s-4s", "--faults", "request_hold(api=Produce)", "--duration", "20s",
+    "--rate", "200", "--seed", "1",
+)  # fmt: skip
+ALWAYS_CHECKED = (
+    "unsafe-high-watermark", "incomplete-replica", "unsafe-quorum", "derived-state-divergence",
+)  # fmt: skip
+
+
+def assert_invariants_checked(report):
+    """The others need an election, a truncation or a compaction."""
+    figures = report.adequacy["invariants-checked"]["figures"]
+    assert all(figures[name] for name in ALWAYS_CHECKED), figures
+    assert not {"sampler", "clock"} & set(" ".join(figures["not_checked"].values()).split())
+
+
+def usable(prefix):
+    if not shutil.which("unshare") or subprocess.run([*prefix, "true"], check=False).returncode:
+        pytest.skip("needs root on Linux")
+    return prefix
+
+
+def test_with_another_clock_held_requests_are_excused_and_the_invariants_checked(tmp_path):
+    done = execute(*usable(OWN_CLOCK), *CLI, "run", *HELD_REQUESTS, "--store", tmp_path)
+
+    report = verdict_of(done, tmp_path)
+    assert kinds_ruled(report, "permitted")
+    assert_invariants_checked(report)
+    sample = samples_of(ClockSample, SAMPLES.read(tmp_path / "latest"))[0]
+    assert (sample.asked_ns - sample.monotonic_ns) / 1e9 == pytest.approx(86400, abs=60)
+
+
+@pytest.mark.nightly
+def test_with_another_clock_each_injected_violation_of_an_invariant_is_found(tmp_path):
+    done = execute(*usable(OWN_CLOCK), *CLI, "run", *HELD_REQUESTS, "--store", tmp_path)
+    verdict_of(done, tmp_path)
+    names = [str(each) for each in Invariant]
+
+    outcomes = self_test((tmp_path / "latest").resolve(), only=names).injections
+
+    assert {each.name: each.outcome for each in outcomes} == dict.fromkeys(names, "found")
+
+
+def test_with_another_loopback_client_faults_pass_through_the_relay(tmp_path):
+    steps = [
+        {"at": "1s", "fault": "connection_reset(client)", "target": "leader_of(0)", "hold": "2s"},
+        {"at": "5s", "fault": "client_link", "target": "leader_of(0)", "hold": "3s"},
+    ]
+    scenario = {"brokers": 3, "security": "ssl", "duration": "10s", "steps": steps}
+    (tmp_path / "scenario.yaml").write_text(yaml.safe_dump(scenario))
+
+    done = execute(
+        *usable(OWN_LOOPBACK), *CLI, "run", tmp_path / "scenario.yaml", "--store", tmp_path
+    )
+
+    assert [fault.proven for fault in verdict_of(done, tmp_path).faults] == [True, True]
+    assert left_behind((tmp_path / "latest").resolve()) == []
+
+
+@pytest.mark.nightly
+@pytest.mark.parametrize(
+    ("change", "cause"),
+    [
+        ("dead-container", "exited with 7; its last lines: no bash here"),
+        ("listener-on-localhost", "listens in its container, but a connection to"),
+    ],
+)
+def test_a_start_that_cannot_succeed_ends_with_its_cause(tmp_path, foreign_image, change, cause):
+    document = yaml.safe_load((EXAMPLES / "compose.yaml").read_text())
+    (tmp_path / "bash").write_text("#!/bin/sh\nsleep 2; echo no bash here; exit 7\n")
+    (tmp_path / "bash").chmod(0o755)
+    for service in document["services"].values():
+        service["image"], variables = foreign_image, service["environment"]
+        if change == "dead-container":
+            service["volumes"] = ["./bash:/bin/bash"]
+        else:
+            listeners = variables["KAFKA_LISTENERS"]
+            variables["KAFKA_LISTENERS"] = listeners.replace("//:9092", "//127.0.0.1:9092")
+    (tmp_path / "compose.yaml").write_text(yaml.safe_dump(document))
+
+    done = execute(*CLI, "run", "--compose", tmp_path / "compose.yaml", "--store", tmp_path)
+
+    assert done.returncode == 4
+    assert cause in " ".join(done.stderr.split())
+    assert left_behind((tmp_path / "latest").resolve()) == []
