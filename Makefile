@@ -18,10 +18,12 @@ BIN := $(VENV)/bin
 INSTALLED := $(VENV)/.installed
 # Limits the wait for a package index. macOS has no `timeout`.
 LIMIT := $(shell command -v timeout >/dev/null 2>&1 && echo timeout 1800)
+# Keeps the output of parallel targets apart. macOS's make 3.81 lacks it.
+sync = $(if $(filter output-sync,$(.FEATURES)),--output-sync=$(1))
 # Tests start hundreds of processes; without cached bytecode, each would compile its imports.
 export PYTHONDONTWRITEBYTECODE :=
 
-.PHONY: run test quick night-test night-spark night-suites guest-test random-histories drawn checker-cases lock mutants lint images unit clients spark stories suites benches pages contracts gallery doctor clean ready
+.PHONY: run test quick night-test night-spark night-suites guest-test hosts-test random-histories drawn checker-cases lock mutants lint images unit clients spark stories suites benches pages contracts gallery doctor clean ready
 .DELETE_ON_ERROR:
 
 run: ready
@@ -30,20 +32,20 @@ run: ready
 # Set-up and the tests that start clients or clusters mostly wait, so the tests that do not depend on
 # timing run beside them, at low priority.
 test: $(INSTALLED)
-	@$(MAKE) --no-print-directory --jobs=2 --output-sync=target foreground-images background-lint
-	@$(MAKE) --no-print-directory --jobs=2 --output-sync=target foreground-clients background-unit
-	@$(MAKE) --no-print-directory --jobs=2 --output-sync=target foreground-suites background-spark SPARK_WORKERS=0
+	@$(MAKE) --no-print-directory --jobs=2 $(call sync,target) foreground-images background-lint
+	@$(MAKE) --no-print-directory --jobs=2 $(call sync,target) foreground-clients background-unit
+	@$(MAKE) --no-print-directory --jobs=2 $(call sync,target) foreground-suites background-spark SPARK_WORKERS=0
 
 # The output of a foreground target is shown at once, and that of a background target when it ends.
 foreground-%:
-	@$(MAKE) --no-print-directory --output-sync=none $*
+	@$(MAKE) --no-print-directory $(call sync,none) $*
 
 background-%:
 	@nice $(MAKE) --no-print-directory $*
 
 # For development: no Docker, and one Spark job that covers every checker.
 quick: $(INSTALLED)
-	@$(MAKE) --no-print-directory --jobs=3 --output-sync=target lint unit checker-cases
+	@$(MAKE) --no-print-directory --jobs=3 $(call sync,target) lint unit checker-cases
 
 # Slow and randomised tests, for a release. All parts run even if one fails.
 night-test: ready
@@ -63,6 +65,11 @@ night-suites: $(INSTALLED)
 guest-test: ready
 	@echo "== the fault agent on a QEMU guest with systemd, cgroup v2 and AppArmor"
 	@$(BIN)/pytest --capture=no --verbose --durations=12 tests/guest
+
+# In neither tier: it needs root, apt and micromamba. HOSTS selects: make hosts-test HOSTS='dind or podman'
+hosts-test: ready
+	@echo "== runs on five kinds of engine"
+	@$(BIN)/pytest --verbose --durations=12 -k '$(HOSTS)' tests/hosts
 
 random-histories: $(INSTALLED)
 	@echo "== 5,000 random histories"

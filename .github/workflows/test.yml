@@ -13,6 +13,24 @@ concurrency:
   cancel-in-progress: true
 
 jobs:
+  default-experiment:
+    strategy:
+      fail-fast: false
+      matrix:
+        runner: [ubuntu-24.04, ubuntu-24.04-arm]
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v7
+      - uses: ./.github/actions/set-up
+      - run: make run ARGS='--seed 7'
+      - uses: actions/upload-artifact@v7
+        if: failure()
+        with:
+          name: run-${{ matrix.runner }}
+          path: runs/latest/
+          retention-days: 14
+
   test:
     strategy:
       fail-fast: false

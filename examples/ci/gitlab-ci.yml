@@ -1,0 +1,24 @@
+# Copy this folder to ci/kafka-chaos in your service's repository, and add to .gitlab-ci.yml:
+#
+#     include: ci/kafka-chaos/gitlab-ci.yml
+#
+# Set the variable KAFKA_CHAOS_WHEEL to the path or URL of the wheel. The runner must be privileged
+# and share /certs/client, as for any job with dind.
+kafka-chaos:
+  image: python:3.13-trixie
+  services: ["docker:28-dind"]
+  variables:
+    DOCKER_HOST: tcp://docker:2376
+    DOCKER_TLS_CERTDIR: /certs
+    DOCKER_TLS_VERIFY: "1"
+    DOCKER_CERT_PATH: /certs/client
+  before_script:
+    - apt-get update -q
+    - apt-get install -y -q --no-install-recommends docker-cli docker-compose docker-buildx default-jre-headless
+  script:
+    - ci/kafka-chaos/run-scenario "$KAFKA_CHAOS_WHEEL" chaos.yaml
+  artifacts:
+    when: always
+    paths: [kafka-chaos-results/report.html]
+    reports:
+      junit: kafka-chaos-results/junit.xml
