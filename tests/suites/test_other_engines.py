@@ -66,8 +66,8 @@ def test_with_another_clock_each_injected_violation_of_an_invariant_is_found(tmp
 
 def test_with_another_loopback_client_faults_pass_through_the_relay(tmp_path):
     steps = [
-        {"at": "1s", "fault": "connection_reset(client)", "target": "leader_of(0)", "hold": "2s"},
-        {"at": "5s", "fault": "client_link", "target": "leader_of(0)", "hold": "3s"},
+        {"at": "1s", "fault": "connection_reset(client)", "target": "leader_of(partition=0)", "hold": "2s"},
+        {"at": "5s", "fault": "client_link", "target": "leader_of(partition=0)", "hold": "3s"},
     ]
     scenario = {"brokers": 3, "security": "ssl", "duration": "10s", "steps": steps}
     (tmp_path / "scenario.yaml").write_text(yaml.safe_dump(scenario))
@@ -90,18 +90,22 @@ def test_with_another_loopback_client_faults_pass_through_the_relay(tmp_path):
 )
 def test_a_start_that_cannot_succeed_ends_with_its_cause(tmp_path, foreign_image, change, cause):
     document = yaml.safe_load((EXAMPLES / "compose.yaml").read_text())
-    (tmp_path / "bash").write_text("#!/bin/sh\nsleep 2; echo no bash here; exit 7\n")
-    (tmp_path / "bash").chmod(0o755)
+    target, script = {
+        "dead-container": ("/bin/bash", "sleep 2; echo no bash here; exit 7"),
+        # In a script, because the run would correct it in the file.
+        "listener-on-localhost": (
+            "/start",
+            "export KAFKA_LISTENERS=$(echo $KAFKA_LISTENERS | sed s,//:9092,//127.0.0.1:9092,)\n"
+            "exec entrypoint /etc/kafka/server.properties",
+        ),
+    }[change]
+    (tmp_path / "script").write_text(f"#!/bin/sh\n{script}\n")
+    (tmp_path / "script").chmod(0o755)
     for service in document["services"].values():
-        service["image"], variables = foreign_image, service["environment"]
-        if change == "dead-container":
-            service["volumes"] = ["./bash:/bin/bash"]
-        else:
-            listeners = variables["KAFKA_LISTENERS"]
-            variables["KAFKA_LISTENERS"] = listeners.replace("//:9092", "//127.0.0.1:9092")
+        service.update(image=foreign_image, entrypoint=["/start"], volumes=[f"./script:{target}"])
     (tmp_path / "compose.yaml").write_text(yaml.safe_dump(document))
 
-    done = execute(*CLI, "run", "--compose", tmp_path / "compose.yaml", "--store", tmp_path)
+    done = execute(*CLI, "run", "--compose", tmp_path / "compose.yaml", "--store", tmp_path, "--duration", "5s")
 
     assert done.returncode == 4
     assert cause in " ".join(done.stderr.split())
