@@ -34,6 +34,7 @@ NOT_RUN: Mapping[str, str] = {
     r"kafka-chaos .*--bootstrap .*": THEIRS,
     r"kafka-chaos (shrink|bisect|compare) .*": FOUND,
     r"kafka-chaos index\b.*": "needs a night: tests/suites/test_runs.py",
+    r"kafka-chaos .* --coverage": "tests/suites/test_coverage.py",
     r"kafka-chaos report .* --bug-report": FOUND,
     r"kafka-chaos run --again runs/RUN": FOUND,
     r"kafka-chaos up\b.*": UNTIL_CTRL_C,

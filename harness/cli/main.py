@@ -108,6 +108,7 @@ def run(
 ) -> None:
     """Start a cluster, inject faults under load, verify the history and write a report."""
     from harness.app_records.check import template_warnings
+    from harness.campaigns.shared.coverage import coverage_lines
     from harness.campaigns.shared.early_spark import EarlySpark
     from harness.campaigns.shared.single_run import run_and_verify
     from harness.cli.watch import watch_program
@@ -146,7 +147,8 @@ def run(
         with console.live_progress() as progress:
             spark = None if master else EarlySpark(scenario)
             result = run_and_verify(runner_of(scenario, progress), master=master, spark=spark)
-    console.print_lines(result.summary)
+    folder = result.run_dir.path
+    console.print_lines([*result.summary, *coverage_lines(folder, [folder])])
     if as_json:
         typer.echo(canonical_json(result.report.to_json()), nl=False)
     raise typer.Exit(INTERRUPTED if stop.is_set() else result.verdict.exit_code)

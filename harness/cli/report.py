@@ -24,10 +24,26 @@ def report(
             help=f"Write {BUG_REPORT} instead: a draft for the upstream tracker, without secrets.",
         ),
     ] = False,
+    coverage: Annotated[
+        bool,
+        typer.Option(
+            "--coverage",
+            help="Write coverage.md instead, for a run or a campaign that had --coverage.",
+        ),
+    ] = False,
 ) -> None:
     """Regenerate report.html, junit.xml and summary.md for a verified run."""
     from verifiers.report import write_report
 
+    if coverage:
+        from harness.campaigns.shared.campaign import runs_in
+        from harness.campaigns.shared.coverage import write_coverage
+
+        if bug_report:
+            raise UsageError("--coverage cannot be combined with --bug-report.")
+        runs = [path, *(path.resolve().parent / name for name in runs_in(path))]
+        console.print_lines(write_coverage(path, runs))
+        return
     run_dir = RunDir.open(path)
     if not (run_dir.path / "verdict.json").is_file():
         raise UsageError(f"{path} has no verdict yet: run `kafka-chaos verify {path}` first.")

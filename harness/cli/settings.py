@@ -283,6 +283,7 @@ _GENERAL_SETTINGS: tuple[Setting, ...] = (
         kafka="Apache Kafka version.",
         kafka_dist="Run this Kafka build: a release tarball (.tgz) or a folder of jars.",
         kafka_patch="Load the classes in this jar instead of Kafka's own.",
+        coverage="Report which methods of Kafka, and of a patch, the brokers execute.",
         image="Broker image to use instead of the built-in one.",
         compose="Start the cluster from this Compose file. Repeat it to merge several files.",
         compose_cluster="A broker service of the cluster to use, if the Compose file has several.",

@@ -44,6 +44,7 @@ from harness.core.cluster import (
 from harness.core.errors import ClusterBroken
 from harness.core.hit import ERROR_NS
 from harness.deprecated.members import renamed_methods
+from harness.journals.coverage import COVERED_BUILDS, CoveredBuilds
 from harness.journals.processes import PROCESSES
 from harness.journals.quorum import QUORUM
 from harness.journals.refusals import REFUSALS
@@ -438,6 +439,9 @@ class DockerCluster(KafkaCluster):
                 if node.server_log is None:
                     (folder / "server.log").write_bytes(self.container_log(node, lines=_LOG_LINES))
                 self.logs.save(node, folder)
+                if images := self.topology.covered_images:
+                    self.logs.save_coverage(node, folder)
+                    COVERED_BUILDS.write(self._folder, CoveredBuilds(images=images))
             except (ClusterBroken, OSError, *ENGINE_ERRORS) as error:
                 log.warning("Cannot save all logs of %s: %s", node.service, error)
 

@@ -48,7 +48,7 @@ from harness.core.progress import Say
 from harness.core.version import FIRST_IDEMPOTENCE, numbers
 from harness.core.wait import wait_until
 from harness.host.owner import owner
-from harness.machine.derived_images import ensure_cluster_image
+from harness.machine.derived_images import ensure_cluster_image, ensure_version_images
 from harness.machine.images import ensure_agent_image
 
 log = logging.getLogger(__name__)
@@ -108,6 +108,8 @@ def _launch(spec: ClusterSpec, run: str, folder: Path, say: Say) -> DockerCluste
                 security=security,
                 service_ports=file.replaced.ports if file and file.replaced else (),
             )
+            if spec.coverage:
+                topology = replace(topology, covered_images=ensure_version_images(spec, say=say))
             if file:
                 topology = adapt_services(
                     file, topology, labels=run_labels, agent_image=agent_image,

@@ -7,7 +7,8 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from harness.cluster.agent import Agent
-from harness.cluster.topology import REPLICA_STATES_PATH, Node
+from harness.cluster.topology import COVERAGE_FOLDER, REPLICA_STATES_PATH, Node
+from harness.journals.coverage import EXECUTION_DATA
 from harness.journals.replica_states import REPLICA_STATES
 
 log = logging.getLogger(__name__)
@@ -66,6 +67,13 @@ class ClusterLogs:
             # A JVM that never logged a collection has no file.
             if content:
                 (folder / name).write_bytes(content)
+
+    def save_coverage(self, node: Node, folder: Path) -> None:
+        """Copy the JaCoCo data of all of a node's JVMs. Its files can be concatenated."""
+        source = f"/proc/{self._pids[node.node_id]}/root{COVERAGE_FOLDER}"
+        # cat exits with 1 if no JVM has started.
+        parts = self._agent.stream(["sh", "-c", 'cat "$0"/*.exec', source], may_end_in={0, 1})
+        (folder / EXECUTION_DATA).write_bytes(b"".join(parts))
 
     def begin_run(self) -> None:
         """Leave the replica states of the earlier runs out of the next `save`."""

@@ -39,6 +39,7 @@ REMOTE_STORAGE = "/var/lib/kafka/remote"
 """With tiered storage, the volume that all brokers share."""
 
 REPLICA_STATES_PATH = f"/var/log/kafka/{REPLICA_STATES}"
+COVERAGE_FOLDER = "/var/log/kafka/coverage"
 
 OFFSETS_PARTITIONS = 6
 TRANSACTIONS_PARTITIONS = 6
@@ -118,6 +119,7 @@ class Topology:
         chroot: the cluster's path in ZooKeeper; empty for the root.
         gates: by service, the containers that need packet filters before the others start.
         stages: the services that each start a group of others, after the cluster.
+        covered_images: with `coverage`, the image of each Kafka version.
     """
 
     project: str
@@ -131,6 +133,7 @@ class Topology:
     chroot: str = ""
     gates: Mapping[str, str] = field(default_factory=dict)
     stages: tuple[str, ...] = ()
+    covered_images: Mapping[str, str] = field(default_factory=dict)
 
     @property
     def bootstrap(self) -> str:
@@ -199,7 +202,7 @@ def render(  # noqa: PLR0913 (keywords)
         "cluster.yaml.j2", project=project, image=image, agent=agent, agent_image=agent_image,
         nodes=nodes, has_zookeeper=spec.mode == "zookeeper", has_disks=bool(spec.disk_mib),
         labels=labels(run, owner) | disk_labels(spec, agent_image),
-        shared_folders=_shared_folders(spec), replica_states=REPLICA_STATES_PATH,
+        shared_folders=_shared_folders(spec), java_agents=_java_agents(spec),
         remote_storage=REMOTE_STORAGE if spec.tiered else None,
         tuned=spec.tuned, cluster_id=_cluster_id(),
         features=" ".join(f"{name}={level}" for name, level in spec.features),
@@ -221,6 +224,12 @@ def _shared_folders(spec: ClusterSpec) -> list[str]:
     """Return the folders of the agent's image that the nodes mount."""
     can_sample = not spec.image and numbers(spec.kafka) >= FIRST_SAMPLED_REPLICAS
     return ["faketime"] * spec.fake_clock + ["replicas"] * (spec.samples_replicas and can_sample)
+
+
+def _java_agents(spec: ClusterSpec) -> list[str]:
+    sampler = f"/opt/kafka-chaos/replicas/replicas.jar={REPLICA_STATES_PATH}"
+    snapshots = f"/opt/kafka/libs/jacoco-snapshots.jar={COVERAGE_FOLDER}"
+    return [sampler] * ("replicas" in _shared_folders(spec)) + [snapshots] * spec.coverage
 
 
 def _variable(secret: str) -> str:

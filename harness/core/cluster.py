@@ -134,6 +134,7 @@ class ClusterSpec:
         spare_brokers: further brokers whose JVMs start only when they join, for `broker_replace`.
         fake_clock: preload libfaketime into the JVMs, as `clock_jump` needs.
         samples_replicas: record each replica's offsets inside its JVM, as most invariants need.
+        coverage: record which of Kafka's methods the nodes execute, with JaCoCo.
         cgroup_access: has no effect; the fault agent can always mount the cgroups.
         internal_tls: which of `replication` and `controller` use TLS; read from a Compose file.
         native: a node runs Kafka's native image, which has no JVM; read from a Compose file.
@@ -177,6 +178,7 @@ class ClusterSpec:
     app_hosts: tuple[str, ...] = ()
     app_endpoint: str | None = None
     samples_replicas: bool = True
+    coverage: bool = False
 
     def __post_init__(self) -> None:
         if isinstance(self.compose, list | tuple):
@@ -219,6 +221,10 @@ class ClusterSpec:
             raise UsageError("--racks sets broker.rack: leave one of them out.")
         if self.fake_clock and (self.image or not self.is_ours):
             raise UsageError("A fake clock needs the built-in broker image.")
+        if self.coverage and (self.image or not self.is_ours):
+            raise UsageError(
+                "--coverage needs the built-in image: leave out --image, --compose and --bootstrap."
+            )
 
     def _reject_storage(self) -> None:
         if self.log_dirs == 1 and not self.disk_mib:

@@ -1,4 +1,4 @@
-"""Choose a cluster's broker image; build those for a user's jars, upgrades and tiering."""
+"""Choose a cluster's broker image; build those for users' jars, upgrades, tiering and coverage."""
 
 import hashlib
 from pathlib import Path
@@ -28,28 +28,44 @@ def ensure_cluster_image(spec: ClusterSpec, *, say: Say) -> str:
     """Return the image of a built-in cluster's nodes, building it if necessary."""
     if spec.image:
         return spec.image
-    build, kafka = spec.distribution(), spec.unpatched_kafka
-    image = _ensure_build_image(build, say) if build else ensure_broker_image(kafka, say=say)
-    if patch := spec.patch():
-        image = _ensure_patched_image(kafka, image, patch, say)
+    image, *upgraded = (images := ensure_version_images(spec, say=say)).values()
     if spec.tiered:
-        return _ensure_tiered_image(kafka, image, say)
+        return _ensure_tiered_image(spec.unpatched_kafka, image, say)
     if spec.upgrade_to is None:
         return image
-    if is_release(spec.upgrade_to):
-        new_image = ensure_broker_image(spec.upgrade_to, say=say)
-    else:
-        new_image = _ensure_build_image(read_distribution(spec.upgrade_to), say)
-    if spec.upgrade_patch is not None:
-        unpatched = version_of_target(spec.upgrade_to)
-        new_image = _ensure_patched_image(unpatched, new_image, read_patch(spec.upgrade_patch), say)
-    new = version_of_target(spec.upgrade_to, spec.upgrade_patch)
+    new, new_image = list(images)[-1], upgraded[0] if upgraded else image
     arguments = {
         "OLD_IMAGE": image, "OLD_VERSION": spec.kafka, "NEW_IMAGE": new_image, "NEW_VERSION": new,
     }  # fmt: skip
     tag = _tag("upgrade", f"{spec.kafka}-to-{new}", image, new_image)
     what = f"the image for the upgrade from Kafka {spec.kafka} to {new}"
     return ensure_image(tag, "upgrade", arguments, what, say)
+
+
+def ensure_version_images(spec: ClusterSpec, *, say: Say) -> dict[str, str]:
+    """Return the images of the cluster's version and of the one that it upgrades to, by label."""
+    build, kafka = spec.distribution(), spec.unpatched_kafka
+    image = _ensure_build_image(build, say) if build else ensure_broker_image(kafka, say=say)
+    if patch := spec.patch():
+        image = _ensure_patched_image(kafka, image, patch, say)
+    images = {spec.kafka: image}
+    if spec.upgrade_to is not None:
+        if is_release(spec.upgrade_to):
+            image = ensure_broker_image(spec.upgrade_to, say=say)
+        else:
+            image = _ensure_build_image(read_distribution(spec.upgrade_to), say)
+        if spec.upgrade_patch is not None:
+            unpatched = version_of_target(spec.upgrade_to)
+            image = _ensure_patched_image(unpatched, image, read_patch(spec.upgrade_patch), say)
+        images[version_of_target(spec.upgrade_to, spec.upgrade_patch)] = image
+    if spec.coverage:
+        return {label: _ensure_coverage_image(label, each, say) for label, each in images.items()}
+    return images
+
+
+def _ensure_coverage_image(kafka: str, broker_image: str, say: Say) -> str:
+    tag, what = _tag("coverage", kafka, broker_image), f"the image of Kafka {kafka} for coverage"
+    return ensure_image(tag, "coverage", {"BROKER": broker_image}, what, say)
 
 
 def _ensure_patched_image(kafka: str, broker_image: str, patch: KafkaPatch, say: Say) -> str:

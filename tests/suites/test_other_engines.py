@@ -66,7 +66,12 @@ def test_with_another_clock_each_injected_violation_of_an_invariant_is_found(tmp
 
 def test_with_another_loopback_client_faults_pass_through_the_relay(tmp_path):
     steps = [
-        {"at": "1s", "fault": "connection_reset(client)", "target": "leader_of(partition=0)", "hold": "2s"},
+        {
+            "at": "1s",
+            "fault": "connection_reset(client)",
+            "target": "leader_of(partition=0)",
+            "hold": "2s",
+        },
         {"at": "5s", "fault": "client_link", "target": "leader_of(partition=0)", "hold": "3s"},
     ]
     scenario = {"brokers": 3, "security": "ssl", "duration": "10s", "steps": steps}
@@ -105,7 +110,16 @@ def test_a_start_that_cannot_succeed_ends_with_its_cause(tmp_path, foreign_image
         service.update(image=foreign_image, entrypoint=["/start"], volumes=[f"./script:{target}"])
     (tmp_path / "compose.yaml").write_text(yaml.safe_dump(document))
 
-    done = execute(*CLI, "run", "--compose", tmp_path / "compose.yaml", "--store", tmp_path, "--duration", "5s")
+    done = execute(
+        *CLI,
+        "run",
+        "--compose",
+        tmp_path / "compose.yaml",
+        "--store",
+        tmp_path,
+        "--duration",
+        "10s",
+    )
 
     assert done.returncode == 4
     assert cause in " ".join(done.stderr.split())

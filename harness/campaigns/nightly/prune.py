@@ -21,7 +21,7 @@ from harness.journals.verdict import stored_verdict_name
 KEPT = frozenset(
     {
         "verdict.json", "report.html", "plan.json", "faults.jsonl", "faults.csv", "run.json",
-        "summary.md", "junit.xml",
+        "summary.md", "junit.xml", "coverage.md",
         # A nightly cluster outlives the run that started it, and this file is needed to remove it.
         "compose.yaml",
     }

@@ -23,6 +23,7 @@ from harness.campaigns.shared.campaign import (
     runs_in,
 )
 from harness.campaigns.shared.campaign_state import CampaignState
+from harness.campaigns.shared.coverage import coverage_lines
 from harness.campaigns.shared.repetitions import (
     AGAIN,
     REPEATS,
@@ -203,5 +204,7 @@ def run_search(search: Search, session: Session) -> SearchSummary:
         shortest_run_s=_SHORTEST_RUN_S,
     )
     summary = run_campaign(campaign, folder, session)
+    for line in coverage_lines(folder, (session.store / run for run in runs_in(folder))):
+        session.progress.say(line)
     session.progress.say(f"search summary: {folder}")
     return summary
