@@ -133,11 +133,15 @@ class Routes:
         held by the engine, or by whatever forwards the ports of its virtual machine.
         """
         with self._lock:
-            for port in sorted(set(ports) - self._published):
-                # Only root may listen on a low port, and the engine may have done so.
-                if not is_in_use(port) and (port >= socket.IPPORT_RESERVED or not os.geteuid()):
+            new = set(ports) - self._published
+            free = [port for port in sorted(new) if not is_in_use(port)]
+            # The first ports decide. One is also free if its container has just exited, and the
+            # engine could not start that again if the relay had taken it.
+            if self.relayed_ports or (not self._published and 2 * len(free) > len(new)):
+                # Only root may listen on a low port.
+                for port in (p for p in free if p >= socket.IPPORT_RESERVED or not os.geteuid()):
                     self.relayed_ports.add(self._started().forward(port, (LOOPBACK, port)))
-                self._published.add(port)
+            self._published |= new
 
     def is_direct(self, network: Mapping[str, Any]) -> bool:
         """Return whether a network, as `docker inspect` shows a container's, is on this machine.

@@ -18,13 +18,23 @@ def routes():
     return made
 
 
-def test_only_a_port_that_the_engine_has_not_opened_here_is_relayed(routes):
+def test_ports_are_relayed_if_the_engine_has_not_opened_them_here(routes):
+    *of_nodes, of_a_later_service = free_ports(3)
+
+    routes.publish(of_nodes)
+    routes.publish([*of_nodes, of_a_later_service])
+
+    assert routes.relayed_ports == {*of_nodes, of_a_later_service}
+
+
+def test_the_port_of_a_container_that_has_just_exited_is_left_to_a_local_engine(routes):
     with socket.create_server(("127.0.0.1", 0)) as engines_proxy:
-        (free,) = free_ports(1)
+        early, late = free_ports(2)
 
-        routes.publish([engines_proxy.getsockname()[1], free])
+        routes.publish([engines_proxy.getsockname()[1], early])
+        routes.publish([late])
 
-    assert routes.relayed_ports == {free}
+    assert routes.relayed_ports == set()
 
 
 @pytest.mark.parametrize(
