@@ -19,9 +19,9 @@ S = 1_000_000_000
 _WHY = "a request that its sender gave up on may still take effect"
 
 
-def held(process, api, held_s, delivered_s, answered_s=None):
-    times = (held_s, delivered_s, answered_s or delivered_s + 0.1)
-    in_ns = zip(("held_ns", "delivered_ns", "answered_ns"), times, strict=True)
+def held(process, api, held_s, delivered_s, answered_s=None, *, held_by_s=None):
+    times = (held_s, held_by_s or held_s, delivered_s, answered_s or delivered_s + 0.1)
+    in_ns = zip(("held_ns", "held_by_ns", "delivered_ns", "answered_ns"), times, strict=True)
     request = {"process": process, "api": api, **{name: round(s * S) for name, s in in_ns}}
     return {"late_requests": [request]}
 
@@ -148,6 +148,10 @@ STORIES = (
             ("the first was held with acks=0", "late", ok(1, 1, None), held(1, "Produce", 1.7, 3)),
             ("the first was acknowledged", "order", ok(1, 1, 5), held(1, "Produce", 1.2, 3)),
             ("a request before both was held", "order", info(1, 1), held(1, "Produce", 0.2, 3)),
+            ("the clock's error reaches the first", "late", info(1, 1),
+             held(1, "Produce", 0.2, 3, held_by_s=1.2)),
+            ("the clock's error ends before both", "order", info(1, 1),
+             held(1, "Produce", 0.2, 3, held_by_s=0.9)),
             ("a request after both was held", "order", info(1, 1), held(1, "Produce", 2.7, 3)),
             ("another producer was held", "order", info(1, 1), held(2, "Produce", 1.2, 3)),
             ("a Metadata request was held", "order", info(1, 1), held(1, "Metadata", 1.2, 3)),

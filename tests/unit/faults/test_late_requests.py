@@ -36,6 +36,7 @@ def test_a_delivered_request_belongs_to_the_process_in_its_client_id(app_formats
 
     assert rows(RequestHold(), ENTRY | {"client_id": client_id, "answered_ns": 6}) == [
         {"process": 200, "api": "OffsetCommit", "held_ns": 3, "delivered_ns": 5, "answered_ns": 6,
+         "held_by_ns": 3,
          "cause": f"held OffsetCommit request of {client_id}, which fault 1 (?) delivered at 0.0 s"}
     ]  # fmt: skip
 
@@ -43,7 +44,8 @@ def test_a_delivered_request_belongs_to_the_process_in_its_client_id(app_formats
 def test_the_error_of_the_engines_clock_widens_the_request_by_no_more_than_itself():
     (row,) = rows(RequestHold(), ENTRY | {"answered_ns": 6, "error_ns": 2})
 
-    assert (row["held_ns"], row["delivered_ns"], row["answered_ns"]) == (1, 3, 8)
+    assert (row["held_ns"], row["held_by_ns"]) == (1, 5)
+    assert (row["delivered_ns"], row["answered_ns"]) == (3, 8)
 
 
 def test_a_request_without_a_response_may_take_effect_at_any_time():

@@ -28,14 +28,15 @@ def nonmonotonic_send(reordered_sends: DataFrame, late_requests: DataFrame) -> D
     held = (
         late_requests.where(F.col("api") == "Produce")
         .groupBy("process")
-        .agg(F.collect_list(F.struct("held_ns", "cause")).alias("held"))
+        .agg(F.collect_list(F.struct("held_ns", "held_by_ns", "cause")).alias("held"))
     )
     late = F.get(
         F.filter(
             "held",
             lambda each: (
                 (F.col("kind") == "order")
-                & each["held_ns"].between(F.col("prev_unsettled_ns"), F.col("complete_ns"))
+                & (F.col("prev_unsettled_ns") <= each["held_by_ns"])
+                & (each["held_ns"] <= F.col("complete_ns"))
             ),
         ),
         0,

@@ -168,7 +168,8 @@ _declare(
     "late_requests",
     "One row per request of a client that a fault held and then delivered. The broker handled it "
     "between `delivered_ns` and `answered_ns`, which is far in the future if there was no "
-    "response. `cause` names it, for display.",
+    "response. It was held between `held_ns` and `held_by_ns`, which differ if the engine has its "
+    "own clock. `cause` names it, for display.",
     inputs=Input.ANY,
 )
 _declare(

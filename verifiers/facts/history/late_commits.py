@@ -131,7 +131,7 @@ def _is_fenced() -> Column:
         lambda callback: (
             (callback["change"] != "assigned")
             & (callback["process"] == F.col("committed_by"))
-            & (callback["time_ns"] > F.col("held_ns"))
+            & (callback["time_ns"] > F.col("held_by_ns"))
         )
     )
     assigned_ns = first_ns(lambda c: (c["change"] == "assigned") & (c["time_ns"] > released_ns))

@@ -90,7 +90,8 @@ SCHEMAS = {
         process=INT, family=TEXT, begins_ns=ArrayType(LONG), ends_ns=ArrayType(LONG)
     ),
     "late_requests": struct(
-        process=INT, api=TEXT, held_ns=LONG, delivered_ns=LONG, answered_ns=LONG, cause=TEXT
+        process=INT, api=TEXT, held_ns=LONG, delivered_ns=LONG, answered_ns=LONG, cause=TEXT,
+        held_by_ns=LONG,
     ),
     "clients": struct(
         process=INT, role=TEXT, txn_timeout_s=DOUBLE, exit_code=INT, asked_to_stop=BOOL,

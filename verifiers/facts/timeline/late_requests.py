@@ -58,6 +58,7 @@ def late_requests(
                         "process": process,
                         "api": hit.details["api"],
                         "held_ns": hit.details["hit_ns"] - hit.error_ns,
+                        "held_by_ns": hit.details["hit_ns"] + hit.error_ns,
                         "delivered_ns": hit.at_ns - hit.error_ns,
                         "answered_ns": answered_ns(hit) or FOR_EVER_NS,
                         "cause": f"{hit.what}, which {fault_text(fault.name, fault.id)} delivered "
