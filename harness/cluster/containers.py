@@ -52,7 +52,7 @@ class NodeContainer:
 
     @classmethod
     def of(cls, container: Container) -> "NodeContainer":
-        networks = container.attrs["NetworkSettings"]["Networks"]
+        networks = container.attrs["NetworkSettings"].get("Networks") or {}
         return cls(
             container=container,
             pid=int(container.attrs["State"]["Pid"]),

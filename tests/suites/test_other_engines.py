@@ -4,12 +4,18 @@ The harness gets a namespace of its own. `make hosts-test` tries whole environme
 """
 
 import shutil
+import socket
 import subprocess
 
 import pytest
 import yaml
 
+from harness.core.cluster import Answer, ClusterSpec, Lease
+from harness.core.wait import wait_until
 from harness.journals.samples import SAMPLES, ClockSample, samples_of
+from harness.machine.images import agent_image
+from harness.machine.routes import free_ports
+from kafka_chaos import launch
 from tests.hosts.environments import OWN_CLOCK
 from tests.suites.leftovers import left_behind
 from tests.suites.test_applications import CLI, EXAMPLES, execute, verdict_of
@@ -124,3 +130,28 @@ def test_a_start_that_cannot_succeed_ends_with_its_cause(tmp_path, foreign_image
     assert done.returncode == 4
     assert cause in " ".join(done.stderr.split())
     assert left_behind((tmp_path / "latest").resolve()) == []
+
+
+@pytest.mark.nightly
+def test_a_commands_use_of_a_service_is_seen_and_cut_on_the_engines_host(tmp_path):
+    (port,), server = free_ports(1), ["python3", "-m", "http.server", "8000"]
+    kafka = yaml.safe_load((EXAMPLES / "intake" / "compose.yaml").read_text())["services"]["kafka"]
+    store = {"image": agent_image(), "entrypoint": server, "ports": [f"127.0.0.1:{port}:8000"]}
+    file = tmp_path / "compose.yaml"
+    file.write_text(yaml.safe_dump({"services": {"kafka": kafka, "store": store}}))
+    spec = ClusterSpec(
+        compose=str(file), brokers=1, replaces_kafka=True, compose_services=("store",)
+    )
+
+    with launch(spec) as cluster:
+        dependency = cluster.services.start_dependencies(list)["store"]
+        assert not dependency.is_used()
+
+        def is_used():
+            with socket.create_connection(("127.0.0.1", port), 5):
+                return dependency.is_used()
+
+        wait_until(is_used, timeout_s=60, what="the connection to be seen")
+        assert dependency.probe() is Answer.ANSWERED
+        dependency.cut(Lease(fault_id="1", hold_s=5, limit_s=30), resets=False)
+        assert dependency.probe() is Answer.UNREACHABLE

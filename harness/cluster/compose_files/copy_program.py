@@ -108,10 +108,12 @@ def copy_all(requests: Sequence[CopyRequest]) -> list[CopyResult]:
 
 def list_files(source: Path) -> Listing:
     """Return what to copy, without the file systems that are mounted below the source."""
-    if not source.exists():
+    try:
+        status = source.stat()
+    except (FileNotFoundError, NotADirectoryError):
         return Listing(exists=False)
-    if not source.is_dir():
-        return Listing(size_bytes=source.stat().st_size)
+    if not stat.S_ISDIR(status.st_mode):
+        return Listing(size_bytes=status.st_size)
     listing, pending = Listing(), [source]
     while pending and not listing.is_too_large:
         folder = pending.pop()
