@@ -9,13 +9,12 @@ from harness.core.client_library import ClientLibrary
 from harness.core.contract import Contract
 from harness.core.errors import UsageError
 from harness.core.membership import Membership
-from harness.core.version import numbers
+from harness.core.version import FIRST_CONSUMER_PROTOCOL, numbers
 from harness.core.workload import CALM_SHARE, Act, ClientSpec, Move, workload
 from harness.core.workload_settings import Flag, Sample
 from workloads.clients.client_config import Config, limits_s, overridden
 from workloads.clients.group_config import (
     FIRST_CLIENTS_WITH_CONSUMER_PROTOCOL,
-    FIRST_CONSUMER_PROTOCOL,
     HEARTBEAT_MS,
     SESSION_MS,
     Assignor,

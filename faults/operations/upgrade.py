@@ -10,7 +10,7 @@ from faults.operations.rolling_restart import ROLL_LABELS, kafka_nodes, nodes_to
 from faults.scheduling.targets import AllBrokers
 from faults.support.node_version import version_of
 from harness.core.changes import Change, FeatureLevels
-from harness.core.cluster import ClusterSpec
+from harness.core.cluster import KRAFT_VERSION, ClusterSpec
 from harness.core.distribution import read_distribution
 from harness.core.errors import ClusterBroken, UsageError
 from harness.core.evidence import EvidenceLabel, EvidenceLabels, per_broker
@@ -28,8 +28,6 @@ from harness.operations.operation import Operation, OperationRun
 _MIXED_SHARE = 1 / 3
 _DESCRIBE_S = 180.0
 _METADATA = "metadata.version"
-_DYNAMIC_QUORUM = "kraft.version"
-"""Raising it needs other quorum settings (KIP-853)."""
 _FORMAT = "log.message.format.version"
 _FIRST_FORMAT_BY_MAGIC = (2,)
 """Older brokers may refuse a message format whose version number is above the protocol's."""
@@ -162,7 +160,8 @@ class Upgrade(Operation):
 
     def _raise_features(self, run: OperationRun) -> dict[str, Any]:
         before = _features(run)
-        others = sorted(before.keys() - {_METADATA, _DYNAMIC_QUORUM})
+        # Raising kraft.version needs other quorum settings (KIP-853).
+        others = sorted(before.keys() - {_METADATA, KRAFT_VERSION})
         levels = {name: feature.finalized for name, feature in sorted(before.items())}
         raised = dict(levels)
         # One request each: the other features depend on the metadata version.

@@ -296,7 +296,10 @@ _GENERAL_SETTINGS: tuple[Setting, ...] = (
         brokers="Number of brokers, 1 to 9.",
         controllers="Number of isolated controllers; 0 runs brokers in combined mode.",
         metadata="Metadata mode. Default: KRaft on 3.3 and later.",
-        feature="Feature NAME=LEVEL for formatting KRaft storage. Repeatable.",
+        feature=(
+            "Feature NAME=LEVEL for formatting KRaft storage. kraft.version=1 makes the quorum "
+            "dynamic. Repeatable."
+        ),
         racks="Spread the brokers over this many racks, named a, b, c, ….",
         heap_mib="Heap size of each JVM in MiB.",
         log_dirs="Number of log directories of each broker, 1 to 8.",

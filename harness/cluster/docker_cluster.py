@@ -159,6 +159,8 @@ class DockerCluster(KafkaCluster):
                 **{name: (port,) if port else () for name, port in internal.items()},
             },
             container_pid=container.pid,
+            metadata_dir=node.data,
+            server_log=node.server_log,
         )
 
     def record_address(self, broker: Broker, address: str) -> None:

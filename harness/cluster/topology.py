@@ -1,6 +1,5 @@
 """Render the Compose file of a built-in cluster from a `ClusterSpec`."""
 
-import base64
 import itertools
 import uuid
 from collections.abc import Mapping, Sequence
@@ -13,12 +12,14 @@ from harness.cluster.security import Security
 from harness.core.cluster import (
     FIRST_CONTROLLER,
     FIRST_ZOOKEEPER,
+    KRAFT_VERSION,
     ZOOKEEPER_PORT,
     ClusterSpec,
     Listener,
     NodeKind,
 )
 from harness.core.errors import ClusterBroken
+from harness.core.kafka_uuid import random_uuid
 from harness.core.version import (
     FIRST_FOLLOWER_FETCH,
     FIRST_IDEMPOTENCE,
@@ -204,8 +205,7 @@ def render(  # noqa: PLR0913 (keywords)
         labels=labels(run, owner) | disk_labels(spec, agent_image),
         shared_folders=_shared_folders(spec), java_agents=_java_agents(spec),
         remote_storage=REMOTE_STORAGE if spec.tiered else None,
-        tuned=spec.tuned, cluster_id=_cluster_id(),
-        features=" ".join(f"{name}={level}" for name, level in spec.features),
+        tuned=spec.tuned, cluster_id=random_uuid(), format_flags=_format_flags(spec, nodes),
         secrets={name: _variable(name) for name in security.broker} if security else {},
     )  # fmt: skip
     read_yaml(text)  # invalid YAML is a bug in the template: fail here, not in Compose
@@ -292,7 +292,8 @@ def _properties(spec: ClusterSpec, node: Node, nodes: Sequence[Node]) -> str:
     if node.kind == "zookeeper":
         return rendered("zookeeper.properties.j2", node=node)
     controllers = [
-        f"{peer.node_id}@{peer.service}:{peer.controller_port}"
+        f"{peer.node_id}@" * (not spec.has_dynamic_quorum)
+        + f"{peer.service}:{peer.controller_port}"
         for peer in nodes
         if peer.controller_port
     ]
@@ -300,6 +301,7 @@ def _properties(spec: ClusterSpec, node: Node, nodes: Sequence[Node]) -> str:
     text = rendered(
         "server.properties.j2", node=node, copies=min(3, spec.brokers),
         quorum=",".join(controllers) if spec.mode == "kraft" else "",
+        is_dynamic=spec.has_dynamic_quorum,
         zookeeper=f"{_service(FIRST_ZOOKEEPER)}:{ZOOKEEPER_PORT}",
         remote_storage=REMOTE_STORAGE if spec.tiered else None,
         replication_port=_beside(REPLICATION_PORT, node.service_ports),
@@ -313,12 +315,23 @@ def _properties(spec: ClusterSpec, node: Node, nodes: Sequence[Node]) -> str:
     return "".join(f"{key}={value}\n" for key, value in settings.items())
 
 
-def _cluster_id() -> str:
-    """Return a random cluster id that Kafka's tools cannot mistake for a flag."""
-    while True:
-        text = base64.urlsafe_b64encode(uuid.uuid4().bytes).decode().rstrip("=")
-        if not text.startswith("-"):
-            return text
+def _format_flags(spec: ClusterSpec, nodes: Sequence[Node]) -> dict[int, str]:
+    """Return the storage formatter's flags by node id."""
+    # The formatter derives kraft.version from the flags about the initial controllers.
+    features = [f"--feature {n}={level}" for n, level in spec.features if n != KRAFT_VERSION]
+    initial = ",".join(
+        f"{node.node_id}@{node.service}:{node.controller_port}:{random_uuid()}"
+        for node in nodes
+        if node.controller_port
+    )
+
+    def quorum(node: Node) -> list[str]:
+        if not spec.has_dynamic_quorum:
+            return []
+        is_voter = node.controller_port is not None
+        return [f"--initial-controllers {initial}" if is_voter else "--no-initial-controllers"]
+
+    return {node.node_id: " ".join([*features, *quorum(node)]) for node in nodes}
 
 
 def _service(node_id: int) -> str:

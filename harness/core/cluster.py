@@ -38,6 +38,8 @@ from harness.deprecated.fault_methods import (
 MAX_BROKERS = 9
 MAX_LOG_DIRS = 8
 MIN_DISK_MIB = 64
+KRAFT_VERSION = "kraft.version"
+"""The feature whose level 1 makes the quorum dynamic (KIP-853)."""
 
 _SET_BY_HARNESS = frozenset(
     {
@@ -107,7 +109,8 @@ class ClusterSpec:
             up to three brokers as voters. In ZooKeeper mode: extra brokers that hold no replicas
             and start first, so that one of them becomes the controller.
         metadata: None means KRaft from 3.3, and ZooKeeper before.
-        features: feature levels to format a KRaft log directory with.
+        features: feature levels to format a KRaft log directory with. `kraft.version=1` makes the
+            quorum dynamic.
         config: extra broker properties; each is read back from the running broker.
         tiered: give the brokers Kafka's `LocalTieredStorage`, on a shared volume.
         tuned: use the class-data archive and the JVM flags for small machines.
@@ -374,9 +377,13 @@ class ClusterSpec:
 
     @property
     def voter_ids(self) -> tuple[int, ...]:
-        """The voters of the KRaft quorum; none under ZooKeeper."""
+        """The initial voters of the KRaft quorum; none under ZooKeeper."""
         ids = voters(brokers=self.brokers, controllers=self.controllers)
         return tuple(ids) if self.mode == "kraft" else ()
+
+    @property
+    def has_dynamic_quorum(self) -> bool:
+        return dict(self.features).get(KRAFT_VERSION, 0) > 0
 
     @property
     def mode(self) -> Metadata:
@@ -421,6 +428,8 @@ class NodeLayout:
         addresses: its IP addresses in the cluster's networks.
         ports: of its "client", "replication" and "controller" listeners; empty if unknown.
         container_pid: identifies the container in an agent command on another node.
+        metadata_dir: the directory of the KRaft metadata log; None if unknown.
+        server_log: None if the node logs only to the container's output.
     """
 
     log_dirs: tuple[str, ...] = ()
@@ -428,6 +437,8 @@ class NodeLayout:
     addresses: tuple[str, ...] = ()
     ports: Mapping[str, tuple[int, ...]] = field(default_factory=dict)
     container_pid: int = 0
+    metadata_dir: str | None = None
+    server_log: str | None = None
 
 
 class Answer(StrEnum):

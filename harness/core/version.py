@@ -21,6 +21,8 @@ FIRST_ELECTIONS = (2, 4)
 """ElectLeaders, unclean ones included (KIP-460)."""
 FIRST_SCRAM_BY_ADMIN = (2, 7)
 """AlterUserScramCredentials (KIP-554)."""
+FIRST_PRODUCER_EXPIRY = (3, 4)
+"""Producer ids expire independently of transactional ids (KIP-854)."""
 FIRST_SCRAM_IN_KRAFT = (3, 5)
 """SCRAM without ZooKeeper (KIP-900)."""
 FIRST_LOG_DIRS_IN_KRAFT = (3, 7)
@@ -37,6 +39,10 @@ FIRST_KRAFT = (3, 3)
 """KRaft is declared production-ready (KIP-833)."""
 FIRST_FEATURE_FLAGS = (3, 9)
 """The storage formatter takes --feature (KIP-1022)."""
+FIRST_DYNAMIC_QUORUM = (3, 9)
+"""Voters can be added and removed (KIP-853)."""
+FIRST_CONSUMER_PROTOCOL = (4, 0)
+"""The KIP-848 group protocol is enabled by default."""
 FIRST_RENEWED_EPOCHS = (4,)
 """Brokers and the Java client use a new epoch for each transaction (KIP-890, part 2)."""
 FIRST_WITHOUT_ZOOKEEPER = (4,)

@@ -2,7 +2,7 @@
 
 from typing import Literal
 
-from harness.core.version import numbers
+from harness.core.version import FIRST_CONSUMER_PROTOCOL, numbers
 from workloads.clients.client_config import Config, Isolation, subscriber_config
 
 Commits = Literal["auto-delivered", "auto-stored", "before-processing", "after-processing"]
@@ -13,9 +13,6 @@ Assignor = Literal["range", "roundrobin", "cooperative-sticky", "consumer"]
 
 librdkafka has no equivalent of Java's eager StickyAssignor.
 """
-
-FIRST_CONSUMER_PROTOCOL = (4, 0)
-"""The first Kafka version that enables the KIP-848 protocol by default."""
 
 FIRST_CLIENTS_WITH_CONSUMER_PROTOCOL = {"java": (4, 0), "librdkafka": (2, 10)}
 """Earlier releases have at most an early access version of it."""

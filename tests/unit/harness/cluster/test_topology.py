@@ -26,9 +26,10 @@ from harness.cluster.compose_files.properties import (
     replication_port,
 )
 from harness.cluster.compose_files.read import ComposeFile, read_compose_file
-from harness.cluster.topology import Topology, _cluster_id, render
+from harness.cluster.topology import Topology, render
 from harness.core.cluster import ClusterSpec
 from harness.core.errors import ClusterBroken, UsageError
+from harness.core.kafka_uuid import random_uuid
 from harness.machine.templates import read_yaml
 
 LABELS = {"kafka-chaos": "1", "kafka-chaos.run": "r", "kafka-chaos.owner": "o"}
@@ -478,7 +479,7 @@ def test_a_cluster_id_never_looks_like_a_flag(monkeypatch: pytest.MonkeyPatch) -
     drawn = iter([uuid.UUID(bytes=b"\xf8" + bytes(15)), uuid.UUID(bytes=bytes(16))])
     monkeypatch.setattr("harness.cluster.topology.uuid.uuid4", lambda: next(drawn))
 
-    assert _cluster_id() == "A" * 22
+    assert random_uuid() == "A" * 22
 
 
 def test_a_dedicated_controller_accepts_tiered_topics():

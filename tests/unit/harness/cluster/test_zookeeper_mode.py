@@ -76,12 +76,16 @@ def test_a_mode_that_the_version_does_not_have_is_refused(
 
 
 def test_features_reach_the_formatter_and_no_others_do() -> None:
-    spec = ClusterSpec(features=(("metadata.version", 20), ("kraft.version", 1)))
+    spec = ClusterSpec(brokers=4, features=(("metadata.version", 20), ("kraft.version", 1)))
 
     made = render(spec, run="r", owner="o", image="image", agent_image="agent")
 
-    environment = read_yaml(made.compose)["services"]["broker-1"]["environment"]
-    assert environment["KC_FEATURES"] == "metadata.version=20 kraft.version=1"
+    services = read_yaml(made.compose)["services"]
+    voter, observer = (services[f"broker-{n}"]["environment"]["KC_FORMAT_FLAGS"] for n in (1, 4))
+    assert voter.startswith("--feature metadata.version=20 --initial-controllers 1@broker-1:9093:")
+    assert voter == services["broker-3"]["environment"]["KC_FORMAT_FLAGS"]
+    assert observer == "--feature metadata.version=20 --no-initial-controllers"
+    assert "controller.quorum.voters" not in made.compose
 
 
 # --- what is started
