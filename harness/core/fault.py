@@ -45,6 +45,8 @@ class FaultTraits:
         hits_code: it is a failpoint. It affects only the victims with a hit, from that moment.
         hits_app: it affects the user's application, and no broker.
         stops_process: the victims are dead or frozen while it is active.
+        stops_twice: it may start a victim's process, and end that one too.
+        replaces_metadata: the victims lose their copy of the KRaft metadata log.
         destroys_data: it may remove data from a broker's disk.
         damages_data: it may corrupt bytes, in transit or on disk.
         fails_disk: the victims' disks may return I/O errors while it is active.
@@ -89,6 +91,8 @@ class FaultTraits:
     is_operation: bool = False
     once_per_run: bool = False
     moves_partitions: bool = False
+    stops_twice: bool = False
+    replaces_metadata: bool = False
     proof: str = "independent checks must observe the effect and its end"
 
     @property

@@ -78,6 +78,7 @@ def test_the_traits_of_the_faults_are_these() -> None:
         "corrupt_batch",
         "crash_at",
         "disk_wipe",
+        "interrupted_restart",
         "io_error_at",
         "power_loss",
     }
@@ -159,6 +160,8 @@ def test_the_traits_are_journalled_with_the_decision(tmp_path: Path) -> None:
         "is_operation": False,
         "once_per_run": False,
         "moves_partitions": False,
+        "stops_twice": False,
+        "replaces_metadata": False,
         "slows_links": False,
         "slows_cpu": False,
         "changes_address": False,

@@ -85,7 +85,8 @@ def _stopped_by(fault: RecordedFault) -> Iterable[int]:
     if not fault.traits.hits_code:
         # disk_full(restart=on) records a kill, besides the exit that the disk explains.
         has_killed = fault.traits.stops_process or "process_before" in fault.details("inject")
-        return fault.victims if has_killed else ()
+        again = fault.details("inject").get("restarted", fault.victims)
+        return [*fault.victims, *(again if fault.traits.stops_twice else ())] if has_killed else ()
     if fault.is_healed:
         # An exit after an I/O error is not listed, because only some are permitted.
         return [int(node) for node in fault.details("heal").get("ended", ())]

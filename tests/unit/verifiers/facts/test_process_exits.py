@@ -315,3 +315,18 @@ def test_an_exit_after_a_registration_timeout_is_undecided(tmp_path, error, exit
     rows = run_of(tmp_path, (1, 11, 137), *exits, faults=kill(1, since=10), log=log)
 
     assert [rule("broker-ended", row["kind"], at).ruling for row in rows] == rulings
+
+
+@pytest.mark.parametrize(("restarted", "unexplained"), [([1], [35, 36]), ([], [33, 35, 36])])
+def test_an_interrupted_start_explains_a_second_end_of_that_node_only(
+    tmp_path, restarted, unexplained
+):
+    decided, healed = kill(1, 2, since=29, until=50)
+    decided["traits"]["stops_twice"] = True
+    evidence = {"phase": "inject", "observed": True, "details": {"restarted": restarted}}
+    injected = {"id": "1", "event": "injected", "time_ns": 34 * S, "evidence": evidence}
+    exits = [(1, 30, 137), (1, 33, 143), (1, 35, 1), (2, 34, 137), (2, 36, 1)]
+
+    rows = run_of(tmp_path, *exits, faults=[decided, injected, healed])
+
+    assert sorted(row["from_ns"] // S for row in rows) == unexplained
