@@ -53,16 +53,21 @@ if TYPE_CHECKING:
     from faults.fetch_stall import FetchStall as FetchStall
     from faults.gc_pause import GcPause as GcPause
     from faults.host_vanish import HostVanish as HostVanish
+    from faults.interrupted_restart import InterruptedRestart as InterruptedRestart
     from faults.io_error_at import IoErrorAt as IoErrorAt
     from faults.latency import Latency as Latency
     from faults.link import Link as Link
     from faults.operations.add_partitions import AddPartitions as AddPartitions
+    from faults.operations.age_coordinators import AgeCoordinators as AgeCoordinators
     from faults.operations.broker_replace import BrokerReplace as BrokerReplace
     from faults.operations.config_change import ConfigChange as ConfigChange
     from faults.operations.leader_election import LeaderElection as LeaderElection
+    from faults.operations.log_dir_move import LogDirMove as LogDirMove
     from faults.operations.reassign import Reassign as Reassign
     from faults.operations.rolling_restart import RollingRestart as RollingRestart
+    from faults.operations.topic_recreate import TopicRecreate as TopicRecreate
     from faults.operations.upgrade import Upgrade as Upgrade
+    from faults.operations.voter_change import VoterChange as VoterChange
     from faults.own_command import OwnCommand as OwnCommand
     from faults.packet_loss import PacketLoss as PacketLoss
     from faults.partition import Partition as Partition

@@ -2,20 +2,28 @@
 
 from faults.operations import (
     add_partitions,
+    age_coordinators,
     broker_replace,
     config_change,
     leader_election,
+    log_dir_move,
     reassign,
     rolling_restart,
+    topic_recreate,
     upgrade,
+    voter_change,
 )
 
 __all__ = [
     "add_partitions",
+    "age_coordinators",
     "broker_replace",
     "config_change",
     "leader_election",
+    "log_dir_move",
     "reassign",
     "rolling_restart",
+    "topic_recreate",
     "upgrade",
+    "voter_change",
 ]

@@ -36,6 +36,13 @@ def needs_version(
     return None
 
 
+def needs_built_in(name: str, cluster: ClusterSpec, first: tuple[int, ...]) -> str | None:
+    """Like `needs_version`, for an operation that changes more than the run's own topics."""
+    if not cluster.is_ours:
+        return f"{name} needs a built-in cluster: leave out --compose and --bootstrap."
+    return needs_version(name, cluster, first)
+
+
 def settled_partitions(
     run: OperationRun, topics: Collection[str] | None = None
 ) -> dict[Partition, PartitionState]:

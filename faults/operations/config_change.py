@@ -15,7 +15,9 @@ from harness.core.scenario import Scenario
 from harness.core.version import FIRST_INCREMENTAL_CONFIGS
 from harness.operations.operation import Operation, OperationRun
 
+_MIN_ISR = "min.insync.replicas"
 _TOPIC_SETTINGS = {
+    _MIN_ISR: "",
     "segment.bytes": "1048576",
     "segment.ms": "2000",
     "index.interval.bytes": "128",
@@ -29,7 +31,10 @@ _BROKER_SETTINGS = {
     "num.network.threads": "3",
 }
 _SETTINGS = _TOPIC_SETTINGS | _BROKER_SETTINGS
-"""The settings that leave Kafka's guarantees unchanged, and the value to try by default."""
+"""The settings that leave Kafka's guarantees unchanged, and the value to try by default.
+
+A higher minimum ISR keeps those of the lower one. Its default depends on the contract.
+"""
 _SAMPLED = (
     "segment.ms", "index.interval.bytes", "compression.type", "message.timestamp.type",
     "num.replica.fetchers",
@@ -43,15 +48,17 @@ class ConfigChange(Operation):
     """Change a setting of the run's topic or of the target broker for the hold (an operation).
 
     Topic settings: `segment.bytes`, `segment.ms`, `index.interval.bytes`, `compression.type`,
-    `message.timestamp.type` and `preallocate`. Broker settings: `num.replica.fetchers`,
-    `num.io.threads` and `num.network.threads`. The previous value is restored after the hold.
+    `message.timestamp.type`, `preallocate` and `min.insync.replicas`. Broker settings:
+    `num.replica.fetchers`, `num.io.threads` and `num.network.threads`. The previous value is
+    restored after the hold.
 
     Evidence: Kafka acknowledges each change and describes the new value. The value is read again at
     the end of the hold.
 
-    Limits: Kafka 2.3 or later. Settings that change what Kafka guarantees, such as
-    `min.insync.replicas` or retention, are rejected, because a run has one contract. `--bootstrap`
-    allows only topic settings. Kafka at most doubles or halves a thread pool in one change.
+    Limits: Kafka 2.3 or later. Settings that weaken what Kafka guarantees, such as retention, are
+    rejected, because a run has one contract. So `min.insync.replicas` can only be raised, by
+    default by one, and not with `--available-within`. `--bootstrap` allows only topic settings.
+    Kafka at most doubles or halves a thread pool in one change.
 
     Attributes:
         name: the setting. By default the seed chooses one for each step.
@@ -89,6 +96,8 @@ class ConfigChange(Operation):
 
     def resolve(self, random: Random, scenario: Scenario) -> "ConfigChange":
         name, value = self._setting(random, scenario.cluster)
+        if name == _MIN_ISR:
+            value = _higher_min_isr(value, scenario)
         return replace(self, name=name, value=value)
 
     def _setting(self, random: Random, cluster: ClusterSpec) -> tuple[str, str]:
@@ -99,6 +108,8 @@ class ConfigChange(Operation):
 
     def perform(self, run: OperationRun) -> None:
         name, value = self._setting(run.random, run.cluster.spec)
+        if not value:
+            raise UsageError(f"Outside a scenario, config_change needs a value for {name}.")
         # `broker_replace` must not remove the broker meanwhile.
         with run.owning_assignments() if name in _BROKER_SETTINGS else nullcontext():
             self._change(run, name, value)
@@ -123,3 +134,16 @@ class ConfigChange(Operation):
         run.hold()
         run.require([restored])
         run.finished(setting=change.what, value=previous.value or "not set")
+
+
+def _higher_min_isr(value: str, scenario: Scenario) -> str:
+    contract = scenario.contract
+    higher = [str(each) for each in range(contract.min_isr + 1, contract.replication_factor + 1)]
+    if scenario.available_within_s is not None:
+        raise UsageError(f"A higher {_MIN_ISR} may stop writes: leave out --available-within.")
+    if not higher or value not in ("", *higher):
+        raise UsageError(
+            f"config_change can only raise {_MIN_ISR}: choose a value above --min-isr "
+            f"({contract.min_isr}), up to the replication factor ({contract.replication_factor})."
+        )
+    return value or higher[0]

@@ -10,6 +10,7 @@ from faults.operations.assignments import (
     METADATA_S,
     Assignments,
     by_name,
+    needs_built_in,
     needs_version,
     replaced,
     replica_changes,
@@ -23,7 +24,9 @@ from harness.core.errors import ClusterBroken, UsageError
 from harness.core.evidence import EvidenceLabel, EvidenceLabels
 from harness.core.fault import FaultTraits, fault
 from harness.core.scenario import Scenario
+from harness.core.version import FIRST_ELECTIONS
 from harness.core.view import Partition, PartitionState
+from harness.journals.internal_topics import INTERNAL_TOPICS
 from harness.operations.operation import Operation, OperationRun
 
 _SIDES = ("leader", "follower")
@@ -56,6 +59,8 @@ class Reassign(Operation):
             it after the hold once it is in the ISR.
         throttle_kib: the replication throttle during the hold, in KiB/s per broker; 0 means none.
         partitions: the maximum number of partitions to reassign.
+        internal: move replicas of the coordinators' topics instead, if they exist. It needs a
+            built-in cluster.
     """
 
     traits: ClassVar[FaultTraits] = FaultTraits(
@@ -73,6 +78,7 @@ class Reassign(Operation):
     how: Literal["move", "cancel", "add"] = "move"
     throttle_kib: int = 0
     partitions: int = 3
+    internal: bool = False
 
     def __post_init__(self) -> None:
         if self.throttle_kib < 0:
@@ -90,6 +96,8 @@ class Reassign(Operation):
                 "A throttled or cancelled reassign changes the settings of brokers that the run "
                 "did not create: with --bootstrap, use reassign or reassign(how=add)."
             )
+        if self.internal:
+            return needs_built_in("reassign(internal=on)", cluster, FIRST_ELECTIONS)
         return needs_version("reassign", cluster)
 
     def resolve(self, random: Random, scenario: Scenario) -> "Reassign":  # noqa: ARG002 (protocol signature)
@@ -110,7 +118,7 @@ class Reassign(Operation):
 
     def perform(self, run: OperationRun) -> None:
         with run.owning_assignments():
-            states = settled_partitions(run)
+            states = settled_partitions(run, _internal_topic(run) if self.internal else None)
             source = subject_broker(run, {node for s in states.values() for node in s.replicas})
             before = self._choose(run, states, source)
             members = {broker.node_id for broker in run.cluster.brokers}
@@ -207,6 +215,14 @@ class Reassign(Operation):
             raise ClusterBroken(f"The replicas of broker {source} were not removed and restored.")
         run.hold()
         run.finished(after=by_name(before))
+
+
+def _internal_topic(run: OperationRun) -> list[str] | None:
+    """Return one of the coordinators' topics; None if no client has needed one."""
+    client = run.cluster.operations
+    states = run.wait_until(client.partitions, timeout_s=METADATA_S, what="the cluster's topics")
+    topics = sorted({topic for topic, _ in states}.intersection(INTERNAL_TOPICS))
+    return [run.random.choice(topics)] if topics else None
 
 
 def _throttles(run: OperationRun, partitions: Collection[Partition], rate: int) -> list[Change]:

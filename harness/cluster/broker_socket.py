@@ -13,10 +13,10 @@ from collections.abc import Mapping
 from typing import Any
 
 from harness.cluster.kafka_messages import (
-    RESPONSES,
     SaslAuthenticateRequest,
     SaslHandshakeRequest,
     ScramClient,
+    response_class,
 )
 from harness.security.access import OBSERVER_CIPHERS
 
@@ -52,7 +52,7 @@ class BrokerSocket:
         """Send a request of `kafka_messages` in a non-flexible version, and return its response."""
         response = self.request(message.API_KEY, message.API_VERSION, bytes(message.encode()))
         try:
-            return RESPONSES[message.API_KEY].decode(response, version=message.API_VERSION)
+            return response_class(message).decode(response, version=message.API_VERSION)
         except (IndexError, ValueError, struct.error) as error:
             raise ConnectionAbortedError("The response is malformed.") from error
 

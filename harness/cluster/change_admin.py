@@ -1,9 +1,8 @@
 """Apply and read back the changes of operations."""
 
-import struct
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import closing, suppress
-from functools import cache
+from functools import cache, partial
 from operator import attrgetter
 
 from confluent_kafka import KafkaError
@@ -16,13 +15,14 @@ from confluent_kafka.admin import (
 )
 from confluent_kafka.cimpl import NewPartitions
 
-from harness.cluster import kafka_python
+from harness.cluster import flexible_requests, kafka_python
 from harness.cluster.admin import Admin, round_robin
 from harness.cluster.admin_requests import await_result, error_code
 from harness.cluster.broker_metadata import BrokerMetadata
 from harness.cluster.broker_socket import BrokerSocket
 from harness.cluster.effective_config import takes_effect
-from harness.core.changes import Change, FeatureLevels, Reading
+from harness.core.changes import Change, FeatureLevels, Reading, Voter
+from harness.core.cluster import TopicSpec
 from harness.core.errors import ClusterBroken, UsageError
 from harness.core.grouping import by_key
 from harness.core.view import Partition, PartitionState
@@ -33,8 +33,7 @@ _DYNAMIC = {
     ResourceType.TOPIC: ConfigSource.DYNAMIC_TOPIC_CONFIG,
     ResourceType.BROKER: ConfigSource.DYNAMIC_BROKER_CONFIG,
 }
-_UNREGISTER_BROKER = 64
-_BROKER_ID_NOT_REGISTERED = 102
+_BROKER_ID_NOT_REGISTERED, _DUPLICATE_VOTER, _VOTER_NOT_FOUND = 102, 126, 127
 
 _Resource = tuple[ResourceType, str]
 
@@ -68,6 +67,12 @@ class ChangeAdmin(Admin):
     def update_features(self, levels: Mapping[str, int]) -> None:
         kafka_python.update_features(self._access, levels)
 
+    def voters(self) -> Sequence[Voter]:
+        try:
+            return kafka_python.voters(self._access)
+        except (ClusterBroken, UsageError):
+            return ()
+
     # -- requests ----------------------------------------------------------------------------------
 
     def apply(self, changes: Sequence[Change]) -> None:
@@ -81,6 +86,9 @@ class ChangeAdmin(Admin):
             "broker_config": self._configure,
             "feature": lambda each: self.update_features({c.name: c.numbers[0] for c in each}),
             "broker": self._unregister,
+            "topic": self._create_or_delete,
+            "log_dir": self._move_replicas,
+            "voter": self._change_voters,
         }
         # The client never refreshes its metadata by itself. It would wait for ever for a broker
         # that was down at the last refresh.
@@ -139,25 +147,74 @@ class ChangeAdmin(Admin):
             self._alter(self._client.incremental_alter_configs, resource, _TIMEOUT_S)
 
     def _unregister(self, changes: Sequence[Change]) -> None:
-        """Remove stopped brokers from KRaft (KIP-631). Neither client has this request."""
+        """Remove stopped brokers from KRaft (KIP-631)."""
         for change in changes if self._is_kraft else ():
-            # The zero bytes are the empty tagged fields of the flexible header and body.
-            body = struct.pack(">bib", 0, change.broker, 0)
-            code: int | None = None
-            for address in self.addresses().values():
-                with (
-                    suppress(OSError, struct.error),
-                    closing(
-                        BrokerSocket(address, self._access.security(), timeout_s=_TIMEOUT_S)
-                    ) as broker,
-                ):
-                    code = struct.unpack_from(">bih", broker.request(_UNREGISTER_BROKER, 0, body))[
-                        2
-                    ]
-                    break
-            if code not in (0, _BROKER_ID_NOT_REGISTERED):
-                problem = "no broker responded" if code is None else KafkaError(code).name()
-                raise ClusterBroken(f"Kafka failed to unregister broker {change.broker}: {problem}")
+            request = partial(flexible_requests.unregister_broker, node_id=change.broker or 0)
+            self._forward(request, change, done_before=_BROKER_ID_NOT_REGISTERED)
+
+    def _change_voters(self, changes: Sequence[Change]) -> None:
+        for change in changes:
+            done_before = _VOTER_NOT_FOUND if change.value is None else _DUPLICATE_VOTER
+            self._forward(partial(_change_voter, change), change, done_before=done_before)
+
+    def _forward(
+        self, request: Callable[[BrokerSocket], int], change: Change, *, done_before: int
+    ) -> None:
+        """Send a request for the controller to the first broker that responds.
+
+        `done_before` is the error code which shows that an earlier attempt has succeeded.
+        """
+        code: int | None = None
+        security = self._access.security()
+        for address in self.addresses().values():
+            with (
+                suppress(OSError),
+                closing(BrokerSocket(address, security, timeout_s=_TIMEOUT_S)) as broker,
+            ):
+                code = request(broker)
+                break
+        if code not in (0, done_before):
+            problem = "no broker responded" if code is None else KafkaError(code).name()
+            raise ClusterBroken(f"Kafka failed to change the {change.what}: {problem}")
+
+    def _move_replicas(self, changes: Sequence[Change]) -> None:
+        for broker, own in by_key(changes, attrgetter("broker")).items():
+            directories = {change.topic_partition: str(change.value) for change in own}
+            kafka_python.move_replicas(self._access, broker, directories)
+
+    def _create_or_delete(self, changes: Sequence[Change]) -> None:
+        for change in changes:
+            try:
+                if change.numbers:
+                    self._create(change.topic, change.numbers[0])
+                else:
+                    self.delete_topics([change.topic], timeout_s=_TIMEOUT_S)
+            except (ClusterBroken, UsageError) as error:
+                if not self._was_done_before(change, error_code(error)):
+                    # Brokers are down, or the previous topic of that name is being deleted.
+                    raise ClusterBroken(str(error)) from error
+
+    def _was_done_before(self, change: Change, code: int | None) -> bool:
+        if not change.numbers:
+            return code == KafkaError.UNKNOWN_TOPIC_OR_PART
+        exists = code == KafkaError.TOPIC_ALREADY_EXISTS
+        return exists and len(self._states_of(change.topic)) == change.numbers[0]
+
+    def _create(self, topic: str, partitions: int) -> None:
+        """Create a topic with a replica on every broker, even on a stopped one."""
+        nodes = self._replica_holders()
+        assignment = tuple(round_robin(nodes, partitions, len(nodes)))
+        spec = TopicSpec(
+            name=topic, partitions=partitions, replication_factor=len(nodes), assignment=assignment
+        )
+        self.create_topic(spec, timeout_s=_TIMEOUT_S)
+
+    def _replica_holders(self) -> Sequence[int]:
+        return self._place_on or sorted(self.broker_ids())
+
+    def _states_of(self, topic: str) -> dict[Partition, PartitionState]:
+        # A request that names the topic could create it.
+        return {key: state for key, state in self.partitions().items() if key[0] == topic}
 
     # -- readings ----------------------------------------------------------------------------------
 
@@ -165,24 +222,51 @@ class ChangeAdmin(Admin):
         """Return the current value of each change's subject; None where there was no response."""
         # One request serves all changes that need it.
         partitions, configs = cache(self.partitions), cache(self._dynamic_config)
-        reassigning = cache(self._reassigning_if_known)
-        readings: list[Reading | None] = []
-        for change in changes:
-            if change.kind in ("topic_config", "broker_config"):
-                readings.append(_of_config(change, configs(_resource(change))))
-            elif change.kind == "partitions":
-                readings.append(self._partition_count(change.topic))
-            elif change.kind == "feature":
-                readings.append(self._feature_level(change.name))
-            elif change.kind == "broker":
-                ids = self.broker_ids()
-                readings.append(Reading(value=tuple(ids & {change.broker})) if ids else None)
-            else:
-                # In this order, the metadata is not older than the list.
-                pending = frozenset() if change.kind == "leader" else reassigning()
-                state = partitions().get(change.topic_partition)
-                readings.append(_of_partition(change, state, pending))
-        return readings
+        reassigning, voters = cache(self._reassigning_if_known), cache(self.voters)
+        directories = cache(self._directories_if_known)
+
+        def of_replicas(change: Change) -> Reading | None:
+            # In this order, the metadata is not older than the list.
+            pending = frozenset() if change.kind == "leader" else reassigning()
+            return _of_partition(change, partitions().get(change.topic_partition), pending)
+
+        def of_config(change: Change) -> Reading | None:
+            return _of_config(change, configs(_resource(change)))
+
+        readers: dict[str, Callable[[Change], Reading | None]] = {
+            "topic_config": of_config,
+            "broker_config": of_config,
+            "partitions": lambda change: self._partition_count(change.topic),
+            "feature": lambda change: self._feature_level(change.name),
+            "broker": self._registration,
+            "topic": lambda change: self._topic_size(change, partitions()),
+            "log_dir": lambda change: directories(change.broker).get(change.topic_partition),
+            "voter": lambda change: _of_voter(change, voters()),
+        }
+        return [readers.get(change.kind, of_replicas)(change) for change in changes]
+
+    def _registration(self, change: Change) -> Reading | None:
+        ids = self.broker_ids()
+        return Reading(value=tuple(ids & {change.broker})) if ids else None
+
+    def _topic_size(
+        self, change: Change, partitions: Mapping[Partition, PartitionState]
+    ) -> Reading | None:
+        states = {key: state for key, state in partitions.items() if key[0] == change.topic}
+        if not states:
+            return Reading(value=()) if partitions else None
+        is_pending = any(s.leader is None or set(s.isr) != set(s.replicas) for s in states.values())
+        if len(change.numbers) < 2:
+            return Reading(value=(len(states),), is_pending=is_pending)
+        ends = {} if is_pending else self.high_watermarks(list(states), timeout_s=_TIMEOUT_S)
+        records = sum(end.offset for end in ends.values())
+        return Reading(value=(len(states), records), is_pending=len(ends) < len(states))
+
+    def _directories_if_known(self, broker: int) -> Mapping[Partition, Reading]:
+        try:
+            return kafka_python.replica_directories(self._access, broker)
+        except (ClusterBroken, UsageError):
+            return {}
 
     def _reassigning_if_known(self) -> frozenset[Partition] | None:
         try:
@@ -222,6 +306,15 @@ class ChangeAdmin(Admin):
         return Reading(value=(levels.finalized if levels else 0,))
 
 
+def _change_voter(change: Change, broker: BrokerSocket) -> int:
+    node_id = change.broker or 0
+    if change.value is None:
+        return flexible_requests.remove_voter(broker, node_id, change.name)
+    return flexible_requests.add_voter(
+        broker, node_id, change.name, str(change.value), timeout_s=_TIMEOUT_S - 1
+    )
+
+
 def _resource(change: Change) -> _Resource:
     if change.kind == "topic_config":
         return (ResourceType.TOPIC, change.topic)
@@ -239,6 +332,11 @@ def _of_config(change: Change, config: Mapping[str, str | None] | None) -> Readi
         value is None or takes_effect({change.name: change.value}, {change.name: value})
     )
     return Reading(value=change.value if is_requested else value or "hidden")
+
+
+def _of_voter(change: Change, voters: Sequence[Voter]) -> Reading | None:
+    same = (v for v in voters if (v.node_id, v.directory_id) == (change.broker, change.name))
+    return Reading(value=next((voter.address for voter in same), None)) if voters else None
 
 
 def _of_partition(

@@ -2,13 +2,15 @@
 
 import logging
 import ssl
+import uuid
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import Any
 
 from harness.cluster.broker_socket import tls_context
-from harness.core.changes import FeatureLevels
+from harness.core.changes import FeatureLevels, Reading, Voter
 from harness.core.errors import ClusterBroken, UsageError
+from harness.core.kafka_uuid import uuid_text
 from harness.core.view import Partition
 from harness.security.access import Access
 
@@ -135,6 +137,57 @@ def update_features(access: Access, levels: Mapping[str, int]) -> None:
         results = client.update_features(dict(levels), timeout_ms=_TIMEOUT_MS)
     if failures := [f"{name}: {result}" for name, result in results.items() if result != "OK"]:
         raise UsageError(f"Kafka rejected the request to update features: {'; '.join(failures)}")
+
+
+def move_replicas(access: Access, broker: int, directories: Mapping[Partition, str]) -> None:
+    """Start to move a broker's replicas to other log directories (KIP-113)."""
+    with _connected(access, "move replicas between log directories") as client:
+        from kafka.errors import NoError
+
+        moves = {(*partition, broker): path for partition, path in directories.items()}
+        for replica, error in client.alter_replica_log_dirs(moves).items():
+            if error is not NoError:
+                raise error(f"{replica.topic}-{replica.partition}")
+
+
+def replica_directories(access: Access, broker: int) -> dict[Partition, Reading]:
+    """Return the log directory of each replica of a broker, and whether it is being moved."""
+    with _connected(access, "describe log directories") as client:
+        (described,) = client.describe_log_dirs(brokers=[broker])
+    logs = [
+        ((topic["name"], each["partition_index"]), directory["log_dir"], each["is_future_key"])
+        for directory in described["log_dirs"]
+        for topic in directory["topics"]
+        for each in topic["partitions"]
+    ]
+    moving = {partition for partition, _, is_future in logs if is_future}
+    return {
+        partition: Reading(value=path, is_pending=partition in moving)
+        for partition, path, is_future in logs
+        if not is_future
+    }
+
+
+def voters(access: Access) -> list[Voter]:
+    """Return the voters of a dynamic quorum as its leader has them, even if not yet committed."""
+    with _connected(access, "describe the quorum") as client:
+        described = client.describe_metadata_quorum()
+    (quorum,) = described["topics"][0]["partitions"]
+    if quorum["error"]:
+        raise ClusterBroken(f"Kafka failed to describe the quorum: {quorum['error']}")
+    addresses = {
+        node["node_id"]: f"{listener['host']}:{listener['port']}"
+        for node in described["nodes"]
+        for listener in node["listeners"][:1]
+    }
+    return [
+        Voter(
+            node_id=each["replica_id"],
+            directory_id=uuid_text(uuid.UUID(str(each["replica_directory_id"]))),
+            address=addresses.get(each["replica_id"], ""),
+        )
+        for each in quorum["current_voters"]
+    ]
 
 
 @contextmanager

@@ -5,11 +5,17 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import chain
 from pathlib import Path
+from random import Random
 
+from confluent_kafka import Producer
+
+from harness.cluster.admin import CLIENT_CONFIG
 from harness.cluster.change_admin import ChangeAdmin
 from harness.cluster.operation_undo import BrokerProcess, UndoRequest
+from harness.cluster.tenant import Tenant
 from harness.core.changes import Change
 from harness.core.cluster import ClusterSpec, TopicSpec
+from harness.core.coordinators import SHARE_TOPIC
 from harness.core.errors import ClusterBroken, UsageError
 from harness.core.view import Partition, PartitionState
 from harness.core.wait import wait_until
@@ -18,6 +24,7 @@ from harness.security.access import Access
 
 _CLUSTER_ID_S = 180.0
 """Another fault may have stopped every broker."""
+_FILL_S = 2.0
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -80,6 +87,31 @@ class OperationsAdmin(ChangeAdmin):
             for (topic, _), state in view.items()
             if topic in created
         )
+
+    def fill(self, topic: str, *, records: int) -> bool:
+        once = {"retries": 0, "acks": "all", "log_level": 0}
+        producer = Producer({**CLIENT_CONFIG, **self._access.config(), **once})
+        errors: list[object] = []
+        for number in range(records):
+            key = str(number).encode()
+            producer.produce(topic, key, key, on_delivery=lambda error, _: errors.append(error))
+        producer.flush(_FILL_S)
+        producer.purge(blocking=False)
+        return errors == [None] * records
+
+    def act_as_tenant(self, name: str, random: Random) -> Mapping[str, int]:
+        known = self.partitions()
+        partitions = [key for key in known if key[0] in self._state.created]
+        addresses = list(self.addresses().values())
+        tenant = Tenant(
+            name=name, addresses=addresses, security=self._access.security(), random=random,
+            partitions=sorted(partitions), kafka=self._spec.kafka,
+            has_share_groups=(SHARE_TOPIC, 0) in known,
+        )  # fmt: skip
+        return tenant.act() if partitions and addresses else {}
+
+    def _replica_holders(self) -> Sequence[int]:
+        return sorted(self._state.broker_ids())
 
     def apply(self, changes: Sequence[Change]) -> None:
         self._reject_foreign(changes)

@@ -8,7 +8,7 @@ from harness.core.view import Partition
 
 Kind = Literal[
     "replicas", "cancelled", "leader", "partitions", "topic_config", "broker_config", "feature",
-    "broker",
+    "broker", "topic", "log_dir", "voter",
 ]  # fmt: skip
 Value = tuple[int, ...] | str | None
 Subject = tuple[str, str, int | None, int | None, str]
@@ -29,6 +29,9 @@ class Change:
     | broker_config | broker, name | the same |
     | feature | name | the finalized level |
     | broker | broker | its id while it is registered; empty once it has left the cluster |
+    | topic | topic | its partition count, and perhaps its record count; empty once deleted |
+    | log_dir | topic, partition, broker | the directory of that replica |
+    | voter | broker, name (its directory id) | its `host:port`; None once it has been removed |
     """
 
     kind: Kind
@@ -49,12 +52,15 @@ class Change:
 
     @property
     def is_durable(self) -> bool:
-        """Whether only another request may change the value. Leadership also moves by itself."""
-        return self.kind != "leader"
+        """Whether only another request may change the value.
+
+        Leadership also moves by itself, and a replica that is created again may get any directory.
+        """
+        return self.kind not in ("leader", "log_dir")
 
     @property
     def numbers(self) -> tuple[int, ...]:
-        """The value of any kind but a configuration."""
+        """The value of the kinds whose value is not text."""
         return self.value if isinstance(self.value, tuple) else ()
 
     @property
@@ -74,6 +80,9 @@ class Change:
             "broker_config": f"{self.name} of broker {self.broker}",
             "feature": f"level of {self.name}",
             "broker": f"registration of broker {self.broker}",
+            "topic": f"size of topic {self.topic}",
+            "log_dir": f"directory of {partition} on broker {self.broker}",
+            "voter": f"address of voter {self.broker} with directory {self.name}",
         }[self.kind]
 
     def is_met_by(self, value: Value) -> bool:
@@ -105,7 +114,8 @@ class Reading:
 
     Attributes:
         is_copying: a replica that the change requires is outside the ISR.
-        is_pending: the controller lists a reassignment of the partition as in progress.
+        is_pending: a reassignment or a move between directories is in progress, or a new topic
+            lacks a leader or a full ISR.
     """
 
     value: Value
@@ -114,6 +124,19 @@ class Reading:
 
     def completes(self, change: Change) -> bool:
         return change.is_met_by(self.value) and not self.is_pending
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Voter:
+    """A member of a dynamic quorum (KIP-853). `address` is the `host:port` of its listener."""
+
+    node_id: int
+    directory_id: str
+    address: str
+
+    def change(self, *, is_voter: bool) -> Change:
+        value = self.address if is_voter else None
+        return Change(kind="voter", broker=self.node_id, name=self.directory_id, value=value)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -1,4 +1,4 @@
-"""The timeouts after which a cluster detects a failed or lagging broker."""
+"""The timeouts after which a cluster detects a failed broker, and its background intervals."""
 
 from collections.abc import Mapping
 
@@ -61,6 +61,15 @@ def short_limits(spec: ClusterSpec) -> Mapping[str, str]:
         "auto.leader.rebalance.enable": "true",
         "leader.imbalance.check.interval.seconds": "10",
     }
+
+
+def frequent_upkeep(spec: ClusterSpec) -> Mapping[str, str]:
+    """Return broker properties under which hourly or daily background work happens in seconds."""
+    properties = {"log.cleaner.backoff.ms": "500", "offsets.retention.check.interval.ms": "2000"}
+    if spec.mode == "kraft":
+        # More than a cluster writes while it starts, so every node has the log from offset 0.
+        properties["metadata.log.max.record.bytes.between.snapshots"] = "8192"
+    return properties
 
 
 def _default(values: tuple[tuple[tuple[int, ...], int], ...], version: tuple[int, ...]) -> int:

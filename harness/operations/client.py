@@ -2,9 +2,10 @@
 
 import threading
 from collections.abc import Mapping, Sequence
+from random import Random
 from typing import Protocol
 
-from harness.core.changes import Change, FeatureLevels, Reading
+from harness.core.changes import Change, FeatureLevels, Reading, Voter
 from harness.core.view import Partition, PartitionState
 from harness.journals.operations import ChangeJournal
 
@@ -50,6 +51,18 @@ class OperationsClient(Protocol):
 
     def update_features(self, levels: Mapping[str, int]) -> None:
         """Raise finalized feature levels."""
+
+    def voters(self) -> Sequence[Voter]:
+        """Return the voters of a dynamic quorum; empty if no controller responds."""
+
+    def fill(self, topic: str, *, records: int) -> bool:
+        """Write records to a topic; return whether all were acknowledged at their first attempt."""
+
+    def act_as_tenant(self, name: str, random: Random) -> Mapping[str, int]:
+        """Use the coordinators once, with groups and transactional ids that begin with `name`.
+
+        Returns the number of successful requests by API. It raises no error.
+        """
 
     def apply(self, changes: Sequence[Change]) -> None:
         """Request the changes, and return once Kafka has acknowledged them."""

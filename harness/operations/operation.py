@@ -211,9 +211,14 @@ class OperationRun:
 
     def hold(self) -> None:
         """Wait until the planned hold is over."""
-        while not self._hold_over.wait(_POLL_S):
-            self._raise_if_stopped()
+        while self.is_held_after(_POLL_S):
+            pass
+
+    def is_held_after(self, seconds: float) -> bool:
+        """Wait for `seconds` or until the hold is over, and return whether it continues."""
+        is_over = self._hold_over.wait(seconds)
         self._raise_if_stopped()
+        return not is_over
 
     def pause(self, seconds: float) -> None:
         pause(seconds, self.host.stop)

@@ -6,8 +6,8 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
-from harness.core.changes import Change, Reading, Subject, Value
-from harness.core.cluster import ClusterSpec, Lease
+from harness.core.changes import Change, Reading, Subject, Value, Voter
+from harness.core.cluster import Broker, ClusterSpec, Lease, NodeLayout
 from harness.core.view import Partition, PartitionState
 from harness.journals.operations import OPERATIONS_JOURNAL, ChangeJournal
 from tests.unit.fake_cluster import FakeCluster
@@ -33,6 +33,11 @@ class FakeOperations:
         self.ignores: set[str] = set()
         self.errors: list[Exception] = []
         self.throttles = True
+        self.fills = True
+        self.responses = {"OffsetCommit": 1, "InitProducerId": 1}
+        self.quorum = [
+            Voter(node_id=n, directory_id=f"old-{n}", address=f"broker-{n}:9093") for n in (1, 2, 3)
+        ]
 
     def topics(self) -> tuple[str, ...]:
         return ("orders",)
@@ -51,6 +56,15 @@ class FakeOperations:
 
     def reassigning(self) -> frozenset[Partition]:
         return frozenset(self.pending)
+
+    def voters(self) -> Sequence[Voter]:
+        return list(self.quorum)
+
+    def fill(self, topic: str, *, records: int) -> bool:
+        return self.fills
+
+    def act_as_tenant(self, name: str, random: Any) -> Mapping[str, int]:
+        return self.responses
 
     def undo_command(self, changes: Sequence[Change]) -> tuple[Any, Any]:
         return tuple(changes), {}
@@ -83,7 +97,11 @@ class FakeOperations:
                 self.states.setdefault((change.topic, number), self.states[change.topic, 0])
         elif change.kind == "broker":
             self.ids.discard(change.broker)
-        elif change.value is None:
+        elif change.kind == "voter":
+            voter = Voter(node_id=change.broker, directory_id=change.name, address=change.value)
+            self.quorum = [each for each in self.quorum if each.directory_id != change.name]
+            self.quorum += [voter] if change.value else []
+        elif change.value in (None, ()):
             self.settings.pop(change.subject, None)
         else:
             self.settings[change.subject] = change.value
@@ -101,13 +119,30 @@ class FakeOperations:
             return Reading(value=(len(self.states),))
         if change.kind == "broker":
             return Reading(value=tuple(self.ids & {change.broker}))
-        return Reading(value=self.settings.get(change.subject))
+        if change.kind == "voter":
+            addresses = (each.address for each in self.quorum if each.directory_id == change.name)
+            return Reading(value=next(addresses, None))
+        unset = {"topic": (), "log_dir": "/disk-1"}.get(change.kind)
+        return Reading(value=self.settings.get(change.subject, unset))
 
 
 @dataclass
 class OperatedCluster(FakeCluster):
     operations: Any = None
     states_by_fault: dict[str, dict[str, Any]] = field(default_factory=dict)
+
+    whole_logs: set[int] = field(default_factory=lambda: {1, 2, 3})
+
+    def layout_of(self, broker: Broker) -> NodeLayout:
+        return replace(super().layout_of(broker), log_dirs=("/disk-1", "/disk-2"))
+
+    def ask_agent(self, broker: Broker, verb: str, **arguments: Any) -> Mapping[str, Any]:
+        if verb == "replace_metadata":
+            self.whole_logs.discard(broker.node_id)
+            return {}
+        if verb == "read" and "__cluster_metadata" in arguments["path"]:
+            return {"size": broker.node_id in self.whole_logs}
+        return super().ask_agent(broker, verb, **arguments)
 
     def leased(self, lease: Lease) -> Any:
         return _Leased(self, lease, self.states_by_fault.setdefault(lease.fault_id, {}))
@@ -128,7 +163,8 @@ class _Leased:
 
 def operated(folder: Path, brokers: int = 4) -> OperatedCluster:
     return OperatedCluster(
-        spec=ClusterSpec(brokers=brokers), operations=FakeOperations(folder, brokers)
+        spec=ClusterSpec(brokers=brokers, features=(("kraft.version", 1),)),
+        operations=FakeOperations(folder, brokers),
     )
 
 

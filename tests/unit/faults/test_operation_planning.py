@@ -69,7 +69,7 @@ OUTSIDE = {"bootstrap": "127.0.0.1:1"}
         ("reassign(throttle_kib=1)", {"cluster": OUTSIDE}, "the run did not create"),
         ("reassign(how=cancel)", {"cluster": OUTSIDE}, "the run did not create"),
         ("config_change(num.io.threads)", {"cluster": OUTSIDE}, "the run did not create"),
-        ("config_change(min.insync.replicas,1)", {}, "cannot change min.insync.replicas"),
+        ("config_change(retention.ms,1)", {}, "cannot change retention.ms"),
         ("config_change(value=1)", {}, "needs a setting"),
         ("add_partitions(0)", {}, "count=0 is invalid"),
         ("leader_election", {"contract": {"replication_factor": 1, "min_isr": 1}}, "a follower"),

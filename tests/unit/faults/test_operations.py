@@ -1,14 +1,21 @@
 """The operations against an in-memory controller, with a negative control for each."""
 
 import threading
+from dataclasses import replace
+from itertools import pairwise
 from random import Random
 
 import pytest
 
 from faults.operations.add_partitions import AddPartitions
+from faults.operations.age_coordinators import AgeCoordinators
 from faults.operations.config_change import ConfigChange
 from faults.operations.leader_election import LeaderElection
+from faults.operations.log_dir_move import LogDirMove
 from faults.operations.reassign import Reassign
+from faults.operations.topic_recreate import TopicRecreate
+from faults.operations.voter_change import VoterChange
+from harness.cli.settings import scenario_of
 from harness.core.changes import Change
 from harness.core.cluster import Lease
 from harness.core.errors import ClusterBroken, KafkaChaosError, UsageError
@@ -16,6 +23,7 @@ from harness.journals.operations import OPERATIONS_JOURNAL, ChangeHistory
 from harness.journals.run_dir import read_lines
 from harness.operations import change_checks, operation
 from harness.operations.operation import HOST, OperationHost
+from harness.run.nemesis import plan
 from tests.unit.fake_operations import RecordedGuard, operated
 
 LEASE = Lease(fault_id="1", hold_s=5.0, limit_s=35.0)
@@ -60,6 +68,9 @@ def history(tmp_path):
         (Reassign(how="add"), [(1, 2, 3), (2, 3, 1)]),
         (AddPartitions(), [(1, 2, 3), (2, 3, 1), (1, 2, 3)]),
         (ConfigChange("num.io.threads"), [(1, 2, 3), (2, 3, 1)]),
+        (TopicRecreate(), [(1, 2, 3), (2, 3, 1)]),
+        (AgeCoordinators(), [(1, 2, 3), (2, 3, 1)]),
+        (VoterChange(), [(1, 2, 3), (2, 3, 1)]),
     ],
 )
 def test_an_operation_leaves_its_result_and_nothing_else(cluster, tmp_path, fault, after):
@@ -89,6 +100,11 @@ def test_an_election_moves_only_the_partitions_that_the_target_leads(cluster):
         (LeaderElection(), "leader"),
         (AddPartitions(), "partitions"),
         (ConfigChange("segment.ms"), "topic_config"),
+        (AgeCoordinators(), "topic_config"),
+        (TopicRecreate(), "topic"),
+        (LogDirMove(), "log_dir"),
+        (VoterChange(), "voter"),
+        (VoterChange("replace"), "voter"),
     ],
 )
 def test_an_acknowledgement_without_effect_confirms_nothing(cluster, tmp_path, fault, ignored):
@@ -215,3 +231,60 @@ def test_a_sampled_setting_resolves_to_itself():
 
     assert resolved.name
     assert resolved.resolve(Random(2), SCENARIOS["mixed"]()) == resolved
+
+
+@pytest.mark.parametrize("is_acknowledged", [True, False])
+def test_a_recreated_topic_must_be_empty_unless_a_write_may_arrive_late(cluster, is_acknowledged):
+    cluster.operations.fills = is_acknowledged
+
+    assert perform(TopicRecreate(), cluster)
+
+    first, deleted, second, last = (change.value for change in cluster.operations.applied)
+    assert (deleted, last, second[1:]) == ((), (), (0,) * is_acknowledged)
+    assert first[0] != second[0]
+
+
+def test_a_replica_moves_to_a_directory_that_it_is_not_in(cluster):
+    assert perform(LogDirMove(), cluster)
+
+    moves = [(c.broker, c.value) for c in cluster.operations.applied if c.partition == 0]
+    assert moves[0] == (1, "/disk-2")
+    assert all(earlier != later for earlier, later in pairwise(moves))
+
+
+def test_coordinators_that_reject_every_request_have_not_aged(cluster):
+    cluster.operations.responses = {"OffsetCommit": 1}
+
+    assert not perform(AgeCoordinators(), cluster)
+
+
+@pytest.mark.parametrize(("whole_logs", "is_replaced"), [({1, 2}, True), ({1}, False)])
+def test_a_voter_is_replaced_unless_it_has_the_last_whole_log(tmp_path, whole_logs, is_replaced):
+    cluster = replace(operated(tmp_path), whole_logs=set(whole_logs)).leased(LEASE)
+
+    assert perform(VoterChange("replace"), cluster)
+
+    directories = {voter.node_id: voter.directory_id for voter in cluster.operations.quorum}
+    assert (len(cluster.operations.quorum), directories.keys()) == (3, {1, 2, 3})
+    assert sum(name.startswith("old-") for name in directories.values()) == 2
+    assert (directories[1] != "old-1") is is_replaced
+
+
+@pytest.mark.parametrize(
+    ("fault", "flags", "message"),
+    [
+        ("config_change(min.insync.replicas,1)", {}, "can only raise"),
+        ("config_change(min.insync.replicas)", {"min_isr": 3}, "can only raise"),
+        ("config_change(min.insync.replicas)", {"available_within": "30s"}, "may stop writes"),
+        ("voter_change", {"controllers": 1}, "three or more voters"),
+        ("voter_change", {"feature": ["kraft.version=0"]}, "dynamic KRaft quorum"),
+        ("voter_change", {"kafka": "3.8.1"}, "3.9 or later"),
+        ("log_dir_move", {"kafka": "3.6.2"}, "3.7 or later"),
+        ("topic_recreate", {"bootstrap": "localhost:9092"}, "built-in cluster"),
+        ("reassign(internal=on)", {"bootstrap": "localhost:9092"}, "built-in cluster"),
+        ("interrupted_restart(closing_logs,stop)", {}, "already being stopped"),
+    ],
+)
+def test_what_cannot_be_done_or_verified_is_rejected_in_the_plan(fault, flags, message):
+    with pytest.raises(UsageError, match=message):
+        plan(scenario_of({"scenario": "mixed", "faults": fault, **flags}), 1)

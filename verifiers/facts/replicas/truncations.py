@@ -25,13 +25,16 @@ A follower whose epoch request got no offset (KAFKA-6361) keeps its initial fetc
     1.1             … leader replied with an unknown offset in orders-0. The initial fetch offset
                     900 will be used for truncation.
 
+The future replica of a move between log directories (KIP-113) logs its truncations in the same
+words. It is no replica until it replaces the current one, so they are left out.
+
 Source: Log.truncateTo and Log.truncateFullyAndStartAt of 0.10.2.2; UnifiedLog.truncateTo of 4.3;
 AbstractFetcherThread, handleOutOfRangeError; KIP-320 (fixed in 2.1: a leader rejects fetches from
 another epoch).
 """
 
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path
 
@@ -57,7 +60,9 @@ _UNKNOWN_OFFSET = re.compile(
 _FOLLOWS = re.compile(
     rf"Follower {_PARTITION} starts at leader epoch \d+ from offset (?P<end>\d+) .*?watermark {_TO}"
 )
-_MENTIONS = re.compile(rb"runcat|out of range|starts at leader epoch")
+_MENTIONS = re.compile(rb"runcat|out of range|starts at leader epoch|Created log|future replica")
+_CREATED = re.compile(rf"Created log for partition {_PARTITION} in (?P<path>\S+)")
+_PROMOTED = re.compile(rf"successfully replaced with the future replica for {_PARTITION}")
 _RESET = re.compile(
     r"Current offset (?P<asked>\d+) for partition \[?(?P<topic>\S+?)[-,](?P<partition>\d+)\]? "
     rf"(?:is )?out of range.*? [Rr]eset (?:fetch )?offset to {_TO}"
@@ -142,8 +147,8 @@ def read_truncations(path: Path, broker: int) -> list[Truncation]:
     tails: dict[TopicPartition, range] = {}
     utc_offset_ms = utc_offset_of(path)
     with path.open("rb") as file:
-        for content in filter(_MENTIONS.search, file):
-            line = content.decode("utf-8", errors="replace")
+        lines = (each.decode("utf-8", errors="replace") for each in filter(_MENTIONS.search, file))
+        for line in _without_future_replicas(lines):
             if no_effect := _NO_EFFECT.search(line):
                 if truncations and _target(truncations[-1]) == _matched_target(no_effect):
                     truncations.pop()
@@ -168,6 +173,18 @@ def read_truncations(path: Path, broker: int) -> list[Truncation]:
             elif (truncation := _parse_truncation(line, broker, utc_offset_ms)) is not None:
                 truncations.append(truncation)
     return truncations
+
+
+def _without_future_replicas(lines: Iterable[str]) -> Iterator[str]:
+    prefixes: dict[str, str] = {}
+    for line in lines:
+        if event := _CREATED.search(line) or _PROMOTED.search(line):
+            name, path = f"{event['topic']}-{event['partition']}", event.groupdict().get("path", "")
+            prefixes.pop(name, None)
+            if path.endswith("-future"):
+                prefixes[name] = f"partition={name}, dir={path.rpartition('/')[0]}]"
+        elif not any(prefix in line for prefix in prefixes.values()):
+            yield line
 
 
 def _mark_as_reset(truncations: list[Truncation], target: tuple[str, int, int]) -> None:

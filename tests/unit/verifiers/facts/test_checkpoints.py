@@ -17,6 +17,11 @@ NEW_IDLE = (
     "Truncating to 0 has no effect as the largest offset in the log is -1 (…)\n"
 )
 ONE = "[2019-11-19 13:09:05,115] INFO [Log partition=a-b-12, dir=/d] Truncating to offset 7 (…)\n"
+FUTURE = "[2019-11-19 13:09:04,000] INFO Created log for partition a-b-12 in {}/a-b-12.1f-future\n"
+PROMOTED = (
+    "[2019-11-19 13:09:05,000] INFO The current replica is successfully replaced with the future "
+    "replica for a-b-12 (kafka.log.LogManager)\n"
+)
 OLD = "[2026-11-21 14:08:18,021] INFO Truncating log orders-0 to offset 12. (kafka.log.Log)\n"
 OLD_IDLE = (
     "[2026-11-21 14:08:18,021] INFO Truncating orders-0 to 12 has no effect as the largest offset "
@@ -51,6 +56,9 @@ FETCHER = (
         (FETCHER, []),
         (NEW + EMPTIED, [("orders", 0, 6581)]),
         (EMPTIED, []),
+        (FUTURE.format("/d") + ONE, []),
+        (FUTURE.format("/other") + ONE, [("a-b", 12, 7)]),
+        (FUTURE.format("/d") + PROMOTED + ONE, [("a-b", 12, 7)]),
         ("", []),
     ],
 )
