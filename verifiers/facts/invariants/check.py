@@ -6,7 +6,7 @@ from functools import partial
 from itertools import zip_longest
 
 from harness.core.grouping import by_key
-from harness.core.version import FIRST_STRICT_MIN_ISR, numbers
+from harness.core.version import FIRST_PRODUCER_EXPIRY, FIRST_STRICT_MIN_ISR, numbers
 from harness.journals.clock import Span
 from harness.journals.faults import FOR_EVER_NS, RecordedFault
 from harness.journals.internal_topics import INTERNAL_TOPICS
@@ -14,6 +14,7 @@ from harness.journals.log_starts import read_log_starts
 from harness.journals.replica_states import DERIVED_PARTS
 from verifiers.facts.causes.run_events import RunEvents
 from verifiers.facts.invariants import derived_state, membership, offsets, quorum, removals
+from verifiers.facts.invariants.electorate import Electorate
 from verifiers.facts.invariants.evidence import Evidence
 from verifiers.facts.invariants.findings import Findings
 from verifiers.facts.invariants.partition import Damage, PartitionHistory
@@ -143,7 +144,7 @@ def _check_quorum(
         if (start := evidence.timed(each.node_id, each.at_ms, each.offset))
     ]
     quorum.check_leaders(log, starts, findings)
-    quorum.check_commits(log, events.controllers, findings)
+    quorum.check_commits(log, Electorate.of(events), findings)
     quorum.check_votes(
         log, evidence.votes, evidence.truncations[partition_name(METADATA_LOG)], findings
     )
@@ -181,5 +182,8 @@ def _first_shift_ns(events: RunEvents, history: PartitionHistory) -> int:
 def _varying_parts(events: RunEvents) -> tuple[str, ...]:
     """Replicas expire producers, and drop uploaded segments, independently."""
     cluster = events.run.info.cluster
-    may_expire = any(".id.expiration" in key for key in cluster.config)
+    keys = ["producer.id.expiration"]
+    if numbers(events.run.info.kafka) < FIRST_PRODUCER_EXPIRY:
+        keys.append("transactional.id.expiration")
+    may_expire = any(key.startswith(tuple(keys)) for key in cluster.config)
     return DERIVED_PARTS[:2] if cluster.tiered else DERIVED_PARTS[:1] if may_expire else ()

@@ -1,7 +1,8 @@
 """The invariants of KRaft's elections and commits (KIP-595, and KIP-996 for pre-votes)."""
 
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Iterable, Sequence
 
+from verifiers.facts.invariants.electorate import Electorate
 from verifiers.facts.invariants.evidence import Logged, Vote
 from verifiers.facts.invariants.findings import Findings, Invariant, Step, Violation, reading_step
 from verifiers.facts.invariants.partition import PartitionHistory
@@ -30,13 +31,21 @@ def check_leaders(
                 )
 
 
-def check_commits(log: PartitionHistory, voters: Collection[int], findings: Findings) -> None:
+def check_commits(log: PartitionHistory, electorate: Electorate, findings: Findings) -> None:
     """Check that a majority of the voters can have had each record when it counted as committed."""
-    for commit in (each for voter in voters for each in log.readings.get(voter, ())):
-        later = filter(None, (next(log.since(voter, commit.reached_ns), None) for voter in voters))
-        lacking = [reading for reading in later if reading.end < commit.watermark]
-        findings.checked[Invariant.QUORUM] += len(voters) > 1
-        if 2 * len(lacking) >= len(voters) > 1:
+    nodes = sorted(electorate.nodes)
+    for commit in (each for node in nodes for each in log.readings.get(node, ())):
+        later = filter(None, (next(log.since(node, commit.reached_ns), None) for node in nodes))
+        sets = electorate.committing(commit.watermark, commit.reached_ns)
+        lacking = [
+            each
+            for each in later
+            if each.end < commit.watermark
+            and any(each.broker in voters for voters in sets)
+            and not electorate.may_have_forgotten(each.broker, commit.first_ns, each.last_ns)
+        ]
+        findings.checked[Invariant.QUORUM] += len(sets[0]) > 1
+        if all(2 * sum(r.broker in voters for r in lacking) >= len(voters) > 1 for voters in sets):
             event = Logged(
                 broker=commit.broker,
                 after_ns=commit.first_ns,

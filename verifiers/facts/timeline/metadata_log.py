@@ -2,11 +2,12 @@
 
 A record starts with its frame version, type and type version as unsigned varints. The types read
 here are topics (2), partitions (3), partition changes (5), broker (0) and controller (27)
-registrations, and fencing (7, 8, 17). A new active controller is a control record of type 2.
+registrations, and fencing (7, 8, 17). A new active controller is a control record of type 2, and a
+new set of voters one of type 6.
 
 Source: metadata/src/main/resources/common/metadata/*.json of Kafka 2.8 to 4.3; KIP-500, KIP-595,
-KIP-966. In PartitionRegistration.merge, any change that names a leader starts a new leader epoch,
-even if the leader is the same.
+KIP-853, KIP-966. In PartitionRegistration.merge, any change that names a leader starts a new leader
+epoch, even if the leader is the same.
 """
 
 from collections.abc import Iterator, Mapping
@@ -24,9 +25,10 @@ _TOPIC, _PARTITION, _CHANGE = 2, 3, 5
 _REGISTER_BROKER, _FENCE, _UNFENCE, _REGISTRATION_CHANGE = 0, 7, 8, 17
 _REGISTER_CONTROLLER = 27
 _NO_LEADER = -1
-_LEADER_CHANGE = 2
+_LEADER_CHANGE, _VOTERS = 2, 6
 _SHORTS = Struct(">hh")
 _LEADER_ID = Struct(">hi")
+_SHORT_BYTES = 2
 _UUID_BYTES = 16
 _EPOCH_BYTES = 8
 # Tags in PartitionRecord and PartitionChangeRecord.
@@ -76,6 +78,15 @@ class NodeChange:
     offset: int = field(default=0, compare=False)
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class VoterSet:
+    """The voters of a dynamic quorum from an offset on. A leader uses them before their commit."""
+
+    offset: int
+    at_ms: int
+    nodes: frozenset[int]
+
+
 @dataclass(slots=True, kw_only=True)
 class MetadataLog:
     """The contents of one copy of the metadata log, in log order.
@@ -87,6 +98,7 @@ class MetadataLog:
     changes: list[PartitionChange] = field(default_factory=list)
     controllers: list[NodeChange] = field(default_factory=list)
     registrations: list[NodeChange] = field(default_factory=list)
+    voter_sets: list[VoterSet] = field(default_factory=list)
     times_ms: list[int] = field(default_factory=list)
     end: tuple[int, int] = (-1, -1)
     fenced: frozenset[int] = frozenset()
@@ -132,6 +144,7 @@ def _read(home: Path) -> MetadataLog | None:
                 log.times_ms.append(record.timestamp_ms)
                 if row["is_control"]:
                     log.controllers += _elected(record, epoch)
+                    log.voter_sets += _voter_sets(record)
                 else:
                     _add(record, epoch, topics, states, log)
             log.end = (epoch, row["last_offset"])
@@ -152,6 +165,21 @@ def _elected(record: LogRecord, epoch: int) -> Iterator[NodeChange]:
             epoch=epoch,
             offset=record.offset,
         )
+
+
+def _voter_sets(record: LogRecord) -> Iterator[VoterSet]:
+    if record.key is None or _SHORTS.unpack_from(record.key)[1] != _VOTERS:
+        return
+    fields, nodes = Fields(record.value or b"", _SHORT_BYTES), set()
+    for _ in range(fields.varint() - 1):
+        nodes.add(fields.integer())
+        fields.take(_UUID_BYTES)
+        for _ in range(fields.varint() - 1):
+            # An endpoint: its name, host and port.
+            _ = fields.text(), fields.text(), fields.take(_SHORT_BYTES), fields.tagged()
+        # The range of kraft.version that it supports.
+        _ = fields.unpack(_SHORTS), fields.tagged(), fields.tagged()
+    yield VoterSet(offset=record.offset, at_ms=record.timestamp_ms, nodes=frozenset(nodes))
 
 
 def _add(

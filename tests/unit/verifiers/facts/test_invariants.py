@@ -10,10 +10,13 @@ from harness.journals.replica_states import DerivedState, ReplicaState, read_rep
 from tests.unit.event_story import Story
 from verifiers.facts.invariants import derived_state, membership, offsets, quorum, removals
 from verifiers.facts.invariants.check import damage_of, with_append_times
+from verifiers.facts.invariants.electorate import Electorate, Voters
 from verifiers.facts.invariants.evidence import Logged, Vote
 from verifiers.facts.invariants.findings import Findings
 from verifiers.facts.invariants.partition import Damage, PartitionHistory
 from verifiers.facts.timeline.partition_states import CommittedState
+
+THREE = Voters(nodes=frozenset({1, 2, 3}))
 
 
 def ns(seconds):
@@ -211,7 +214,39 @@ def test_a_quorum_leader_has_the_committed_metadata(facts, expected):
 def test_a_majority_has_the_committed_metadata(facts, expected):
     readings = [read(1, 10, 5), read(2, 11, facts), read(3, 11, 4)]
 
-    assert kinds(quorum.check_commits, readings, (1, 2, 3)) == expected
+    assert kinds(quorum.check_commits, readings, Electorate(sets=[THREE])) == expected
+
+
+@cases(
+    two_of_three=({}, ""),
+    removed_voter_does_not_count=({"changed": {}}, "minority-commit"),
+    removal_is_above_the_watermark=({"changed": {"offset": 5}}, ""),
+    added_voter_counts_once_requested=({"added_ns": ns(9)}, ""),
+    added_voter_does_not_count_before=({"added_ns": ns(12)}, "minority-commit"),
+)
+def test_the_majority_is_that_of_the_voters_at_the_time(facts, expected):
+    readings = [read(1, 10, 5), read(2, 11, 4, 0), read(3, 11, 5, 0)]
+    sets = [THREE]
+    if facts:
+        sets.append(Voters(nodes=frozenset({1, 2}), **{"offset": 2, **facts.get("changed", {})}))
+    if "added_ns" in facts:
+        sets.append(replace(THREE, offset=7, after_ns=facts["added_ns"]))
+
+    assert kinds(quorum.check_commits, readings, Electorate(sets=sets)) == expected
+
+
+@cases(
+    replaced_in_between=((3, 10.5, 20), ""),
+    replaced_later=((3, 12, 20), "minority-commit"),
+    replaced_and_back_before=((3, 2, 8), "minority-commit"),
+    another_node=((1, 10.5, 20), "minority-commit"),
+)
+def test_only_a_replaced_directory_may_forget_what_it_accepted(facts, expected):
+    readings = [read(1, 10, 5), read(2, 11, 4, 0), read(3, 11, 0, 0)]
+    node, from_s, to_s = facts
+    electorate = Electorate(sets=[THREE], replaced=[(node, (ns(from_s), ns(to_s)))])
+
+    assert kinds(quorum.check_commits, readings, electorate) == expected
 
 
 @cases(
