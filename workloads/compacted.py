@@ -13,6 +13,7 @@ from harness.core.workload import ClientSpec, workload
 from harness.core.workload_settings import Flag, Sample
 from harness.journals.topic_cleanup import Removal
 from workloads.clients.client_config import limits_s
+from workloads.send_poll import QUIET
 from workloads.support.load import Load
 from workloads.support.mixed_producers import MixedProducers, with_limit
 
@@ -33,6 +34,8 @@ class Compacted(MixedProducers):
         rebuild_s: one more consumer reads from offset 0 this often.
         tombstones_s: `delete.retention.ms` in seconds, unless `topic_config` has it. By default it
             outlasts the plan's longest outage, so that no replica misses a tombstone or marker.
+        quiet_s: the plain producers send nothing to each partition in turn for this long; 0
+            disables it.
     """
 
     removal: ClassVar[Removal] = "compaction"
@@ -44,11 +47,13 @@ class Compacted(MixedProducers):
             "Time between a consumer's reads of the whole topic. Default: 3s.",
             field="rebuild_s",
         ),
+        QUIET,
     )
     search_samples: ClassVar[tuple[Sample, ...]] = (
         Sample("rate", ("60", "300", "1000"), why="segments hold a few records or many"),
         Sample("transactors", (0, 1, 2), why="the cleaner handles markers, or only tombstones"),
         Sample("hot_keys", (1, 10, 1000), why="batches are emptied, or lose single records"),
+        Sample("quiet", (None, None, "10s"), why="the cleaner reaches the end of an idle log"),
         Sample("tombstone_percent", (5, 20, 60), why="few or most keys end deleted"),
         Sample(
             "topic_config",
@@ -67,6 +72,7 @@ class Compacted(MixedProducers):
     tombstone_percent: int = 20
     rebuild_s: float = 3.0
     tombstones_s: float | None = None
+    quiet_s: float = 0.0
 
     def __post_init__(self) -> None:
         MixedProducers.__post_init__(self)

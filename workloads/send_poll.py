@@ -38,6 +38,11 @@ SEEK_EVERY = Flag(
     "Average time between a consumer's seeks to an earlier offset, such as 5s. Default: never.",
     field="seek_s",
 )
+QUIET = Flag(
+    "quiet",
+    "Send nothing to each partition in turn for this long, such as 10s. Default: never.",
+    field="quiet_s",
+)
 RATES = Sample(
     "rate",
     ("10", "60", "300", "1000"),
@@ -75,11 +80,7 @@ class SendPoll(Load):
             "sticky partitioner.",
         ),
         Flag("headers", "Number of headers per record."),
-        Flag(
-            "quiet",
-            "Send nothing to each partition in turn for this long, such as 10s. Default: never.",
-            field="quiet_s",
-        ),
+        QUIET,
         Flag(
             "producer_life",
             "Replace each producer with a new one this often, such as 5s. Default: never.",

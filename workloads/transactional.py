@@ -20,6 +20,7 @@ from workloads.support.load import Load
 
 _MAX_CLIENTS = 50
 _MAX_SENDS = 1000
+_MAX_EPOCHS_LEFT = 30_000
 _MAX_TIMEOUT_S = 900.0
 """The default of the broker's `transaction.max.timeout.ms`."""
 _MAX_THINK_TIMEOUTS = 10
@@ -50,6 +51,9 @@ class Transactional(Load):
             consumers until the coordinator aborts it, this long after it began.
         think_s: one transaction in ten pauses midway for up to this long; 0 disables it. Above
             `timeout_s`, the coordinator aborts some of them.
+        epochs_left: before the clients start, raise the epoch of each transactional id until at
+            most this many remain. The coordinator must then replace the producer id during the
+            run. 0 disables it.
     """
 
     cli_flags: ClassVar[tuple[Flag, ...]] = (
@@ -63,6 +67,12 @@ class Transactional(Load):
             "think_time",
             "One transaction in ten pauses midway for up to this long, such as 30s. Default: 0.",
             field="think_s",
+        ),
+        Flag("takeover_share", "Fraction of transactions in which a second client takes over."),
+        Flag(
+            "epochs_left",
+            "Use up the epochs of each transactional id before the run, except for this many. "
+            "Default: use up none.",
         ),
     )
     search_apis: ClassVar[tuple[str, ...]] = ("AddPartitionsToTxn", "TxnOffsetCommit", "EndTxn")
@@ -90,6 +100,7 @@ class Transactional(Load):
     takeover_share: float = 0.05
     timeout_s: float = 60.0
     think_s: float = 0.0
+    epochs_left: int = 0
 
     def __post_init__(self) -> None:
         # SendPoll validates the shared fields.
@@ -100,6 +111,7 @@ class Transactional(Load):
             consumers=(0, _MAX_CLIENTS),
             uncommitted=(0, _MAX_CLIENTS),
             most_sends=(1, _MAX_SENDS),
+            epochs_left=(0, _MAX_EPOCHS_LEFT),
         )
         shares = (self.abort_share, self.takeover_share)
         if min(shares) < 0 or sum(shares) > 1:

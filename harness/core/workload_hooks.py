@@ -65,6 +65,7 @@ class WorkloadHooks:
     consumer_config: tuple[tuple[str, str], ...] = ()
     subscribers: int = 0
     transformers: int = 0
+    epochs_left: int = 0
     assignor: str | None = None
     commits: str | None = None
     compression: str | None = None

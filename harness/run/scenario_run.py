@@ -43,6 +43,7 @@ from harness.run.context import RunContext
 from harness.run.group_watch import GroupWatch
 from harness.run.injector import Injector
 from harness.run.nemesis import Nemesis, never_heard, plan, plan_json, step_json
+from harness.run.old_epochs import use_up_epochs
 from harness.run.operation_hosting import host_operations
 from harness.run.preparation import prepare_faults
 from harness.run.replica_limit import expected_replica_bytes
@@ -213,6 +214,7 @@ class ScenarioRun:
             context.after_load.append(partial(await_appended, context))
         if self.scenario.keeps_going and context.cluster.spec.bootstrap is None:
             context.restart_broker = Restarter(context.cluster, context.progress.say)
+        use_up_epochs(self.scenario.workload, context)
         prepare_faults(self.scenario, context)
         control_cleanup(self.topics(context.seed), context)
         self._apply_load(context)
