@@ -15,6 +15,18 @@ PROTOCOL_VERSION = "protocol_version"
 _METADATA_VERSION_OF_3_3 = 7
 _FIRST_ZOOKEEPER_3_5 = (2, 4)
 _FIRST_ZOOKEEPER_3_8 = (3, 6)
+_LAST_RELEASES = (
+    "3.3.2", "3.4.1", "3.5.2", "3.6.2", "3.7.2", "3.8.1", "3.9.2", "4.0.2", "4.1.2", "4.2.1",
+    "4.3.1", "4.4.0",
+)  # fmt: skip
+_WITHOUT_FEATURES = (
+    ("4.0.2", ("eligible.leader.replicas.version", 0)),
+    ("3.9.2", ("transaction.version", 1)),
+)
+"""The last release in which a feature that adds a guarantee was at most at this level by default.
+
+Newest first. Source: KIP-966, and part 2 of KIP-890.
+"""
 
 
 def is_release(target: str) -> bool:
@@ -50,3 +62,31 @@ def unsupported_upgrade(
             "version from 2.4 to 3.5 first."
         )
     return None
+
+
+def previous_release(kafka: str) -> str | None:
+    """Return the last release of the series before a version's; None before KRaft had two."""
+    series = numbers(kafka)[:2]
+    earlier = [each for each in _LAST_RELEASES if numbers(each)[:2] < series]
+    return earlier[-1] if earlier else None
+
+
+def protocol_of(kafka: str, features: Mapping[str, int]) -> str:
+    """Return the release whose guarantees a cluster has that was formatted with these levels."""
+    protocol = kafka
+    for release, (name, level) in _WITHOUT_FEATURES:
+        if numbers(kafka)[:2] > numbers(release)[:2]:
+            if features.get(name, level + 1) > level:
+                break
+            protocol = release
+    return protocol
+
+
+def earlier_feature_levels(kafka: str) -> list[list[str]]:
+    """Return the values of `--feature` with which a version acts like each earlier release."""
+    flags = [
+        f"{name}={level}"
+        for release, (name, level) in _WITHOUT_FEATURES
+        if numbers(kafka)[:2] > numbers(release)[:2]
+    ]
+    return [flags[: count + 1] for count in range(len(flags))]

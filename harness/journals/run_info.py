@@ -72,6 +72,7 @@ class ClusterInfo:
     log_dirs: int = 1
     tiered: bool = False
     replaces_kafka: bool = False
+    features: tuple[tuple[str, int], ...] = ()
 
     @property
     def has_compose_brokers(self) -> bool:

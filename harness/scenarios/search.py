@@ -39,7 +39,7 @@ from harness.core.cluster import ClusterSpec
 from harness.core.contract import Contract
 from harness.core.scenario import Scenario, scenario
 from harness.core.schedule import Mix
-from harness.core.time_limits import short_limits
+from harness.core.time_limits import frequent_upkeep, short_limits
 from workloads.send_poll import SendPoll
 
 
@@ -58,7 +58,7 @@ def search() -> Scenario:
         cluster=ClusterSpec(),
         contract=Contract(),
         workload=SendPoll(partitions=6, producers=3, own_partitions=True),
-        broker_config=short_limits,
+        broker_config=lambda cluster: {**short_limits(cluster), **frequent_upkeep(cluster)},
         schedule=Mix(
             faults=(
                 BrokerKill(),

@@ -214,6 +214,7 @@ ALONE = (*HEALTHY, (45, 1, (1,)), (60, 1, (1, 2, 3)))
 FINDING_1 = Case(
     "lost-write(last-known)", one(at_s=41, **EARLY), faults=(power_loss(50, 1),), states=LAST_KNOWN
 )
+ELR_VERSION = "eligible.leader.replicas.version"
 KIP_966 = replace(FINDING_1, anomaly="lost-write(partly-destroyed)", states=ALONE, kafka="3.9.1")
 ISR_REJECTED = line(50, "[Controller id=3] Failed to update ISR for partition orders-1 (k)", 3)
 ISR_UPDATED = "[Partition orders-1 broker=1] ISR updated to 1,2 and version updated to {}"
@@ -276,6 +277,8 @@ REPLICA_CASES = [
           logged=line(50, "[GroupId g] Converted the consumer group to a classic group.")),
      [{"logged": ()}, {"violations": one(at_s=51, error="INVALID_REQUEST")},
       {"violations": one(at_s=80, error="GROUP_ID_NOT_FOUND")}]),
+    ("KIP-966", replace(KIP_966, kafka="4.4.0", features=((ELR_VERSION, 0),)),
+     [{"features": ((ELR_VERSION, 1),)}, {"features": (("transaction.version", 1),)}]),
     # The record was acknowledged under the old version, which decides nothing.
     ("KIP-966", replace(KIP_966, violations=one(at_s=5, invoke_ns=ns(4)), upgrade=("4.4.0", 70)),
      [{"upgrade": ("4.4.0", 10)}]),

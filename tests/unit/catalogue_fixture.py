@@ -87,6 +87,7 @@ class Case:
     in_flight: int = 5
     delete_retention_ms: int = 2000
     upgrade: tuple | None = None
+    features: tuple = ()
 
 
 def build(case, folder):
@@ -160,9 +161,12 @@ def _events(case, folder):
     run = events.run
     config = {"cleanup.policy": "compact", "delete.retention.ms": str(case.delete_retention_ms)}
     topics = tuple(replace(topic, config=config) for topic in run.info.topics)
+    cluster = replace(run.info.cluster, features=case.features)
     events.run = replace(
         run,
-        info=replace(run.info, kafka=case.kafka, client=case.client, topics=topics),
+        info=replace(
+            run.info, kafka=case.kafka, client=case.client, topics=topics, cluster=cluster
+        ),
         contract=replace(run.contract, max_in_flight=case.in_flight),
         journal=(*run.journal, *parse_faults(_more_faults(case))),
         origin_ns=ORIGIN_S * S,

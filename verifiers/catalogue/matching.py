@@ -40,7 +40,7 @@ def _explaining(evidence: RunEvidence, anomaly: str, kind: str) -> list[Defect]:
         (defect, sign)
         for defect in DEFECTS.values()
         if (sign := defect.sign_of(anomaly, kind))
-        and (defect.affects(versions.old) or defect.affects(versions.new))
+        and any(map(defect.affects, _possible_versions(defect, versions)))
     ]
     matched, count, finding = set(), 0, evidence.report.anomalies[anomaly]
     for violation in evidence.violations(anomaly, kind) if candidates else ():
@@ -54,6 +54,11 @@ def _explaining(evidence: RunEvidence, anomaly: str, kind: str) -> list[Defect]:
     # A violation that the folder lacks has not been examined.
     is_complete = count == finding.by_ruling()[0].kinds.get(kind)
     return [defect for defect, _ in candidates if defect.id in matched and is_complete]
+
+
+def _possible_versions(defect: Defect, versions: VersionHistory) -> list[str]:
+    first = versions.old_protocol if defect.of_protocol else versions.old
+    return [first, versions.new] if versions.restarts else [first]
 
 
 def _cause_of(

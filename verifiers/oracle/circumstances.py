@@ -50,7 +50,7 @@ class Circumstances:
     Attributes:
         kafka: the broker version, as on Maven Central. A version without numbers (an external
             cluster that does not report one) counts as the newest.
-        protocol: during an upgrade, the version whose protocol and features are in effect.
+        protocol: the version whose protocol and features are in effect, if it is not `kafka`.
         destroyed: a fault destroyed data on a broker's disk.
         copies_destroyed: faults destroyed data on every replica in the ISR of a partition under
             test, and on at least min.insync.replicas of them.

@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from harness.core.upgrade_paths import INSTALLED_VERSION, PROTOCOL_VERSION
+from harness.core.upgrade_paths import INSTALLED_VERSION, PROTOCOL_VERSION, protocol_of
 from harness.journals.faults import RecordedFault
 from verifiers.run_folder.folder import RunInput
 
@@ -13,6 +13,7 @@ class VersionHistory:
     """The versions of a run, which has at most one upgrade. Times are on the monotonic clock.
 
     Attributes:
+        old_protocol: `old`, or the earlier release whose feature levels it was formatted with.
         restarts: by node id, the restart that switched the node to `new`.
         upgraded_ns: when the last broker was back on `new`; None if one never was.
         finalized_ns: when the protocol and all features of `new` were in effect; None if never.
@@ -23,6 +24,7 @@ class VersionHistory:
     restarts: Mapping[int, RecordedFault]
     upgraded_ns: int | None
     finalized_ns: int | None
+    old_protocol: str
 
     def of_node(self, node: int, at_ns: int | None) -> str:
         restart = self.restarts.get(node)
@@ -33,7 +35,8 @@ class VersionHistory:
         return self._at(at_ns, since_ns=self.upgraded_ns)
 
     def protocol(self, at_ns: int | None) -> str:
-        return self._at(at_ns, since_ns=self.finalized_ns)
+        version = self._at(at_ns, since_ns=self.finalized_ns)
+        return self.old_protocol if version == self.old else version
 
     def _at(self, at_ns: int | None, *, since_ns: int | None) -> str:
         return self.old if at_ns is None or since_ns is None or at_ns < since_ns else self.new
@@ -53,6 +56,7 @@ def version_history(run: RunInput) -> VersionHistory:
     healed = [restarts[node].healed_ns if node in restarts else None for node in brokers]
     return VersionHistory(
         old=run.kafka,
+        old_protocol=protocol_of(run.kafka, dict(run.info.cluster.features)),
         new=new,
         restarts=restarts,
         upgraded_ns=None if None in healed else max(filter(None, healed), default=None),

@@ -48,7 +48,7 @@ def rule_at_the_time(
     at = replace(at, causes=frozenset(cause for cause in Cause if cause == cause_code))
     versions = version_history(run)
     if not versions.restarts:
-        return rules.rule(kind, at)
+        return rules.rule(kind, replace(at, protocol=versions.old_protocol))
 
     def rule(kafka: str, time_ns: int | None) -> ContractRule:
         return rules.rule(kind, replace(at, kafka=kafka, protocol=versions.protocol(time_ns)))

@@ -3,7 +3,7 @@
 import math
 from collections import Counter
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import cached_property
 from itertools import count
 from random import Random
@@ -20,9 +20,10 @@ from harness.campaigns.shared.rarity import rarity_weights
 from harness.campaigns.shared.repetitions import topic_of
 from harness.campaigns.shared.shard import Shard
 from harness.core.errors import UsageError
-from harness.core.fault import describe
+from harness.core.fault import describe, parameter_text
 from harness.core.fault_hooks import fault_hooks
 from harness.core.scenario import Scenario
+from harness.core.upgrade_paths import previous_release
 from harness.core.version import FIRST_SAMPLED_REPLICAS, numbers
 from harness.run.nemesis import plan
 
@@ -38,6 +39,7 @@ _DESTRUCTIVE_TURNS, _STEERED_TURNS, _FULL_SPEED_TURN, _TURN_WITHOUT_DENSE = (0, 
 _UNCLEAN = "unclean_election"
 _OPENING_TRIGGERS = 4
 _EXCLUDE_TOURS = ("duration", "max_at_once", "image", "compose", "bootstrap")
+_EXCLUDE_UPGRADES = ("image", "compose", "bootstrap", "kafka_patch", "feature", "metadata")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -249,9 +251,14 @@ class NextRun:
         space, repeated = self.space, self._repeated
         seed = space.shard.next_seed(Random(f"{stream}/seed"))  # noqa: S311 (seeded, not a secret)
         flags = fixed = recipe.added_to(self._fixed)
+        kafka = space.kafka
+        if recipe.upgrades:
+            kafka, upgrade = _upgrade_to(space.kafka, fixed)
+            flags = fixed = {**fixed, "kafka": kafka, "kafka_dist": None}
+            recipe = replace(recipe, faults=(*recipe.faults, upgrade))
         if space.draws:
             flags = sample_flags(
-                fixed, stream, clusters=f"{space.seed}{space.shard.suffix}", kafka=space.kafka,
+                fixed, stream, clusters=f"{space.seed}{space.shard.suffix}", kafka=kafka,
                 cluster=(self.number - 1) // (RUNS_PER_CLUSTER * space.jobs),
                 preferred={_UNCLEAN: self._unclean_election, **recipe.preferred},
             )  # fmt: skip
@@ -278,7 +285,8 @@ class NextRun:
             return tour_flags(recipe.tour, swarm)
         if not all(map(swarm.can_inject, (*recipe.faults, *recipe.dense_faults))):
             raise UsageError("This cluster or machine lacks a fault that the situation needs.")
-        faults, patterns = list(recipe.faults), list(recipe.patterns)
+        faults = [*recipe.faults, *filter(swarm.can_inject, recipe.optional_faults)]
+        patterns = list(recipe.patterns)
         if ON_REQUEST in patterns:
             faults += swarm.triggers(_OPENING_TRIGGERS)
         if not recipe.is_complete:
@@ -288,6 +296,15 @@ class NextRun:
         if self._turn != _TURN_WITHOUT_DENSE:
             texts["dense_faults"] = swarm.dense_faults(required=recipe.dense_faults)
         return {name: ",".join(each) for name, each in texts.items() if each}
+
+
+def _upgrade_to(kafka: str, flags: Flags) -> tuple[str, str]:
+    """Return the release to start on, and the operation that upgrades it to the search's."""
+    previous = previous_release(kafka)
+    if previous is None or any(map(flags.get, _EXCLUDE_UPGRADES)):
+        raise UsageError("This cluster cannot start on the previous release.")
+    target = parameter_text("to", str(flags.get("kafka_dist") or kafka))
+    return previous, f"upgrade(to={target},finalize=features)"
 
 
 def _opening_key(name: str, flags: Flags) -> str:

@@ -6,9 +6,12 @@ from itertools import combinations
 from random import Random
 from typing import Any
 
+from harness.core.cluster import KRAFT_VERSION
 from harness.core.contract import Contract
 from harness.core.rotation import cycled
+from harness.core.upgrade_paths import earlier_feature_levels
 from harness.core.version import (
+    FIRST_DYNAMIC_QUORUM,
     FIRST_IDEMPOTENCE,
     FIRST_KRAFT,
     FIRST_WITH_LARGE_SEGMENTS,
@@ -131,7 +134,7 @@ def sample_flags(
     # The settings of a user's cluster cannot be changed.
     is_built_in = _is_built_in(flags)
     if is_built_in and flags.get("metadata") != "zookeeper":
-        for sample in _supported(CLUSTER_SAMPLES, version):
+        for sample in _supported((*CLUSTER_SAMPLES, _feature_levels(kafka)), version):
             sampled.setdefault(sample.name, of_cluster(sample))
     properties = [*sampled.get("broker_config", ())]
     user_keys = {text.partition("=")[0] for text in properties}
@@ -154,6 +157,16 @@ def pair_probabilities(flags: Flags, user_flags: Flags, *, kafka: str) -> dict[s
             values, value = sample.values, flags.get(sample.name)
             shares[f"{sample.name}={value}"] = max(1, values.count(value)) / len(values)
     return {f"{a} and {b}": shares[a] * shares[b] for a, b in combinations(shares, 2)}
+
+
+def _feature_levels(kafka: str) -> Sample:
+    others = [[f"{KRAFT_VERSION}=1"], *earlier_feature_levels(kafka)]
+    return Sample(
+        "feature",
+        (*[None] * len(others), *others),
+        why="a cluster has a dynamic quorum, or was upgraded and has kept its feature levels",
+        since=FIRST_DYNAMIC_QUORUM,
+    )
 
 
 def _is_built_in(flags: Flags) -> bool:

@@ -21,6 +21,8 @@ class Recipe:
     """What one run must have. Everything else is sampled as usual.
 
     Attributes:
+        optional_faults: added to `faults` where the cluster supports them.
+        upgrades: the cluster starts on the previous release, and is upgraded to the search's.
         workloads: those that it applies to; empty for all.
         settings: by flag name. The user's flags take precedence.
         preferred: values for sampled settings. Unlike `settings`, the recipe also applies where
@@ -30,6 +32,8 @@ class Recipe:
     """
 
     faults: tuple[str, ...] = ()
+    optional_faults: tuple[str, ...] = ()
+    upgrades: bool = False
     dense_faults: tuple[str, ...] = ()
     patterns: tuple[str, ...] = ()
     settings: Mapping[str, Any] = field(default_factory=dict)
@@ -56,7 +60,10 @@ class Recipe:
         if self.tour:
             stops = {step.get("pattern") for step in flags.get("steps") or ()}
             return self.fits(flags) and bool(stops) and stops <= self.tour.keys()
-        return self.fits(flags) and flags.get("patterns") == ",".join(self.patterns)
+        faults = str(flags.get("faults", "")).split(",")
+        has_faults = set(self.faults) <= set(faults)
+        has_faults &= self.upgrades == any(text.startswith("upgrade(") for text in faults)
+        return self.fits(flags) and has_faults and flags.get("patterns") == ",".join(self.patterns)
 
     def added_to(self, flags: Flags) -> dict[str, Any]:
         """Return the flags with its settings. Of two `KEY=VALUE` pairs, the user's is kept."""
@@ -94,6 +101,7 @@ _BUSY = {
     "replication_factor": 3, "min_isr": 2, "topic_partitions": 6, "producers": 3, "rate": "300",
     "linger_ms": 5.0, "quiet": None, "think_time": None, "transaction_timeout": "10s",
     "offsets.topic.num.partitions": "1", "transaction.state.log.num.partitions": "1",
+    "feature": None,
 }  # fmt: skip
 # In combined mode a fault on a broker also hits the quorum.
 _ONE_DOWN = {
@@ -111,6 +119,17 @@ _UNCLEAN_ELECTIONS = Recipe(
     settings={"unclean_election": "on", "min_isr": 1, "hold": "6s-9s"},
     preferred={"replication_factor": 2, "controllers": 1, "topic_partitions": 6, "quiet": "3s"},
 )  # fmt: skip
+
+_OLD_COORDINATORS = Recipe(
+    faults=(*_KILL, "age_coordinators"), optional_faults=("clock_jump", "reassign(internal=on)"),
+    patterns=("alone",), preferred=_ONE_DOWN, is_complete=True,
+)  # fmt: skip
+_QUICK_FAILOVERS = {"hold": "1s-3s", "gap": "3s", "max_at_once": 2}
+_EXPIRING_IDS = [
+    "transactional.id.expiration.ms=5000",
+    "transaction.remove.expired.transaction.cleanup.interval.ms=2000",
+]
+"""Only for a workload without transactions: an outage would let its own ids expire."""
 
 OPENINGS: Mapping[str, Recipe] = {
     "unclean elections": replace(_UNCLEAN_ELECTIONS, workloads=("send_poll",)),
@@ -137,6 +156,39 @@ OPENINGS: Mapping[str, Recipe] = {
             "delete_records_every": "1s",
         },
     ),
+    "old logs": Recipe(
+        faults=("interrupted_restart", "topic_recreate"),
+        optional_faults=("log_dir_move", "config_change(min.insync.replicas)"),
+        patterns=("alone",), workloads=("send_poll", "compacted"), is_complete=True,
+        settings={**_QUICK_FAILOVERS, "topic_config": ["segment.ms=300"]}, preferred=_ONE_DOWN,
+    ),
+    # A fourth broker observes the quorum without a vote.
+    "changing quorum": Recipe(
+        faults=(*_KILL_OR_ISOLATE, "broker_pause", "voter_change", "voter_change(how=replace)"),
+        patterns=("alone", "successor"), workloads=("send_poll",), is_complete=True,
+        settings={**_SPARE_BROKER, "targets": "controller,standby_controller,random"},
+        preferred=_ONE_DOWN,
+    ),
+    "idle compaction": Recipe(
+        faults=(*_KILL, "reassign"), patterns=("successor", "alone"), workloads=("compacted",),
+        settings={"transactors": 0, "quiet": "10s"}, is_complete=True,
+        preferred={
+            **_ONE_DOWN, "topic_partitions": 2, "hot_keys": 1, "tombstone_percent": 60,
+            "topic_config": ["delete.retention.ms=500", "segment.ms=200"],
+        },
+    ),
+    "old group coordinator": replace(
+        _OLD_COORDINATORS, workloads=("consumer_group",),
+        settings={**_QUICK_FAILOVERS, "targets": "coordinator_of", "broker_config": _EXPIRING_IDS},
+    ),
+    "old transaction coordinator": replace(
+        _OLD_COORDINATORS, workloads=("transactional",),
+        settings={**_QUICK_FAILOVERS, "targets": "transaction_coordinator_of,random"},
+    ),
+    "old share coordinator": replace(
+        _OLD_COORDINATORS, workloads=("share_group",),
+        settings={**_QUICK_FAILOVERS, "targets": "coordinator_of,share_coordinator_of"},
+    ),
     "failovers": Recipe(
         faults=_KILL_OR_ISOLATE, patterns=("each_role",), preferred=_ONE_DOWN, is_complete=True
     ),
@@ -157,6 +209,23 @@ OPENINGS: Mapping[str, Recipe] = {
     "requests": Recipe(
         faults=(*_KILL_OR_ISOLATE, "broker_stop"), patterns=(ON_REQUEST,), preferred=_ONE_DOWN,
         is_complete=True,
+    ),
+    "added partitions": Recipe(
+        faults=(*_KILL, "add_partitions"), patterns=("each_role",), is_complete=True,
+        workloads=("consumer_group", "share_group"), preferred={**_ONE_DOWN, "topic_partitions": 2},
+    ),
+    "upgrade": Recipe(
+        faults=_KILL, upgrades=True, patterns=("alone",), is_complete=True,
+        settings={"gap": "15s", "max_at_once": 1},
+        preferred={**_ONE_DOWN, "log.segment.bytes": str(SMALLEST_SEGMENT)},
+    ),
+    "last epochs": Recipe(
+        faults=_KILL, patterns=("alone",), workloads=("transactional",), is_complete=True,
+        settings={
+            **_QUICK_FAILOVERS, "targets": "transaction_coordinator_of", "epochs_left": 60,
+            "takeover_share": 0.4, "duration": "45s",
+        },
+        preferred={**_ONE_DOWN, "rate": "10"},
     ),
 }  # fmt: skip
 """The first runs of each workload, in this order.

@@ -26,7 +26,7 @@ from harness.security.access import has_client_tls
 
 OUTAGES = (
     "broker_kill", "broker_stop", "broker_pause", "gc_pause", "partition",
-    "partition(listener=replication)", "host_vanish", "address_change",
+    "partition(listener=replication)", "host_vanish", "address_change", "interrupted_restart",
 )  # fmt: skip
 """Every run has one of these, which make the cluster elect leaders."""
 
@@ -42,6 +42,10 @@ FAMILIES = (
     (
         "reassign", "reassign(how=cancel)", "reassign(how=add)", "leader_election",
         "add_partitions", "config_change", "rolling_restart", "broker_replace",
+    ),
+    (
+        "age_coordinators", "reassign(internal=on)", "topic_recreate", "log_dir_move",
+        "config_change(min.insync.replicas)", "voter_change", "voter_change(how=replace)",
     ),
 )  # fmt: skip
 """A run has one fault from each of one or two families."""
@@ -205,7 +209,8 @@ def _checks_for(fault: Fault, scenario: Scenario) -> set[str]:
     """Return the names that a `doctor` check for one of a fault's mechanisms may have."""
     traits = fault_traits(fault)
     adapt = fault_hooks(fault).adapt_cluster
-    adapted = adapt(scenario.cluster) if adapt else scenario.cluster
+    is_possible = unmet_requirement(fault, scenario.cluster) is None
+    adapted = adapt(scenario.cluster) if adapt and is_possible else scenario.cluster
     mechanisms = {
         "disk faults": adapted.disk_mib,
         "request proxy": traits.hits_requests,

@@ -24,7 +24,7 @@ _AREAS = {
 """By a pattern for a dot and the class name. The first that matches applies."""
 _LEFT_OUT = re.compile(
     r"\.generated\.|\.(toString|equals|hashCode|canEqual|copy|unapply|productElement(Name)?)$"
-    r"|[sS]treams|Acl|DelegationToken|Scram|ClientQuota|Migration"
+    r"|[sS]treams|Acl|DelegationToken|Scram|ClientQuota|Migration|DLQ|[dD]lq|NoOpStatePersister"
 )
 """Generated code, and features that no built-in cluster and workload use."""
 _ONLY_ZOOKEEPER = re.compile(r"^kafka\.controller\.|Zk|Zoo[kK]eeper")

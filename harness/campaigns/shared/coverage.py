@@ -82,21 +82,32 @@ def write_coverage(folder: Path, runs: Iterable[Path]) -> list[str]:
         UsageError: none of them has coverage data.
         EnvironmentBroken: the engine, or the image of a build, is not available.
     """
-    by_build = defaultdict[tuple[str, str], list[Path]](list)
-    for run in sorted(runs):
-        covered = COVERED_BUILDS.read(run)
-        for build in covered.images.items() if covered else ():
-            by_build[build].append(run)
-    if not by_build:
+    builds = [
+        Coverage.of(kafka, methods, [read_info(RunDir(run)).cluster for run in own])
+        for (kafka, _), (methods, own) in methods_by_build(runs).items()
+    ]
+    if not builds:
         raise UsageError(f"{folder} has no coverage data: repeat it with --coverage.")
-    builds = []
-    for (kafka, image), own in by_build.items():
-        data = [file for run in own for file in run.glob(f"cluster/*/{EXECUTION_DATA}")]
-        clusters = [read_info(RunDir(run)).cluster for run in own]
-        builds.append(Coverage.of(kafka, covered_methods(image, data), clusters))
     document = {"schema": SCHEMA, "builds": [asdict(each) for each in builds]}
     write_atomically(folder / "coverage.json", canonical_json(document))
     page = render("coverage.md.j2", builds=builds)
     write_atomically(folder / "coverage.md", page)
     lines = [line for each in builds for line in each.lines()]
     return [*lines, f"  coverage: {folder / 'coverage.md'}"]
+
+
+def methods_by_build(
+    runs: Iterable[Path],
+) -> dict[tuple[str, str], tuple[list[Method], list[Path]]]:
+    """Return, by Kafka version and image, all its methods and the runs that it was in."""
+    by_build = defaultdict[tuple[str, str], list[Path]](list)
+    for run in sorted(runs):
+        covered = COVERED_BUILDS.read(run)
+        for build in covered.images.items() if covered else ():
+            by_build[build].append(run)
+
+    def methods(image: str, own: Sequence[Path]) -> list[Method]:
+        data = [file for run in own for file in run.glob(f"cluster/*/{EXECUTION_DATA}")]
+        return covered_methods(image, data)
+
+    return {build: (methods(build[1], own), own) for build, own in by_build.items()}

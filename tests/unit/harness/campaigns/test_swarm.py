@@ -24,6 +24,7 @@ from harness.core.cluster import voters
 from harness.core.cluster_needs import cluster_to_start
 from harness.core.fault import FAULTS, describe, fault_traits
 from harness.core.schedule import scheduled_faults
+from harness.core.upgrade_paths import protocol_of
 from harness.core.verdict import Verdict
 from harness.run.nemesis import plan
 from tests.unit.campaign_commands import run_until_interrupted
@@ -32,7 +33,8 @@ from verifiers.facts.situations.situation import SITUATIONS
 from verifiers.verdict.fingerprint import Fingerprint
 
 __all__ = ["any_version", "machine"]
-OPENING_RUNS = len(OPENINGS)
+DEFAULT_OPENINGS = [name for name, recipe in OPENINGS.items() if recipe.fits({})]
+OPENING_RUNS = len(DEFAULT_OPENINGS)
 TOURS = [name for name, recipe in OPENINGS.items() if recipe.tour]
 
 
@@ -91,7 +93,7 @@ def test_a_run_has_few_faults_and_one_in_three_destroys_data():
 
 
 def test_dense_faults_cover_every_pair_before_one_is_used_a_third_time():
-    openings = first_cells()[len(TOURS) : OPENING_RUNS]
+    openings = first_cells()[len(TOURS) : len(TOURS) + 6]
     uses = Counter(f for cell in openings for f in cell.run.scenario.schedule.dense_faults)
     cell = next(cell for cell in default_cells() if cell.run.scenario.schedule.dense_faults)
     steps = plan(cell.run.scenario, cell.seed)
@@ -157,7 +159,7 @@ def test_a_search_aims_at_the_situation_that_it_has_not_reached():
     result = ScenarioResult(settings={}, verdict=Verdict.VALID, reasons=(), situations=reached)
     results, aims = [], set()
 
-    for cell in islice(campaign.cells(), 8):
+    for cell in islice(campaign.cells(), 11):
         results.append(replace(result, settings=cell.settings))
         campaign.results = list(results)
         choice = campaign._chosen[len(results)]
@@ -304,22 +306,60 @@ def openings_of(cells):
 def test_each_opening_gets_one_of_the_first_runs_to_itself():
     cells = first_cells()[:OPENING_RUNS]
 
-    unclean, *others = OPENINGS
+    unclean, *others = DEFAULT_OPENINGS
     assert openings_of(cells) == [*others[:5], unclean, *others[5:]]
     for name, cell in list(zip(openings_of(cells), cells, strict=True))[len(TOURS) :]:
         slow = [f for f in cell.run.scenario.schedule.faults if not fault_traits(f).hits_requests]
-        assert names(slow) <= set(OPENINGS[name].faults)
+        listed = (*OPENINGS[name].faults, *OPENINGS[name].optional_faults)
+        assert names(slow) - {"upgrade"} <= names(map(parse_fault, listed))
         patterns = {step.pattern for step in plan(cell.run.scenario, cell.seed) if not step.dense}
         assert patterns == set(OPENINGS[name].patterns)
 
 
-@pytest.mark.parametrize("workload", ["transactional", "compacted", "share_group"])
-def test_every_workload_has_openings(workload):
-    tours = ["stalled replication"] * (workload == "compacted")
+@pytest.mark.parametrize(
+    ("workload", "first", "last"),
+    [
+        ("transactional", ["old transaction coordinator"], ["upgrade", "last epochs"]),
+        ("compacted", ["stalled replication", "old logs", "idle compaction"], ["upgrade"]),
+        ("share_group", ["old share coordinator"], ["added partitions", "upgrade"]),
+    ],
+)
+def test_every_workload_has_openings(workload, first, last):
+    expected = [*first, "failovers", "failpoints", "requests", *last, None]
 
-    cells = islice(search(workload=workload).cells(), 4 + len(tours))
+    cells = islice(search(workload=workload, unclean_election="off").cells(), len(expected))
 
-    assert openings_of(cells) == [*tours, "failovers", "failpoints", "requests", None]
+    assert openings_of(cells) == expected
+
+
+@pytest.mark.parametrize(
+    ("flags", "versions"),
+    [
+        ({}, ("4.3.1", "4.4.0")),
+        ({"kafka": "4.0.0"}, ("3.9.2", "4.0.0")),
+        ({"kafka": "3.3.2"}, None),
+    ],
+)
+def test_a_search_upgrades_from_the_previous_series_to_its_own_version(flags, versions):
+    runs = scenarios(search(workload="retention", **flags), 5)
+
+    clusters = map(cluster_to_start, runs)
+
+    upgrades = [(each.kafka, each.upgrade_to) for each in clusters if each.upgrade_to]
+    assert upgrades == ([versions] if versions else [])
+
+
+@pytest.mark.parametrize(
+    ("kafka", "protocols"),
+    [("4.4.0", {"4.4.0", "4.0.2", "3.9.2"}), ("4.0.0", {"4.0.0", "3.9.2"}), ("3.8.1", {"3.8.1"})],
+)
+def test_clusters_take_turns_with_the_feature_levels_of_earlier_releases(kafka, protocols):
+    runs = (sample_flags({}, "1", clusters="7", cluster=n, kafka=kafka) for n in range(6))
+
+    clusters = [scenario_of({**run, "scenario": "search", "kafka": kafka}).cluster for run in runs]
+
+    assert {protocol_of(kafka, dict(each.features)) for each in clusters} == protocols
+    assert any(each.has_dynamic_quorum for each in clusters) is (kafka != "3.8.1")
 
 
 @pytest.mark.parametrize(
@@ -338,13 +378,13 @@ def test_a_tour_leaves_out_the_stops_that_are_impossible(given, left_out):
 
 @pytest.mark.parametrize("flags", [{"duration": "20s"}, {"hold": "2s-3s"}])
 def test_the_users_timing_turns_the_tours_off(flags):
-    assert openings_of(islice(search(**flags).cells(), 1)) == ["failovers"]
+    assert openings_of(islice(search(**flags).cells(), 1))[0] not in (None, *TOURS)
 
 
 def test_an_opening_keeps_the_users_settings_and_needs_no_kraft():
     cells = list(islice(search("2.6.0", rate="50", unclean_election="off").cells(), 3))
 
-    assert openings_of(cells) == ["failovers", "lost ISRs", "lagging followers"]
+    assert openings_of(cells) == ["old logs", "failovers", "lost ISRs"]
     assert {cell.run.scenario.workload.rate_per_s for cell in cells} == {50}
 
 
@@ -363,7 +403,7 @@ def test_several_workloads_share_the_later_runs_between_openings_and_the_swarm()
 
     openings = openings_of(islice(campaign.cells(), 8))
 
-    assert set(openings[:2]) == {TOURS[0], "failovers"}
+    assert set(openings[:2]) == {TOURS[0], "old transaction coordinator"}
     assert 2 <= openings[2:].count(None) <= 4
 
 
