@@ -11,6 +11,8 @@ from tests.patches.edits import read_edits
 
 Side = Literal["affected", "fixed"]
 BugSet = Literal["known", "tuning", "held-out"]
+SET_NAMES: Mapping[BugSet, str] = {"known": "known", "tuning": "tuning", "held-out": "second"}
+"""For display and `--set`. The second set of seeded bugs keeps its earlier name in stored files."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

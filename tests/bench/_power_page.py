@@ -4,7 +4,9 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from harness.journals.run_dir import write_atomically
+from tests.bench._bugs import SET_NAMES
 from tests.bench._power_figures import GOAL_MIN, Contribution, Figures
+from tests.bench._power_real import RealResult
 from verifiers.report.units import counted
 
 NOTES_BEGIN = "<!-- Notes begin: the command keeps the text between these two markers. -->"
@@ -20,10 +22,30 @@ _INTRODUCTION = """\
 
 `kafka-chaos bench power` measures which bugs `kafka-chaos search`
 ([campaigns.md](../guides/campaigns.md)) finds without a script for them, and how quickly. It has
-[bugs seeded into Kafka 4.4.0](#seeded-bugs) and known bugs of earlier releases.
+bugs of recent Kafka releases, [bugs seeded into Kafka 4.4.0](#seeded-bugs) and older known bugs.
 
-**Release 1.0.0 found 2 of 5 seeded bugs that the search's author had not seen**, in one search of
-nine minutes each. That is the only figure for new bugs: all bugs below were known to the author.
+**Release 1.1.0 found 0 of 3 real bugs that it was not tuned on**, in searches of nine minutes.
+Release 1.0.0 found 2 of 5 seeded bugs that the search's author had not seen. Those are the only
+figures for new bugs: all bugs below were known while the search was written.
+
+"""
+
+_REAL_METHOD = """\
+A language model chose the bugs from Kafka's history by severity, and read their triggers from the
+fixes. Each release and workload gets one search of 20 minutes with
+`--known builtin --coverage`, which counts for all of its bugs. The fixed release is searched with
+the same seed for five minutes, or for one run more than the bug took to find.
+
+- *found*: a run is INVALID, and its logs or its verdict have the bug's own sign. The fixed release
+  must not show the same.
+- *reported*: the verdict shows the sign, such as an exception, without a violation.
+- *happened*: only a broker's or a client's log has the sign.
+- *executed*: the faulty methods were [entered](../reference/coverage.md), and a run had the input
+  that they need. That does not show that the threads met in the wrong order.
+
+`tests/bench/_real_bugs.py` has the methods and signs, and `real.jsonl` in the store the searches.
+
+    kafka-chaos bench power --set real --resume --page docs/results/power.md
 
 """
 
@@ -32,9 +54,9 @@ _SEEDED_METHOD = """\
 
 Each seeded bug is an [edit of a few lines](../../tests/patches/README.md) that breaks a documented
 guarantee, and runs as a [patch](../guides/upgrades.md#patches). A seeded draw within each area
-split them into two sets before any search. **The `held-out` set is no longer held out:** the
-invariants and the tours were developed with those bugs in view, so neither set estimates what the
-search finds in new code. Each bug of that set still gets one trial per store.
+split them into two sets before any search. The invariants and the tours were developed with both in
+view, so neither set estimates what the search finds in new code. Each bug of the second set
+gets one trial per store.
 
 A trial is `search --known builtin` with the bug's workload. `--stop-at` ends it at a new finding of
 one of the bug's anomalies, and turns off the repetitions of other findings. That run is then
@@ -44,7 +66,7 @@ repeats it. `--fixed-trials 0` postpones the replays.
 
     kafka-chaos bench power --bug ID --resume                             # one tuning bug
     kafka-chaos bench power --set tuning --resume
-    kafka-chaos bench power --set held-out --page docs/results/power.md
+    kafka-chaos bench power --set second --page docs/results/power.md
 
 """
 
@@ -77,12 +99,18 @@ A *false alarm* is a trial that reported the bug on the fixed version.
 
 
 def write_page(
-    path: Path, figures: Sequence[Figures], *, contributions: Sequence[Contribution]
+    path: Path,
+    figures: Sequence[Figures],
+    *,
+    contributions: Sequence[Contribution],
+    real: Sequence[RealResult] = (),
 ) -> None:
     """Write the page, keeping the notes of the page that it replaces."""
     old = path.read_text(encoding="utf-8") if path.is_file() else ""
     path.parent.mkdir(parents=True, exist_ok=True)
-    write_atomically(path, page(figures, contributions=contributions, notes=notes_of(old)))
+    write_atomically(
+        path, page(figures, contributions=contributions, notes=notes_of(old), real=real)
+    )
 
 
 def notes_of(page: str) -> str:
@@ -95,7 +123,13 @@ def notes_of(page: str) -> str:
     return ""
 
 
-def page(figures: Sequence[Figures], *, contributions: Sequence[Contribution], notes: str) -> str:
+def page(
+    figures: Sequence[Figures],
+    *,
+    contributions: Sequence[Contribution],
+    notes: str,
+    real: Sequence[RealResult] = (),
+) -> str:
     seeded = [each for each in figures if each.bug.is_seeded]
     figures = [each for each in figures if not each.bug.is_seeded]
     lines = [
@@ -123,14 +157,50 @@ def page(figures: Sequence[Figures], *, contributions: Sequence[Contribution], n
     ]
     return "".join(
         (
-            *(_INTRODUCTION, *_seeded_results(seeded), _METHOD, "\n".join(lines), "\n\n"),
+            *(_INTRODUCTION, _real_results(real), *_seeded_results(seeded)),
+            *(_METHOD, "\n".join(lines), "\n\n"),
             *(_SEEDED_METHOD, "\n".join(seeded_bugs), "\n"),
         )
     )
 
 
+def _real_results(results: Sequence[RealResult]) -> str:
+    if not results:
+        return ""
+    tried = [each for each in results if each.affected]
+    found, executed = sum(r.is_found for r in tried), sum(r.is_executed for r in tried)
+    headline = f"**The search found {found} of {len(tried)}, and executed the code of {executed}.**"
+    rest = f" Not measured yet: {len(results) - len(tried)}." * (len(tried) < len(results))
+    lines = [
+        "## Results on the real bugs",
+        "",
+        headline + rest if tried else f"These {len(results)} bugs are {_NOT_YET}.",
+        "",
+        *_head("bug", "area", "defect", "release", "workload", "result", "fixed release"),
+        *map(_real_row, results),
+    ]
+    return "\n".join(lines) + "\n\n" + _REAL_METHOD
+
+
+def _real_row(result: RealResult) -> str:
+    bug, seen = result.bug, result.affected
+    outcome = seen.outcome if seen else _NOT_YET
+    minutes = f" after {seen.minutes:g} min" if seen and seen.minutes else ""
+    fixed = (
+        ""
+        if result.fixed is None
+        else ": found"
+        if result.fixed.outcome == "found"
+        else ": not found"
+    )
+    return _row(
+        bug.id, bug.area, bug.meaning, bug.affected, f"`{bug.workload}`", outcome + minutes,
+        bug.fixed + fixed,
+    )  # fmt: skip
+
+
 def _seeded_results(seeded: Sequence[Figures]) -> Iterator[str]:
-    """Yield a section for each set that has trials, the held-out one first."""
+    """Yield a section for each set that has trials, the second one first."""
     if not any(each.affected for each in seeded):
         yield f"The seeded bugs are {_NOT_YET}.\n\n"
     for bug_set in ("held-out", "tuning"):
@@ -138,7 +208,7 @@ def _seeded_results(seeded: Sequence[Figures]) -> Iterator[str]:
         if not (tried := [each for each in of_set if each.affected]):
             continue
         lines = [
-            f"## Results on the {bug_set} bugs",
+            f"## Results on the {SET_NAMES[bug_set]} set of seeded bugs",
             "",
             _headline(tried, untried=len(of_set) - len(tried)),
             "",
@@ -159,7 +229,7 @@ def _seeded_results(seeded: Sequence[Figures]) -> Iterator[str]:
 def _headline(tried: Sequence[Figures], *, untried: int) -> str:
     found = sum(each.meets_goal for each in tried)
     reported = sum(each.reported.meets_goal for each in tried)
-    of_all = f"of {len(tried)} {tried[0].bug.bug_set} bugs within {GOAL_MIN:g} minutes each"
+    of_all = f"of {len(tried)} seeded bugs within {GOAL_MIN:g} minutes each"
     headline = f"**The search found {found} {of_all}.**"
     if reported > found:
         headline = (
@@ -172,7 +242,9 @@ def _headline(tried: Sequence[Figures], *, untried: int) -> str:
 def _seeded_bug_row(figures: Figures) -> str:
     bug = figures.bug
     anomalies = ", ".join(f"`{anomaly}`" for anomaly in bug.anomalies)
-    return _row(f"`{bug.id}`", bug.bug_set, bug.area, bug.meaning, anomalies, f"`{bug.workload}`")
+    return _row(
+        f"`{bug.id}`", SET_NAMES[bug.bug_set], bug.area, bug.meaning, anomalies, f"`{bug.workload}`"
+    )
 
 
 def _row(*cells: object) -> str:

@@ -146,7 +146,7 @@ def search(wanted: Wanted, store: Path, stop: threading.Event) -> Trial:
     write_atomically(begun, canonical_json({"command": command, "budget_s": wanted.budget_s}))
     log = folder / "search.log"
     say(f"{wanted}: at most {wanted.budget_s / 60:.1f} minutes; log: {log}")
-    document = _document_of(f"The search for {wanted}", command, log, stop)
+    document = document_of(f"The search for {wanted}", command, log, stop)
     trial = trial_of(
         wanted,
         document,
@@ -174,7 +174,7 @@ def replay(wanted: Wanted, run: str, store: Path, stop: threading.Event) -> Tria
     ]
     log, begin_s = folder / "replay.log", time.monotonic()
     say(f"{wanted}: replaying {run}; log: {log}")
-    verdict = _document_of(f"The replay of {run}", command, log, stop)
+    verdict = document_of(f"The replay of {run}", command, log, stop)
     elapsed_s = round(time.monotonic() - begin_s, 1)
     own, others = new_anomalies(verdict, wanted.bug)
     replayed = f"{folder.name}/{verdict['run']}"
@@ -198,7 +198,7 @@ def _new_folder(wanted: Wanted, store: Path) -> Path:
     return folder
 
 
-def _document_of(
+def document_of(
     what: str, command: Sequence[str], log: Path, stop: threading.Event
 ) -> dict[str, Any]:
     """Run a command that ends with a verdict, and return the JSON document that it prints."""

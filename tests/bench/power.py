@@ -1,18 +1,21 @@
-"""Measure which known or seeded bugs an unscripted search finds, how quickly, and its false alarms.
+"""Measure which real or seeded bugs an unscripted search finds, how quickly, and its false alarms.
 
-    kafka-chaos bench power [--set known|tuning|held-out] [--bug ID …] [--budget 10m] [--trials N]
-        [--without PATTERN …] [--resume] [--page docs/results/power.md] [--json]
+    kafka-chaos bench power [--set real|known|tuning|second] [--bug ID …] [--budget 10m]
+        [--trials N] [--without PATTERN …] [--resume] [--page docs/results/power.md] [--json]
         [--store runs/power]
 
-A trial runs `kafka-chaos search` with one seed in a separate process. On the affected version it
-runs until the bug is found or the budget is spent. One trial on the fixed version runs for the
-median time to detection plus one run, and must not find the bug. Each trial is appended to
-power.jsonl in the store, and the results cover all trials there that used the current flags. Use a
-new store after changing the search.
+The set `real` has one search of 20 minutes for each release and workload, which counts for all of
+its bugs, and a shorter one for each fixed release. They are appended to real.jsonl in the store.
+
+For the other sets, a trial runs `kafka-chaos search` with one seed in a separate process. On the
+affected version it runs until the bug is found or the budget is spent. One trial on the fixed
+version runs for the median time to detection plus one run, and must not find the bug. Each trial is
+appended to power.jsonl in the store, and the results cover all trials there that used the current
+flags. Use a new store after changing the search.
 
 A seeded bug must be a new finding under `--known builtin`. Instead of a search on the fixed
-version, the run that showed it is replayed on the unpatched release. A held-out trial is never
-repeated.
+version, the run that showed it is replayed on the unpatched release. A trial of the second set is
+never repeated.
 
 After each trial, the run folders without a finding are reduced to their verdicts.
 """
@@ -22,7 +25,7 @@ import sys
 import threading
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Any, get_args
 
@@ -33,11 +36,12 @@ from harness.core.errors import (
 )
 from harness.inputs.duration import parse_duration_s
 from harness.journals.run_dir import SCHEMA, Journal, canonical_json, write_atomically
-from tests.bench._bugs import BUGS, Bug, BugSet
-from tests.bench._goals import exit_code
+from tests.bench._bugs import BUGS, SET_NAMES, Bug, BugSet
+from tests.bench._goals import Goal, exit_code
 from tests.bench._power_console import describe_trial, show_results
 from tests.bench._power_figures import (
     GOAL_MIN,
+    Contribution,
     Figures,
     Trial,
     contribution_of,
@@ -46,11 +50,21 @@ from tests.bench._power_figures import (
     read_trials,
 )
 from tests.bench._power_page import write_page
+from tests.bench._power_real import (
+    BUDGET_MIN,
+    REAL_FILE,
+    measure,
+    read_searches,
+    real_goals,
+    results_of,
+)
 from tests.bench._power_trial import Interrupted, Wanted, commit, mix, remaining, replay, search
+from tests.bench._real_bugs import REAL_BUGS
 from tests.bench._seeded_bugs import SEEDED
 
 _ALL_BUGS = {**BUGS, **SEEDED}
 _TRIALS_FILE = "power.jsonl"
+_REAL = "real"
 
 
 def _arguments(arguments: list[str]) -> argparse.Namespace:
@@ -58,16 +72,22 @@ def _arguments(arguments: list[str]) -> argparse.Namespace:
     listed: dict[str, Any] = {"nargs": "+", "action": "extend", "default": []}
     parser.add_argument(
         "--set",
-        choices=get_args(BugSet),
-        help="the known bugs, or one half of the seeded ones; default: that of --bug, or known",
+        type=lambda name: "held-out" if name == SET_NAMES["held-out"] else name,
+        choices=(_REAL, *get_args(BugSet)),
+        metavar="|".join((_REAL, *SET_NAMES.values())),
+        help="bugs of recent releases, older known bugs, or one half of the seeded ones; default: "
+        "that of --bug, or known",
     )
     parser.add_argument(
-        "--bug", metavar="ID", help=f"{', '.join(_ALL_BUGS)}; default: all of the set", **listed
+        "--bug",
+        metavar="ID",
+        help=f"{', '.join([*REAL_BUGS, *_ALL_BUGS])}; default: all of the set",
+        **listed,
     )
     parser.add_argument(
         "--budget",
-        default=f"{GOAL_MIN:g}m",
-        help="time limit per trial on the affected version; default: %(default)s",
+        help=f"time limit per trial on the affected version; default: {GOAL_MIN:g}m, or "
+        f"{BUDGET_MIN:g}m for the set real",
     )
     parser.add_argument(
         "--fixed-budget",
@@ -115,9 +135,11 @@ def _chosen_bugs(ids: Sequence[str], bug_set: BugSet | None) -> list[Bug]:
     expected = bug_set or bugs[0].bug_set
     for bug in bugs:
         if bug.bug_set != expected:
-            raise UsageError(f"{bug.id} is in the set {bug.bug_set}, not {expected}.")
+            raise UsageError(
+                f"{bug.id} is in the set {SET_NAMES[bug.bug_set]}, not {SET_NAMES[expected]}."
+            )
     if expected == "held-out" and bug_set is None:
-        raise UsageError(f"{bugs[0].id} gets one trial per store: to run that, add --set held-out.")
+        raise UsageError(f"{bugs[0].id} gets one trial per store: to run that, add --set second.")
     return bugs
 
 
@@ -132,15 +154,19 @@ def _reject_unused_patterns(patterns: Sequence[str], bugs: Sequence[Bug]) -> Non
 def main(arguments: list[str]) -> int:
     """Run the trials and print the results. Return 1 if a goal is missed, 130 if interrupted."""
     given = _arguments(arguments)
+    if given.set == _REAL or (given.set is None and REAL_BUGS.keys() & given.bug):
+        return _real(given)
     bugs = _chosen_bugs(given.bug, given.set)
     is_seeded, is_held_out = bugs[0].is_seeded, bugs[0].bug_set == "held-out"
     goes = given.trials if given.trials is not None else 1 if is_seeded else 3
     if is_held_out and (goes > 1 or given.without):
-        raise UsageError("A held-out bug gets one trial: leave out --trials and --without.")
+        raise UsageError(
+            "A bug of the second set gets one trial: leave out --trials and --without."
+        )
     _reject_unused_patterns(given.without, bugs)
     bench = Bench(
         store=given.store.resolve(),
-        budget_s=parse_duration_s(given.budget),
+        budget_s=parse_duration_s(given.budget) if given.budget else 60 * GOAL_MIN,
         min_fixed_s=parse_duration_s(given.fixed_budget) if given.fixed_budget else 0.0,
         seeds=range(given.seed, given.seed + goes),
         fixed_trials=given.fixed_trials,
@@ -152,13 +178,7 @@ def main(arguments: list[str]) -> int:
         interrupted = stop.is_set()
     trials = read_trials(bench.trials_file)
     everything = [bench.figures(bug, trials) for bug in _ALL_BUGS.values()]
-    contributions = [
-        each
-        for bug in _ALL_BUGS.values()
-        if any(trial.bug == bug.id and trial.without for trial in trials)
-        for name in mix(bug)
-        if (each := contribution_of(name, bug, trials, patterns=remaining(name, bug)))
-    ]
+    contributions = _contributions(trials)
     asked = [figures for figures in everything if figures.bug in bugs]
     those = [
         each
@@ -167,22 +187,63 @@ def main(arguments: list[str]) -> int:
     ]
     show_results(asked, those)
     if given.page:
-        write_page(given.page, everything, contributions=contributions)
+        real = results_of(read_searches(bench.store / REAL_FILE))
+        write_page(given.page, everything, contributions=contributions, real=real)
     # Measuring a pattern's contribution has no goal.
     goals = [] if given.without else goals_of(asked)
     if given.json:
         document = {
-            "schema": SCHEMA,
-            "commit": commit(),
             "bugs": [figures.document() for figures in asked],
             "contributions": [each.document() for each in those],
-            "goals": [
-                {"name": goal.name, "measured": goal.measured, "is_met": goal.is_met}
-                for goal in goals
-            ],
         }
-        sys.stdout.write(canonical_json(document))
+        _print_json(document, goals)
     return INTERRUPTED if interrupted else exit_code(goals)
+
+
+def _real(given: argparse.Namespace) -> int:
+    if unknown := sorted(set(given.bug) - REAL_BUGS.keys()):
+        raise UsageError(
+            f"The set real has no {', '.join(unknown)}: choose {', '.join(REAL_BUGS)}."
+        )
+    if (given.trials or 0) > 1 or given.without or given.fixed_budget:
+        raise UsageError("The set real has no --trials above 1, --without or --fixed-budget.")
+    bugs, store = [REAL_BUGS[name] for name in given.bug or REAL_BUGS], given.store.resolve()
+    budget_s = parse_duration_s(given.budget) if given.budget else 60 * BUDGET_MIN
+    with stoppable() as stop:
+        with suppress(Interrupted):
+            measure(
+                bugs if given.trials != 0 else [], store, stop, seed=given.seed, budget_s=budget_s,
+                with_fixed=given.fixed_trials > 0, resume=given.resume,
+            )  # fmt: skip
+        interrupted = stop.is_set()
+    results = results_of(read_searches(store / REAL_FILE))
+    asked = [each for each in results if each.bug in bugs]
+    for each in asked:
+        say(f"{each.bug.id}: {each.affected.outcome if each.affected else 'not measured yet'}")
+    if given.page:
+        trials = read_trials(store / _TRIALS_FILE)
+        others = [figures_of(bug, trials, budget_s=60 * GOAL_MIN) for bug in _ALL_BUGS.values()]
+        write_page(given.page, others, contributions=_contributions(trials), real=results)
+    goals = real_goals(asked)
+    if given.json:
+        _print_json({"bugs": [asdict(each) for each in asked]}, goals)
+    return INTERRUPTED if interrupted else exit_code(goals)
+
+
+def _contributions(trials: Sequence[Trial]) -> list[Contribution]:
+    return [
+        each
+        for bug in _ALL_BUGS.values()
+        if any(trial.bug == bug.id and trial.without for trial in trials)
+        for name in mix(bug)
+        if (each := contribution_of(name, bug, trials, patterns=remaining(name, bug)))
+    ]
+
+
+def _print_json(results: dict[str, Any], goals: Sequence[Goal]) -> None:
+    met = [{"name": goal.name, "measured": goal.measured, "is_met": goal.is_met} for goal in goals]
+    document = {"schema": SCHEMA, "commit": commit(), **results, "goals": met}
+    sys.stdout.write(canonical_json(document))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -236,7 +297,7 @@ class Bench:
         if bug.bug_set == "held-out" and any(
             trial.bug == bug.id for trial in read_trials(self.trials_file)
         ):
-            say(f"{bug.id}: already measured, and a held-out bug gets one trial.")
+            say(f"{bug.id}: already measured, and a bug of this set gets one trial.")
             return
         for seed in self.seeds:
             yield Wanted(

@@ -251,25 +251,26 @@ def test_the_page_calls_a_detection_unconfirmed_until_its_replay_decides(bench, 
     bench.verdicts = [verdict_of("INVALID", "duplicate")]
     bench("--bug", BUG.id, "--resume", "--page", str(page))
 
-    assert "found 0 of 1 tuning bugs" in page.read_text()
+    assert "found 0 of 1 seeded bugs" in page.read_text()
 
 
-def test_the_held_out_bugs_get_one_trial_and_lead_the_page(bench, tmp_path):
+def test_the_bugs_of_the_second_set_get_one_trial(bench, tmp_path):
     bench.verdicts = [verdict_of("VALID")] * 12
     bench("--set", "held-out", "--bug", HELD_OUT)
 
-    code, _ = bench("--set", "held-out", "--seed", "2", "--page", str(tmp_path / "power.md"))
+    code, _ = bench("--set", "second", "--seed", "2", "--page", str(tmp_path / "power.md"))
 
     assert (code, bench.searched) == (0, SPLIT["held-out"])
-    first_section = (tmp_path / "power.md").read_text().split("\n## ")[1]
-    assert "found 12 of 12 held-out bugs within 10 minutes" in first_section
+    real, second, *_ = (tmp_path / "power.md").read_text().split("\n## ")[1:]
+    assert real.startswith("Results on the real bugs")
+    assert "found 12 of 12 seeded bugs within 10 minutes" in second
 
 
 @pytest.mark.parametrize(
     ("words", "message"),
     [
-        (("--bug", HELD_OUT), "add --set held-out"),
-        (("--bug", BUG.id, HELD_OUT), "is in the set held-out, not tuning"),
+        (("--bug", HELD_OUT), "add --set second"),
+        (("--bug", BUG.id, HELD_OUT), "is in the set second, not tuning"),
         (("--set", "held-out", "--goes", "2"), "gets one trial"),
         (("--set", "held-out", "--without", "successor"), "gets one trial"),
     ],

@@ -1,0 +1,215 @@
+"""The searches of `bench power --set real`, and what their run folders show of each bug."""
+
+import math
+import re
+import sys
+import threading
+from collections import Counter
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from dataclasses import asdict, dataclass
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import Any, Literal
+
+from harness.campaigns.shared.coverage import methods_by_build
+from harness.cli.console import say
+from harness.core.cluster import ClusterSpec
+from harness.journals.run_dir import Journal, read_lines
+from harness.machine.derived_images import ensure_cluster_image
+from harness.machine.jacoco import Method
+from tests.bench._goals import Goal
+from tests.bench._power_trial import commit, document_of, remove_runs
+from tests.bench._real_bugs import REAL_BUGS, RealBug
+
+REAL_FILE = "real.jsonl"
+BUDGET_MIN = 20.0
+_GOAL_EXECUTED, _GOAL_FOUND = 15, 9
+_FIXED_S = 300.0
+"""A fixed release is searched for this long, or for one run more than its bug took to find."""
+_ONE_RUN_S = 150.0
+_TEXTS = ("run.json", "faults.jsonl", "verdict.json", "cluster/*/*.log", "clients/*.log")
+
+Outcome = Literal["found", "reported", "happened", "executed", "not executed"]
+"""Best first. `reported`: a verdict shows its sign, but no violation of its kind. `happened`: only
+a log shows it."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Sighting:
+    """What one search shows of one bug. `minutes` is from its start to the verdict of `run`."""
+
+    outcome: Outcome
+    run: str = ""
+    minutes: float | None = None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RealSearch:
+    """One line of real.jsonl. `bugs` has those that the release has, and those that it fixes."""
+
+    kafka: str
+    workload: str
+    seed: int
+    budget_s: float
+    commit: str
+    at_utc: str
+    verdicts: Mapping[str, int]
+    bugs: Mapping[str, Sighting]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RealResult:
+    """A bug with the latest search of each of its releases; None if there was none."""
+
+    bug: RealBug
+    affected: Sighting | None
+    fixed: Sighting | None
+
+    @property
+    def is_found(self) -> bool:
+        is_false_alarm = self.fixed is not None and self.fixed.outcome == "found"
+        return self.affected is not None and self.affected.outcome == "found" and not is_false_alarm
+
+    @property
+    def is_executed(self) -> bool:
+        return self.affected is not None and self.affected.outcome != "not executed"
+
+
+def read_searches(path: Path) -> list[RealSearch]:
+    return [
+        RealSearch(**{**line, "bugs": {k: Sighting(**v) for k, v in line["bugs"].items()}})
+        for line in (read_lines(path) if path.is_file() else ())
+    ]
+
+
+def results_of(searches: Sequence[RealSearch]) -> list[RealResult]:
+    latest = {(each.kafka, name): seen for each in searches for name, seen in each.bugs.items()}
+    return [
+        RealResult(
+            bug=bug, affected=latest.get((bug.affected, name)), fixed=latest.get((bug.fixed, name))
+        )
+        for name, bug in REAL_BUGS.items()
+    ]
+
+
+def real_goals(results: Sequence[RealResult]) -> list[Goal]:
+    """Return the goals, which apply only to the whole set."""
+    if len(results) < len(REAL_BUGS):
+        return []
+    executed, found = sum(r.is_executed for r in results), sum(r.is_found for r in results)
+    return [
+        Goal(name="real bugs whose code was executed", measured=executed, at_least=_GOAL_EXECUTED),
+        Goal(name="real bugs found", measured=found, at_least=_GOAL_FOUND),
+    ]
+
+
+def measure(
+    bugs: Sequence[RealBug],
+    store: Path,
+    stop: threading.Event,
+    *,
+    seed: int,
+    budget_s: float,
+    with_fixed: bool,
+    resume: bool,
+) -> None:
+    """Search each release and workload once. Raises Interrupted once `stop` is set."""
+    store.mkdir(parents=True, exist_ok=True)
+    path = store / REAL_FILE
+
+    earlier = 0 if resume else len(read_searches(path))
+
+    def search_once(kafka: str, workload: str, limit_s: float) -> None:
+        # The release that fixes one bug may have another.
+        made = (each for each in read_searches(path)[earlier:] if each.budget_s >= limit_s)
+        if any((each.kafka, each.workload) == (kafka, workload) for each in made):
+            say(f"{workload} on {kafka}: already measured.")
+            return
+        search = _search(kafka, workload, store, stop, seed=seed, budget_s=limit_s)
+        journal = Journal[Mapping[str, Any]](path)
+        journal.append(asdict(search), sync=True)
+        journal.close()
+
+    for kafka, workload in dict.fromkeys((bug.affected, bug.workload) for bug in bugs):
+        search_once(kafka, workload, budget_s)
+    needed_s: dict[tuple[str, str], float] = {}
+    for result in results_of(read_searches(path)) if with_fixed else ():
+        if result.bug in bugs and result.affected:
+            key, found_s = (
+                (result.bug.fixed, result.bug.workload),
+                60 * (result.affected.minutes or 0),
+            )
+            needed_s[key] = max(needed_s.get(key, _FIXED_S), found_s + _ONE_RUN_S)
+    for (kafka, workload), limit_s in needed_s.items():
+        search_once(kafka, workload, min(limit_s, budget_s))
+
+
+def _search(
+    kafka: str, workload: str, store: Path, stop: threading.Event, *, seed: int, budget_s: float
+) -> RealSearch:
+    ensure_cluster_image(ClusterSpec(kafka=kafka, coverage=True), say=say)
+    now = datetime.now(UTC)
+    folder = store / f"{now:%Y%m%dT%H%M%S}-{kafka}-{workload}-{seed}"
+    folder.mkdir()
+    command = [
+        *(sys.executable, "-m", "kafka_chaos", "search", "--kafka", kafka, "--workload", workload),
+        *("--known", "builtin", "--coverage", "--budget", f"{math.ceil(budget_s)}s"),
+        *("--seed", str(seed), "--json", "--store", str(folder)),
+    ]
+    log = folder / "search.log"
+    say(f"{workload} on {kafka}: at most {budget_s / 60:.1f} minutes; log: {log}")
+    document = document_of(f"The search of {workload} on {kafka}", command, log, stop)
+    runs = [folder / each["run"] for each in document["runs"] if each.get("run")]
+    forbidden = {each["run"]: set(each["forbidden"]) for each in document["found"]}
+    methods = [
+        m for (label, _), (own, _) in methods_by_build(runs).items() if label == kafka for m in own
+    ]
+    bugs = {
+        name: sighting(bug, runs, forbidden, methods, since_s=now.timestamp())
+        for name, bug in REAL_BUGS.items()
+        if bug.workload == workload and kafka in (bug.affected, bug.fixed)
+    }
+    remove_runs(folder, keep={*forbidden, *(each.run for each in bugs.values())})
+    for name, seen in bugs.items():
+        say(f"  {name}: {seen.outcome} {seen.run}")
+    return RealSearch(
+        kafka=kafka, workload=workload, seed=seed, budget_s=budget_s, commit=commit(),
+        at_utc=f"{now:%Y-%m-%d %H:%M}", bugs=bugs,
+        verdicts=dict(Counter(each["verdict"] for each in document["runs"])),
+    )  # fmt: skip
+
+
+def sighting(
+    bug: RealBug,
+    runs: Sequence[Path],
+    forbidden: Mapping[str, Collection[str]],
+    methods: Iterable[Method],
+    *,
+    since_s: float,
+) -> Sighting:
+    """`forbidden` has the forbidden anomalies by the name of a run."""
+    signed = [run for run in runs if _matches(bug.sign, _texts(run, _TEXTS))]
+    for run in signed:
+        anomalies = set(forbidden.get(run.name, ()))
+        if anomalies and (not bug.anomalies or anomalies.intersection(bug.anomalies)):
+            minutes = ((run / "verdict.json").stat().st_mtime - since_s) / 60
+            return Sighting(outcome="found", run=run.name, minutes=round(minutes, 1))
+    # Without its anomaly, the sign of such a bug is an ordinary event.
+    if signed and not bug.anomalies:
+        shown = [run for run in signed if _matches(bug.sign, _texts(run, ["verdict.json"]))]
+        return Sighting(outcome="reported" if shown else "happened", run=(shown or signed)[0].name)
+    entered = {f"{re.split(r'[.$]', m.owner)[-1]}.{m.name}" for m in methods if m.executed}
+    had_input = not bug.needs or any(_matches(bug.needs, _texts(run, _TEXTS)) for run in runs)
+    return Sighting(
+        outcome="executed" if had_input and entered >= {*bug.methods} else "not executed"
+    )
+
+
+def _texts(run: Path, patterns: Iterable[str]) -> Iterator[str]:
+    for pattern in patterns:
+        for path in sorted(run.glob(pattern)):
+            yield path.read_text(encoding="utf-8", errors="replace")
+
+
+def _matches(pattern: str, texts: Iterable[str]) -> bool:
+    return any(re.search(pattern, text) for text in texts)

@@ -1,0 +1,71 @@
+"""What `bench power --set real` counts as a find."""
+
+import re
+
+import pytest
+
+from harness.core.errors import UsageError
+from harness.core.version import numbers
+from harness.core.workload import WORKLOADS
+from harness.machine.jacoco import Method
+from tests.bench import power
+from tests.bench._power_real import RealSearch, Sighting, results_of, sighting
+from tests.bench._real_bugs import REAL_BUGS, RealBug
+from verifiers.checks.checker import CHECKERS
+
+BUG = RealBug(
+    id="BUG", area="", meaning="", affected="1", fixed="2", methods=("Inner.work",),
+    needs="the input", sign="the sign",
+)  # fmt: skip
+ENTERED = Method(owner="kafka.Outer$Inner", name="work", line=1, size=20, executed=5)
+
+
+@pytest.mark.parametrize("bug", REAL_BUGS.values(), ids=REAL_BUGS)
+def test_a_real_bug_names_what_exists(bug):
+    assert numbers(bug.affected) < numbers(bug.fixed)
+    assert bug.workload in WORKLOADS
+    assert set(bug.anomalies) <= set(CHECKERS)
+    assert not re.search(bug.sign, "")
+    assert bug.methods or bug.needs
+
+
+@pytest.mark.parametrize(
+    ("log", "verdict", "forbidden", "methods", "expected"),
+    [
+        ("the sign", "", ["lost-write"], [], "found"),
+        ("the input", "", ["lost-write"], [ENTERED], "executed"),
+        ("the sign", "the sign", [], [], "reported"),
+        ("the sign", "", [], [], "happened"),
+        ("", "", [], [ENTERED], "not executed"),
+        ("the input", "", [], [], "not executed"),
+    ],
+)
+def test_a_find_needs_a_violation_and_the_bugs_own_sign(
+    tmp_path, log, verdict, forbidden, methods, expected
+):
+    (tmp_path / "cluster" / "broker-1").mkdir(parents=True)
+    (tmp_path / "cluster" / "broker-1" / "server.log").write_text(log)
+    (tmp_path / "verdict.json").write_text(verdict)
+
+    seen = sighting(BUG, [tmp_path], {tmp_path.name: forbidden}, methods, since_s=0)
+
+    assert seen.outcome == expected
+
+
+@pytest.mark.parametrize(("on_fixed", "is_found"), [("executed", True), ("found", False)])
+def test_a_find_does_not_count_if_the_fixed_release_shows_the_same(on_fixed, is_found):
+    bug = next(iter(REAL_BUGS.values()))
+    searches = [
+        RealSearch(
+            kafka=kafka, workload=bug.workload, seed=1, budget_s=1, commit="", at_utc="",
+            verdicts={}, bugs={bug.id: Sighting(outcome=outcome)},
+        )
+        for kafka, outcome in ((bug.affected, "found"), (bug.fixed, on_fixed))
+    ]  # fmt: skip
+
+    assert results_of(searches)[0].is_found is is_found
+
+
+def test_an_unknown_real_bug_is_rejected(tmp_path):
+    with pytest.raises(UsageError, match="has no KAFKA-1:"):
+        power.main(["--set", "real", "--bug", "KAFKA-1", "--store", str(tmp_path)])
