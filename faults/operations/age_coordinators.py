@@ -1,5 +1,6 @@
 """Give the coordinators the history of an old cluster."""
 
+import time
 from collections import Counter
 from dataclasses import dataclass, replace
 from typing import ClassVar
@@ -17,6 +18,8 @@ from harness.core.time_limits import frequent_upkeep
 from harness.core.version import FIRST_ELECTIONS
 from harness.operations.operation import Operation, OperationRun
 
+_FIRST_S, _ROUND_S = 1.0, 8.0
+"""The other application reads the cluster's metadata again after each round."""
 _TOPICS = (OFFSETS_TOPIC, TRANSACTIONS_TOPIC)
 _COMPACTED_SOON = {"segment.ms": "1000", "min.cleanable.dirty.ratio": "0.01"}
 
@@ -31,7 +34,7 @@ class AgeCoordinators(Operation):
     application, with groups and transactional ids of its own. It commits offsets that expire
     after 3 s, runs classic groups and KIP-848 groups of up to 20 members, commits offsets in
     transactions, and describes and deletes all of these. Beside a share group it also runs share
-    groups. One write in ten has 0.5 to 1.2 MiB, so it fills or exceeds a batch.
+    groups. One write in 20 has 0.5 to 1.2 MiB, so it fills or exceeds a batch.
 
     Evidence: Kafka describes the topics' new settings, and both coordinators accept requests.
 
@@ -40,7 +43,8 @@ class AgeCoordinators(Operation):
     kept as usual, because Kafka promises nothing to a replica that misses them.
 
     Attributes:
-        pause_s: the time between the other application's rounds of about 50 requests, in seconds.
+        pause_s: how long each of the other application's threads waits between its tasks, in
+            seconds.
     """
 
     traits: ClassVar[FaultTraits] = FaultTraits(
@@ -56,7 +60,7 @@ class AgeCoordinators(Operation):
     }
     own_target: ClassVar[Target] = AllBrokers()
 
-    pause_s: float = 0.5
+    pause_s: float = 0.3
 
     def __post_init__(self) -> None:
         if self.pause_s < 0:
@@ -69,11 +73,16 @@ class AgeCoordinators(Operation):
         return with_broker_defaults(cluster, frequent_upkeep(cluster))
 
     def perform(self, run: OperationRun) -> None:
+        # Setting up can take long during a fault, and must not lengthen the run.
+        end_s = time.monotonic() + run.hold_s
         client, requests = run.cluster.operations, Counter[str]()
         topics = run.wait_until(client.topics, timeout_s=METADATA_S, what="the run's topics")
 
-        def have_both_responded() -> bool:
-            requests.update(client.act_as_tenant(f"tenant-{topics[0]}", run.random))
+        def have_both_responded(for_s: float = _FIRST_S) -> bool:
+            name = f"tenant-{topics[0]}"
+            requests.update(
+                client.act_as_tenant(name, run.random, for_s=for_s, pause_s=self.pause_s)
+            )
             return bool(requests["OffsetCommit"] and requests["InitProducerId"])
 
         # The first requests create the internal topics.
@@ -88,8 +97,8 @@ class AgeCoordinators(Operation):
         run.require(changes)
         run.begun(compacted=list(_TOPICS))
         requests.clear()
-        while run.is_held_after(self.pause_s):
-            have_both_responded()
+        while (left_s := end_s - time.monotonic()) > 0 and run.is_held_after(0):
+            have_both_responded(min(left_s, _ROUND_S))
         run.wait_until(have_both_responded, timeout_s=METADATA_S, what="the coordinators")
         run.require(restored)
         run.finished(requests=dict(sorted(requests.items())))

@@ -99,7 +99,9 @@ class OperationsAdmin(ChangeAdmin):
         producer.purge(blocking=False)
         return errors == [None] * records
 
-    def act_as_tenant(self, name: str, random: Random) -> Mapping[str, int]:
+    def act_as_tenant(
+        self, name: str, random: Random, *, for_s: float, pause_s: float
+    ) -> Mapping[str, int]:
         known = self.partitions()
         partitions = [key for key in known if key[0] in self._state.created]
         addresses = list(self.addresses().values())
@@ -108,7 +110,7 @@ class OperationsAdmin(ChangeAdmin):
             partitions=sorted(partitions), kafka=self._spec.kafka,
             has_share_groups=(SHARE_TOPIC, 0) in known,
         )  # fmt: skip
-        return tenant.act() if partitions and addresses else {}
+        return tenant.act(for_s=for_s, pause_s=pause_s) if partitions and addresses else {}
 
     def _replica_holders(self) -> Sequence[int]:
         return sorted(self._state.broker_ids())

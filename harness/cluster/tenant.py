@@ -5,10 +5,12 @@ errors, and leaves groups, offsets and transactional ids behind for the coordina
 """
 
 import struct
+import time
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from random import Random
 from typing import Any
 
@@ -20,6 +22,7 @@ from harness.cluster.flexible_requests import GroupMember
 from harness.core.grouping import by_key
 from harness.core.version import FIRST_CONSUMER_PROTOCOL, numbers
 from harness.core.view import Partition
+from harness.core.wait import pause
 
 _FIRST_LISTED_TRANSACTIONS = (3, 0)
 _TIMEOUT_S = 2.0
@@ -27,7 +30,7 @@ _NAMES = 6
 """Groups and transactional ids are used again, so that compaction has records to remove."""
 _BATCH_BYTES = 1 << 20
 """About the default of `message.max.bytes`, which limits a coordinator's batch."""
-_LARGE_SHARE = 0.1
+_LARGE_SHARE = 0.05
 _LONGEST_TOPIC = 249
 _LONGEST_METADATA = 4096
 _MAX_MEMBERS = 20
@@ -49,25 +52,42 @@ class Tenant:
     kafka: str
     has_share_groups: bool = False
     _succeeded: Counter[str] = field(default_factory=Counter)
+    _end_s: float = 0.0
 
-    def act(self) -> Mapping[str, int]:
-        """Do each kind of work once, and return the number of successful requests by API."""
+    def act(self, *, for_s: float, pause_s: float) -> Mapping[str, int]:
+        """Repeat each kind of work in its own thread, and return the successful requests by API."""
         # Tasks with the same prefix share their groups, so a group also changes its protocol.
-        tasks: list[tuple[Callable[[BrokerSocket, str], None], str]] = [
-            (self._commit, "offsets"),
-            (self._transact, "offsets"),
-            (self._join_classic_group, "members"),
-            (self._administer, self.random.choice(("offsets", "members"))),
+        tasks: list[tuple[_Task, tuple[str, ...]]] = [
+            (Tenant._commit, ("offsets",)),
+            (Tenant._transact, ("offsets",)),
+            (Tenant._join_classic_group, ("members",)),
+            (Tenant._administer, ("offsets", "members")),
         ]
         if numbers(self.kafka) >= FIRST_CONSUMER_PROTOCOL:
-            tasks.append((self._rebalance_consumer_group, "members"))
+            tasks.append((Tenant._rebalance_consumer_group, ("members",)))
         if self.has_share_groups:
-            tasks.append((self._use_share_group, "shared"))
-        for task, prefix in tasks:
-            group = f"{self.name}-{prefix}-{self.random.randrange(_NAMES)}"
+            tasks.append((Tenant._use_share_group, ("shared",)))
+        end_s = time.monotonic() + for_s
+        with ThreadPoolExecutor(len(tasks), "tenant") as executor:
+            counts = [
+                executor.submit(self._copy(end_s)._repeat, *task, pause_s=pause_s) for task in tasks
+            ]
+        return sum((each.result() for each in counts), Counter[str]())
+
+    def _copy(self, end_s: float) -> "Tenant":
+        random = Random(self.random.random())  # noqa: S311 (seeded, not a secret)
+        return replace(self, random=random, _succeeded=Counter(), _end_s=end_s)
+
+    def _repeat(self, task: "_Task", prefixes: Sequence[str], *, pause_s: float) -> Counter[str]:
+        while not self._is_over():
+            group = f"{self.name}-{self.random.choice(prefixes)}-{self.random.randrange(_NAMES)}"
             with suppress(OSError), self._coordinator(group, GROUP) as coordinator:
-                task(coordinator, group)
-        return +self._succeeded
+                task(self, coordinator, group)
+            pause(min(pause_s, self._end_s - time.monotonic()))
+        return self._succeeded
+
+    def _is_over(self) -> bool:
+        return time.monotonic() >= self._end_s
 
     def _commit(
         self, coordinator: BrokerSocket, group: str, member_id: str = "", generation: int = -1
@@ -126,7 +146,7 @@ class Tenant:
     def _use_share_group(self, coordinator: BrokerSocket, group: str) -> None:
         """Let members with different subscriptions come and go, and then change the empty group."""
         topic, number = self.random.choice(self.partitions)
-        members = {f"member-{n}": self._padded([topic])[: n + 1] for n in range(3)}
+        members = {f"member-{n}": [topic, *["missing"] * (n % 2)] for n in range(3)}
         for leaves in (False, True):
             for member, topics in members.items():
                 self._succeeded["ShareGroupHeartbeat"] += not flexible_requests.share_heartbeat(
@@ -223,7 +243,8 @@ class Tenant:
         )
 
     def _heartbeat(self, coordinator: BrokerSocket, member: GroupMember) -> None:
-        self._succeeded["ConsumerGroupHeartbeat"] += not member.heartbeat(coordinator)
+        if not self._is_over():
+            self._succeeded["ConsumerGroupHeartbeat"] += not member.heartbeat(coordinator)
 
     def _send(self, coordinator: BrokerSocket, request: Any) -> Any:  # noqa: ANN401 (kafka-python's classes)
         """Return the response, or None if it has an error for the request or for a partition."""
@@ -233,6 +254,9 @@ class Tenant:
             return None
         self._succeeded[request.name.removesuffix("Request")] += 1
         return response
+
+
+_Task = Callable[[Tenant, BrokerSocket, str], None]
 
 
 def _deletion(group: str) -> object:

@@ -58,8 +58,10 @@ class OperationsClient(Protocol):
     def fill(self, topic: str, *, records: int) -> bool:
         """Write records to a topic; return whether all were acknowledged at their first attempt."""
 
-    def act_as_tenant(self, name: str, random: Random) -> Mapping[str, int]:
-        """Use the coordinators once, with groups and transactional ids that begin with `name`.
+    def act_as_tenant(
+        self, name: str, random: Random, *, for_s: float, pause_s: float
+    ) -> Mapping[str, int]:
+        """Use the coordinators, with groups and transactional ids that begin with `name`.
 
         Returns the number of successful requests by API. It raises no error.
         """

@@ -63,7 +63,7 @@ class FakeOperations:
     def fill(self, topic: str, *, records: int) -> bool:
         return self.fills
 
-    def act_as_tenant(self, name: str, random: Any) -> Mapping[str, int]:
+    def act_as_tenant(self, name: str, random: Any, **times: float) -> Mapping[str, int]:
         return self.responses
 
     def undo_command(self, changes: Sequence[Change]) -> tuple[Any, Any]:

@@ -225,7 +225,7 @@ OPENINGS: Mapping[str, Recipe] = {
             **_QUICK_FAILOVERS, "targets": "transaction_coordinator_of", "epochs_left": 60,
             "takeover_share": 0.4, "duration": "45s",
         },
-        preferred={**_ONE_DOWN, "rate": "10"},
+        preferred={**_ONE_DOWN, "rate": "60"},
     ),
 }  # fmt: skip
 """The first runs of each workload, in this order.
