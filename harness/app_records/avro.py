@@ -1,9 +1,14 @@
-"""Encodes JSON records as Avro. Both plain JSON and Avro's JSON encoding of unions are accepted."""
+"""Encodes JSON records as Avro. Both plain JSON and Avro's JSON encoding are accepted.
+
+fastavro writes and reads the bytes. Its own JSON reader takes no plain JSON, and forgets the
+branch of a union.
+"""
 
 import json
+import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
-from datetime import date, datetime, time
+from datetime import UTC, date, datetime, time, timedelta
 from decimal import Decimal
 from io import BytesIO
 from pathlib import Path
@@ -11,164 +16,198 @@ from typing import Any
 from uuid import UUID
 
 import fastavro
-from confluent_kafka.schema_registry.avro import AvroSerializer
 from fastavro.schema import SchemaParseException, UnknownType
 from fastavro.validation import validate
 
-from harness.app_records.registry import PREFIX_BYTES, SERIALIZER_CONFIG
-from harness.app_records.schema import Source, misfit
-from harness.app_records.templates import read_text
+from harness.app_records.avro_files import MALFORMED, AvroFile
+from harness.app_records.registry import register_text
+from harness.app_records.schema import Source, Undecodable, misfit
 from harness.core.errors import UsageError
 
+_EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
+_TIMESTAMP = re.compile(r"(local-)?timestamp-(millis|micros|nanos)")
+_PER_SECOND = {"millis": 10**3, "micros": 10**6, "nanos": 10**9}
 _FROM_TEXT: Mapping[str, Callable[[str], object]] = {
-    "timestamp": datetime.fromisoformat, "local": datetime.fromisoformat,
-    "date": date.fromisoformat, "time": time.fromisoformat, "uuid": UUID,
+    "date": date.fromisoformat, "time-millis": time.fromisoformat,
+    "time-micros": time.fromisoformat,
 }  # fmt: skip
-"""By the first word of the logical type."""
-_NAMED = ("record", "enum", "fixed")
-_MALFORMED = (ValueError, TypeError, LookupError, ArithmeticError, EOFError, AttributeError)
+_RECORDS = ("record", "error")
+_LAST_RESORTS = ("double", "float", "null")
+"""Branches that lose precision, or whose error would say the least."""
 
 
 class AvroSchema:
-    """Implements `harness.app_records.schema.Schema`. The `references` define named types."""
+    """Implements `harness.app_records.schema.Schema`. The `references` define named types.
+
+    Attributes:
+        without_branch: the error for a record that does not name its branch, if it must.
+    """
 
     def __init__(self, document: Any, path: Path = Path(), references: Sequence[Any] = ()) -> None:  # noqa: ANN401 (JSON)
-        self._document, self._path = document, path
-        self.source = Source(kind="AVRO", texts=[json.dumps(document)])
-        self._named: dict[str, Any] = {}
-        for each in (*references, document):
-            self._parsed = fastavro.parse_schema(each, self._named)
+        self._path, self.source = path, Source(kind="AVRO", texts=[json.dumps(document)])
+        self.without_branch: UsageError | None = None
+        self._parsed, self._named = _parsed([*references, document])
+        plain = json.loads(
+            json.dumps([*references, document]),
+            object_hook=lambda each: {k: v for k, v in each.items() if k != "logicalType"},
+        )
+        self._without_logical_types = _parsed(plain)[0]
 
     def encode(self, text: bytes) -> bytes:
-        fastavro.schemaless_writer(buffer := BytesIO(), self._parsed, self._datum(text))
+        value = json.loads(text, parse_float=Decimal)
+        if self.without_branch and self._named_branch(value, self._parsed) is None:
+            raise self.without_branch
+        datum = self._convert(value, self._parsed, "")
+        fastavro.schemaless_writer(buffer := BytesIO(), self._parsed, datum)
         return buffer.getvalue()
 
-    def decode(self, content: bytes) -> bytes:
-        with suppress(*_MALFORMED, MemoryError):
-            datum = fastavro.schemaless_reader(BytesIO(content), self._parsed)
-            return json.dumps(datum, default=str).encode()
-        return b""
+    def decode(self, content: bytes) -> object:
+        # Python has no date for some valid timestamps, such as Long.MAX_VALUE.
+        for schema in (self._parsed, self._without_logical_types):
+            with suppress(*MALFORMED, EOFError, MemoryError):
+                return fastavro.schemaless_reader(BytesIO(content), schema)
+        raise Undecodable
 
-    def register(self, text: bytes, client: Any, context: Any) -> bytes:  # noqa: ANN401 (confluent-kafka's)
-        serialize: Any = AvroSerializer(client, json.dumps(self._document), conf=SERIALIZER_CONFIG)
-        return bytes(serialize(self._datum(text), context)[:PREFIX_BYTES])
+    def register(self, topic: str, _text: bytes, client: Any) -> bytes:  # noqa: ANN401 (confluent-kafka's)
+        return register_text(topic, self.source, client)
 
-    def _datum(self, text: bytes) -> Any:  # noqa: ANN401 (any Avro value)
-        return self._convert(json.loads(text), self._parsed, "")
+    def _convert(self, value: Any, schema: Any, field: str, *, is_default: bool = False) -> Any:  # noqa: ANN401 (JSON)
+        def part(value: object, schema: object, field: str) -> object:
+            return self._convert(value, schema, field, is_default=is_default)
 
-    def _convert(self, value: Any, schema: Any, field: str) -> Any:  # noqa: ANN401 (JSON)
         if isinstance(schema, list):
-            return self._union(value, schema, field)
-        if isinstance(schema, str):
-            schema = self._named.get(schema, {"type": schema})
+            return self._union(value, schema, field, is_default=is_default)
+        schema = self._definition(schema)
         kind = schema["type"]
-        if kind == "record" and isinstance(value, dict):
-            return dict(self._fields(value, schema, field and f"{field}."))
+        if kind in _RECORDS and isinstance(value, dict):
+            return dict(self._fields(value, schema, field and f"{field}.", is_default=is_default))
         if kind == "array" and isinstance(value, list):
-            return [self._convert(v, schema["items"], f"{field}[{n}]") for n, v in enumerate(value)]
+            return [part(v, schema["items"], f"{field}[{n}]") for n, v in enumerate(value)]
         if kind == "map" and isinstance(value, dict):
-            return {k: self._convert(v, schema["values"], f"{field}.{k}") for k, v in value.items()}
-        with suppress(*_MALFORMED):
-            datum = _scalar(value, schema)
-            if kind not in ("record", "array", "map") and validate(
-                datum, schema, raise_errors=False
-            ):
+            return {k: part(v, schema["values"], f"{field}.{k}") for k, v in value.items()}
+        with suppress(*MALFORMED):
+            datum = _scalar(value, schema, is_default=is_default)
+            if not isinstance(value, list | dict) and validate(datum, schema, raise_errors=False):
                 return datum
-        expected = " or ".join(schema.get("symbols", ())) or schema.get("logicalType", kind)
         subject = f"the field {field}" if field else "the record"
-        raise misfit(self._path, f"{subject} is {json.dumps(value)}, but must be {expected}")
+        shown = json.dumps(value, default=float)
+        raise misfit(self._path, f"{subject} is {shown}, but must be {_expected(schema)}")
 
-    def _fields(self, value: Mapping[str, Any], schema: Any, prefix: str) -> Iterator[Any]:  # noqa: ANN401 (JSON)
+    def _fields(self, value: Any, schema: Any, prefix: str, *, is_default: bool) -> Iterator[Any]:  # noqa: ANN401 (JSON)
         fields = {each["name"]: each for each in schema["fields"]}
         for name in (name for name in value if name not in fields):
             known = ", ".join(fields)
             raise misfit(self._path, f"it has no field {prefix}{name}, but only {known}")
         for name, field in fields.items():
-            is_nullable = isinstance(field["type"], list) and "null" in field["type"]
-            if name in value:
-                yield name, self._convert(value[name], field["type"], prefix + name)
-            elif "default" not in field and not is_nullable:
+            kind, is_given = field["type"], name in value
+            is_nullable = isinstance(kind, list) and "null" in map(_branch_name, kind)
+            if not (is_given or is_nullable or "default" in field):
                 raise misfit(self._path, f"the field {prefix}{name} is missing")
+            own = value[name] if is_given else field.get("default")
+            path = prefix + name if is_given else f"{prefix}{name} (by its default)"
+            yield name, self._convert(own, kind, path, is_default=is_default or not is_given)
 
-    def _union(self, value: Any, branches: Sequence[Any], field: str) -> Any:  # noqa: ANN401 (JSON)
-        names = [b if isinstance(b, str) else b.get("name", b["type"]) for b in branches]
-        for name, branch in zip(names, branches, strict=True):
-            if isinstance(value, dict) and list(value) in ([name], [name.rpartition(".")[2]]):
-                datum = self._convert(next(iter(value.values())), branch, field)
-                return (name, datum) if name in self._named else datum
-        # The error of the last branch is reported, and that of null would say the least.
-        *others, last = sorted(branches, key=lambda branch: branch != "null")
-        for branch in others:
-            with suppress(UsageError):
-                return self._convert(value, branch, field)
-        return self._convert(value, last, field)
+    def _union(self, value: Any, branches: Any, field: str, *, is_default: bool) -> Any:  # noqa: ANN401 (JSON)
+        """Return the name of the branch and its datum, which is fastavro's notation."""
+        if not is_default and (named := self._named_branch(value, branches)) is not None:
+            return _branch_name(named), self._convert(next(iter(value.values())), named, field)
+        fitting, errors = list[tuple[Any, Any]](), []
+        for branch in branches if is_default else sorted(branches, key=_rank):
+            if fitting and self._definition(branch)["type"] not in _RECORDS:
+                continue
+            try:
+                fitting.append((branch, self._convert(value, branch, field, is_default=is_default)))
+            except UsageError as error:
+                errors.append(error)
+        if not fitting:
+            raise errors[0] if errors else misfit(self._path, f"the union {field} has no branch")
+        records = [_branch_name(b) for b, _ in fitting if self._definition(b)["type"] in _RECORDS]
+        if records[1:] and not is_default:
+            raise misfit(
+                self._path,
+                f"{field or 'the record'} could be {' or '.join(records)}, so name its type, as in "
+                f'{{"{records[0]}": {{…}}}}',
+            )
+        return _branch_name(fitting[0][0]), fitting[0][1]
+
+    def _named_branch(self, value: object, branches: Sequence[Any]) -> Any:  # noqa: ANN401 (JSON)
+        """Return the branch of a value in Avro's JSON encoding, such as `{"int": 1}`, or None."""
+        if not isinstance(value, dict) or len(value) != 1:
+            return None
+        named = [b for b in branches if _branch_name(b) in value] or [
+            b for b in branches if _branch_name(b).rpartition(".")[2] in value
+        ]
+        return named[0] if len(named) == 1 else None
+
+    def _definition(self, schema: Any) -> Any:  # noqa: ANN401 (JSON)
+        return self._named.get(schema, {"type": schema}) if isinstance(schema, str) else schema
 
 
-def _scalar(value: object, schema: Mapping[str, Any]) -> object:
-    logical, is_binary = schema.get("logicalType", ""), schema["type"] in ("bytes", "fixed")
-    if logical == "decimal":
-        return Decimal(str(value))
+def _parsed(documents: Sequence[Any]) -> tuple[Any, dict[str, Any]]:
+    """Return the last schema and the named types. Like a registry, accept any default."""
+    named: dict[str, Any] = {}
+    schemas = [fastavro.parse_schema(d, named, _ignore_default_error=True) for d in documents]
+    return schemas[-1], named
+
+
+def _branch_name(schema: Any) -> str:  # noqa: ANN401 (JSON)
+    return schema if isinstance(schema, str) else str(schema.get("name", schema["type"]))
+
+
+def _rank(branch: object) -> int:
+    name = _branch_name(branch)
+    return _LAST_RESORTS.index(name) if name in _LAST_RESORTS else -1
+
+
+def _expected(schema: Mapping[str, Any]) -> str:
+    kind, logical = schema["type"], schema.get("logicalType")
+    if kind in ("bytes", "fixed") and logical == "decimal":
+        return f"decimal({schema['precision']}, {schema.get('scale', 0)})"
+    if kind in ("bytes", "fixed"):
+        size = f"{schema['size']} " if "size" in schema else ""
+        return f"{size}bytes, each as one character up to \\u00ff"
+    return " or ".join(schema.get("symbols", ())) or str(logical or kind)
+
+
+def _scalar(value: object, schema: Mapping[str, Any], *, is_default: bool) -> object:
+    kind, logical = schema["type"], schema.get("logicalType", "")
+    if kind in ("bytes", "fixed") and logical == "decimal" and not is_default:
+        return _decimal(value, schema.get("scale", 0))
+    is_number = isinstance(value, Decimal) or value in ("NaN", "Infinity", "-Infinity")
+    if kind in ("float", "double") and is_number:
+        return float(str(value))
     if not isinstance(value, str):
         return value
-    if is_binary:
-        return (
-            UUID(value).bytes
-            if logical == "uuid" or (schema.get("size"), len(value)) == (16, 36)
-            else value.encode()
-        )
-    return _FROM_TEXT.get(logical.partition("-")[0], str)(value)
+    if kind in ("bytes", "fixed"):
+        is_uuid = len(value) in (32, 36) and (logical == "uuid" or schema.get("size") == 16)
+        return UUID(value).bytes if is_uuid else value.encode("latin-1")
+    if kind == "long" and (unit := _TIMESTAMP.fullmatch(logical)):
+        moment = datetime.fromisoformat(value)
+        moment = moment if moment.tzinfo and not unit[1] else moment.replace(tzinfo=UTC)
+        return (moment - _EPOCH) // timedelta(microseconds=1) * _PER_SECOND[unit[2]] // 10**6
+    value.encode()  # JSON permits half of a surrogate pair, and UTF-8 does not.
+    return _FROM_TEXT.get(logical, str)(value) if kind in ("int", "long") else value
+
+
+def _decimal(value: object, scale: int) -> Decimal:
+    """Printable text is a number or a mistake. Any other has the bytes of Avro's JSON encoding."""
+    if isinstance(value, str) and not (value.isascii() and value.isprintable()):
+        return Decimal(f"{int.from_bytes(value.encode('latin-1'), signed=True)}E-{scale}")
+    return Decimal(str(value))
 
 
 def load(path: Path, text: str, name: str) -> AvroSchema:
-    """Types that the file does not define are taken from the .avsc files beside it."""
     try:
-        document = json.loads(text)
-        known = {**_types_beside(path), **dict(_definitions(document))}
-        if name or isinstance(document, list):
-            own = [full for full, _ in _definitions(document)]
-            chosen = [full for full in own if name in ("", full, full.rpartition(".")[2])]
-            if len(chosen) != 1:
-                raise UsageError(f"Write {path.name}#NAME with one of: {', '.join(own)}.")
-            document = chosen[0]
-        imports = {full: [json.dumps(definition)] for full, definition in known.items()}
-        schema = AvroSchema(_inlined(document, known, ""), path)
-        texts = [*imports.get(str(document), [text]), *schema.source.texts]
-        schema.source = Source(kind="AVRO", texts=texts, imports=imports)
-    except UnknownType as error:
-        raise UsageError(f"No .avsc file in {path.parent} defines the type {error}.") from error
-    except (*_MALFORMED, SchemaParseException, RecursionError) as error:
-        raise UsageError(f"{path} is not an Avro schema: {error}.") from error
+        file = AvroFile(path, text)
+        root = file.root(name)
+        schema = AvroSchema(file.inlined(root), path)
+    except (*MALFORMED, SchemaParseException, UnknownType) as error:
+        reason = f"{error} is missing" if isinstance(error, KeyError) else error
+        raise UsageError(f"{path} is not an Avro schema: {reason}.") from error
+    if file.is_bundle and isinstance(root, list):
+        hint = ' If it is a union, name the type in the record: {"NAME": {…}}.'
+        schema.without_branch = file.choice(otherwise=hint)
+    imports = {full: [json.dumps(definition)] for full, definition in file.used.items()}
+    texts = [*imports.get(str(root), [json.dumps(root)]), *schema.source.texts]
+    schema.source = Source(kind="AVRO", texts=texts, imports=imports)
     return schema
-
-
-def _types_beside(path: Path) -> dict[str, Any]:
-    types: dict[str, Any] = {}
-    for other in sorted(path.parent.glob("*.avsc")):
-        with suppress(UsageError, *_MALFORMED):
-            types.update(_definitions(json.loads(read_text(str(other), other.name))))
-    return types
-
-
-def _full_name(name: str, namespace: str) -> str:
-    return name if "." in name or not namespace else f"{namespace}.{name}"
-
-
-def _definitions(document: Any) -> Iterator[tuple[str, Any]]:  # noqa: ANN401 (JSON)
-    for each in document if isinstance(document, list) else [document]:
-        if isinstance(each, dict) and each.get("type") in _NAMED:
-            yield _full_name(each["name"], each.get("namespace", "")), each
-
-
-def _inlined(schema: Any, unused: dict[str, Any], namespace: str) -> Any:  # noqa: ANN401 (JSON)
-    """Put the definition of each named type where it is first used, as a registry needs it."""
-    if isinstance(schema, list):
-        return [_inlined(each, unused, namespace) for each in schema]
-    if isinstance(schema, str):
-        definition = unused.get(_full_name(schema, namespace))
-        return _inlined(definition, unused, "") if definition else schema
-    if schema.get("type") in _NAMED:
-        name = _full_name(schema["name"], schema.get("namespace", namespace))
-        unused.pop(name, None)
-        namespace = name.rpartition(".")[0]
-    nested = ("type", "fields", "items", "values")
-    return {k: _inlined(v, unused, namespace) if k in nested else v for k, v in schema.items()}

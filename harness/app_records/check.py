@@ -4,16 +4,21 @@ import json
 import re
 from difflib import get_close_matches
 from itertools import chain
+from pathlib import Path
 
 from harness.app_records import templates
 from harness.app_records.finder import IdFinder
 from harness.app_records.numbers import NUMBER_FORMS, integers_in
-from harness.app_records.render import InputRecord, Renderer
-from harness.app_records.schema import load_schema
+from harness.app_records.render import NO_KEY, InputRecord, Renderer
+from harness.app_records.schema import Undecodable, load_schema
 from harness.app_records.templates import PLACEHOLDERS, SAMPLE_RUN
 from harness.core.app import FEED
 from harness.core.app_formats import DEFAULT_RECORD, AppFormats, InputFormat
 from harness.core.errors import UsageError
+
+_LIKE_NO_KEY = ("none", "null", "nil", "~")
+_SAMPLES = 3
+"""A float may hold one id by chance."""
 
 
 def sample_records(formats: AppFormats) -> dict[str, InputRecord]:
@@ -23,11 +28,18 @@ def sample_records(formats: AppFormats) -> dict[str, InputRecord]:
     samples = {}
     for topic, own in formats.inputs.items():
         of_topic = f" for {topic}" if len(formats.inputs) > 1 and topic != FEED else ""
+        if own.key != NO_KEY and own.key.strip().lower() in _LIKE_NO_KEY:
+            raise UsageError(
+                f"--app-key{of_topic} would give every record the text {own.key} as its key. For "
+                f"records without a key, write {NO_KEY}."
+            )
         for flag, template in _by_flag(own):
             _check_text(f"{flag}{of_topic}", template, formats)
         if not templates.is_function(own.record):
             _check_json(f"--app-record{of_topic}", topic, formats)
             samples[topic] = Renderer(formats, topic, SAMPLE_RUN)(0)
+            if topic in formats.schemas:
+                _check_encoded(f"--app-record{of_topic}", topic, formats)
     return samples
 
 
@@ -82,3 +94,20 @@ def _check_json(subject: str, topic: str, formats: AppFormats) -> None:
                 f"are not valid JSON ({error}). {{id}}, {{uuid}} and {{now}} are text, and need "
                 f"double quotes, as in {DEFAULT_RECORD}."
             ) from error
+
+
+def _check_encoded(subject: str, topic: str, formats: AppFormats) -> None:
+    """Decode the bytes of some records, in which the template's id must have survived."""
+    path, render = formats.schemas[topic], Renderer(formats, topic, SAMPLE_RUN)
+    for value in range(_SAMPLES):
+        try:
+            decoded = load_schema(path).decode(render(value).value)
+        except Undecodable as error:
+            raise UsageError(f"{subject} gives bytes that {path} does not decode.") from error
+        has_id = templates.has_id(formats.inputs[topic].record)
+        if has_id and value not in IdFinder(formats, SAMPLE_RUN).in_fields(decoded):
+            raise UsageError(
+                f"The id of {subject} is not in the bytes that {Path(path).name} makes of it. Put "
+                "it in a field that keeps it unchanged, such as a string or an integer, and not "
+                "in a float, a decimal or a time."
+            )

@@ -1,11 +1,12 @@
 """Finds the ids of a run in the outputs of a program."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
+from contextlib import suppress
 from typing import Any
 
 from harness.app_records.numbers import NUMBER_FORMS, integers_in
 from harness.app_records.registry import Registry, is_framed
-from harness.app_records.schema import load_schema, schema_module
+from harness.app_records.schema import Undecodable, load_schema, schema_module
 from harness.app_records.templates import placeholders_in
 from harness.core.app import id_of, values_of_ids
 from harness.core.app_formats import AppFormats
@@ -56,20 +57,27 @@ class IdFinder:
         parts = [key, value, *(content or b"" for _, content in message.headers() or ())]
         if not self.forms:
             return self.in_text(b"\0".join(parts))
-        decoded = [self._registry.decode(key) if self._registry else b"", self._decode(message)]
+        decoded = []
+        with suppress(Undecodable):
+            decoded.append(self._registry and self._registry.decode(key, is_key=True))
+        with suppress(Undecodable):
+            decoded.append(self._decode(message))
         # Four letters can have the bits of an id, so binary integers are the last resort.
         binary = (int.from_bytes(part) for part in parts if len(part) in (4, 8))
-        text = b"\0".join([*parts, *decoded])
-        return self.in_text(text) or list(dict.fromkeys(self._of_numbers(binary)))
+        return self.in_fields([parts, decoded]) or list(dict.fromkeys(self._of_numbers(binary)))
 
-    def _decode(self, message: Any) -> bytes:  # noqa: ANN401 (as above)
+    def in_fields(self, record: object) -> list[int]:
+        """Return the distinct values in a result of `Schema.decode`."""
+        return self.in_text(b"\0".join(_texts(record)))
+
+    def _decode(self, message: Any) -> object:  # noqa: ANN401 (as above)
         value, schemas = message.value() or b"", self._formats.schemas
         if self._registry and is_framed(value):
             return self._registry.decode(value)
         if path := schemas.get(message.topic()):
             return load_schema(path).decode(value)
-        is_protobuf = any(path.partition("#")[0].endswith(".proto") for path in schemas.values())
-        return bytes(schema_module("protobuf").fields_of(value)) if is_protobuf else b""
+        is_protobuf = any(load_schema(path).source.kind == "PROTOBUF" for path in schemas.values())
+        return schema_module("protobuf").fields_of(value) if is_protobuf else None
 
     def _of_numbers(self, numbers: Iterable[int]) -> list[int]:
         values = []
@@ -81,3 +89,15 @@ class IdFinder:
                 elif name == "number" and not self.doubt:
                     self._lookalikes.add(number)
         return values
+
+
+def _texts(value: object) -> Iterator[bytes]:
+    if isinstance(value, bytes):
+        yield value
+    elif isinstance(value, dict | list):
+        for part in (*value, *value.values()) if isinstance(value, dict) else value:
+            yield from _texts(part)
+    else:
+        # A double holds an id exactly, and Protobuf's Struct has no other numbers.
+        is_whole = isinstance(value, float) and value.is_integer()
+        yield (f"{value:.0f}" if is_whole else str(value)).encode(errors="replace")

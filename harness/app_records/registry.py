@@ -7,13 +7,13 @@ from http import HTTPStatus
 from itertools import product
 from typing import Any
 
-from harness.app_records.schema import Schema, Source, schema_module
+from harness.app_records.schema import Schema, Source, Undecodable, schema_module
+from harness.app_records.schema_files import parse_json
 from harness.core.command_secrets import with_passwords
 from harness.core.errors import ClusterBroken, UsageError
 
 PREFIX_BYTES = 5
 """A zero and the schema's id. For Protobuf, the message's position in its file follows."""
-SERIALIZER_CONFIG: dict[str, Any] = {"subject.name.strategy.type": "TOPIC"}
 
 _REQUEST_S = 10
 _RETRY_S = 60.0
@@ -33,7 +33,7 @@ class Registry:
 
         config = {"url": with_passwords(url), "timeout": _REQUEST_S, "max.retries": 0}
         self._client: Any = SchemaRegistryClient(config)
-        self._decoders: dict[int, Callable[[bytes], bytes]] = {}
+        self._decoders: dict[int, Callable[[bytes], object] | None] = {}
 
     def close(self) -> None:
         self._client.__exit__()
@@ -74,16 +74,16 @@ class Registry:
 
     def register(self, topic: str, schema: Schema, sample: bytes) -> bytes:
         """Register the schema of a topic's values, and return their prefix."""
-        from confluent_kafka.serialization import MessageField, SerializationContext
-
         with _request(f"register the schema of {topic}"):
-            context = SerializationContext(topic, MessageField.VALUE)
-            return schema.register(sample, self._client, context)
+            return schema.register(topic, sample, self._client)
 
-    def decode(self, content: bytes) -> bytes:
-        """Return the fields of a record as text; empty if it has no registered schema."""
+    def decode(self, content: bytes, *, is_key: bool = False) -> object:
+        """Decode a record as `Schema.decode` does, but Protobuf only as a list of its values.
+
+        A key with an unknown schema id is Undecodable, as a binary integer also starts with 0.
+        """
         if not is_framed(content):
-            return b""
+            raise Undecodable
         schema_id = int.from_bytes(content[1:PREFIX_BYTES])
         if schema_id not in self._decoders:
             import tenacity
@@ -92,11 +92,16 @@ class Registry:
                 retry=tenacity.retry_if_exception_type(ClusterBroken), wait=tenacity.wait_fixed(1),
                 stop=tenacity.stop_after_delay(_RETRY_S), reraise=True,
             )(self._decoder, schema_id)  # fmt: skip
-        return self._decoders[schema_id](content[PREFIX_BYTES:])
+        if decoder := self._decoders[schema_id]:
+            return decoder(content[PREFIX_BYTES:])
+        if is_key:
+            raise Undecodable
+        raise UsageError(f"The schema registry does not have the schema {schema_id} of an output.")
 
-    def _decoder(self, schema_id: int) -> Callable[[bytes], bytes]:
+    def _decoder(self, schema_id: int) -> Callable[[bytes], object] | None:
         with _request(f"return the schema {schema_id} of an output"):
-            schema = self._client.get_schema(schema_id)
+            if (schema := _or_none(self._client.get_schema, schema_id)) is None:
+                return None
             references = dict(self._references(schema))
         # Apicurio omits the type of a schema.
         if not schema.schema_str.lstrip().startswith(("{", "[", '"')):
@@ -105,7 +110,7 @@ class Registry:
             )
         document = json.loads(schema.schema_str)
         if schema.schema_type == "JSON" or "$schema" in document:
-            return bytes
+            return lambda content: schema_module("json_schema").decode(content)
         defined = list(map(json.loads, references.values()))
         avro: Schema = self._avro.AvroSchema(document, references=defined)
         return avro.decode
@@ -117,8 +122,16 @@ class Registry:
             yield reference.name, referenced.schema_str
 
 
+def register_text(topic: str, source: Source, client: Any) -> bytes:  # noqa: ANN401 (confluent-kafka's)
+    """Register the form of a schema that has no references, and return the records' prefix."""
+    from confluent_kafka.schema_registry import Schema as RegistrySchema
+
+    schema = RegistrySchema(source.texts[-1], source.kind)
+    return int(client.register_schema(f"{topic}-value", schema)).to_bytes(PREFIX_BYTES)
+
+
 def _content(text: str) -> object:
-    return json.loads(text) if text.lstrip().startswith(("{", "[")) else text.split()
+    return parse_json(text) if text.lstrip().startswith(("{", "[")) else text.split()
 
 
 def _or_none(request: Callable[..., Any], *arguments: object) -> Any:  # noqa: ANN401 (confluent-kafka's)

@@ -1,6 +1,7 @@
 """Loads the schema of `--app-schema`. Its libraries are in the optional extra `schemas`."""
 
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import cache
 from importlib import import_module
@@ -8,10 +9,19 @@ from pathlib import Path
 from types import ModuleType
 from typing import Any, Protocol
 
+from harness.app_records.schema_files import parse_json
 from harness.app_records.templates import read_text
 from harness.core.errors import EnvironmentBroken, UsageError
 
-_MODULES = {".avsc": "avro", ".avro": "avro", ".proto": "protobuf", ".json": "json_schema"}
+_MODULES = {
+    ".avsc": "avro", ".avro": "avro", ".avdl": "avro", ".avpr": "avro", ".proto": "protobuf",
+    ".json": "json_schema",
+}  # fmt: skip
+_BY_SCHEMA_TYPE = {"AVRO": "avro", "PROTOBUF": "protobuf", "JSON": "json_schema"}
+
+
+class Undecodable(ValueError):
+    """A record does not have the format of a schema."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -20,7 +30,8 @@ class Source:
 
     Attributes:
         kind: the registry's name of the format.
-        texts: its equivalent forms, starting with that of the file.
+        texts: its equivalent forms, starting with that of the file. The last has no references,
+            except in Protobuf.
         imports: the texts of what it may refer to, by the name of the reference.
         position: the bytes that follow the schema's id in a record.
     """
@@ -37,11 +48,15 @@ class Schema(Protocol):
     def encode(self, text: bytes) -> bytes:
         """Encode a JSON record, or raise a UsageError that names the field that does not fit."""
 
-    def decode(self, content: bytes) -> bytes:
-        """Return the fields of an encoded record as text; empty if it has another format."""
+    def decode(self, content: bytes) -> object:
+        """Return a record without a registry's prefix as dicts, lists and scalars.
 
-    def register(self, text: bytes, client: Any, context: Any) -> bytes:  # noqa: ANN401 (confluent-kafka's)
-        """Serialize a JSON record for a registry, and return the bytes before its encoding."""
+        Bytes stay bytes, Avro's logical types become Python's, and a Protobuf enum is its number.
+        Raises Undecodable.
+        """
+
+    def register(self, topic: str, text: bytes, client: Any) -> bytes:  # noqa: ANN401 (confluent-kafka's)
+        """Register it for a topic with records like the JSON `text`, and return their prefix."""
 
 
 def misfit(path: Path, reason: object) -> UsageError:
@@ -63,8 +78,22 @@ def load_schema(location: str) -> Schema:
     """Read `FILE` or `FILE#Name`, or raise UsageError."""
     file, _, name = location.partition("#")
     if (module := _MODULES.get(Path(file).suffix.lower())) is None:
-        raise UsageError(f"The schema {file} must end in .avsc, .proto or, for JSON Schema, .json.")
-    schema: Schema = schema_module(module).load(
-        Path(file), read_text(file, f"The schema {file}"), name
-    )
+        raise UsageError(
+            f"The schema {file} must end in .avsc, .avdl, .avpr, .proto or, for JSON Schema, .json."
+        )
+    module, text = _unwrapped(module, read_text(file, f"The schema {file}"))
+    schema: Schema = schema_module(module).load(Path(file), text, name)
     return schema
+
+
+def _unwrapped(module: str, text: str) -> tuple[str, str]:
+    """Return the module and the schema of a file, which may be the response of a registry."""
+    with suppress(ValueError, TypeError, LookupError, RecursionError):
+        response = parse_json(text)
+        if isinstance(response["schema"], str) and "type" not in response:
+            # The type is left out for Avro, and by Apicurio for every format.
+            inner = response["schema"]
+            is_json = inner.lstrip().startswith(("{", "[", '"'))
+            guess = "PROTOBUF" if not is_json else "JSON" if '"$schema"' in inner else "AVRO"
+            return _BY_SCHEMA_TYPE[response.get("schemaType", guess)], inner
+    return module, text

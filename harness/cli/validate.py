@@ -1,5 +1,6 @@
 """The `validate` command."""
 
+import json
 from dataclasses import asdict
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -7,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 import typer
 
 from harness.app_records.check import sample_records, template_warnings
+from harness.app_records.schema import load_schema
 from harness.cli import console
 from harness.cli.file_kinds import kind_of_file
 from harness.cli.nightly import explicit_flags
@@ -154,6 +156,10 @@ def _print_records(formats: AppFormats) -> dict[str, dict[str, str]]:
         records[topic] = {name: shown(each) for name, each in parts.items() if each is not None}
         if schema := formats.schemas.get(topic):
             records[topic]["encoded"] = f"{len(record.value):,} bytes, by {Path(schema).name}"
+            records[topic]["decoded"] = json.dumps(
+                load_schema(schema).decode(record.value),
+                default=lambda value: shown(value) if isinstance(value, bytes) else str(value),
+            )
         console.say(f"A record of {'the feed' if topic == FEED else topic}:")
         for name, text in records[topic].items():
             console.say(f"- {name}: {text}")

@@ -4,12 +4,16 @@ import json
 import re
 import threading
 from http.server import BaseHTTPRequestHandler, HTTPServer
+from types import SimpleNamespace
 from urllib.parse import unquote, urlsplit
 
 import pytest
 
+from harness.app_records.finder import IdFinder
+from harness.app_records.numbers import NUMBER_FORMS
 from harness.app_records.schema import load_schema
 from harness.cli.settings import scenario_of
+from harness.core.app_formats import AppFormats, InputFormat
 from harness.core.errors import UsageError
 from harness.run.app.preparation import register_schemas
 
@@ -53,7 +57,11 @@ class Registry(HTTPServer):
 
 class Handler(BaseHTTPRequestHandler):
     def do_GET(self):
-        _, _, subject, _, *version = self.path_parts()
+        _, kind, subject, *rest = self.path_parts()
+        if kind == "schemas":
+            self.answer(next((s for s in self.server.schemas if str(s["id"]) == rest[0]), None))
+            return
+        version = rest[1:]
         versions = self.server.of(subject)
         self.answer(versions[int(version[0]) - 1] if version else [v["version"] for v in versions])
 
@@ -176,3 +184,17 @@ def test_the_position_of_a_message_is_that_of_confluents_serializer(tmp_path, pr
     registered = prefix(f"many.proto#M{99 - index}", is_own=True)
 
     assert registered[10:] == load_schema(f"{file}#M{99 - index}").source.position.hex()
+
+
+def test_an_unknown_schema_id_is_an_error_only_in_a_value(registry):
+    formats = AppFormats(inputs={"in": InputFormat(record="{number}")}, registry=registry.url)
+    finder, number = IdFinder(formats, "0" * 16), NUMBER_FORMS["number"].number_of(5, "0" * 16, 1)
+    window = (7).to_bytes(8) + (1_800_000_000_000).to_bytes(8)
+    framed = registry.add("out-value", {"$schema": "", "type": "array"})["id"].to_bytes(5)
+
+    def output(key, value):
+        return SimpleNamespace(key=lambda: key, value=lambda: value, headers=list, topic=str)
+
+    assert finder.in_record(output(window, framed + b"%d" % number)) == [5]
+    with pytest.raises(UsageError, match="does not have the schema 0"):
+        finder.in_record(output(None, window))

@@ -231,7 +231,7 @@ def test_a_deserializer_reads_what_the_run_has_registered(tmp_path, apicurio, ki
             else JSONDeserializer(None, schema_registry_client=client)
         )
         assert read(record.value, SerializationContext(kind, "value")) == json.loads(record.text)
-        assert registry.decode(record.value) == record.text
+        assert registry.decode(record.value) == json.loads(record.text)
 
 
 @pytest.mark.nightly
