@@ -1,16 +1,18 @@
 """What the settings of a user's application change in the rest of a scenario."""
 
+import re
 from collections.abc import Mapping
 from dataclasses import replace
 
 from faults.app_scale import AppScale
 from harness.app_records.numbers import NUMBER_FORMS
 from harness.app_records.templates import placeholders_in
-from harness.cluster.compose_files.read import read_compose_cluster
+from harness.cluster.compose_files.read import ComposeFile, read_compose_cluster
 from harness.cluster.compose_files.services import services_at
 from harness.core.app import AppSpec
 from harness.core.cluster_needs import cluster_to_start
 from harness.core.errors import UsageError
+from harness.core.exec_targets import exec_targets
 from harness.core.fault import Fault, describe, fault_traits, target_traits
 from harness.core.scenario import Scenario, Schedule
 from harness.core.schedule import Checklist, Mix, Script, scheduled_faults
@@ -21,6 +23,10 @@ from workloads.app import App
 
 APP_SETTINGS = frozenset(name for flag in App.cli_flags for name in (flag.name, flag.field) if name)
 """The flags and fields that only the workload `app` has."""
+_LIKE_ADDRESS = re.compile(
+    r"(?i)\s*(post\s|[\w+]+:/|(localhost|\d+(\.\d+){3})(?![\w.-])|[\w.-]*:[\d{])"
+)
+"""The start of a command that is meant as a URL."""
 
 
 def names_app(settings: Mapping[str, object]) -> bool:
@@ -59,15 +65,57 @@ def check_app(scenario: Scenario) -> None:
                 "target app goes with the faults on the program, and with no others."
             )
     if app is not None:
+        _check_commands(scenario)
         _check_services(scenario, app)
         _check_numbers(scenario)
+
+
+def _commands(scenario: Scenario) -> Mapping[str, str]:
+    setup = workload_hooks(scenario.workload).app_setup_plan
+    return setup.commands if setup else {}
+
+
+def _check_commands(scenario: Scenario) -> None:
+    for flag, command in _commands(scenario).items():
+        if _LIKE_ADDRESS.match(command):
+            fix = "only a URL, beginning with http:// or https://" if "feed" in flag else "curl URL"
+            raise UsageError(
+                f"{flag} would run `{command}` as a shell command. For an address, write {fix}."
+            )
+
+
+def _check_calls(scenario: Scenario, app: AppSpec, file: ComposeFile) -> None:
+    """Raise UsageError if the run would call something that it does not start."""
+    stubs = {node.service: file.document["services"][node.service] for node in file.nodes}
+    if file.replaced and services_at(app.registry_host or "", stubs):
+        raise UsageError(
+            f"--app-registry names {app.registry_host}, whose schema registry disappears when "
+            "--brokers replaces it: add a registry service to the Compose file."
+        )
+    started = {*file.other_services, *(() if file.replaced else stubs)} - {app.service}
+    added = re.compile(rf"broker-\d+|{re.escape(app.service or '')}-instance-\d+")
+    for flag, command in _commands(scenario).items():
+        for name in exec_targets(command, only_services=True):
+            if name == app.service:
+                hint = f"Its instances are the services {name}-instance-0 and so on."
+            elif name in stubs:
+                hint = "The built-in brokers replace it: use $KAFKA_BOOTSTRAP_SERVERS."
+            else:
+                hint = f"If it has a profile, pass --compose-service {name}."
+            if name not in started and not added.fullmatch(name):
+                raise UsageError(
+                    f"{flag} runs in {name}, which is not a service of the run. {hint}"
+                )
 
 
 def _check_services(scenario: Scenario, app: AppSpec) -> None:
     cluster = cluster_to_start(scenario)
     if app.service and not cluster.compose:
         raise UsageError("--app-service names a service of a Compose file: add --compose FILE.")
-    others = read_compose_cluster(cluster).other_services if cluster.compose else {}
+    file = read_compose_cluster(cluster) if cluster.compose else None
+    if file:
+        _check_calls(scenario, app, file)
+    others = file.other_services if file else {}
     names = [name for name in others if name != app.service]
     choices = f"the run starts {', '.join(names)}" if names else "the run starts no other service"
     if app.registry and app.registry == app.registry_host and not services_at(app.registry, others):

@@ -54,11 +54,13 @@ class AppSetup:
 
     Attributes:
         command: that of `--app-setup`.
+        commands: the setup, feed and dump commands, by flag.
         feed_url: where the inputs are posted.
         endpoint_response: the body of the recording endpoint's responses.
     """
 
     formats: AppFormats = field(default_factory=AppFormats)
     command: str | None = None
+    commands: Mapping[str, str] = field(default_factory=dict)
     feed_url: str | None = None
     endpoint_response: str = "{}"

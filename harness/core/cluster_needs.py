@@ -5,6 +5,7 @@ from dataclasses import replace
 from urllib.parse import urlsplit
 
 from harness.core.cluster import ClusterSpec
+from harness.core.exec_targets import exec_targets
 from harness.core.fault import fault_traits
 from harness.core.fault_hooks import fault_hooks
 from harness.core.scenario import Scenario
@@ -21,7 +22,8 @@ def cluster_to_start(scenario: Scenario) -> ClusterSpec:
             cluster, app_service=app.service, app_instances=app.instances, app_endpoint=endpoint
         )
     if app and cluster.compose and (setup := workload_hooks(scenario.workload).app_setup_plan):
-        hosts = (app.registry_host, urlsplit(setup.feed_url or "").hostname)
+        entered = (name for command in setup.commands.values() for name in exec_targets(command))
+        hosts = (app.registry_host, urlsplit(setup.feed_url or "").hostname, *entered)
         cluster = replace(cluster, app_hosts=tuple(filter(None, hosts)))
     if not cluster.is_ours:
         return cluster

@@ -194,9 +194,12 @@ class AppSettings(Load):
 
     @property
     def app_setup_plan(self) -> AppSetup:
+        feed = None if self.feed_url else self.app_feed
+        commands = {"--app-setup": self.app_setup, "--app-feed": feed, "--app-dump": self.app_dump}
         return AppSetup(
             formats=self.formats,
             command=self.app_setup,
+            commands={flag: text for flag, text in commands.items() if text},
             feed_url=self.feed_url,
             endpoint_response=self.app_endpoint_response or "{}",
         )

@@ -20,7 +20,12 @@ from harness.cluster.compose_files.app_service import DEPENDENCY_LABEL, add_endp
 from harness.cluster.compose_files.broker_addresses import redirect_to_brokers
 from harness.cluster.compose_files.broker_config import write_properties
 from harness.cluster.compose_files.client_listener import inside_port
-from harness.cluster.compose_files.egress import add_gates, confined_services, restrict_lookups
+from harness.cluster.compose_files.egress import (
+    add_gates,
+    confined_services,
+    report_outside_hosts,
+    restrict_lookups,
+)
 from harness.cluster.compose_files.metadata_addresses import reject_outside_addresses
 from harness.cluster.compose_files.mounts import MakeCopies, escape, isolate_storage
 from harness.cluster.compose_files.networks import isolate_networks
@@ -227,6 +232,7 @@ def _add_services(
     ]
     redirect_to_brokers(services, nodes=names, bootstrap=brokers, say=say)
     confined = confined_services(services, nodes=names, allowed=file.egress)
+    report_outside_hosts(document, confined, app.endpoint if app else None, say)
     restrict_lookups(services, confined, say)
     for name in (name for name in file.egress if name in services):
         say(f"{name} can connect to everything that this machine can (--compose-egress).")

@@ -2,9 +2,11 @@
 
 import re
 from collections.abc import Collection, Sequence
+from dataclasses import replace
 from functools import partial
 
 from harness.cluster.compose_files.properties import host_of
+from harness.cluster.compose_files.service_settings import Setting
 from harness.cluster.compose_files.services import Services, services_at
 from harness.core.errors import UsageError
 from harness.core.progress import Say
@@ -58,6 +60,17 @@ def redirect_to_brokers(
                 changed.append(f"The {key}")
         for place in changed:
             say(f"{place} of {name} names a broker outside the run, and gets the run's brokers.")
+
+
+def named_brokers(setting: Setting) -> list[tuple[str, int]]:
+    """Return the addresses that a setting gives as those of Kafka brokers."""
+    lists = [match[2] for match in _AFTER_SETTING.finditer(setting.text)]
+    if setting.kind == "variable" and _OWN_ADDRESS.search(setting.place):
+        return []
+    if setting.kind == "variable" and _BROKER_VARIABLE.search(setting.place):
+        lists += [match[2] for match in _WHOLE_VALUE.finditer(setting.text)]
+    lists += re.findall(rf"{_SCHEME}{_HOST}:\d+|(?<![\w./-]){_HOST}:\d?9092\b", setting.text)
+    return replace(setting, text=" ".join(lists)).addresses()
 
 
 def _leads_outside(addresses: list[str], services: Services) -> bool:

@@ -6,12 +6,21 @@ names and ports, and has packet filters before the service starts.
 """
 
 import copy
+import re
 from collections.abc import Collection, Mapping
 from typing import Any
 
 from harness.cluster.compose_files.mounts import Document
-from harness.cluster.compose_files.networks import resolve_only_services
-from harness.cluster.compose_files.services import Service, Services, copies_of, reachable
+from harness.cluster.compose_files.networks import extra_hosts, resolve_only_services
+from harness.cluster.compose_files.service_settings import settings_of
+from harness.cluster.compose_files.services import (
+    Service,
+    Services,
+    copies_of,
+    is_own_address,
+    reachable,
+    services_at,
+)
 from harness.core.errors import UsageError
 from harness.core.progress import Say
 
@@ -19,6 +28,9 @@ _OF_NAMESPACE = (
     "networks", "ports", "expose", "hostname", "domainname", "mac_address", "extra_hosts", "dns",
     "dns_search", "dns_opt",
 )  # fmt: skip
+_DOCKER_HOST = re.compile(r"(host|gateway)\.(docker|containers|lima)\.internal|172\.17\.0\.1")
+_HOST_VARIABLE = re.compile(r"(?i)(host(name)?|server|addr(ess)?|ur[il]|dsn|endpoint)e?s?$")
+_FIRST_HOST = re.compile(r"(?:[\w:+]+://)?(?:[^@/\s]*@)?([\w-]+(?:\.[\w-]+)+)(?=[:/,]|$)")
 
 
 def confined_services(
@@ -49,6 +61,32 @@ def _namespace_owner(name: str, services: Services) -> str:
         return [other] if kind == "service" and other in services else []
 
     return next((each for each in reachable([name], joined) if not joined(each)), name)
+
+
+def report_outside_hosts(
+    document: Document, names: Collection[str], endpoint: str | None, say: Say
+) -> None:
+    """Name the settings that a gate will cut off. Their values may be secret."""
+    services = document["services"]
+
+    def is_outside(host: str) -> bool:
+        return not (services_at(host, services) or is_own_address(host) or host == endpoint)
+
+    for name in names:
+        places = []
+        for setting in settings_of(services[name], document):
+            own = extra_hosts(services[name])
+            hosts = [h for h in sorted(setting.hosts()) if _DOCKER_HOST.fullmatch(h) or h in own]
+            match = _HOST_VARIABLE.search(setting.place) and _FIRST_HOST.match(setting.text)
+            if hosts := list(filter(is_outside, hosts)):
+                places.append(f"{setting.place} ({hosts[0]})")
+            elif setting.kind == "variable" and match and is_outside(match[1].lower()):
+                places.append(setting.place)
+        if places:
+            say(
+                f"{name} cannot reach the host in {', '.join(places)}: name a service of the file "
+                f"there, or pass --compose-egress {name}."
+            )
 
 
 def restrict_lookups(services: Services, names: Collection[str], say: Say) -> None:

@@ -22,7 +22,8 @@ from harness.cluster.compose_files.metadata_addresses import (
 from harness.cluster.compose_files.mounts import Document
 from harness.cluster.compose_files.networks import drop_outside_addresses, reject_shared_namespace
 from harness.cluster.compose_files.nodes import ServiceNode, find_nodes
-from harness.cluster.compose_files.replacement import Replaced, stub_brokers
+from harness.cluster.compose_files.other_brokers import other_brokers
+from harness.cluster.compose_files.replacement import Replaced, check_lost_addresses, stub_brokers
 from harness.cluster.compose_files.roles import kafka_services
 from harness.cluster.compose_files.selection import (
     expand_replicas,
@@ -61,25 +62,29 @@ class ComposeFile:
     Attributes:
         document: the output of `docker compose config`, with only the services to start. Variables
             are substituted and paths are absolute, but dollar signs in values are still doubled.
-        skipped: the services that are not started.
+        skipped_services: those that are not started.
         origins: the scaled service behind each service that stands for one of its replicas.
         unset_variables: those that the files use without a value or a default.
         egress: the services that may connect to addresses outside the run.
         replaced: the old cluster, if built-in brokers take its place. `nodes` are then its stubs.
-        undeclared: services that are not started, although a started one names them.
+        undeclared: for each service that is not started, the started ones that name it.
     """
 
     paths: tuple[Path, ...]
     document: Document
     nodes: tuple[ServiceNode, ...]
-    skipped: tuple[str, ...] = ()
+    skipped_services: Services = field(default_factory=dict)
     origins: Mapping[str, str] = field(default_factory=dict)
     unset_variables: tuple[str, ...] = ()
     app: AppService | None = None
     egress: tuple[str, ...] = ()
     warnings: tuple[str, ...] = ()
     replaced: Replaced | None = None
-    undeclared: tuple[str, ...] = ()
+    undeclared: Mapping[str, Sequence[str]] = field(default_factory=dict)
+
+    @property
+    def skipped(self) -> tuple[str, ...]:
+        return tuple(self.skipped_services)
 
     @property
     def other_services(self) -> Services:
@@ -168,10 +173,11 @@ def read_compose_file(  # noqa: PLR0913 (keywords)
     document, unset = _load(paths, where, [*extra_services, *named])
     drop_outside_addresses(document)
     services = document["services"] = document.get("services") or {}
+    listed, program = set(services), app.name if app else None
     try:
         origins = expand_replicas(document)
         replica = next((name for name in origins if origins[name] == cluster), None)
-        replaced = stub_brokers(document, replica or cluster) if replaces_kafka else None
+        replaced = stub_brokers(document, replica or cluster, program) if replaces_kafka else None
         nodes = (
             replaced.stubs
             if replaced
@@ -189,17 +195,18 @@ def read_compose_file(  # noqa: PLR0913 (keywords)
         _reject_incomplete_images(document)
         _reject_outside_access(document, nodes, egress)
         warnings += check_data_wipes(document, nodes)
+        warnings += _lost_connections(document, replaced, program)
     except UsageError as error:
         reason = _behind_profiles(error, paths, where, services) or error
         raise UsageError(f"{where}: {reason}{_unset_hint(unset)}") from error
-    skipped = tuple(sorted(set(services) - started))
-    if unknown := [name for name in extra_services if name not in {*services, *origins.values()}]:
+    skipped = {name: services[name] for name in sorted(set(services) - started)}
+    if unknown := [name for name in extra_services if name not in {*services, *listed}]:
         raise UsageError(
             f"{where} has no service {unknown[0]}; --compose-service can start: "
             f"{', '.join(skipped) or 'nothing else'}."
         )
     _reject_unknown_storage(document, where)
-    undeclared: list[tuple[str, str]] = []
+    undeclared: dict[str, list[str]] = {}
     if app or egress or extra_services:
         inactive = {n: s for n, s in _in_any_profile(paths, where).items() if s.get("profiles")}
         known = inactive | services
@@ -209,13 +216,34 @@ def read_compose_file(  # noqa: PLR0913 (keywords)
                 f"--compose-egress {unknown[0]}: choose a service of {where} that is not a node "
                 f"({', '.join(sorted(others)) or 'it has none'})."
             )
-        absent = {name: known[name] for name in sorted(others - started)}
-        undeclared += undeclared_dependencies(document, sorted(started & others), absent)
+        provided = {*started, *services_at((app and app.endpoint) or "", known)}
+        absent = {name: known[name] for name in sorted(others - provided)}
+        for name, other, place in undeclared_dependencies(
+            document, sorted(started & others), absent
+        ):
+            undeclared.setdefault(other, []).append(name)
+            warnings.append(
+                f"{name} names {other} in {place}, but does not depend on it, so {other} is not "
+                f"started: add it to depends_on, or pass --compose-service {other}."
+            )
     return ComposeFile(
-        paths=paths, document=document, nodes=nodes, skipped=skipped, origins=origins,
+        paths=paths, document=document, nodes=nodes, skipped_services=skipped, origins=origins,
         unset_variables=unset, app=app, egress=tuple(egress), replaced=replaced,
-        warnings=(*warnings, *(text for _, text in undeclared)), undeclared=tuple(dict(undeclared)),
+        warnings=tuple(warnings), undeclared=undeclared,
     )  # fmt: skip
+
+
+def _lost_connections(
+    document: Document, replaced: Replaced | None, program: str | None
+) -> list[str]:
+    """Return warnings for services that will not get from the tested brokers what they expect."""
+    if replaced:
+        return check_lost_addresses(document, replaced)
+    return [
+        f"A service uses {name} as its broker, which is not tested: point it at the file's Kafka, "
+        f"or replace {name} with --brokers 3."
+        for name in (other_brokers(document, kafka_services(document), program) if program else ())
+    ]
 
 
 def _replace_by_endpoint(document: Document, app: AppService | None, needed: set[str]) -> list[str]:

@@ -4,10 +4,10 @@ import copy
 import re
 from collections.abc import Collection, Iterator, Sequence
 
-from harness.cluster.compose_files.broker_config import mounted_files
 from harness.cluster.compose_files.mounts import Document
 from harness.cluster.compose_files.nodes import ServiceNode
 from harness.cluster.compose_files.roles import kafka_services
+from harness.cluster.compose_files.service_settings import settings_of
 from harness.cluster.compose_files.services import (
     Service,
     Services,
@@ -20,9 +20,6 @@ from harness.core.cluster import MAX_BROKERS
 
 _NEEDS_SERVER = re.compile(r"quorum|zookeeper\.connect|sasl|ldap|oauth|authorizer|rsm\.|remote\.")
 """Properties that name a server without which a broker does not work."""
-_HOST = re.compile(r"(?:(?<=//)|(?<![\w./-]))[\w.-]++(?!://|:[^\s/]*@|[@=])")
-"""Any word but a URL's scheme, user or path."""
-_NO_ADDRESS = re.compile(r"(?i)(user(name)?|pass(word)?|_db|(?<!host)_name|topic|group(_id)?)$")
 
 
 def expand_replicas(document: Document) -> dict[str, str]:
@@ -71,30 +68,18 @@ def _servers_in(text: str, services: Services) -> set[str]:
 
 def undeclared_dependencies(
     document: Document, names: Sequence[str], absent: Services
-) -> Iterator[tuple[str, str]]:
-    """Yield each `absent` service that the settings of `names` refer to, with a warning."""
+) -> Iterator[tuple[str, str, str]]:
+    """Yield each of `names` with an `absent` service that it refers to, and the place."""
     started = document["services"]
     for name in names:
-        texts = {
-            **(started[name].get("environment") or {}),
-            "its command": " ".join(command_of(started[name])),
-            **mounted_files(started[name], document),
-        }
         places = {
-            other: place
-            for place, text in reversed(texts.items())
-            for host in set(_HOST.findall(text or ""))
-            if not _NO_ADDRESS.search(place) and not services_at(host, started)
+            other: setting.place
+            for setting in reversed(settings_of(started[name], document))
+            for host in setting.hosts()
+            if not services_at(host, started)
             for other in services_at(host, absent)
         }
-        for other, place in sorted(places.items()):
-            yield (
-                other,
-                (
-                    f"{name} names {other} in {place}, but does not depend on it, so {other} is "
-                    f"not started: add it to depends_on, or pass --compose-service {other}."
-                ),
-            )
+        yield from ((name, other, place) for other, place in sorted(places.items()))
 
 
 def _mounted(service: Service, *, only_writable: bool = False) -> set[str]:

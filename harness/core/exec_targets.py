@@ -1,0 +1,16 @@
+"""The containers in which a user's shell command runs something."""
+
+import re
+
+_OPTIONS = r"(?:\s+(?:(?:-[euwf]|--(?:env|env-file|user|workdir|index|file|profile))\s+(?:'[^']*'|\"[^\"]*\"|\S)+|-\S+))*"  # noqa: E501
+_EXEC = re.compile(rf"\bdocker([ -]compose)?{_OPTIONS}\s+exec{_OPTIONS}\s+(\w[\w.-]*)\s")
+_OTHER_PROJECT = re.compile(
+    r"COMPOSE_PROJECT_NAME=|compose\b[^|;&]*\s(-p|--project-name)\b.*\bexec\b"
+)
+
+
+def exec_targets(command: str, *, only_services: bool = False) -> list[str]:
+    """Return the services of `docker compose exec`, and the containers of `docker exec`."""
+    if _OTHER_PROJECT.search(command):
+        return []
+    return [name for is_service, name in _EXEC.findall(command) if is_service or not only_services]
