@@ -37,6 +37,6 @@ def init(
     write_template(file, service_scenario(compose, app_service, file))
     name = shlex.quote(str(file))
     console.say(
-        f"Wrote {file}. Replace each {FILL_IN}, check it with `kafka-chaos validate {name}`, and "
-        f"run `kafka-chaos run {name}`."
+        f"Wrote {file}. Replace each {FILL_IN} and check each guess. Then run "
+        f"`kafka-chaos validate {name}` and `kafka-chaos run {name}`."
     )

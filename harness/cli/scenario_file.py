@@ -150,13 +150,16 @@ def read_scenario_file(path: Path) -> ScenarioFile:
         is_mapping = isinstance(written, dict) and setting is not None and setting.syntax == "pairs"
         value = as_pairs(written) if is_mapping else written
         entries = value if isinstance(value, list) else [value]
-        if any(str(entry).startswith(FILL_IN) for entry in entries):
-            note((name,), f"Replace {FILL_IN} by the value of {name}, or remove the line.")
+        if any(re.search(rf"\b{FILL_IN}", str(entry)) for entry in entries):
+            what = "by the value of" if value == FILL_IN else "in"
+            note((name,), f"Replace {FILL_IN} {what} {name}, or remove the line.")
         elif all(isinstance(entry, (str, bool, int, float)) for entry in entries):
             key = setting_name(str(name))
             settings[key] = _beside(path.parent, key, value)
         elif setting is not None and setting.name == "app_record":
             note((name,), QUOTE_RECORD)
+        elif setting is not None and setting.name == "app_key" and value is None:
+            note((name,), f"For records without a key, write {name}: none.")
         else:
             hint = " Quote a template that begins with a brace." * str(name).startswith("app")
             note((name,), f"{name} must be a plain value or a list of plain values.{hint}")

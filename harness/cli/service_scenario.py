@@ -2,7 +2,6 @@
 
 import os
 import re
-import shlex
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from functools import partial
@@ -12,48 +11,52 @@ from urllib.parse import urlsplit
 
 import yaml
 
+from harness.app_records.schema_files import files_below
+from harness.cli.dump_hints import dump_command
 from harness.cli.scenario_file import FILL_IN
-from harness.cluster.compose_files.app_service import AppService
+from harness.cluster.compose_files.app_service import AppService, instance_service
 from harness.cluster.compose_files.read import ComposeFile, read_compose_file
 from harness.cluster.compose_files.service_urls import is_registry, urls_in
-from harness.cluster.compose_files.services import Service, Services, image_name, services_at
+from harness.cluster.compose_files.services import Service, Services, is_own_address, services_at
 from harness.core.errors import UsageError
 from harness.core.passwords import is_secret_name
 
-_INPUT = re.compile(
-    r"(?i)(^|[._-])(in|input|inbound|incoming|source|src|consumer?|requests?)([._-]|$)"
-)
-_OUTPUT = re.compile(
-    r"(?i)(^|[._-])(out\w*|sink|target|dest\w*|producer?|dl[qt]|dead\w*|results?)([._-]|$)"
-)
-_DUMPS = {
-    "postgres|postgis|timescale": "psql -U {user} -d {database} -Atc 'SELECT * FROM my_table'",
-    "mysql|mariadb": """sh -c 'mysql -p$MYSQL_ROOT_PASSWORD -Ne "SELECT * FROM db.my_table"'""",
-    "mongo": "mongoexport --quiet --db my_database --collection my_collection",
-    "redis|valkey": "redis-cli --scan",
+_GUESS = "guess:"
+_ROLES = {
+    "dead letters": r"dl[qt]|dead(letters?)?|errors?",
+    "retries": r"retry|retries",
+    "input": r"input|inbound|incoming|source|src|consumer?|requests?",
+    "output": r"output|outbound|outgoing|sink|target|dest(ination)?|producer?|results?",
 }
-"""By a pattern for the image."""
-_GENERATED = ("node_modules", "target", "build", "vendor", "venv")
+"""Words in the name of a variable with a topic."""
+_DIRECTION = re.compile(r"(?:^|topics?_|kafka_)(in|out)(?:_topics?(?:_name)?)?$")
+"""Elsewhere these words belong to the topic's meaning, as in PAID_IN_FULL and CHECK_OUT."""
+_NO_TOPIC = re.compile(r"(?i)(prefix|suffix|pattern|group(_id)?|strategy|policy|retention\w*)$")
+_TOPICS = re.compile(r"(?!\d+$|true$|false$)[^\W_][\w.-]*(, ?[^\W_][\w.-]*)*", re.ASCII)
 
 
 def service_scenario(paths: Sequence[Path], name: str, destination: Path) -> str:
     """Return the file's text, or raise UsageError. It has no variable that may be a secret."""
     file, folder = _read(paths, name), destination.parent
-    if undeclared := list(file.undeclared):
+    if undeclared := [other for other, naming in file.undeclared.items() if name in naming]:
         file = _read(paths, name, undeclared)
     services, files = file.other_services, [_relative(path, folder) for path in paths]
     lines = [
-        f"# Replace each {FILL_IN}. docs/guides/services.md describes all settings.",
+        f"# Replace each {FILL_IN}, and check each guess. A line that is a comment is optional.",
+        "# docs/guides/services.md describes all settings.",
         _line("compose", files if files[1:] else files[0]),
         _line("app-service", name),
     ]
     if file.replaced:
         lines.append(_line("brokers", 3, "replaces the file's Kafka, so that failover is tested"))
     if undeclared:
-        lines.append(_line("compose-service", undeclared, "it names these, but not in depends_on"))
-    return "\n".join(
-        [*lines, "", *_inputs(name, services, folder), "", *_outputs(name, services), ""]
-    )
+        reason = f"{_GUESS} {name} names these, but not in depends_on"
+        lines.append(_line("compose-service", undeclared, reason))
+    lines += [
+        f"# Not started: {other}, which {' and '.join(naming)} may need. Add it to compose-service."
+        for other, naming in file.undeclared.items()
+    ]
+    return "\n".join([*lines, "", *_inputs(name, services, folder), "", *_outputs(name, file), ""])
 
 
 def _read(paths: Sequence[Path], name: str, extra: Sequence[str] = ()) -> ComposeFile:
@@ -70,71 +73,85 @@ def _read(paths: Sequence[Path], name: str, extra: Sequence[str] = ()) -> Compos
 
 def _inputs(name: str, services: Services, folder: Path) -> Iterator[str]:
     service = services[name]
-    yield _topic_line("app-input", service, _INPUT, "the topics that it reads")
+    yield _topic_line("app-input", service, "input", "the topics that it reads")
     ports = [
         *(port["target"] for port in service.get("ports") or []),
         *(service.get("expose") or []),
     ]
     for port in ports[:1]:
-        yield "# " + _line("app-feed", f"http://{name}:{port}/path", "instead, if it takes POSTs")
+        yield "# " + _line(
+            "app-feed", f"http://{name}:{port}/{FILL_IN}", "instead, if it takes POSTs"
+        )
     yield """# One input, such as '{"id": "{uuid}", "customer": "c{key}", "at": "{now}"}'."""
     yield "# It needs {id}, {uuid} or {number} in a field that reaches the output."
     yield _line("app-record", FILL_IN)
     yield "# app-key: 'int64:{number}'  # by default {key}, which is the text 0 to 119"
     yield "# app-header: {__TypeId__: com.example.Order}"
-    for schema in islice(_schemas(service), 3):
-        yield "# " + _line("app-schema", _relative(schema, folder), "encodes the input")
+    context = (service.get("build") or {}).get("context")
+    schemas = files_below(Path(context), (".avsc", ".avdl", ".proto")) if context else ()
+    for schema in islice(schemas, 3):
+        yield "# " + _line("app-schema", _relative(schema, folder), f"{_GUESS} encodes the input")
     for registry in [other for other in services if is_registry(other, services[other])][:1]:
-        yield _line("app-registry", registry)
+        yield _line("app-registry", registry, f"{_GUESS} from its name or image")
 
 
-def _outputs(name: str, services: Services) -> Iterator[str]:
+def _outputs(name: str, file: ComposeFile) -> Iterator[str]:
+    services = {**file.other_services, **file.skipped_services}
     yield "# Give every place that it writes to, and remove the others."
-    yield _topic_line(
-        "app-output", services[name], _OUTPUT, "its topics, with any for dead letters"
-    )
-    for other, service in services.items():
-        variables = service.get("environment") or {}
-        user = variables.get("POSTGRES_USER") or "postgres"
-        names = {
-            "user": shlex.quote(user),
-            "database": shlex.quote(variables.get("POSTGRES_DB") or user),
-        }
-        for images, command in _DUMPS.items():
-            if other != name and re.search(images, image_name(service)):
-                yield "# " + _line(
-                    "app-dump", f"docker compose exec -T {other} {command.format(**names)}"
-                )
-    for url in map(urlsplit, urls_in(services[name])):
-        called = services_at(url.hostname or "", services)
-        if url.scheme == "http" and not any(
-            n == name or is_registry(n, services[n]) for n in called
-        ):
-            yield "# " + _line("app-endpoint", url.netloc, "records its requests to that address")
+    yield _topic_line("app-output", services[name], "output", "its topics, with any dead letters")
+    urls = [
+        (url, set(services_at(url.hostname or "", file.document["services"] | services)))
+        for url in map(urlsplit, urls_in(services[name]))
+    ]
+    others = {node.service for node in file.nodes} | {name}
+    for other in services:
+        container = instance_service(name, 0) if other == name else other
+        uses_tls = any(url.scheme == "https" and other in called for url, called in urls)
+        if dump := dump_command(container, services[other], uses_tls=uses_tls):
+            yield "# " + _line("app-dump", dump, f"{_GUESS} if it stores its results in {other}")
+            if other == name:
+                yield "# " + _line("app-instances", 1, "that dump reads only one instance")
+        if dump or is_registry(other, services[other]):
+            others.add(other)
+    for address in dict.fromkeys(
+        url.netloc
+        for url, called in urls
+        if url.scheme == "http" and not (others & called or is_own_address(url.hostname or ""))
+    ):
+        yield "# " + _line("app-endpoint", address, f"{_GUESS} records its requests there")
     yield "# app-setup: ./migrate.sh  # runs once, before the service starts"
-    yield _line("guarantee", "at-least-once", "or exactly-once")
+    yield _line("guarantee", "at-least-once", f"{_GUESS} or exactly-once")
 
 
-def _topic_line(setting: str, service: Service, role: re.Pattern[str], meaning: str) -> str:
+def _topic_line(setting: str, service: Service, role: str, meaning: str) -> str:
+    """Guess from the names of the variables, and show every topic that is not chosen."""
     topics = {
-        variable: value
+        variable: re.split(", ?", value)
         for variable, value in (service.get("environment") or {}).items()
         if "topic" in variable.lower()
-        and not is_secret_name(variable)
-        and re.fullmatch(r"(?!\d+$|true$|false$)[\w.,-]+", value or "")
+        and not (is_secret_name(variable) or _NO_TOPIC.search(variable))
+        and _TOPICS.fullmatch(value or "")
     }
-    if own := [variable for variable in topics if role.search(variable)]:
-        return _line(setting, ",".join(topics[each] for each in own), f"from {', '.join(own)}")
-    seen = f"; its variables name {', '.join(topics.values())}" if topics else ""
-    return _line(setting, FILL_IN, meaning + seen)
+    roles = {variable: _role(variable) for variable in topics}
+    opposite = {t for v in topics if roles[v] not in (role, None) for t in topics[v]}
+    own = [v for v in topics if roles[v] == role and opposite.isdisjoint(topics[v])]
+    chosen = dict.fromkeys(topic for variable in own for topic in topics[variable])
+    rest = ", ".join(dict.fromkeys(t for each in topics.values() for t in each if t not in chosen))
+    if not own:
+        return _line(setting, FILL_IN, meaning + (rest and f"; its variables name {rest}"))
+    others = rest and f"; its other variables name {rest}"
+    return _line(setting, ",".join(chosen), f"{_GUESS} from {', '.join(own)}{others}")
 
 
-def _schemas(service: Service) -> Iterator[Path]:
-    for folder, folders, files in os.walk((service.get("build") or {}).get("context", "")):
-        folders[:] = sorted(each for each in folders if each[0] != "." and each not in _GENERATED)
-        yield from (
-            Path(folder, name) for name in sorted(files) if name.endswith((".avsc", ".proto"))
-        )
+def _role(variable: str) -> str | None:
+    """Return "input" or "output", unless the variable's name suggests both or neither."""
+    words = re.sub(r"(?<=[a-z])(?=[A-Z])|[._-]+", "_", variable).lower()
+    roles = [role for role in _ROLES if re.search(rf"(^|_)({_ROLES[role]})(_|$)", words)]
+    if direction := _DIRECTION.search(words):
+        roles.append(f"{direction[1]}put")
+    if "dead letters" in roles:
+        return "output"
+    return roles[0] if len(set(roles)) == 1 and "retries" not in roles else None
 
 
 def _relative(path: Path, folder: Path) -> str:

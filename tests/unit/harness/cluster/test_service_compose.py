@@ -136,7 +136,9 @@ def test_init_writes_a_file_that_is_valid_once_it_is_filled_in(tmp_path, invoke)
     }  # fmt: skip
     assert "hunter2" not in text
     assert "Replace FILL_IN by the value of app-record" in invoke("run", str(path))[2]
-    path.write_text(text.replace(": FILL_IN", ": '{id}'").replace("# app-", "app-"))
+    path.write_text(text := text.replace(": FILL_IN", ": '{id}'").replace("# app-", "app-"))
+    assert "Replace FILL_IN in app-dump" in invoke("validate", str(path))[2]
+    path.write_text(text.replace("FILL_IN", "invoices"))
     assert invoke("validate", str(path))[0] == 0
     assert "already exists" in invoke(*words)[2]
 
