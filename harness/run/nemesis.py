@@ -18,6 +18,7 @@ from harness.core.fault_hooks import fault_hooks
 from harness.core.hit import HIT_COUNT
 from harness.core.scenario import Scenario, Step
 from harness.core.wait import pause, wait_until
+from harness.core.workload_hooks import workload_hooks
 from harness.journals.plan import Plan
 from harness.journals.records import as_json
 from harness.journals.run_dir import canonical_json
@@ -50,7 +51,9 @@ def plan(scenario: Scenario, seed: int) -> tuple[Step, ...]:
 
 
 def _resolved(step: Step, scenario: Scenario, stream: str) -> Step:
-    """Return the step with the fault parameters that were left to the seed."""
+    """Return the step with the fault parameters that were left to the seed, and --app-outage."""
+    if step.case and step.case.outage_s and (app := workload_hooks(scenario.workload).application):
+        step = replace(step, hold_s=app.outage_s or step.hold_s)
     hooks, random = fault_hooks(step.fault), Random(stream)  # noqa: S311 (seeded, not a secret)
     if hooks.resolve_step:
         return hooks.resolve_step(step, random, scenario)

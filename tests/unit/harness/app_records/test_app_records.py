@@ -185,6 +185,11 @@ def test_a_broken_schema_is_a_usage_error(tmp_path, suffix, text):
         ({"app_registry": "localhost:8081"}, "is not a URL"),
         ({"app_endpoint": "mailer:80"}, "at localhost"),
         ({"app_record": "{number}", "duration": "8h"}, "use {number64}"),
+        ({"app_key": "NULL"}, "without a key, write none"),
+        ({"app_topic_key": ["in=null"]}, "without a key, write none"),
+        ({"app_input": None, "app_feed": "localhost:8080/orders"}, "beginning with http://"),
+        ({"app_input": None, "app_feed": "POST http://shop/orders"}, "beginning with http://"),
+        ({"app_dump": "http://localhost:9200/_search"}, "write curl URL"),
         ({"faults": "service_kill"}, "needs a service"),
     ],
 )
@@ -219,3 +224,33 @@ def test_validate_prints_a_record(invoke):
     assert code == 0
     for text in ("A record of more:", "key: 0x00000000", "__TypeId__: [b]order", uuid_of(RUN, 0)):
         assert text in err
+
+
+@pytest.mark.parametrize(
+    ("kind", "code", "text"),
+    [
+        ("long", 0, 'decoded: {"id": 1000000'),
+        ("double", 0, 'decoded: {"id": 1000000'),
+        ("float", 2, "The id of --app-record is not in the bytes that a.avsc makes"),
+        ({"type": "long", "logicalType": "timestamp-millis"}, 2, "is not in the bytes"),
+    ],
+)
+def test_validate_looks_for_the_id_in_the_encoded_bytes(invoke, tmp_path, kind, code, text):
+    schema = {"type": "record", "name": "A", "fields": [{"name": "id", "type": kind}]}
+    (tmp_path / "a.avsc").write_text(json.dumps(schema))
+
+    result, _, err = invoke(
+        "validate", "--app=a", "--app-input=in", "--app-output=out", "--app-schema=a.avsc",
+        '--app-record={"id": {number}}', "--app-key={id}",
+    )  # fmt: skip
+
+    assert (result, text in err) == (code, True)
+
+
+def test_the_plan_has_the_length_of_an_outage(invoke):
+    _, out, _ = invoke(
+        "plan", "--app=a", "--app-input=in", "--app-endpoint=localhost:8025", "--json",
+        "--app-cases=endpoint-fails,sigterm", "--app-outage=2m",
+    )  # fmt: skip
+
+    assert [step["hold_s"] == 120 for step in json.loads(out)["steps"]] == [False, True]
