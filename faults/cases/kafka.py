@@ -136,7 +136,11 @@ def _missed_takeover(attempt: Attempt) -> str:
 _WEAK_ACKS = Advice(
     anomaly="app-missing", given=lambda seen: bool({"0", "1"} & set(seen.profile.acks)),
     cause="The program does not wait until its records are replicated.",
-    fix="Set acks=all.", by_library={"kafka-python": 'Pass acks="all".'}, source=_PRODUCER,
+    fix="Set acks=all.", source=_PRODUCER,
+    by_library={
+        "kafka-python": 'Pass acks="all".', "KafkaJS": "Pass acks: -1 to send().",
+        "kafka-go": "Set the Writer's RequiredAcks to RequireAll.",
+    },
 )  # fmt: skip
 _EARLY_COMMIT = Advice(
     anomaly="app-missing", given=lambda seen: seen.commits_inputs and not seen.is_partial,
@@ -149,6 +153,9 @@ _EARLY_COMMIT = Advice(
         "returns or the consumer polls or commits.",
         "kafka-python": "Pass enable_auto_commit=False, and wait for every write, such as the "
         "future of send(), before commit().",
+        "KafkaJS": "Await every write before eachMessage or eachBatch returns.",
+        "kafka-go": "Use FetchMessage in place of ReadMessage, and call CommitMessages only after "
+        "every write has succeeded.",
     },
 )  # fmt: skip
 _EARLY_RESPONSE = Advice(

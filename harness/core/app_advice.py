@@ -11,6 +11,8 @@ _LIBRARIES = {
     "librdkafka": ("rdkafka", "confluent-kafka"),
     "Java": ("apache-kafka-java",),
     "kafka-python": ("kafka-python", "aiokafka"),
+    "KafkaJS": ("kafkajs",),
+    "kafka-go": ("kafka-go",),
 }
 """Families with the same settings, and parts of the names that their clients report."""
 
@@ -52,7 +54,8 @@ class Advice:
 
     Attributes:
         source: where the fix is documented.
-        by_library: replaces the fix for "librdkafka", "Java" or "kafka-python".
+        by_library: replaces the fix for "librdkafka", "Java", "kafka-python", "KafkaJS" or
+            "kafka-go".
         given: whether the advice fits a `Symptom`.
     """
 

@@ -13,8 +13,11 @@ from harness.core.errors import KafkaChaosError
 from harness.core.kafka_apis import api_key, api_name
 from harness.security.access import why_requests_are_unseen
 
-_NAMED_BY_CLIENT_ID = re.compile(r"kafkajs|sarama|rdkafka|(aiokafka|kafka-python)(-\d+\.[\d.]+)?")
+_NAMED_BY_CLIENT_ID = re.compile(
+    r"^(kafkajs|sarama|rdkafka|(aiokafka|kafka-python)(-\d+\.[\d.]+)?)|(?<=segmentio/)kafka-go"
+)
 """The default client ids of libraries that may not report their name."""
+_KAFKAJS_ASSIGNOR = "RoundRobinAssigner"
 _COMMITS = ("OffsetCommit", "TxnOffsetCommit")
 
 
@@ -113,7 +116,8 @@ def traffic_of(census: Mapping[str, Any]) -> Traffic:
         return max(values(name), default=0) / 1000 or None
 
     requests = {api_name(int(key)): count for key, count in census["apis"].items()}
-    by_id = {match[0] for match in map(_NAMED_BY_CLIENT_ID.match, values("client_id")) if match}
+    by_id = {match[0] for match in map(_NAMED_BY_CLIENT_ID.search, values("client_id")) if match}
+    by_id |= {"kafkajs"} if _KAFKAJS_ASSIGNOR in values("assignor") else set()
     profile = AppProfile(
         libraries=tuple(sorted(values("library") or by_id)),
         acks=tuple(sorted("all" if acks < 0 else str(acks) for acks in values("acks"))),

@@ -74,6 +74,16 @@ def test_the_requests_of_a_consumer_show_its_settings(fetch, join):
     assert traffic.profile.apis == ("ApiVersions", "Fetch", "JoinGroup")
 
 
+def test_libraries_that_do_not_report_their_name_are_recognised():
+    join = ("g", struct.pack(">ii", 30_000, 0), "", None, "consumer", (1,))
+    census = {"apis": {}, "writes": {}, "disconnected": []}
+    of_go = {"values": {"client_id": ["shop@host (github.com/segmentio/kafka-go)"]}}
+
+    for assignor, libraries in (("RoundRobinAssigner", ("kafkajs",)), ("roundrobin", ())):
+        assert seen(frame(JOIN_GROUP, 5, False, *join, assignor)).profile.libraries == libraries
+    assert traffic_of(census | of_go).profile.libraries == ("kafka-go",)
+
+
 def test_a_truncated_request_shows_only_what_it_has():
     whole = fields_of(PRODUCE, produce())
 

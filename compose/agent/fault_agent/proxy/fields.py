@@ -72,6 +72,8 @@ def _join_group(body: _Reader) -> Fields:
     yield "session_timeout_ms", body.number(4)
     body.take(4 if body.version >= 1 else 0)
     yield from _member(body, first_static=5)
+    body.text()
+    yield "assignor", body.text() if body.length() > 0 else None
 
 
 def _heartbeat(body: _Reader) -> Fields:
