@@ -1,5 +1,6 @@
 """Makes one Avro schema of a file and of the named types that other files define."""
 
+import json
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
@@ -81,7 +82,7 @@ class AvroFile:
         """Names are relative to `namespace`. In the result, the enclosing one is `outer`."""
         if isinstance(schema, list):
             return [self._inline(each, namespace, defined, outer) for each in schema]
-        kind = schema if isinstance(schema, str) else schema["type"]
+        kind = _kind(schema)
         if kind not in AVRO_TYPES:
             name = schema_name({"name": kind}, namespace)[1]
             if name not in defined:
@@ -173,6 +174,12 @@ def _definitions(schema: Any, namespace: str, file: Path) -> Iterator[tuple[str,
         schema = [schema.get("items"), schema.get("values")]
     for each in schema if isinstance(schema, list) else ():
         yield from _definitions(each, namespace, file)
+
+
+def _kind(schema: object) -> str:
+    if not isinstance(kind := schema["type"] if isinstance(schema, dict) else schema, str):
+        raise TypeError(f"{json.dumps(kind)} is not the name of a type")
+    return kind
 
 
 def _is_protocol(document: object) -> bool:

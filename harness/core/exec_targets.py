@@ -2,7 +2,8 @@
 
 import re
 
-_OPTIONS = r"(?:\s+(?:(?:-[euwf]|--(?:env|env-file|user|workdir|index|file|profile))\s+(?:'[^']*'|\"[^\"]*\"|\S)+|-\S+))*"  # noqa: E501
+_WITH_VALUE = "-[euwf]|--(?:env|env-file|user|workdir|index|file|profile|project-directory)"
+_OPTIONS = rf"""(?:\s+(?:(?:{_WITH_VALUE})\s+(?:'[^']*'|"[^"]*"|\S)++|-\S+))*+"""
 _EXEC = re.compile(rf"\bdocker([ -]compose)?{_OPTIONS}\s+exec{_OPTIONS}\s+(\w[\w.-]*)\s")
 _OTHER_PROJECT = re.compile(
     r"COMPOSE_PROJECT_NAME=|compose\b[^|;&]*\s(-p|--project-name)\b.*\bexec\b"

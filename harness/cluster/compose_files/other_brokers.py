@@ -56,8 +56,8 @@ def other_brokers(document: Document, kafka: Collection[str], program: str | Non
 
 def _is_known(service: Service) -> bool:
     """The image of a broker also runs its tools, such as rpk."""
-    command = " ".join(command_of(service))
-    return bool(_BROKER_IMAGE.search(image_name(service)) and _STARTS_BROKER.search(command))
+    is_server = service.get("ports") or _STARTS_BROKER.search(" ".join(command_of(service)))
+    return bool(is_server and _BROKER_IMAGE.search(image_name(service)))
 
 
 def redpanda_ports(service: Service) -> list[int]:

@@ -119,7 +119,7 @@ def test_a_host_behind_the_gate_is_reported(tmp_path):
         ("docker compose -f a.yml exec -T -e 'A=b c' -u me db psql | sort", ["db"]),
         ("docker-compose exec --user=me db x && docker exec -i shop-db y", ["db", "shop-db"]),
         ("docker compose -p other exec db x", []),
-        ("docker compose exec $DB x", []),
+        ("docker compose exec -u me $DB x", []),
     ],
 )
 def test_the_containers_of_a_command_are_found(command, targets):
