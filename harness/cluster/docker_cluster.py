@@ -4,7 +4,7 @@ import logging
 import re
 import shutil
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
@@ -27,6 +27,7 @@ from harness.cluster.rejected_batches import refusals
 from harness.cluster.run_container import RunContainer
 from harness.cluster.security import Security
 from harness.cluster.start_priority import StartPriority
+from harness.cluster.thread_dumps import take_dump
 from harness.cluster.tiered_storage import copy_remote_segments
 from harness.cluster.topology import Node, Topology
 from harness.cluster.voter_states import voter_states
@@ -50,6 +51,7 @@ from harness.journals.quorum import QUORUM
 from harness.journals.refusals import REFUSALS
 from harness.journals.replicas import REPLICA_LIMIT_BYTES
 from harness.journals.samples import ClockSample
+from harness.journals.threads import ThreadDump
 from harness.machine.engine import ENGINE_ERRORS
 
 log = logging.getLogger(__name__)
@@ -294,6 +296,12 @@ class DockerCluster(KafkaCluster):
         names = [object_names] if isinstance(object_names, str) else object_names
         values = self.agent.mbeans(self.pid(broker), names)
         return {name: value for (name, of), value in values.items() if of == attribute}
+
+    def dump_threads(self) -> Iterator[tuple[ThreadDump, str]]:
+        """Yield the record and the text of a thread dump of each broker and controller."""
+        for node in self.topology.nodes:
+            if node.kind != "zookeeper":
+                yield take_dump(node, self.pid(node), self.agent)
 
     def log_ends(self, topic: str) -> dict[int, int]:
         """Return each partition's log end offset from its leader's MBeans, where available.

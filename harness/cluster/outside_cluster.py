@@ -1,6 +1,6 @@
 """A cluster that was started elsewhere and is reachable only as a client."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -13,6 +13,7 @@ from harness.core.progress import Say
 from harness.core.wait import wait_until
 from harness.deprecated.members import renamed_methods
 from harness.journals.replicas import REPLICA_LIMIT_BYTES
+from harness.journals.threads import ThreadDump
 from harness.security.access import Access
 
 _CONNECT_TIMEOUT_S = 30.0
@@ -103,6 +104,9 @@ class OutsideCluster(KafkaCluster):
                 "deletes its topics at its end: delete it yourself if it was left behind by a run."
             )
         super().create_topic(topic)
+
+    def dump_threads(self) -> Iterator[tuple[ThreadDump, str]]:
+        return iter(())
 
     def require_routes(self) -> None: ...
 

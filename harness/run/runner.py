@@ -43,6 +43,7 @@ from harness.run.machine_watch import MachineWatch
 from harness.run.monitor import Monitor
 from harness.run.replica_limit import limit_warning, replica_limit_bytes
 from harness.run.sampler import Sampler
+from harness.run.thread_watch import ThreadWatch
 from harness.run.watcher import Watcher
 
 log = logging.getLogger(__name__)
@@ -190,7 +191,9 @@ class Runner:
         refusals = Watcher(
             "rejected batch counter", cluster.save_refusals, every_s=_REFUSALS_EVERY_S
         )
-        for watcher in (monitor.watcher, sampler.watcher, refusals):
+        threads = ThreadWatch(cluster.dump_threads, run_dir.path)
+        stack.callback(self._finish_dumps, threads)
+        for watcher in (monitor.watcher, sampler.watcher, refusals, threads.watcher):
             watcher.start()
             stack.callback(self._stop_watching, watcher)
         _await_first_poll(monitor, (sampler.watcher, refusals), topics)
@@ -203,6 +206,7 @@ class Runner:
         # Clients are stopped before the cluster is released, even after an error.
         stack.callback(context.abandon_clients)
         self.run.carry_out(context)
+        threads.healed_s = time.monotonic()
         self._is_reusable = not context.left_down and (
             self.pool.resets or not context.spoils_cluster
         )
@@ -226,6 +230,10 @@ class Runner:
         watcher.stop()
         if watcher.failure:
             self._reasons.append(watcher.failure)
+
+    def _finish_dumps(self, threads: ThreadWatch) -> None:
+        threads.finish(self.stop)
+        self._is_reusable &= not threads.has_stuck_threads
 
     def _recover(self, context: RunContext) -> None:
         with context.phase("recover"):

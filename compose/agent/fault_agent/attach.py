@@ -53,13 +53,16 @@ def prepare(target: Process, jar: Path) -> None:
     _listening_socket(target)
 
 
+def is_initialised(target: Process) -> bool:
+    """Return whether a new JVM can load agents. Before that, the attach signal would kill it."""
+    return _LAST_THREADS.issubset(_thread_names(target.pid)) and any(
+        path.endswith(".jar") for path in open_files(target.pid)
+    )
+
+
 def await_initialised(target: Process) -> None:
-    """Wait until a new JVM can load agents. Before that, the attach signal would kill it."""
     wait_for(
-        lambda: (
-            _LAST_THREADS.issubset(_thread_names(target.pid))
-            and any(path.endswith(".jar") for path in open_files(target.pid))
-        ),
+        lambda: is_initialised(target),
         limit_s=COMMAND_S,
         what=f"the JVM {target.pid} to initialise",
     )

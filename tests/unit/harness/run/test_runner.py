@@ -89,6 +89,9 @@ class Cluster(FakeCluster):
     def save_refusals(self) -> None:
         return
 
+    def dump_threads(self):
+        return ()
+
     def sample_clock(self):
         now_ns = time.monotonic_ns()
         return ClockSample(asked_ns=now_ns, answered_ns=now_ns, host_ns=1)
