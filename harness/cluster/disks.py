@@ -23,6 +23,7 @@ from harness.journals.replicas import (
     COPIED_LOGS,
     REPLICA_EPOCHS,
     REPLICA_LIMIT_BYTES,
+    SHARE_STATE_FOLDER,
     BrokerCopy,
     CopiedLogs,
     TransactionsCopy,
@@ -41,6 +42,7 @@ CHECKPOINTS = (
 
 _METADATA = "__cluster_metadata-0"
 _TRANSACTIONS = "__transaction_state-"
+_SHARE_STATE = "__share_group_state-"
 _ATTEMPTS = 3
 _SEGMENT = re.compile(r"\d{20}\.log")
 # A busy engine can truncate output, so the final "listed" marks a complete listing.
@@ -137,23 +139,38 @@ def copy_replicas(
 def copy_transactions(
     agent: Agent, sources: Sequence[BrokerDisk], folder: Path
 ) -> TransactionsCopy:
-    """Copy the transaction state logs to `folder/<service>/transactions/`."""
+    """Copy the transaction state logs to `folder/<service>/transactions/`.
+
+    The share coordinator's logs go to `share-state/`. No checker needs them, so a failure to copy
+    them is only a warning.
+    """
     asked_ns, failures = time.monotonic_ns(), []
     for source in sources:
         try:
             for number, log_dir in enumerate(_known_dirs(source), start=1):
-                sizes = _list(agent, source, log_dir, _is_transaction_segment)
-                logs = [path for path, occupied_bytes in sizes.items() if occupied_bytes]
-                name = "transactions" if number == 1 else f"transactions-{number}"
-                if logs:
-                    _copy(agent, _root(source, log_dir), logs, folder / source.service / name)
+                sizes = _list(agent, source, log_dir, _is_state_segment)
+                paths = [path for path, occupied_bytes in sizes.items() if occupied_bytes]
+                root, home = _root(source, log_dir), folder / source.service
+                suffix = "" if number == 1 else f"-{number}"
+                if logs := [path for path in paths if path.startswith(_TRANSACTIONS)]:
+                    _copy(agent, root, logs, home / f"transactions{suffix}")
+                if logs := [path for path in paths if path.startswith(_SHARE_STATE)]:
+                    _copy_or_warn(agent, root, logs, home / f"{SHARE_STATE_FOLDER}{suffix}")
         except (*_FAILURES, _Incomplete) as error:
             failures.append(f"{source.service}: {_error_message(error)}")
     return TransactionsCopy(asked_ns=asked_ns, why="; ".join(failures) or None)
 
 
-def _is_transaction_segment(path: PurePosixPath) -> bool:
-    return path.parts[0].startswith(_TRANSACTIONS) and _SEGMENT.fullmatch(path.name) is not None
+def _is_state_segment(path: PurePosixPath) -> bool:
+    is_state = path.parts[0].startswith((_TRANSACTIONS, _SHARE_STATE))
+    return is_state and _SEGMENT.fullmatch(path.name) is not None
+
+
+def _copy_or_warn(agent: Agent, root: str, paths: Sequence[str], target: Path) -> None:
+    try:
+        _copy(agent, root, paths, target)
+    except (*_FAILURES, _Incomplete) as error:
+        log.warning("Cannot copy %s: %s", target, _error_message(error))
 
 
 def copy_metadata(agent: Agent, sources: Sequence[BrokerDisk], folder: Path) -> None:

@@ -9,6 +9,9 @@ from harness.journals.run_dir import SCHEMA
 REPLICA_EPOCHS = "leader-epoch-checkpoint"
 """In a replica's folder: the leader epochs and their start offsets."""
 
+SHARE_STATE_FOLDER = "share-state"
+"""In a broker's folder: its logs of `__share_group_state`."""
+
 REPLICA_LIMIT_BYTES = 4 * 1024**3
 """The default limit on the total size of the broker logs that are copied."""
 

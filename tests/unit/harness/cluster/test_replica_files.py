@@ -209,6 +209,13 @@ def test_the_logs_of_transaction_coordinators_are_copied_from_every_disk(tmp_pat
     ]
 
 
+def test_the_share_coordinators_log_is_copied_beside_them(tmp_path):
+    log = "__share_group_state-4/00000000000000000000.log"
+
+    assert copied_transactions(tmp_path, TarAgent({log: b"s" * 100})).why is None
+    assert names(tmp_path) == [f"share-state-2/{log}", f"share-state/{log}"]
+
+
 def test_a_broker_without_transactions_has_none_to_copy(tmp_path: Path) -> None:
     assert copied_transactions(tmp_path, TarAgent()).why is None
     assert names(tmp_path) == []
