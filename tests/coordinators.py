@@ -47,10 +47,19 @@ def state(
     return content + struct.pack(">qq", updated_ms, begun_ms) + bytes([0])
 
 
-def batch(base: int, records: Sequence[tuple[bytes, bytes | None]], *, epoch: int = 0) -> bytes:
+def share_write(base, at_s, leader_epoch, start_offset, group="g", partition=1):
+    """Return a batch of `__share_group_state`: a snapshot at offset 0, and later an update."""
+    record_key = key(group, version=int(base > 0)) + bytes(16) + struct.pack(">i", partition)
+    value = bytes(6 if base else 10) + struct.pack(">iq", leader_epoch, start_offset)
+    return batch(base, [(record_key, value)], at_ms=round(at_s * 1000))
+
+
+def batch(
+    base: int, records: Sequence[tuple[bytes, bytes | None]], *, epoch: int = 0, at_ms: int = 1
+) -> bytes:
     builder: Any = DefaultRecordBatchBuilder(2, 0, False, -1, -1, -1, 1 << 22)
     for delta, (name, value) in enumerate(records):
-        builder.append(delta, timestamp=1, key=name, value=value, headers=[])
+        builder.append(delta, timestamp=at_ms, key=name, value=value, headers=[])
     content = bytearray(builder.build())
     struct.pack_into(">q", content, 0, base)
     struct.pack_into(">i", content, 12, epoch)

@@ -480,7 +480,27 @@ TIERED_CASES = [
       {"anomaly": "wrong-offset-reset(in-range)"}]),
 ]  # fmt: skip
 
+# -- share groups ----------------------------------------------------------------------------------
+
+WENT_BACK = ((70, 0, 20), (75, 0, 10))
+REDELIVERY = Case(
+    "share-redelivery(accept)", one(group="g", confirmed_ns=ns(69)), kafka="4.2.0",
+    share_writes=(*WENT_BACK, (79, 1, 10), (85, 1, 30)),
+)  # fmt: skip
+
+SHARE_CASES = [
+    ("kafka-pr-23074", REDELIVERY,
+     [{"kafka": "4.4.0"}, {"share_writes": ()}, {"share_writes": (*WENT_BACK, (76, 0, 20))},
+      {"share_writes": ((70, 0, 20), (75, 1, 10))}, {"share_writes": ((70, 0, 20), (75, 0, -1))},
+      {"share_writes": ((70, 0, 20), (85, 0, 10))}, {"share_writes": ((50, 0, 20), (55, 0, 10))},
+      {"share_writes": tuple((*each, "g", 0) for each in WENT_BACK)},
+      {"violations": one(20, group="g")}, {"violations": one(9, group="g")},
+      {"violations": one(group="other")}]),
+    ("kafka-pr-23074", replace(REDELIVERY, anomaly="share-delivery-count(forgotten)"),
+     [{"anomaly": "share-delivery-count(repeated)"}]),
+]  # fmt: skip
+
 CASES = [
     *TRANSACTION_CASES, *PRODUCER_CASES, *REPLICA_CASES, *COMPACTION_CASES, *GROUP_CASES,
-    *TIERED_CASES,
+    *TIERED_CASES, *SHARE_CASES,
 ]  # fmt: skip

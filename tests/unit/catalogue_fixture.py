@@ -14,6 +14,7 @@ from harness.history.format import SEND_SCHEMA, TXN_SCHEMA
 from harness.journals.reasons import LossCause, LossCode
 from harness.journals.verdict import AnomalyFinding, Report, ViolationExample
 from tests.batches import value_of
+from tests.coordinators import share_write
 from tests.parsed import parse_faults
 from tests.unit.event_story import S, Story
 from verifiers.checks.execution import FOUND_SCHEMA, MAX_EXAMPLES
@@ -66,6 +67,7 @@ class Case:
         states: of orders-1, as (seconds, leader, ISR). `internal` has those of other partitions.
         transactions: of clients 2 and 3, as (from, to, type).
         failed: sends as (client, partition, from, to, error).
+        share_writes: the arguments of `share_write` after the offset.
         upgrade: the new version, and when the restarts begin; it is finalized 10 s later.
     """
 
@@ -86,6 +88,7 @@ class Case:
     lost: bool = False
     in_flight: int = 5
     delete_retention_ms: int = 2000
+    share_writes: tuple = ()
     upgrade: tuple | None = None
     features: tuple = ()
 
@@ -108,6 +111,10 @@ def build(case, folder):
     place = {"topic": "orders", "partition": 1}
     batches = [each | place | {"broker": broker} for broker in (1, 2, 3) for each in case.batches]
     _write(folder / "replicas/batches", batches, to_arrow_schema(BATCH_SCHEMA))
+    if case.share_writes:
+        (log := folder / "cluster/broker-1/share-state/__share_group_state-0").mkdir(parents=True)
+        content = b"".join(share_write(n, *each) for n, each in enumerate(case.share_writes))
+        (log / f"{0:020}.log").write_bytes(content)
     (folder / "clients").mkdir()
     lines = (f"%4|{at_s:.3f}|{text}\n" for at_s, text in case.client_logged)
     (folder / "clients/process-2.log").write_text("".join(lines))

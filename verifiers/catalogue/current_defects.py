@@ -8,6 +8,7 @@ from verifiers.catalogue.signs import (
     groups,
     producers,
     replication,
+    share_groups,
     transactions,
 )
 
@@ -294,5 +295,20 @@ CURRENT_DEFECTS = (
         title="A consumer crashes on a leader change",
         link="https://github.com/confluentinc/librdkafka/issues/5280",
         advice="Run consumers under a supervisor that restarts them.",
+    ),
+    Defect(
+        id="kafka-pr-23074",
+        finding=37,
+        title="A late write moves a share partition's start offset back",
+        versions=Versions(since="4.1", before="4.4"),
+        link="https://github.com/apache/kafka/pull/23074",
+        advice="Upgrade to 4.4 or later, or process a share group's records idempotently.",
+        signs=dict.fromkeys(
+            (
+                *("share-redelivery(accept)", "share-redelivery(reject)"),
+                "share-delivery-count(forgotten)",
+            ),
+            share_groups.start_offset_went_back,
+        ),
     ),
 )

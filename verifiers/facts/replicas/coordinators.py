@@ -7,6 +7,7 @@ Source: TransactionLogKey.json and TransactionLogValue.json in Kafka; KIP-98; KI
 which has compact lengths and tagged fields.
 """
 
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from operator import attrgetter
 from pathlib import Path
@@ -56,17 +57,21 @@ def read_transactional_ids(
     copied = manifest.transactions
     if copied is None or copied.why:
         return None
-    copies_by_name = by_key(sorted(cluster.glob("*/transactions*/*")), attrgetter("name"))
     known: dict[str, TransactionalId] = {}
     try:
-        for copies in copies_by_name.values():
-            for row, records in read_v2_batches(sorted(max(copies, key=_end).glob("*.log"))):
-                if not row["is_control"]:
-                    for record in records:
-                        _apply(record, known)
+        for record in state_records(cluster.glob("*/transactions*/*")):
+            _apply(record, known)
     except PARSE_ERRORS:
         return None
     return copied.asked_ns, list(known.values())
+
+
+def state_records(logs: Iterable[Path]) -> Iterator[LogRecord]:
+    """Yield the records of each partition's furthest copy, or raise one of PARSE_ERRORS."""
+    for copies in by_key(sorted(logs), attrgetter("name")).values():
+        for row, records in read_v2_batches(sorted(max(copies, key=_end).glob("*.log"))):
+            if not row["is_control"]:
+                yield from records
 
 
 def _end(log: Path) -> tuple[int, int]:
