@@ -26,8 +26,8 @@ class IoErrorAt(FailpointFault):
     """Throw one IOException at a storage failpoint; heal by restarting the brokers.
 
     Models a disk that fails one operation. The broker takes the log directory offline, and exits
-    if it has no other (KIP-112). The verifier permits that exit and KAFKA_STORAGE_ERROR, and
-    nothing else.
+    if it has no other (KIP-112). The verifier permits that exit, KAFKA_STORAGE_ERROR and the
+    failures that the broker logs, and nothing else.
 
     Evidence: the rule records the hit with its thread and time, and the broker exits with status 1
     or reports an offline log directory. After healing, a new process responds.

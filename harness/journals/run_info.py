@@ -79,6 +79,11 @@ class ClusterInfo:
         return bool(self.compose) and not self.replaces_kafka
 
     @property
+    def is_built_in(self) -> bool:
+        """Whether the nodes run the harness's own image."""
+        return not (self.has_compose_brokers or self.image or self.bootstrap)
+
+    @property
     def uses_zookeeper(self) -> bool:
         """Whether the metadata is in ZooKeeper instead of KRaft."""
         return self.metadata == "zookeeper"

@@ -243,6 +243,31 @@ class DefectMatch:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class BrokerException:
+    """An exception that nodes logged with the same stack, and that faults do not ordinarily cause.
+
+    Attributes:
+        id: the class's simple name and a hash of the class and `frames`; the same in every run.
+        exception: the class of the root cause, or of a programming error that wraps it.
+        frames: the innermost methods of Kafka; the logger's name if the stack has none.
+        first_s: seconds since the start of the load.
+        message: of the first occurrence: the log line, and the exception's own message.
+        is_programming_error: such as IllegalStateException or NullPointerException.
+        only_in_shutdown: every occurrence was on a node that was shutting down.
+    """
+
+    id: str
+    exception: str
+    frames: tuple[str, ...]
+    count: int
+    nodes: tuple[int, ...]
+    first_s: float
+    message: str
+    is_programming_error: bool = False
+    only_in_shutdown: bool = False
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Counts:
     """The numbers of operations in a run.
 
@@ -318,6 +343,7 @@ class Report:
         metrics: measurements that do not affect the verdict.
         group: membership changes of the consumer group; empty if the run had none.
         app: the inputs and outputs of the user's application; empty if the run had none.
+        broker_exceptions: the most suspicious first. They do not affect the verdict.
     """
 
     run: str = ""
@@ -345,6 +371,7 @@ class Report:
     skipped_steps: tuple[SkippedStep, ...] = ()
     checked_shares: Mapping[str, float] = field(default_factory=dict)
     app: AppSection = field(default_factory=AppSection)
+    broker_exceptions: tuple[BrokerException, ...] = ()
 
     @property
     def ruled_out(self) -> tuple[str, ...]:

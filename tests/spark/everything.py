@@ -10,10 +10,12 @@ from pathlib import Path
 from typing import Any
 
 from harness.journals.quorum import QUORUM, Quorum, VoterState
+from harness.journals.threads import THREADS
 from tests.batches import marker, transactional, v2, value_of
 from tests.coordinators import COMPLETE_COMMIT, key, state, write_coordinators
 from tests.coordinators import batch as coordinators_batch
 from tests.metadata import batch, change, leader_change, no_op, partition, topic, write_metadata
+from tests.node_logs import dumps
 from tests.spark.disks import Disk, alike, write_disks
 from tests.spark.evidence import write_end_of_run
 from tests.spark.ops import (
@@ -71,6 +73,7 @@ def write_everything(path: Path) -> Path:
         "".join(json.dumps(sample) + "\n" for sample in _samples(last_s))
     )
     write_end_of_run(path)
+    THREADS.append(path, THREADS.parse(dumps(1, 2, 3)))
     (path / "clients" / "process-1.json").write_text(json.dumps({"config": {"acks": "all"}}))
     return path
 

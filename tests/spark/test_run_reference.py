@@ -32,7 +32,8 @@ NEEDS_BROKERS = frozenset(
     {
         "replica-divergence", "replica-gap", "epoch-disorder", "hw-regression", "read-beyond-hw",
         "acked-below-min-isr", "unavailable", "hanging-transaction", "broker-ended",
-        "isr-not-whole", "two-controllers", "corrupt-batch", "metadata-divergence",
+        "isr-not-whole", "two-controllers", "corrupt-batch", "metadata-divergence", "deadlock",
+        "dead-thread", "coordinator-load-failed", "log-dir-offline", "quorum-leaderless",
     }
 )  # fmt: skip
 """What cannot be told by what clients did."""

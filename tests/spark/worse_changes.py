@@ -33,7 +33,7 @@ _EVIDENCE = (
     "cluster/*/*.json*", "cluster/*/server.log", "cluster/*/metadata", "cluster/*/data*/*/",
     "cluster/*/data*/*/*", "cluster/*/data*/*-checkpoint",
 )  # fmt: skip
-_ONLY_WITNESSES = ("operations.jsonl", "log-starts.jsonl")
+_ONLY_WITNESSES = ("operations.jsonl", "log-starts.jsonl", "cluster/threads.jsonl")
 """A run need not have these, so only its manifest shows that one is missing."""
 _RULES_BY_FILE = dict.fromkeys(("samples.jsonl", "timeline.jsonl"), "timeline-witnessed")
 

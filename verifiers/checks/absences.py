@@ -5,12 +5,16 @@ from dataclasses import dataclass
 
 from harness.core.version import numbers
 from harness.journals.clients import acks_all_processes
+from harness.journals.run_dir import RunDir
 from harness.journals.samples import IsrCountSample
+from harness.journals.threads import THREADS
+from verifiers.facts.brokers.log_entries import TRANSITION
 from verifiers.facts.causes.run_events import RunEvents
 from verifiers.facts.causes.window import CauseWindow
 from verifiers.facts.replicas.comparison import ReplicaVerdict
 from verifiers.facts.timeline.builder import MONOTONE_SINCE, TimelineRows
 from verifiers.oracle.causes import Cause
+from verifiers.run_folder.broker_logs import broker_logs
 from verifiers.run_folder.first_layout import NOT_CHECKED, is_first_layout
 from verifiers.run_folder.folder import RunInput
 from verifiers.run_folder.sealed import SealedHistory
@@ -134,3 +138,35 @@ def of_clients(facts: RunFacts) -> Absence | None:
         return None
     why = "the clients' exit codes were not recorded"
     return unless_first_layout(facts, Absence(why, is_missing=True))
+
+
+def of_broker_logs(facts: RunFacts) -> Absence | None:
+    # Only the releases that dump threads require the logs, so older runs keep their verdicts.
+    expected = {dump.node for dump in THREADS.read(facts.run.path) if dump.pid}
+    unsaved = expected - {node for node, _ in broker_logs(RunDir(facts.run.path))}
+    if unsaved and facts.run.info.cluster.is_built_in:
+        return Absence(f"the log of node {min(unsaved)} was not saved", is_missing=True)
+    if not facts.timeline.timeline.clock.readings:
+        return Absence("the brokers' clock was not sampled", is_missing=bool(expected))
+    if facts.timeline.logs.nodes:
+        return None
+    return Absence("the run has no broker log in Kafka's default layout")
+
+
+def of_thread_dumps(facts: RunFacts) -> Absence | None:
+    dumps = THREADS.read(facts.run.path)
+    # A custom image may lack a JVM that can be attached to.
+    is_required = bool(dumps) and facts.run.info.cluster.is_built_in
+    for last in {dump.node: dump for dump in dumps}.values():
+        if last.why and is_required:
+            why = f"the last thread dump of node {last.node} failed ({last.why.rstrip('.')})"
+            return Absence(why, is_missing=True)
+    if any(dump.pid for dump in dumps):
+        return None
+    return Absence("the run has no thread dump", is_missing=is_required)
+
+
+def of_quorum_states(facts: RunFacts) -> Absence | None:
+    if any(TRANSITION in entry.message for entry in facts.timeline.logs.entries):
+        return None
+    return Absence("no broker log shows the state of a KRaft voter")

@@ -89,9 +89,11 @@ def _need(window: Column) -> Column:
 
 def _explains(window: Column) -> Column:
     end_ns = F.coalesce(window["settled_ns"] + _need(window)["within_ns"], window["to_ns"])
+    node = F.try_element_at("detail", F.lit("node"))
     return (
         _need(window).isNotNull()
         & meets(window, F.col(SPAN), end_ns)
         & affects("process")(window)
+        & (window["node"].isNull() | window["node"].cast("string").eqNullSafe(node))
         & F.coalesce(F.col("offset") >= window["lowest_offset"], F.lit(True))
     )

@@ -68,6 +68,10 @@ class Cause(StrEnum):
     MEMBER_EXIT = "member-exit", "a member that exited or lost the partition"
     CLIENT_REPORT = "client-report", "the member's own report that its session had ended"
 
+    DISK_FAILURE = "disk-failure", "a fault that fails or fills a disk of the node"
+    DATA_DAMAGE = "data-damage", "a fault that corrupts a file of the node"
+    COORDINATOR_MOVE = "coordinator-move", "an election that took a coordinator from the node"
+
     KAFKA_LOSS = (
         "kafka-loss",
         "an unclean election or the destruction of a last copy, in any topic",

@@ -1,6 +1,7 @@
 """The rule sets of all built-in anomalies."""
 
 from verifiers.oracle.applications import APPLICATIONS
+from verifiers.oracle.brokers import BROKERS
 from verifiers.oracle.circumstances import Circumstances
 from verifiers.oracle.clients import CLIENTS
 from verifiers.oracle.cluster import CLUSTER
@@ -26,6 +27,7 @@ TABLE: tuple[RuleSet, ...] = (
     *DISKS,
     *INTEGRITY,
     *CLUSTER,
+    *BROKERS,
     *OPERATIONS,
     *INVARIANTS,
     *REMOVALS,

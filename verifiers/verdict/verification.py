@@ -25,6 +25,7 @@ from verifiers.checks.execution import (
 from verifiers.checks.frame import Frames, FrameSources, Input
 from verifiers.checks.selection import select_checkers
 from verifiers.checks.shared_frames import SharedFrames, build
+from verifiers.facts.brokers.exceptions import broker_exceptions
 from verifiers.facts.causes.effects import Latency, effects
 from verifiers.facts.causes.loss_causes import counted_causes
 from verifiers.facts.causes.matching import RunWindows
@@ -443,6 +444,9 @@ class Verification:
             report,
             fingerprints=fingerprint_ids(report, run),
             known_defects=match_defects(report, events),
+            broker_exceptions=broker_exceptions(
+                loaded.timeline.logs, loaded.windows, run.origin_ns
+            ),
         )
 
 

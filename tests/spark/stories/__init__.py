@@ -2,6 +2,7 @@
 
 from tests.spark.stories import (
     applications,
+    brokers,
     causes,
     clean,
     clients,
@@ -42,6 +43,7 @@ STORIES = (
     *differences.STORIES,
     *disks.STORIES,
     *cluster.STORIES,
+    *brokers.STORIES,
     *operations.STORIES,
     *invariants.STORIES,
     *compaction.STORIES,

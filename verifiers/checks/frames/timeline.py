@@ -117,6 +117,25 @@ _declare(
     without_rows=Absence("the run did not record the high watermarks of several KRaft voters"),
 )
 _declare(
+    "broker_failures",
+    "One row per dead thread, failed load of a coordinator and offline log directory that a "
+    "running node logged between `from_ns` and `to_ns`. `subject` names the thread, partition or "
+    "directory, `said` is the log line, and `exception` and `frames` describe its root cause.",
+    why_empty=absences.of_broker_logs,
+)
+_declare(
+    "deadlocks",
+    "One row per JVM with deadlocked threads, which thread dumps showed from `from_ns` to `to_ns`. "
+    "`dump` is the file with the text of the last one.",
+    why_empty=absences.of_thread_dumps,
+)
+_declare(
+    "leaderless_quorums",
+    "One row per interval longer than `bound_s` in which a majority of the KRaft voters ran and "
+    "was connected, and no node was the leader. `campaigns` counts the attempts at an election.",
+    why_empty=absences.of_quorum_states,
+)
+_declare(
     "coordinators",
     "One row per topic, if all transaction coordinators' logs were copied. They were copied after "
     "`asked_ns` and before the replicas.",

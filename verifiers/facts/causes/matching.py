@@ -22,7 +22,7 @@ from verifiers.spark.columns import BOOL, DOUBLE, INT, LONG, TEXT, struct
 
 _WINDOW = struct(
     cause=TEXT, text=TEXT, at_ns=LONG, from_ns=LONG, to_ns=LONG, settled_ns=LONG, process=INT,
-    broker=INT, lowest_offset=LONG, attempts=INT, is_certain=BOOL, lost_share=DOUBLE,
+    broker=INT, lowest_offset=LONG, attempts=INT, is_certain=BOOL, lost_share=DOUBLE, node=INT,
 )  # fmt: skip
 WINDOWS_SCHEMA = struct(of_topic=TEXT, of_partition=INT, windows=ArrayType(_WINDOW))
 """The frame `cause_windows`. ANY_PARTITION has a topic's windows, and the empty topic a run's."""
@@ -65,6 +65,10 @@ def windows_frame(spark: SparkSession, runs: Iterable[RunWindows]) -> DataFrame:
             entry = _entry(window, member)
             if window.lost_share:
                 delays.append(entry)
+                continue
+            if window.node is not None:
+                # The violations of a node have no topic.
+                everything.append(entry)
                 continue
             own = () if window.tp is None else (window.tp, (window.tp[0], ANY_PARTITION))
             for place in own or places:

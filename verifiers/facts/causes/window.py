@@ -33,6 +33,7 @@ class CauseWindow:
         settled_ns: until when its consequences can continue, such as the reuse of offsets; None if
             that is `to_ns`.
         tp, process: the only partition and the only client that it affects; None for all.
+        node: it explains only the violations with this `node` in their detail; None for all.
         broker: the replica that was absent.
         lowest_offset: it affects no record below this offset.
         attempts: the most delivery attempts of one record in a share group that it can use up.
@@ -48,6 +49,7 @@ class CauseWindow:
     settled_ns: int | None = None
     tp: TopicPartition | None = None
     process: int | None = None
+    node: int | None = None
     broker: int | None = None
     lowest_offset: int | None = None
     attempts: int = 0

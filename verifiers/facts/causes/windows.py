@@ -9,6 +9,7 @@ from verifiers.facts.causes.groups import coordinator_faults, member_changes, se
 from verifiers.facts.causes.leaders import elections, isr_changes, long_absences
 from verifiers.facts.causes.lost_records import lost_records, lost_state
 from verifiers.facts.causes.machine import machine_windows
+from verifiers.facts.causes.nodes import coordinator_moves, disk_faults
 from verifiers.facts.causes.replicas import replica_faults
 from verifiers.facts.causes.requests import request_hits
 from verifiers.facts.causes.run_events import RunEvents
@@ -33,6 +34,8 @@ def cause_windows(
         *request_hits(events, session_ns(events.run)),
         *coordinator_faults(events),
         *member_changes(events),
+        *disk_faults(events),
+        *coordinator_moves(events),
         *machine_windows(events),
         *killed_services(events),
     )

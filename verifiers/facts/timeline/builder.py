@@ -5,7 +5,7 @@ topic (see `verifiers.run_folder.shared_job`).
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, field
 from typing import Any
 
 from pyspark.sql.types import ArrayType
@@ -16,6 +16,10 @@ from harness.journals.parsing import as_unreadable
 from harness.journals.run_dir import RunDir
 from harness.journals.topic_settings import TOPIC_SETTINGS
 from harness.journals.verdict_sections import TimelineSection
+from verifiers.facts.brokers.deadlocks import read_deadlocks
+from verifiers.facts.brokers.failures import broker_failures
+from verifiers.facts.brokers.leaderless import leaderless_quorums
+from verifiers.facts.brokers.log_entries import NodeLogs, read_node_logs
 from verifiers.facts.replicas.copied import Replica, epoch_starts
 from verifiers.facts.timeline.elections import read_elections
 from verifiers.facts.timeline.explanations import clients_of, explanations
@@ -70,6 +74,18 @@ SCHEMAS = {
         topic=TEXT, node=INT, kind=TEXT, offset=LONG, epoch=INT, crc=LONG, high_watermark=LONG,
         time_ns=LONG, why=TEXT,
     ),
+    "broker_failures": struct(
+        topic=TEXT, anomaly=TEXT, kind=TEXT, node=INT, subject=TEXT, from_ns=LONG, to_ns=LONG,
+        said=TEXT, exception=TEXT, frames=TEXT,
+    ),
+    "deadlocks": struct(
+        topic=TEXT, kind=TEXT, node=INT, from_ns=LONG, to_ns=LONG, threads=TEXT, stacks=TEXT,
+        dump=TEXT,
+    ),
+    "leaderless_quorums": struct(
+        topic=TEXT, from_ns=LONG, to_ns=LONG, bound_s=DOUBLE, was_elected=BOOL, voters=TEXT,
+        campaigns=INT,
+    ),
     "coordinators": struct(topic=TEXT, asked_ns=LONG),
     "transactional_ids": struct(
         topic=TEXT, producer_id=LONG, producer_epoch=INT, transactional_id=TEXT, state=TEXT,
@@ -112,13 +128,19 @@ class TimelineRows:
     rows: Mapping[str, Sequence[Mapping[str, Any]]]
     document: TimelineSection
     timeline: Timeline
+    logs: NodeLogs = field(default_factory=NodeLogs)
 
 
 def read_rows(run: RunInput, replicas: Sequence[Replica]) -> TimelineRows:
     """Read a run's timeline and write `spells.jsonl`, or raise `HistoryUnreadable`."""
     timeline = read_timeline(run.path)
     write_states(timeline, run.info.topic_names, run.path)
-    rows = _rows(timeline, run, epoch_starts(replicas))
+    logs = read_node_logs(run, timeline.clock)
+    rows = _rows(timeline, run, epoch_starts(replicas)) | {
+        "broker_failures": broker_failures(logs, run.origin_ns),
+        "deadlocks": read_deadlocks(run),
+        "leaderless_quorums": leaderless_quorums(run, logs, timeline),
+    }
     document: TimelineSection = {
         "source": timeline.source,
         "samples": len(timeline.samples),
@@ -128,7 +150,7 @@ def read_rows(run: RunInput, replicas: Sequence[Replica]) -> TimelineRows:
     }
     if timeline.machine:
         document["machine"] = machine_entry(timeline.machine, run.origin_ns)
-    return TimelineRows(rows=rows, document=document, timeline=timeline)
+    return TimelineRows(rows=rows, document=document, timeline=timeline, logs=logs)
 
 
 def merged_rows(

@@ -40,7 +40,7 @@ def read_processes(run: RunInput, clock: BrokerClock) -> list[_Row]:
         (node, fault)
         for fault in run.decided_faults
         if fault.traits.fails_disk
-        for node in _affected_by(fault)
+        for node in affected_by(fault)
     ]
     restarts = [*stops, *failed_disks] if run.info.cluster.uses_zookeeper else []
     rows: list[_Row] = []
@@ -94,7 +94,8 @@ def _stopped_by(fault: RecordedFault) -> Iterable[int]:
     return [*fault.victims] * 2 if fault.traits.stops_process else ()
 
 
-def _affected_by(fault: RecordedFault) -> Iterable[int]:
+def affected_by(fault: RecordedFault) -> Iterable[int]:
+    """Return a fault's victims, without those on which its failpoint was never reached."""
     if fault.traits.hits_code and fault.is_healed:
         return {hit.node for hit in fault.hits}
     return fault.victims

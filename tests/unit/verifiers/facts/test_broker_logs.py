@@ -1,0 +1,258 @@
+"""What is read from the nodes' logs: failures, other exceptions, and quorums without a leader."""
+
+from dataclasses import replace
+
+import pytest
+
+from harness.core.contract import Contract
+from harness.journals.processes import (
+    PROCESSES,
+    ContainerState,
+    NodeProcesses,
+    Processes,
+    ProcessExit,
+)
+from harness.journals.quorum import QUORUM, Quorum, VoterState
+from harness.journals.run_info import ClusterInfo, RunInfo
+from harness.journals.samples import SAMPLES
+from tests.node_logs import (
+    CLOCK,
+    DISK_ERROR,
+    FETCHER_DIES,
+    GOES_OFFLINE,
+    LOAD_FAILS,
+    SIGTERM,
+    STARTS,
+    server_log,
+    trace,
+)
+from tests.parsed import parse_faults
+from tests.spark.run_events import Fault, ns
+from verifiers.facts.brokers.exceptions import broker_exceptions
+from verifiers.facts.brokers.failures import broker_failures
+from verifiers.facts.brokers.leaderless import leaderless_quorums
+from verifiers.facts.brokers.log_entries import read_node_logs
+from verifiers.facts.causes.window import CauseWindow
+from verifiers.facts.timeline.clock import BrokerClock
+from verifiers.facts.timeline.metadata_log import MetadataLog, VoterSet
+from verifiers.facts.timeline.partition_states import Timeline
+from verifiers.oracle.causes import Cause
+from verifiers.run_folder.folder import RunInput
+
+ORIGIN_NS = ns(10)
+BROKER_CLOCK = BrokerClock.read(SAMPLES.parse(CLOCK))
+
+
+def read(path, logs, faults=()):
+    for node, entries in logs.items():
+        (path / f"cluster/broker-{node}").mkdir(parents=True)
+        (path / f"cluster/broker-{node}/server.log").write_bytes(server_log(*entries))
+    journal = parse_faults([line for n, fault in enumerate(faults) for line in fault.lines(n)])
+    run = RunInput(
+        path=path, info=RunInfo(cluster=ClusterInfo(brokers=3)), contract=Contract(),
+        journal=tuple(journal), origin_ns=ORIGIN_NS,
+    )  # fmt: skip
+    return run, read_node_logs(run, BROKER_CLOCK)
+
+
+def failures(path, *entries):
+    return broker_failures(read(path, {1: entries})[1], ORIGIN_NS)
+
+
+INLINE = LOAD_FAILS.replace("due to odd", "due to {}: odd")
+NOT_LEADER = "org.apache.kafka.common.errors.NotLeaderOrFollowerException"
+
+
+@pytest.mark.parametrize(
+    ("line", "expected"),
+    [
+        (FETCHER_DIES, ("stopped", "ReplicaFetcher replicaId=1, leaderId=2, fetcherId=0")),
+        ("ERROR [cleaner-0], Error due to  (kafka.log.LogCleaner)", ("stopped", "cleaner-0")),
+        ("ERROR [cleaner-0]: Error due to (kafka.log.LogCleaner)", ("stopped", "cleaner-0")),
+        ("ERROR Uncaught exception in thread 'io-1': (org.apache.kafka.X)", ("uncaught", "io-1")),
+        ("ERROR Uncaught exception in io-1:  (org.apache.kafka.X)", ("uncaught", "io-1")),
+        ("ERROR Encountered fatal fault: raft IO (org.apache.kafka.X)", ("fatal-fault", "raft IO")),
+        (FETCHER_DIES + trace("java.lang.OutOfMemoryError: Java heap space"),
+         ("resources", "ReplicaFetcher replicaId=1, leaderId=2, fetcherId=0")),
+        (LOAD_FAILS + trace(), ("group", "__consumer_offsets-3")),
+        (LOAD_FAILS.replace("consumer_offsets", "share_group_state"),
+         ("share", "__share_group_state-3")),
+        (INLINE.format("java.io.EOFException"), ("log-changed", "__consumer_offsets-3")),
+        ("ERROR [Manager 1]: Error in loading offsets from [__consumer_offsets,7] (kafka.X)",
+         ("group", "__consumer_offsets-7")),
+        ("ERROR Error loading transactions from transaction log __transaction_state-0 (kafka.X)",
+         ("transaction", "__transaction_state-0")),
+        (GOES_OFFLINE, ("failed", "/data/2")),
+        ("ERROR Uncaught exception in scheduled task 'flush-log' (kafka.X)" + trace(), None),
+        ("ERROR Processor got uncaught exception. (kafka.network.Processor)" + trace(), None),
+        ("ERROR Encountered metadata publishing fault: odd (org.apache.kafka.X)" + trace(), None),
+        (LOAD_FAILS + trace(NOT_LEADER), None),
+        (INLINE.format(NOT_LEADER), None),
+    ],
+)  # fmt: skip
+def test_the_messages_of_each_version_are_recognised(tmp_path, line, expected):
+    found = [(row["kind"], row["subject"]) for row in failures(tmp_path, (20, line))]
+
+    assert found == ([expected] if expected else [])
+
+
+def test_an_offline_directory_gets_the_first_recent_disk_error(tmp_path):
+    errors = [(at_s, DISK_ERROR + trace(f"java.io.IOException: {at_s}")) for at_s in (11, 90, 91)]
+
+    (row,) = failures(tmp_path, *errors, (92, GOES_OFFLINE))
+
+    assert (row["exception"], row["frames"]) == ("java.io.IOException: 90", "kafka.log.Log.append")
+
+
+@pytest.mark.parametrize(
+    ("stop", "start"),
+    [
+        ([SIGTERM, STARTS], "INFO Registered signal handlers for TERM, INT, HUP (kafka.X)"),
+        (["INFO [Kafka Server 1], shutting down (kafka.server.KafkaServer)"], STARTS),
+    ],
+)
+def test_a_shutdown_hides_failures_only_until_the_next_process(tmp_path, stop, start):
+    entries = *((20, line) for line in stop), (21, FETCHER_DIES), (30, start), (31, FETCHER_DIES)
+
+    assert [round(row["to_ns"] / 1e9) for row in failures(tmp_path, *entries)] == [31]
+
+
+def test_an_earlier_run_is_ignored_even_if_its_clock_was_ahead(tmp_path):
+    entries = (2, FETCHER_DIES), (63, FETCHER_DIES), (4, "INFO healed (kafka.X)"), (70, LOAD_FAILS)
+
+    assert [row["kind"] for row in failures(tmp_path, *entries)] == ["group"]
+
+
+# -- other exceptions ------------------------------------------------------------------------------
+
+ERROR = "ERROR Request failed (kafka.server.KafkaApis)"
+
+
+def exceptions(path, logs, *windows):
+    return broker_exceptions(read(path, logs)[1], windows, ORIGIN_NS)
+
+
+def test_exceptions_are_grouped_by_stack_with_programming_errors_first(tmp_path):
+    wrapped = trace("java.util.concurrent.CompletionException: x", "kafka.Outer.run")
+    cause = wrapped + trace("Caused by: java.lang.NullPointerException: b", "kafka.A.lambda$f$1", 8)
+    logs = {
+        1: [(5, ERROR + cause), (20, ERROR + trace("org.apache.kafka.common.KafkaException")),
+            (30, ERROR + cause), (40, SIGTERM), (41, ERROR + trace())],
+        2: [(25, ERROR + trace("java.lang.NullPointerException: a", "kafka.A.lambda$f$2", 9))],
+    }  # fmt: skip
+
+    first, second, third = exceptions(tmp_path, logs)
+
+    assert (first.exception, first.frames, first.count, first.nodes, round(first.first_s)) == (
+        "java.lang.NullPointerException", ("kafka.A.lambda$f",), 2, (1, 2), 15
+    )  # fmt: skip
+    assert first.message == "Request failed (kafka.server.KafkaApis): a"
+    assert (second.id.partition("-")[0], second.is_programming_error) == ("KafkaException", False)
+    assert (third.is_programming_error, third.only_in_shutdown) == (True, True)
+
+
+def test_what_faults_ordinarily_cause_and_violations_are_left_out(tmp_path):
+    lost = trace("java.io.IOException: Connection to 2 was disconnected")
+    texts = (
+        ERROR + lost,
+        ERROR + trace() + lost.replace("\njava.io", "\nCaused by: java.io"),
+        f"{ERROR}\n{NOT_LEADER}: moved",
+        "WARN Closed (org.apache.zookeeper.X)" + trace(method="org.apache.zookeeper.X.run"),
+        FETCHER_DIES + trace(),
+    )
+
+    assert exceptions(tmp_path, {1: [(20, text) for text in texts]}) == ()
+
+
+def test_a_disk_error_is_ordinary_only_during_a_disk_fault_on_its_node(tmp_path):
+    entries = [(at_s, DISK_ERROR + trace("java.io.IOException: odd")) for at_s in (20, 40)]
+    window = CauseWindow(
+        cause=Cause.DISK_FAILURE, text="", at_ns=0, from_ns=0, to_ns=ns(30), node=1
+    )
+
+    (found,) = exceptions(tmp_path, {1: entries, 2: entries}, window)
+
+    assert found.count == 3
+
+
+# -- a quorum without a leader ---------------------------------------------------------------------
+
+
+def role(
+    at_s, name, known="voters=[1, 2, 3], fetchTimeoutMs=2000", before="FollowerState(epoch=1)"
+):
+    text = f"Completed transition to {name}(epoch=2, {known}) from {before}"
+    return at_s, f"INFO [RaftManager id=1] {text} (org.apache.kafka.raft.QuorumState)"
+
+
+STALEMATE = {
+    1: [role(1, "Leader"), role(20, "ResignedState"), role(22, "CandidateState")],
+    2: [role(1, "FollowerState"), role(19, "ProspectiveState"), role(21, "FollowerState")],
+    3: [role(1, "FollowerState"), role(19, "UnattachedState")],
+}
+KILL = Fault("kill", 15, 300, (1,), {"stops_process": True})
+
+
+def leaderless(path, logs=(), faults=(), exits=(), voters=(1, 2, 3), voter_sets=()):
+    """Return the intervals in seconds. The run ends at 200 s."""
+    logs = STALEMATE | dict(logs)
+    run, entries = read(path, logs, faults)
+    nodes = tuple(
+        NodeProcesses(
+            node=node, service="", running=True, container=ContainerState(running=True),
+            exits=tuple(
+                ProcessExit(status=137, from_ns=ns(at_s), to_ns=ns(at_s))
+                for ended, at_s in exits if ended == node
+            ),
+        )
+        for node in logs
+    )  # fmt: skip
+    PROCESSES.write(path, Processes(asked_ns=ns(200), nodes=nodes))
+    if voters:
+        QUORUM.write(path, Quorum(voters=tuple(VoterState(node=n, service="") for n in voters)))
+    sets = [VoterSet(offset=0, at_ms=1000 * at_s, nodes=frozenset(of)) for at_s, of in voter_sets]
+    timeline = Timeline(
+        states={}, samples=(), lines=(), log=MetadataLog(voter_sets=sets), clock=BROKER_CLOCK
+    )
+    rows = leaderless_quorums(run, entries, timeline)
+    return [(round(r["from_ns"] / 1e9), round(r["to_ns"] / 1e9), r["was_elected"]) for r in rows]
+
+
+def cut(victim, **traits):
+    return [Fault("cut", 15, 150, (victim,), {"cuts_links": True, **traits})]
+
+
+FIVE = "voters=[1, 2, 3, 4, 5]"
+DEAD_LEADER = {"logs": {1: STALEMATE[1][:1]}, "faults": [KILL], "exits": [(1, 15)]}
+WIPE = Fault("wipe", 11, 12, (3,), {"destroys_data": True})
+
+
+@pytest.mark.parametrize(
+    ("case", "expected"),
+    [
+        ({}, [(20, 200, False)]),
+        ({"voters": ()}, [(20, 200, False)]),
+        ({"logs": {3: [*STALEMATE[3], role(90, "Leader")]}}, [(20, 90, True)]),
+        ({"logs": {3: [*STALEMATE[3], role(70, "Leader")]}}, []),
+        ({"logs": {1: STALEMATE[1][:1]}}, []),
+        (DEAD_LEADER, [(15, 200, False)]),
+        (DEAD_LEADER | {"exits": [(1, 15), (2, 40)]}, []),
+        (DEAD_LEADER | {"faults": [replace(KILL, victims=(1, 2))]}, []),
+        (DEAD_LEADER | {"faults": [KILL, WIPE]}, []),
+        (DEAD_LEADER | {"voters": (1, 2)}, []),
+        (DEAD_LEADER | {"logs": {1: STALEMATE[1][:1], 3: [role(19, "UnattachedState", FIVE)]}}, []),
+        (DEAD_LEADER | {"voter_sets": [(12, (1, 2))]}, []),
+        (DEAD_LEADER | {"voter_sets": [(11, (1, 2)), (12, (1, 2, 3))]}, [(15, 200, False)]),
+        ({"faults": cut(3)}, []),
+        ({"faults": cut(3, stops_process=True)}, []),
+        ({"faults": [Fault("slow", 15, 100, (3,), {"slows_cpu": True})]}, [(100, 200, False)]),
+        ({"faults": cut(4)}, [(20, 200, False)]),
+        ({"faults": cut(3, cuts_clients=True)}, [(20, 200, False)]),
+        ({"logs": {1: []}}, []),
+        ({"logs": {1: [role(1, "Leader"), (20, SIGTERM)]}}, []),
+        ({"logs": {1: [role(180, "UnattachedState", before="null")]}}, [(10, 200, False)]),
+        ({"logs": {3: [role(19, "FollowerState", "fetchTimeoutMs=30000")]}}, []),
+    ],
+)
+def test_a_quorum_is_leaderless_only_while_it_could_elect(tmp_path, case, expected):
+    assert leaderless(tmp_path, **case) == expected
