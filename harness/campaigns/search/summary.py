@@ -6,6 +6,7 @@ from dataclasses import asdict, dataclass, field
 from pathlib import Path
 from typing import Any
 
+from harness.campaigns.search.exceptions import RankedException, ranked_exceptions
 from harness.campaigns.search.skipped_faults import SkippedFault, skipped_faults
 from harness.campaigns.shared.accepted_findings import AcceptedFindings
 from harness.campaigns.shared.campaign_state import CampaignState
@@ -17,6 +18,8 @@ from harness.campaigns.shared.time_spent import TimeSpent
 from harness.core.verdict import Verdict
 from harness.journals.run_dir import SCHEMA, canonical_json, write_atomically
 from verifiers.facts.situations.situation import SITUATIONS
+
+_EXCEPTIONS_ON_CONSOLE = 5
 
 
 def invalid_runs(results: Sequence[ScenarioResult]) -> list[ScenarioResult]:
@@ -120,6 +123,10 @@ class SearchSummary:
         return skipped_faults(self.results)
 
     @property
+    def exceptions(self) -> list[RankedException]:
+        return ranked_exceptions(self.results)
+
+    @property
     def time_spent(self) -> TimeSpent:
         return TimeSpent.of(self.results, self.elapsed_s, earlier=self.earlier)
 
@@ -152,6 +159,13 @@ class SearchSummary:
                 f"seed {entry['seed']}, {self.again(entry)}: {entry['run']}"
             )
         lines += [f"  {fault}" for fault in self.skipped]
+        if exceptions := self.exceptions:
+            shown = exceptions[:_EXCEPTIONS_ON_CONSOLE]
+            lines.append(
+                f"  unexpected exceptions in broker logs ({len(shown)} of {len(exceptions):,}; "
+                "they do not affect the verdict):"
+            )
+            lines += [f"    {each}" for each in shown]
         missed = [name for name, runs in self.situations.items() if not runs]
         lines.append(f"  situations never reached: {', '.join(missed) or 'none'}")
         return lines
@@ -181,6 +195,7 @@ class SearchSummary:
             **self.time_spent.document(),
             "found": self.found,
             "skipped": [asdict(fault) for fault in self.skipped],
+            "exceptions": [asdict(each) for each in self.exceptions],
             "situations": self.situations,
             "patterns": self.patterns,
             "runs": [result.in_summary() for result in self.results],

@@ -23,7 +23,7 @@ from harness.journals.plan import patterns_by_fault
 from harness.journals.reasons import ReasonCode
 from harness.journals.run_dir import SCHEMA, RunDir
 from harness.journals.run_info import read_info
-from harness.journals.verdict import Report, read_verdict
+from harness.journals.verdict import BrokerException, Report, read_verdict
 from harness.run.app.app_run import run_of
 from harness.run.nemesis import plan
 from verifiers.oracle.circumstances import Circumstances
@@ -129,6 +129,7 @@ class ScenarioResult:
     by_machine: bool = False
     seconds: float = 0.0
     stopped: bool = False
+    broker_exceptions: tuple[BrokerException, ...] = ()
 
     def __str__(self) -> str:
         matches = f" · matches {', '.join(self.defects)}" if self.defects else ""
@@ -356,6 +357,7 @@ def _result_of_run(
         run=result.run_dir.name,
         seconds=round(seconds, 1),
         stopped=info.stopped,
+        broker_exceptions=report.broker_exceptions,
     )
 
 

@@ -18,6 +18,7 @@ from harness.campaigns.shared.scenario_result import AnomalyCount, ScenarioResul
 from harness.cli.settings import scenario_of
 from harness.core.schedule import Mix
 from harness.core.verdict import Verdict
+from harness.journals.verdict import BrokerException
 from verifiers.verdict.fingerprint import Fingerprint
 
 LOST = {"lost-write": AnomalyCount(count=3, permitted=False)}
@@ -201,6 +202,35 @@ def test_the_summary_says_how_often_it_was_found_again(tmp_path: Path) -> None:
     summary.write(tmp_path)
     assert "reproduced in 1 of 3 repetitions" in (tmp_path / "summary.md").read_text()
     assert json.loads((tmp_path / "summary.json").read_text())["runs"][1]["number"] == 2
+
+
+def test_the_summary_ranks_programming_errors_and_then_rare_exceptions_first(tmp_path):
+    def logged(name, **more):
+        return BrokerException(
+            id=name, exception=name, frames=("kafka.log.Log.append",), count=2, nodes=(1,),
+            first_s=1.0, message="odd", **more,
+        )  # fmt: skip
+
+    bug, late = (logged(name, is_programming_error=True) for name in ("bug", "late"))
+    by_run = {
+        "a": (logged("common"), bug, replace(late, only_in_shutdown=True)),
+        "b": (logged("common"), bug, logged("rare")),
+    }
+    results = [
+        replace(result({"number": 1, "seed": 1}), run=run, broker_exceptions=exceptions)
+        for run, exceptions in by_run.items()
+    ]
+    resumed = [ScenarioResult.read(json.loads(json.dumps(each.document()))) for each in results]
+
+    summary = SearchSummary(seed=7, kafka="3.9.1", elapsed_s=600, results=resumed)
+    summary.write(tmp_path)
+
+    ranked = json.loads((tmp_path / "summary.json").read_text())["exceptions"]
+    assert [each["first"]["id"] for each in ranked] == ["bug", "rare", "common", "late"]
+    assert "    bug in Log.append: ×4 in 2 runs, first a" in summary.lines()
+    assert (
+        "| `rare` | `kafka.log.Log.append` | 1 | 2 | `b` |" in (tmp_path / "summary.md").read_text()
+    )
 
 
 def test_the_summary_says_that_a_finding_was_not_tried_again() -> None:
