@@ -62,8 +62,10 @@ def _is_unexpected(entry: LogEntry, disk_faults: Sequence[CauseWindow]) -> bool:
         return False
     if _is_programming_error(thrown):
         return True
+    # A follower logs the storage error in its leader's response, which has no stack.
+    is_response = thrown.simple_name == "KafkaStorageException" and not thrown.methods
     has_disk_fault = any(
-        window.node == entry.node and window.overlaps(entry.from_ns, entry.to_ns)
+        (is_response or window.node == entry.node) and window.overlaps(entry.from_ns, entry.to_ns)
         for window in disk_faults
     )
     is_of_disk = has_disk_fault and _OF_DISKS.match(thrown.name)

@@ -170,7 +170,9 @@ def test_a_disk_error_is_ordinary_only_during_a_disk_fault_on_its_node(tmp_path)
         cause=Cause.DISK_FAILURE, text="", at_ns=0, from_ns=0, to_ns=ns(30), node=1
     )
 
-    (found,) = exceptions(tmp_path, {1: entries, 2: entries}, window)
+    response = 25, f"{ERROR}\norg.apache.kafka.common.errors.KafkaStorageException: Disk error"
+
+    (found,) = exceptions(tmp_path, {1: entries, 2: entries, 3: [response]}, window)
 
     assert found.count == 3
 
