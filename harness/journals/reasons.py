@@ -4,6 +4,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from enum import StrEnum
 
+from harness.journals.records import optional
+
 
 class ReasonCode(StrEnum):
     """The kinds of reason for a verdict other than VALID. The values are stored in JSON."""
@@ -37,6 +39,8 @@ class VerdictReason:
         rule: the name of the broken adequacy rule.
         brokers: the brokers that the fault hit.
         at_s: the first violation, or the injection, in seconds since the start of the load.
+        kafka: in a run with an upgrade, the version of the brokers at the first violation. It is
+            "old and new" if they were mixed, or if the time is unknown.
     """
 
     code: ReasonCode
@@ -46,6 +50,7 @@ class VerdictReason:
     fault_id: str | None = None
     brokers: tuple[int, ...] = ()
     at_s: float | None = None
+    kafka: str | None = optional()
 
 
 class LossCode(StrEnum):

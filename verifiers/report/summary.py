@@ -63,9 +63,11 @@ def _anomaly_line(record: RunRecord, name: str, anomaly: AnomalyFinding) -> str:
     """Describe the violations of an anomaly's worst ruling, and count the others."""
     worst = anomaly.by_ruling()[0]
     ruling = worst.ruling if worst.permitted else worst.ruling.upper()
+    reasons = (each for each in record.report.reason_details if each.anomaly == name and each.kafka)
+    version = next((f", on Kafka {each.kafka}" for each in reasons), "")
     return (
         f"  {name} ×{units.count(worst.count)}  {ruling}: {sentences.finding(name, worst)}"
-        f"{other_counts(anomaly)}{_first_place(worst)}{_first_hit(record, worst)}"
+        f"{other_counts(anomaly)}{_first_place(worst)}{_first_hit(record, worst)}{version}"
     )
 
 

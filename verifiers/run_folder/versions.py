@@ -34,6 +34,15 @@ class VersionHistory:
         """Return the oldest version of any broker at a time; None means an unknown time."""
         return self._at(at_ns, since_ns=self.upgraded_ns)
 
+    def running(self, at_ns: int | None) -> str:
+        """Return the versions of the nodes at a time, such as "4.3.1 and 4.4.0"."""
+        if at_ns is not None and self.upgraded_ns is not None and self.upgraded_ns <= at_ns:
+            return self.new
+        is_old = at_ns is not None and all(
+            self.of_node(n, at_ns) == self.old for n in self.restarts
+        )
+        return self.old if is_old else f"{self.old} and {self.new}"
+
     def protocol(self, at_ns: int | None) -> str:
         version = self._at(at_ns, since_ns=self.finalized_ns)
         return self.old_protocol if version == self.old else version

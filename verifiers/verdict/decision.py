@@ -13,6 +13,7 @@ from verifiers.facts.causes.effects import Effect
 from verifiers.oracle.causes import MACHINE_CAUSES
 from verifiers.oracle.circumstances import Circumstances
 from verifiers.run_folder.folder import RunInput
+from verifiers.run_folder.versions import version_history
 from verifiers.verdict.adequacy.rule import RuleResult, reasons_of
 from verifiers.verdict.app_cases import counted_faults
 from verifiers.verdict.fault_evidence import evidence_summary
@@ -95,7 +96,7 @@ def _reasons(code: ReasonCode, texts: Sequence[str]) -> list[VerdictReason]:
 
 
 def _anomaly_reasons(run: RunInput, findings: Mapping[str, AnomalyFinding]) -> list[VerdictReason]:
-    forbidden, undecided = [], []
+    forbidden, undecided, versions = [], [], version_history(run)
     for name, finding in findings.items():
         for part in finding.by_ruling():
             first_ns, count = part.first_ns, part.count
@@ -103,8 +104,12 @@ def _anomaly_reasons(run: RunInput, findings: Mapping[str, AnomalyFinding]) -> l
             others = other_counts(finding) if part.ruling == finding.ruling else ""
             if part.forbidden:
                 code = ReasonCode.FORBIDDEN_ANOMALY
-                text = f"{name} was found {count:,} time{'s' * (count != 1)}{others}: {part.why}"
-                forbidden.append(VerdictReason(code=code, text=text, anomaly=name, at_s=at_s))
+                kafka = versions.running(first_ns) if versions.restarts else None
+                times = f"{count:,} time{'s' * (count != 1)}{f' on Kafka {kafka}' if kafka else ''}"
+                text = f"{name} was found {times}{others}: {part.why}"
+                forbidden.append(
+                    VerdictReason(code=code, text=text, anomaly=name, at_s=at_s, kafka=kafka)
+                )
             elif part.undecided:
                 code = ReasonCode.UNDECIDED_ANOMALY
                 text = f"{name}: {count:,} {part.phrase}{others}{_machine_event(part)}. {part.why}"

@@ -107,6 +107,10 @@ class SearchSummary:
                     "seed": result.settings["seed"],
                     "flags": result.settings["flags"],
                     "forbidden": result.forbidden_counts,
+                    "kafka": {
+                        name: result.kafka_by_anomaly.get(name, result.kafka or self.kafka)
+                        for name in result.forbidden_counts
+                    },
                     "shown": sorted(shown_by(result)),
                     "new": sorted(newly_shown_by(result, self.known)),
                     "fingerprints": [each.id for each in result.fingerprints],
@@ -151,9 +155,7 @@ class SearchSummary:
         if self.outcomes.known:
             lines.append(f"  runs: {self.outcomes}")
         for entry in self.found:
-            forbidden = ", ".join(
-                f"{name} ×{count:,} (forbidden)" for name, count in entry["forbidden"].items()
-            )
+            forbidden = self.forbidden(entry)
             lines.append(
                 f"  {forbidden or 'forbidden anomaly'}: run {entry['number']}, "
                 f"seed {entry['seed']}, {self.again(entry)}: {entry['run']}"
@@ -169,6 +171,14 @@ class SearchSummary:
         missed = [name for name, runs in self.situations.items() if not runs]
         lines.append(f"  situations never reached: {', '.join(missed) or 'none'}")
         return lines
+
+    def forbidden(self, entry: Mapping[str, Any]) -> str:
+        """List the violations of an entry of `found`, with any version but the search's own."""
+        others = {n: f" on Kafka {k}" for n, k in entry["kafka"].items() if k != self.kafka}
+        return ", ".join(
+            f"{name} ×{count:,} (forbidden){others.get(name, '')}"
+            for name, count in entry["forbidden"].items()
+        )
 
     @staticmethod
     def again(entry: Mapping[str, Any]) -> str:

@@ -130,6 +130,7 @@ class ScenarioResult:
     seconds: float = 0.0
     stopped: bool = False
     broker_exceptions: tuple[BrokerException, ...] = ()
+    kafka_by_anomaly: Mapping[str, str] = field(default_factory=dict)
 
     def __str__(self) -> str:
         matches = f" · matches {', '.join(self.defects)}" if self.defects else ""
@@ -358,6 +359,9 @@ def _result_of_run(
         seconds=round(seconds, 1),
         stopped=info.stopped,
         broker_exceptions=report.broker_exceptions,
+        kafka_by_anomaly={
+            r.anomaly: r.kafka for r in report.reason_details if r.anomaly and r.kafka
+        },
     )
 
 

@@ -245,7 +245,7 @@ def test_the_page_calls_a_detection_unconfirmed_until_its_replay_decides(bench, 
     _, (figures,) = bench("--bug", BUG.id, "--fixed-trials", "0", "--page", str(page))
 
     assert (figures["found"], bench.replayed) == (0, [])
-    assert "reported 1 of 1 tuning bugs" in page.read_text()
+    assert "reported 1 of 1 seeded bugs" in page.read_text()
     assert "1 of those reports are not confirmed" in page.read_text()
 
     bench.verdicts = [verdict_of("INVALID", "duplicate")]
