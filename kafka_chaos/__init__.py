@@ -134,6 +134,7 @@ if TYPE_CHECKING:
     from faults.service_cut import ServiceCut as ServiceCut
     from faults.service_kill import ServiceKill as ServiceKill
     from faults.service_pause import ServicePause as ServicePause
+    from faults.thread_delay import ThreadDelay as ThreadDelay
     from faults.support.checks import answers as answers
     from faults.support.checks import await_answers as await_answers
     from harness.campaigns.shared.single_run import RunResult as RunResult

@@ -53,6 +53,8 @@ class FaultTraits:
         slows_disk: the victims' disk I/O may be slow or blocked while it is active.
         slows_links: it delays, drops or throttles part of the victims' packets.
         slows_cpu: it withholds CPU time from the victims.
+        delays_threads: it only changes the order in which threads run. Its victims stay healthy,
+            any other fault may overlap it, and a mix holds it for the whole run.
         changes_address: the victims get new IP addresses.
         clock_shift_s: how far the victims' wall clocks are ahead while it is active.
         exclusive: the mechanisms that it cannot share with another fault on the same node.
@@ -80,6 +82,7 @@ class FaultTraits:
     slows_disk: bool = False
     slows_links: bool = False
     slows_cpu: bool = False
+    delays_threads: bool = False
     changes_address: bool = False
     clock_shift_s: float = 0
     exclusive: tuple[str, ...] = ()
@@ -101,6 +104,11 @@ class FaultTraits:
         return self.stops_process or self.fails_disk or self.slows_disk
 
     @property
+    def is_harmless(self) -> bool:
+        """Whether its victims stay healthy, so that it explains no error and blocks no fault."""
+        return self.is_operation or self.delays_threads
+
+    @property
     def is_crash(self) -> bool:
         """Whether it ends its victims' processes at once."""
         return self.stops_process and self.ends_lead_by in ("crash", "power loss")
@@ -108,7 +116,7 @@ class FaultTraits:
     @property
     def takes_roles(self) -> bool:
         """Whether a victim can lose leadership, a coordinator role or its place in the ISR."""
-        return not (self.hits_pairs or self.cuts_clients or self.hits_app)
+        return not (self.hits_pairs or self.cuts_clients or self.hits_app or self.delays_threads)
 
     @property
     def causes_elections(self) -> bool:
@@ -190,14 +198,14 @@ def fault_traits(fault: Fault) -> FaultTraits:
     return traits
 
 
-Lane = Literal["faults", "dense", "operations", "once"]
+Lane = Literal["faults", "dense", "operations", "once", "delays"]
 """The steps of one lane follow each other. Those of different lanes overlap."""
 
 
 def lane_of(fault: Fault) -> Lane:
     traits = fault_traits(fault)
     if not traits.is_operation:
-        return "faults"
+        return "delays" if traits.delays_threads else "faults"
     return "once" if traits.once_per_run else "operations"
 
 

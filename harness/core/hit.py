@@ -7,6 +7,9 @@ from typing import Any
 HITS = "hits"
 HIT_COUNT = "hit_count"
 """The keys in `Evidence.details`."""
+POINT_HITS = "point_hits"
+DELAYED_S = "delayed_s"
+"""The keys of a fault that delays threads: hits by point, and the sum of the delays by node."""
 ERROR_NS = "error_ns"
 """The key in `Hit.details` of the error of times that were converted from the engine's clock."""
 

@@ -7,7 +7,7 @@ from itertools import count, takewhile
 from random import Random
 
 from harness.core.errors import UsageError
-from harness.core.fault import Fault, Target, describe, lane_of, phrase, target_traits
+from harness.core.fault import Fault, Lane, Target, describe, lane_of, phrase, target_traits
 from harness.core.input_limits import MAX_STEPS
 from harness.core.pattern import FAR_ENOUGH, Alone, Deck, Pattern, fitting, lot
 from harness.core.rotation import cycled
@@ -88,7 +88,8 @@ class Mix:
     Each choice has its own random stream, so adding a fault does not change the other choices.
 
     Operations are planned independently of the other faults, so the two overlap. They form no
-    patterns. Those with the trait `once_per_run` share the run, in order of their names.
+    patterns. Those with the trait `once_per_run` share the run, in order of their names. So do,
+    in another lane, the faults with the trait `delays_threads`.
 
     Attributes:
         targets: sampled for each fault, among those that fit it.
@@ -154,7 +155,10 @@ class Mix:
 
     def steps(self, seed: int, duration_s: float) -> Sequence[Step]:
         """Return the steps sorted by time; raise UsageError if no pattern fits in the run."""
-        steps = list(self._single_steps(seed, duration_s))
+        steps = [
+            *self._single_steps("delays", seed, duration_s),
+            *self._single_steps("once", seed, duration_s),
+        ]
         if pairs := self._pairs():
             steps += self._spread(str(seed), pairs, duration_s, self.calm_share)
         if operations := self._lane("operations"):
@@ -181,8 +185,8 @@ class Mix:
     def _lane(self, lane: str) -> tuple[Fault, ...]:
         return tuple(fault for fault in self.faults if lane_of(fault) == lane)
 
-    def _single_steps(self, seed: int, duration_s: float) -> Iterator[Step]:
-        operations = sorted(self._lane("once"), key=lambda each: str(describe(each)["name"]))
+    def _single_steps(self, lane: Lane, seed: int, duration_s: float) -> Iterator[Step]:
+        operations = sorted(self._lane(lane), key=lambda each: str(describe(each)["name"]))
         for number, operation in enumerate(operations):
             share_s = math.floor(duration_s / len(operations) * 10) / 10
             if share_s <= self.gap_s:

@@ -107,11 +107,11 @@ class Injector:
 
     @property
     def faults(self) -> tuple[Active, ...]:
-        """The active faults without the operations and the dense faults."""
+        """The active faults without the operations, thread delays and dense faults."""
         return tuple(
             entry
             for entry in tuple(self.active)
-            if not (entry.traits.is_operation or entry.header.dense)
+            if not (entry.traits.is_harmless or entry.header.dense)
         )
 
     def patience(self) -> Patience:
@@ -144,9 +144,10 @@ class Injector:
         )
         cluster = self.cluster.leased(lease)
         ids = [broker.node_id for broker in victims]
-        if fault_traits(header.fault).is_operation:
-            # The verifier takes victims for unhealthy, and an operation harms no broker.
+        if fault_traits(header.fault).is_harmless:
+            # The verifier takes victims for unhealthy.
             ids = []
+        if fault_traits(header.fault).is_operation:
             cluster.fault_state[HOST] = self.host_of and self.host_of(header)
         if fault_traits(header.fault).hits_app:
             ids = []

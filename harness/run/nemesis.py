@@ -175,8 +175,8 @@ class Nemesis:
             again; None for no limit.
         is_vain: returns True if, with no fault active, the ISRs can never be full again. The
             nemesis then sets `has_given_up` and starts no more steps.
-        lane: operations and dense faults have their own nemeses, which wait neither for ISRs nor
-            for other faults.
+        lane: operations, thread delays and dense faults have their own nemeses, which wait neither
+            for ISRs nor for other faults.
         turns: the ids of the faults that wait to start, shared with the operations' own faults.
         begun: the ids of the steps whose victims have been chosen, shared by all lanes. Those that
             it has from the start are not run.
@@ -366,7 +366,7 @@ class Nemesis:
     def _is_free(self, fault: Fault, victims: Sequence[Broker]) -> bool:
         """Return whether the fault can be confirmed on these brokers alongside the active ones."""
         new = fault_traits(fault)
-        if new.is_operation or self.lane == "dense":
+        if new.is_harmless or self.lane == "dense":
             return True
         if self.limits.skips_impossible:
             cluster = self.injector.cluster

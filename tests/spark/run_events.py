@@ -48,6 +48,7 @@ class Fault:
     hits: tuple = ()
     parameters: dict = field(default_factory=dict)
     details: dict = field(default_factory=dict)
+    healed: dict = field(default_factory=dict)
 
     def lines(self, number):
         begin = {"id": str(number), "time_ns": ns(self.from_s)}
@@ -60,7 +61,7 @@ class Fault:
             {**begin, "event": "injected",
              "evidence": {"observed": True, "details": cut | self.details}},
             {**begin, "event": "healed", "time_ns": ns(self.to_s),
-             "evidence": {"observed": True, "details": hits}},
+             "evidence": {"observed": True, "details": hits | self.healed}},
         ]  # fmt: skip
 
 

@@ -46,3 +46,16 @@ def test_the_documented_scenario_loses_records_only_before_kip_101(tmp_path, kaf
     assert done.returncode == int(loses), done.stderr
     verdict = json.loads((tmp_path / "runs/latest/verdict.json").read_text())
     assert ("lost-write" in verdict["anomalies"]) is loses
+
+
+@pytest.mark.parametrize("kafka", ["3.5.1", "4.4.0"])
+def test_thread_delays_continue_in_restarted_brokers(tmp_path, kafka):
+    result = kafka_chaos.run(
+        seed=1, store=tmp_path, kafka=kafka, faults=("broker_kill", "thread_delay"), duration_s=40
+    )
+
+    assert_nothing_new(result.run_dir.path, defects=AFTER_LEADER_CHANGE)
+    details = result.report.faults[0].evidence["heal"]["details"]
+    assert details["jvms"] > 3
+    kinds = {point.rpartition(":")[2] for point in details["point_hits"]}
+    assert kinds >= {"lock", "unlocked", "handoff", "write", "file"}

@@ -83,13 +83,14 @@ class Cause(StrEnum):
     MACHINE_STALL = "machine-stall", "a stall of the machine"
     CPU_PRESSURE = "cpu-pressure", "CPU pressure"
     CLOCK_STEP = "clock-step", "a step of its clock"
+    THREAD_DELAY = "thread-delay", "the delays of `thread_delay`"
     SESSION_STALL = "session-stall", "a stall of the machine that can outlast a member's session"
 
     UNKNOWN = "leaders-unknown"
     """The run did not record the leaders and ISRs that would show whether the event happened."""
 
 
-MACHINE_DELAYS = (Cause.MACHINE_STALL, Cause.CPU_PRESSURE, Cause.CLOCK_STEP)
+MACHINE_DELAYS = (Cause.MACHINE_STALL, Cause.CPU_PRESSURE, Cause.CLOCK_STEP, Cause.THREAD_DELAY)
 """These explain a missed time limit if the time that they cost adds up to enough of it."""
 MACHINE_CAUSES = frozenset({*MACHINE_DELAYS, Cause.SESSION_STALL})
 

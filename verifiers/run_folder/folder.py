@@ -72,6 +72,11 @@ class RunInput:
         return [fault for fault in began if fault.traits.hits_app]
 
     @property
+    def thread_delays(self) -> list[RecordedFault]:
+        """The faults that delayed threads. They have no victims."""
+        return [fault for fault in self.decided_faults if fault.traits.delays_threads]
+
+    @property
     def final_topics(self) -> list[TopicInfo]:
         """The topics under test, including the partitions that were added during the run."""
         at_end = self.info.partitions_at_end

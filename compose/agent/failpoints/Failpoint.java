@@ -46,7 +46,7 @@ public final class Failpoint {
     private final Semaphore released = new Semaphore(0);
     private volatile boolean isArmed;
 
-    private Failpoint(Path folder, String id, Map<String, String> settings) {
+    Failpoint(Path folder, String id, Map<String, String> settings) {
         this.folder = folder;
         this.id = id;
         isArmed = folder != null;
@@ -59,13 +59,13 @@ public final class Failpoint {
         }
     }
 
-    static Failpoint read(Path folder) throws IOException {
+    static Map<String, String> settings(Path folder) throws IOException {
         Map<String, String> settings = new HashMap<>();
         for (String line : Files.readAllLines(folder.resolve("armed"), UTF_8)) {
             String[] pair = line.split("=", 2);
             settings.put(pair[0], pair[1]);
         }
-        return new Failpoint(folder, folder.getFileName().toString(), settings);
+        return settings;
     }
 
     static void reportError(Path folder, String error) throws IOException {

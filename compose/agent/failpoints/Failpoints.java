@@ -5,6 +5,7 @@ import java.io.PrintWriter;
 import java.io.StringWriter;
 import java.lang.instrument.ClassFileTransformer;
 import java.lang.instrument.Instrumentation;
+import java.nio.file.NoSuchFileException;
 import java.nio.file.Path;
 import java.nio.file.Paths;
 import java.security.ProtectionDomain;
@@ -24,7 +25,7 @@ import org.jboss.byteman.modules.NonModuleSystem;
  * Installs and removes the Byteman rules of failpoints. It drives Byteman's transformer directly, so no
  * listener port is opened.
  *
- * <p>The argument is the folder of one failpoint; see {@link Failpoint}.
+ * <p>The argument is the folder of one failpoint; see {@link Failpoint} and {@link Delays}.
  */
 public final class Failpoints {
     private static final long POLL_MS = 20;
@@ -39,11 +40,18 @@ public final class Failpoints {
         Path path = Paths.get(folder);
         Gate gate = new Gate();
         try {
-            Failpoint failpoint = Failpoint.read(path);
+            Map<String, String> settings = Failpoint.settings(path);
+            if (settings.get("action").equals("delay")) {
+                Delays.start(path, settings, instrumentation);
+                return;
+            }
+            Failpoint failpoint = new Failpoint(path, path.getFileName().toString(), settings);
             if (failpoint.isArmedAtStart) {
                 instrumentation.addTransformer(gate);
             }
             arm(failpoint, instrumentation);
+        } catch (NoSuchFileException disarmed) {
+            // The fault was healed while this JVM was starting.
         } catch (Exception | LinkageError error) {
             Failpoint.reportError(path, error.getMessage() == null ? error.toString() : error.getMessage());
         } finally {

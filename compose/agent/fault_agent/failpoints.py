@@ -51,7 +51,7 @@ def failpoint_arm(  # noqa: PLR0913 (the fields of the command)
     """Arm a failpoint in the running JVM or, with `at_start`, in one that this command starts."""
     if action not in _ACTIONS:
         raise AgentError(f"The action {action!r} is not one of {', '.join(_ACTIONS)}.")
-    inside = _folder_inside(name)
+    inside = folder_inside(name)
     settings = {"action": action, "partitions": partitions, "skip": skip}
     text = _settings_text(settings | ({"at_start": True} if at_start else {}), sites)
     # Copy first: a starting broker does not wait.
@@ -62,13 +62,10 @@ def failpoint_arm(  # noqa: PLR0913 (the fields of the command)
     if action != "pause":
         actions.record(lease, "failpoint_restart", container_pid, jvm=target, resource=name)
     folder = path_inside(container_pid, inside)
-    folder.mkdir()
-    folder.chmod(0o777)  # the JVM may not be root
-    (folder / "armed").write_text(text, encoding="utf-8")
-    (folder / "armed").chmod(0o644)
+    write_armed(folder, text)
     try:
         attach.load(target, JAR, inside)
-        if error := _read_error(folder):
+        if error := read_error(folder):
             raise AgentError(f"{error}.")  # noqa: TRY301 (handled like a failure to load)
     except AgentError:
         # A crash can come before the JVM has responded. No hit can follow the file.
@@ -80,9 +77,9 @@ def failpoint_arm(  # noqa: PLR0913 (the fields of the command)
 
 @query
 def failpoint_hit(container_pid: int, name: str) -> Response:
-    folder = path_inside(container_pid, _folder_inside(name))
+    folder = path_inside(container_pid, folder_inside(name))
     hit = _read_hit(folder)
-    return {"hit": hit and asdict(hit), "rule_error": _read_error(folder)}
+    return {"hit": hit and asdict(hit), "rule_error": read_error(folder)}
 
 
 @query
@@ -103,9 +100,16 @@ def failpoint_disarm(container_pid: int, lease: object) -> Response:
     return response
 
 
+def write_armed(folder: Path, text: str) -> None:
+    folder.mkdir()
+    folder.chmod(0o777)  # the JVM may not be root
+    (folder / "armed").write_text(text, encoding="utf-8")
+    (folder / "armed").chmod(0o644)
+
+
 def stalled_frames(dump: str, name: str) -> list[str]:
     """Return the broker's frames of the thread that a dump shows in the failpoint, if any."""
-    marker = f' [{_folder_inside(name).rpartition("/")[2]}]"'
+    marker = f' [{folder_inside(name).rpartition("/")[2]}]"'
     for thread in dump.split("\n\n"):
         frames = re.findall(r"^\tat (.*)", thread, re.MULTILINE)
         rule = [n for n, frame in enumerate(frames) if frame.startswith("org.jboss.byteman.")]
@@ -180,14 +184,14 @@ def _settings_text(settings: Mapping[str, object], sites: tuple[object, ...]) ->
     return "".join(f"{line}\n" for line in lines)
 
 
-def _folder_inside(name: str) -> str:
+def folder_inside(name: str) -> str:
     if not _NAME.fullmatch(name):
         raise AgentError(f"{name!r} is not a name of 1 to 40 letters, digits, '-' and '_'.")
     return f"{attach.TMP_INSIDE}/kafka-chaos-failpoint-{name}"
 
 
 def _folder_of(action: Action) -> Path:
-    return path_inside(action.container_pid, _folder_inside(action.resource))
+    return path_inside(action.container_pid, folder_inside(action.resource))
 
 
 def _read_hit(folder: Path) -> _Hit | None:
@@ -198,7 +202,7 @@ def _read_hit(folder: Path) -> _Hit | None:
     return _Hit(at_ns=int(at_ns), partition=partition, thread=thread)
 
 
-def _read_error(folder: Path) -> str:
+def read_error(folder: Path) -> str:
     return _read(folder / "error").strip().rstrip(".")
 
 

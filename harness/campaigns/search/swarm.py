@@ -38,7 +38,7 @@ FAMILIES = (
     ("link", "fetch_stall", "client_link", "partition(shape=bridge)"),
     ("crash_at", "crash_at", "pause_at"),
     ("disk_stall", "disk_slow", "disk_full", "disk_error", "io_error_at"),
-    ("latency(jitter=50)", "packet_loss", "bandwidth", "cpu_limit", "clock_jump"),
+    ("latency(jitter=50)", "packet_loss", "bandwidth", "cpu_limit", "clock_jump", "thread_delay"),
     (
         "reassign", "reassign(how=cancel)", "reassign(how=add)", "leader_election",
         "add_partitions", "config_change", "rolling_restart", "broker_replace",

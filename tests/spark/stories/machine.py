@@ -5,7 +5,7 @@ from dataclasses import replace
 from tests.spark.app_runs import AWAITED_S
 from tests.spark.ops import info, ok
 from tests.spark.removal_runs import at, expiring, log_start
-from tests.spark.run_events import journals, ns
+from tests.spark.run_events import Fault, journals, ns
 from tests.spark.stories import (
     applications,
     cluster,
@@ -82,6 +82,18 @@ def gaps():
     yield during(late, "is named", "unavailable", STALLED, stall(105, 109), reasons=[reason])
 
 
+def thread_delays():
+    for story, delayed_s, ruling in (
+        (gap(36, ends=True), 30, [("unknown", "thread-delay")]),
+        (gap(36, ends=True), 10, FORBIDDEN),
+        (gap(31, ends=False), 30, FORBIDDEN),
+    ):
+        healed = {"delayed_s": {"1": 1, "2": delayed_s}}
+        fault = Fault("thread_delay", 90, 190, (), {"delays_threads": True}, healed=healed)
+        story = replace(story, files={"faults.jsonl": fault.lines(1)})
+        yield during(story, f"delayed threads for {delayed_s} s of 100", "unavailable", ruling)
+
+
 def waits():
     for anomaly, story, ended_s, others in (
         ("group-stuck", titled(timeline, "stands still with live members"), 90, []),
@@ -144,4 +156,4 @@ def deletions():
     yield during(sampled, "of the brokers stepped forward", "unjustified-deletion", [])
 
 
-STORIES = (*gaps(), *waits(), *sessions(), *never_excused(), *deletions())
+STORIES = (*gaps(), *thread_delays(), *waits(), *sessions(), *never_excused(), *deletions())

@@ -155,6 +155,7 @@ def test_the_traits_are_journalled_with_the_decision(tmp_path: Path) -> None:
         "damages_data": False,
         "fails_disk": False,
         "slows_disk": False,
+        "delays_threads": False,
         "hits_code": False,
         "hits_app": False,
         "is_operation": False,

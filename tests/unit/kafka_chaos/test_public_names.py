@@ -34,7 +34,7 @@ NAMES = """
     Sent ServiceCut ServiceKill ServicePause
     Severity ShareCoordinatorElected ShareCoordinatorOf ShareGroup StaleLeader StaleReplica
     StandbyController
-    Step Successor Target TargetTraits TheApp TopicSpec TransactionCoordinatorElected
+    Step Successor Target TargetTraits TheApp ThreadDelay TopicSpec TransactionCoordinatorElected
     TransactionCoordinatorOf TransactionPrepared Transactional Tripwire TwoFollowers UNCLEAN
     UNCOUNTED_RETRY_REORDERS UNCOUNTED_RETRY_REPEATS Upgrade UsageError Verdict Versions View
     WaitTimeout WholeIsr Workload answers await_answers checker claim event fault forbidden

@@ -7,6 +7,7 @@ from itertools import pairwise
 from operator import attrgetter, itemgetter
 from typing import Any, Literal, TypeVar
 
+from harness.core.hit import HIT_COUNT
 from harness.journals.faults import RecordedFault
 from verifiers.facts.causes.run_events import RunEvents
 from verifiers.facts.timeline.metadata_log import CONTROLLER_REGISTERED
@@ -72,6 +73,10 @@ def effects(
     for fault in events.run.app_faults:
         if proven.get(fault.id) and events.run.app and events.run.app.was_processing(fault):
             by_id[fault.id] = Effect(felt="felt", signs=("the program was processing",))
+    for fault in events.run.thread_delays:
+        if proven.get(fault.id):
+            sign = f"threads were delayed {fault.details('heal').get(HIT_COUNT, 0):,} times"
+            by_id[fault.id] = Effect(felt="felt", signs=(sign,))
     # A confirmed fault that is missing here had no recorded effect.
     return {fault_id: by_id.get(fault_id, Effect(felt="unfelt")) for fault_id in proven}
 

@@ -1,10 +1,11 @@
-"""The windows of the machine's stalls, CPU pressure and clock steps."""
+"""The windows of the machine's stalls, CPU pressure and clock steps, and of delayed threads."""
 
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from itertools import pairwise
 from operator import attrgetter
 
+from harness.core.hit import DELAYED_S
 from harness.core.membership import SESSIONS
 from harness.journals.machine import (
     NORMAL_SLOWDOWN,
@@ -15,7 +16,7 @@ from harness.journals.machine import (
 )
 from verifiers.facts.causes.groups import membership_of
 from verifiers.facts.causes.run_events import RunEvents
-from verifiers.facts.causes.window import RECONNECT_NS, CauseWindow, S, later
+from verifiers.facts.causes.window import RECONNECT_NS, CauseWindow, S, fault_window, later
 from verifiers.facts.timeline.machine import forward_steps
 from verifiers.oracle.causes import Cause
 
@@ -26,6 +27,12 @@ _SHIFT_NS = S // 2
 def machine_windows(events: RunEvents) -> Iterator[CauseWindow]:
     machine, origin_ns = events.timeline.machine, events.run.origin_ns
     yield from delays(machine, origin_ns)
+    for fault in events.run.thread_delays:
+        # At worst, every delay in a node held up the same work.
+        delayed_s = max(fault.details("heal").get(DELAYED_S, {}).values(), default=0)
+        if delayed_s:
+            share = min(1.0, delayed_s * S / (fault.end_ns - fault.decided_ns))
+            yield replace(fault_window(events, Cause.THREAD_DELAY, fault, 0), lost_share=share)
     for step in forward_steps(machine):
         if step.by_ns >= _SHIFT_NS:
             yield _window(Cause.CLOCK_SHIFT, step, origin_ns, step.to_ns)

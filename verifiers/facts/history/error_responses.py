@@ -12,7 +12,7 @@ from pyspark.sql import functions as F
 from verifiers.facts.history.event_details import decoded
 
 ANY_FAULT = "any fault"
-"""A pseudo-trait that matches every fault but an operation, while active and shortly after."""
+"""A pseudo-trait that matches every fault that can do harm, while active and shortly after."""
 
 SERVER, SERVER_AT_REST = "server", "server-at-rest"
 """The kinds for UNKNOWN_SERVER_ERROR with and without an active fault."""

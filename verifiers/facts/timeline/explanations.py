@@ -41,7 +41,7 @@ def _explains(fault: RecordedFault, family: ErrorFamily, holders: frozenset[int]
     if needs_replica and holders is not None and fault.victims and not fault.victims & holders:
         return False
     traits = asdict(fault.traits)
-    traits[ANY_FAULT] = not fault.traits.is_operation
+    traits[ANY_FAULT] = not fault.traits.is_harmless
     return any(traits[name] for name in family.explained_by)
 
 
