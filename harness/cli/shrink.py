@@ -39,6 +39,7 @@ def shrink(
     the result is conclusive. Saves the smallest as a plan and a scenario file, with its
     reproduction rate.
     """
+    from harness.campaigns.narrowing.delay_points import points_hit
     from harness.campaigns.narrowing.shrink import Shrink, run_shrink, suspects
     from harness.campaigns.narrowing.trials import TargetFinding
     from harness.cli.scenario_file import scenario_text
@@ -49,7 +50,7 @@ def shrink(
     finding = TargetFinding.of(run_dir, report, anomaly)
     console.say(f"shrinking the run while it still shows {finding}")
     shrunk = Shrink(
-        scenario=scenario, seed=seed, finding=finding,
+        scenario=scenario, seed=seed, finding=finding, delay_points=points_hit(report),
         suspects=suspects(report, finding, read_info(run_dir).origin_ns),
     )  # fmt: skip
     with campaign_session(store=store, resume=resume, master=master, budget=budget) as session:

@@ -1,12 +1,14 @@
 """Shrinks a run to the smallest experiment that still reproduces its finding."""
 
+import math
 import time
 from collections.abc import Callable, Collection, Generator, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, fields, replace
 from itertools import pairwise
 from pathlib import Path
-from typing import Any
+from typing import Any, TypeVar
 
+from harness.campaigns.narrowing.delay_points import classes_of, points_in, with_only
 from harness.campaigns.narrowing.trials import Tally, TargetFinding, Trials, write_summary
 from harness.campaigns.shared.campaign import Campaign, Cell, Session, open_folder, run_campaign
 from harness.campaigns.shared.campaign_state import CampaignState
@@ -21,6 +23,8 @@ from harness.journals.run_dir import SCHEMA, write_atomically
 from harness.journals.verdict import Report
 from harness.run.nemesis import ALONE, opens_pattern, plan, plan_json
 from verifiers.verdict.fingerprint import covers
+
+_Item = TypeVar("_Item")
 
 CONFIRMED = 3
 """The number of extra runs that measure how often the smallest candidate reproduces the finding."""
@@ -52,6 +56,7 @@ class Shrink:
     Attributes:
         seed: of the original run; it decides random choices such as targets.
         suspects: ids of the steps that the verdict links to the finding; tried first, alone.
+        delay_points: where the original run delayed threads.
         is_late: whether the remaining time is needed for the confirmation runs.
     """
 
@@ -59,6 +64,7 @@ class Shrink:
     seed: int
     finding: TargetFinding
     suspects: Collection[str] = ()
+    delay_points: Sequence[str] = ()
     is_late: Callable[[], bool] = lambda: False
     tried: list[Candidate] = field(default_factory=list)
     trials: Trials[Candidate] = field(init=False)
@@ -98,7 +104,7 @@ class Shrink:
         begin = with_topic(replace(self.scenario, schedule=script), registered.topic)
         if not (yield from self._try_baseline(self._next("original run", begin), steps)):
             return
-        yield from self._fewer_steps()
+        yield from _fewer(steps_of(self._current), self._try_steps)
         if isinstance(script, Checklist):
             # A case has its own timing, and needs its load and its brokers.
             return
@@ -107,6 +113,8 @@ class Shrink:
             while (scenario := smaller(self._current)) is not None:
                 if not (yield from self._try(change, scenario)):
                     break
+        classes = yield from _fewer(classes_of(self.delay_points), self._try_delays)
+        yield from _fewer(points_in(classes, self.delay_points), self._try_delays)
 
     @property
     def _current(self) -> Scenario:
@@ -145,20 +153,10 @@ class Shrink:
             self._smallest = candidate
         return reproduces
 
-    def _fewer_steps(self) -> Generator[Candidate, bool, None]:
-        """Remove successively smaller groups of steps (Zeller's ddmin)."""
-        steps = steps_of(self._current)
-        parts = 2
-        while len(steps) > 1:
-            parts = min(parts, len(steps))
-            for rest in _without_a_part(steps, parts):
-                if (yield from self._try_steps(rest)):
-                    steps, parts = rest, max(2, parts - 1)
-                    break
-            else:
-                if parts == len(steps):
-                    return
-                parts *= 2
+    def _try_delays(self, names: tuple[str, ...]) -> Generator[Candidate, bool, bool]:
+        if (scenario := with_only(self._current, names)) is None:
+            return False
+        return (yield from self._try(f"delays in {len(names)} classes or points", scenario))
 
     def _try_steps(self, steps: tuple[Step, ...]) -> Generator[Candidate, bool, bool]:
         change = f"{len(steps)} of {len(steps_of(self.tried[0].scenario))} steps"
@@ -209,10 +207,30 @@ def steps_of(scenario: Scenario) -> tuple[Step, ...]:
     return explicit_steps(scenario.schedule) or ()
 
 
-def _without_a_part(steps: tuple[Step, ...], parts: int) -> list[tuple[Step, ...]]:
-    """Split the steps into `parts` similar groups, and return the steps without each group."""
-    bounds = [len(steps) * n // parts for n in range(parts + 1)]
-    return [steps[:a] + steps[b:] for a, b in pairwise(bounds)]
+def _fewer(
+    items: tuple[_Item, ...],
+    reproduces: Callable[[tuple[_Item, ...]], Generator[Candidate, bool, bool]],
+) -> Generator[Candidate, bool, tuple[_Item, ...]]:
+    """Remove successively smaller groups of items (Zeller's ddmin), and return the rest."""
+    parts = 2
+    while len(items) > 1:
+        parts = min(parts, len(items))
+        bounds = [len(items) * n // parts for n in range(parts + 1)]
+        for rest in [items[:a] + items[b:] for a, b in pairwise(bounds)]:
+            if (yield from reproduces(rest)):
+                items, parts = rest, max(2, parts - 1)
+                break
+        else:
+            if parts == len(items):
+                break
+            parts *= 2
+    return items
+
+
+def _split_delays(steps: Sequence[Step]) -> tuple[list[Step], list[Step]]:
+    """Return the thread delays that only accompany other steps, and those other steps."""
+    others = [step for step in steps if step.lane != "delays"]
+    return ([step for step in steps if step.lane == "delays"], others) if others else ([], [*steps])
 
 
 def _with_steps(scenario: Scenario, steps: Sequence[Step]) -> Scenario:
@@ -220,14 +238,15 @@ def _with_steps(scenario: Scenario, steps: Sequence[Step]) -> Scenario:
     if isinstance(scenario.schedule, Checklist):
         return replace(scenario, schedule=schedule_of(steps))
     steps = [replace(s, after=None) if awaits_impossible_hit(s, steps) else s for s in steps]
+    delays, steps = _split_delays(steps)
     early_s = steps[0].at_s - min(steps[0].at_s, _QUIET_S)
     moved = tuple(replace(step, at_s=round(step.at_s - early_s, 2)) for step in steps)
     last_s = max(step.at_s + step.hold_s + _wait_s(step) for step in moved)
-    return replace(
-        scenario,
-        schedule=Script(script=moved),
-        duration_s=min(scenario.duration_s, round(last_s + _QUIET_S, 1)),
-    )
+    duration_s = min(scenario.duration_s, round(last_s + _QUIET_S, 1))
+    # As in a mix, they share the run.
+    share_s = math.floor(duration_s / max(1, len(delays)))
+    shared = (replace(step, at_s=n * share_s, hold_s=share_s) for n, step in enumerate(delays))
+    return replace(scenario, schedule=Script(script=(*shared, *moved)), duration_s=duration_s)
 
 
 def _wait_s(step: Step) -> float:
@@ -240,23 +259,24 @@ def _wait_s(step: Step) -> float:
 def _without_gaps(scenario: Scenario) -> Scenario | None:
     moved: list[Step] = []
     early_s = end_s = 0.0
-    for step in steps_of(scenario):
+    delays, steps = _split_delays(steps_of(scenario))
+    for step in steps:
         if moved:
             early_s = max(early_s, step.at_s - end_s - _MAX_GAP_S)
         moved.append(replace(step, at_s=round(step.at_s - early_s, 2)))
         end_s = max(end_s, step.at_s + step.hold_s)
-    return _with_steps(scenario, moved) if early_s >= 1 else None
+    return _with_steps(scenario, [*delays, *moved]) if early_s >= 1 else None
 
 
 def _shorter_holds(scenario: Scenario) -> Scenario | None:
-    steps, halved, early_s = steps_of(scenario), [], 0.0
+    (delays, steps), halved, early_s = _split_delays(steps_of(scenario)), [], 0.0
     if all(step.hold_s < 2 * _SHORTEST_HOLD_S for step in steps):
         return None
     for step in steps:
         hold_s = max(_SHORTEST_HOLD_S, round(step.hold_s / 2, 2)) if step.hold_s else step.hold_s
         halved.append(replace(step, at_s=max(0.0, round(step.at_s - early_s, 2)), hold_s=hold_s))
         early_s += max(0.0, step.hold_s - hold_s) if _is_alone(step, steps) else 0.0
-    return _with_steps(scenario, halved)
+    return _with_steps(scenario, [*delays, *halved])
 
 
 def _is_alone(step: Step, steps: Sequence[Step]) -> bool:

@@ -439,3 +439,25 @@ def test_only_the_same_anomaly_in_the_same_kinds_is_the_finding(
     )
 
     assert LOST.is_in(result) is is_it
+
+
+def test_thread_delays_follow_the_shorter_run_and_keep_only_the_needed_points() -> None:
+    points = [f"{name}.run$1:{line}:lock" for name in "ABCDE" for line in (1, 2, 3)]
+    needed = (points[1], points[9])
+
+    def shows(tried: Scenario, _: Mapping[str, Any]) -> bool:
+        faults: dict[str, Any] = {describe(s.fault)["name"]: s.fault for s in steps_of(tried)}
+        if not {"thread_delay", "broker_kill"} <= faults.keys():
+            return False
+        names = faults["thread_delay"].names
+        return not names or all(point in names or point[0] in names for point in needed)
+
+    shrunk = shrink(scenario(faults="broker_kill,thread_delay"), delay_points=points)
+    play(shrunk.cells(), shrunk.trials, shows)
+
+    assert shrunk.smallest is not None
+    smallest = shrunk.smallest.scenario
+    delay, kill = steps_of(smallest)
+    assert delay.fault.names == needed
+    assert delay.at_s == 0 < kill.at_s + kill.hold_s < delay.hold_s <= smallest.duration_s < 10
+    assert parse_fault(call(describe(delay.fault))) == delay.fault
