@@ -134,9 +134,9 @@ if TYPE_CHECKING:
     from faults.service_cut import ServiceCut as ServiceCut
     from faults.service_kill import ServiceKill as ServiceKill
     from faults.service_pause import ServicePause as ServicePause
-    from faults.thread_delay import ThreadDelay as ThreadDelay
     from faults.support.checks import answers as answers
     from faults.support.checks import await_answers as await_answers
+    from faults.thread_delay import ThreadDelay as ThreadDelay
     from harness.campaigns.shared.single_run import RunResult as RunResult
     from harness.configuration.failpoint_file import read_failpoints as read_failpoints
     from harness.core.app_advice import Advice as Advice

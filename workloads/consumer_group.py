@@ -24,7 +24,7 @@ from workloads.clients.group_config import (
     short_sessions,
     stuck_after_s,
 )
-from workloads.send_poll import FIRST_READER, SendPoll
+from workloads.send_poll import FIRST_READER, SendPoll, java_sample
 from workloads.support.group_moves import CHURN_EVERY, MAX_MEMBERS, MoveSchedule, member_process
 from workloads.support.load import Load
 
@@ -40,6 +40,7 @@ _LINGER_S = 0.5
 _CRASH_POINTS: Mapping[Commits, Act] = {
     "auto-delivered": "processing",
     "auto-stored": "processing",
+    "auto-polled": "processing",
     "before-processing": "processing",
     "after-processing": "commit",
 }
@@ -61,7 +62,8 @@ class ConsumerGroup(Load):
         assignor: range, roundrobin or cooperative-sticky (run by the group leader), or consumer
             (run by the broker; KIP-848, Kafka 4.0 or later).
         commits: auto-delivered (librdkafka's default: auto-commit what was polled), auto-stored
-            (auto-commit what was processed), before-processing or after-processing.
+            (auto-commit what was processed), before-processing, after-processing, or auto-polled
+            (the Java consumer's own auto-commit, without a rebalance listener).
         process_s: processing time per record.
         poll_records: maximum records per poll.
         partition_eof: `enable.partition.eof`; librdkafka then returns EOF events among the records.
@@ -84,7 +86,8 @@ class ConsumerGroup(Load):
         Flag(
             "commits",
             "Commit mode: auto-commit polled records (auto-delivered, librdkafka's default) or "
-            "processed records (auto-stored), or commit explicitly before or after processing.",
+            "processed records (auto-stored), or commit explicitly before or after processing. "
+            "auto-polled is the Java consumer's own auto-commit, without a rebalance listener.",
         ),
         Flag("process_time", "Processing time per record, such as 2ms.", field="process_s"),
         Flag("poll_records", "Maximum records per poll, as in consume(n)."),
@@ -140,6 +143,17 @@ class ConsumerGroup(Load):
             since=FIRST_CONSUMER_PROTOCOL,
             built_in_only=True,
         ),
+        java_sample(
+            Sample(
+                "commits",
+                ("auto-polled", "auto-polled", None),
+                why="the consumer commits and rebalances without the application",
+            ),
+            Sample("commit_position", (None,), why="auto-commit excludes it"),
+            Sample("churn_every", ("8s",), why="each new member is a JVM"),
+            Sample("topic_partitions", (6,), why="a member keeps some partitions as others move"),
+            one_in=2,
+        ),
     )
 
     producers: int = 1
@@ -180,7 +194,7 @@ class ConsumerGroup(Load):
         )
         if self.commit_position and self.commits.startswith("auto-"):
             raise UsageError(
-                "Auto-commit uses the offsets that librdkafka has stored: with "
+                "Auto-commit uses the offsets that the client library chooses: with "
                 "--commit-position choose --commits after-processing or before-processing."
             )
         if self.mixed_protocols and self.assignor == "consumer":
@@ -225,6 +239,10 @@ class ConsumerGroup(Load):
                 f"The KIP-848 consumer protocol needs {client.kind} {first[0]}.{first[1]} or "
                 f"later, not {client.version}: {self._without_kip_848} or a newer --client."
             )
+
+    @property
+    def java_flag(self) -> str | None:
+        return "--commits auto-polled" if self.commits == "auto-polled" else None
 
     @property
     def uses_kip_848(self) -> bool:

@@ -1,8 +1,9 @@
 """The send_poll workload: producers send, consumers poll, and a final read lists the log."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import ClassVar, Literal, get_args
 
+from harness.core.cluster import TopicSpec
 from harness.core.contract import Contract
 from harness.core.errors import UsageError
 from harness.core.workload import ClientSpec, workload
@@ -30,6 +31,12 @@ _MIN_LIFE_S = 1.0
 _MAX_READERS = 2
 _MAX_HEADERS = 100
 _RECORD_HEADER_BYTES = 24
+_FIRST_SAMPLED_JAVA = (2, 7)
+"""Earlier Java clients cannot take the certificates of a cluster with TLS."""
+_MAX_BURST = 10_000
+_RECORDS_PER_BATCH = 8
+_BATCH_HEADER_BYTES = 61
+_RECORD_OVERHEAD_BYTES = 32
 
 Partitioning = Literal["turn", "hash", "sticky"]
 
@@ -50,6 +57,19 @@ RATES = Sample(
 )
 
 
+def java_sample(*then: Sample, one_in: int) -> Sample:
+    """Return the sample that gives some runs the Java client, and these settings."""
+    one_producer = Sample("producers", (1,), why="each client is a JVM")
+    return Sample(
+        "client",
+        (*[None] * (one_in - 1), "java"),
+        why="most applications use it, and it is released with the brokers",
+        since=_FIRST_SAMPLED_JAVA,
+        built_in_only=True,
+        then=(one_producer, *then),
+    )
+
+
 @workload("send_poll")
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SendPoll(Load):
@@ -68,6 +88,10 @@ class SendPoll(Load):
         producer_life_s: replace each producer, and so its session, this often; 0 disables it.
         seek_s: average time between a consumer's seeks to an earlier offset; 0 disables it.
             Subscribers never seek.
+        flush_every: send in bursts of this many records, and call flush after each; 0 disables it.
+        split_batches: make the leaders reject some batches as too large, so that the producers
+            split them (KIP-126). The producers compress, and the topic stores the records
+            uncompressed. `batch.size` and `max.message.bytes` are those of eight records.
         isolation: `isolation.level` of all consumers and readers.
         read_stall_s: the final read stops after this long without progress.
     """
@@ -87,6 +111,16 @@ class SendPoll(Load):
             field="producer_life_s",
         ),
         SEEK_EVERY,
+        Flag(
+            "flush_every",
+            "Send in bursts of this many records, and call the Java producer's flush after each. "
+            "Default: never.",
+        ),
+        Flag(
+            "split_batches",
+            "Make some batches too large for the topic, so that the Java producer splits them. "
+            "Needs --flush-every. Default: off.",
+        ),
     )
     search_samples: ClassVar[tuple[Sample, ...]] = (
         RATES,
@@ -100,6 +134,14 @@ class SendPoll(Load):
             (None, None, "3s"),
             why="brokers track many producers, and see new ones while they recover",
         ),
+        java_sample(
+            Sample("consumers", (1,), why="each client is a JVM"),
+            Sample("producer_life", (None,), why="each new producer is a JVM"),
+            Sample("rate", ("300", "1000"), why="bursts are frequent"),
+            Sample("flush_every", (100, 200), why="a flush waits for several batches"),
+            Sample("split_batches", (None, "on"), why="a batch is replaced while it is in flight"),
+            one_in=3,
+        ),
     )
 
     own_partitions: bool = False
@@ -109,6 +151,8 @@ class SendPoll(Load):
     quiet_s: float = 0.0
     producer_life_s: float = 0.0
     seek_s: float = 0.0
+    flush_every: int = 0
+    split_batches: bool = False
     isolation: Isolation = "read_committed"
     read_stall_s: float = 60.0
 
@@ -121,6 +165,7 @@ class SendPoll(Load):
             headers=(0, _MAX_HEADERS),
         )
         self.reject_client_settings()
+        self._reject_flushes()
         self.reject_unlisted(partitioning=get_args(Partitioning), compression=get_args(Compression))
         if self.rate_per_s < 0:
             raise UsageError(
@@ -152,8 +197,52 @@ class SendPoll(Load):
         if min(self.read_limit_s, self.read_stall_s) <= 0:
             raise UsageError("The limits of the final read must be above 0 seconds.")
 
+    def _reject_flushes(self) -> None:
+        if not 0 <= self.flush_every <= _MAX_BURST:
+            raise UsageError(
+                f"--flush-every cannot be {self.flush_every}: choose 0 (never) to {_MAX_BURST:,}."
+            )
+        if self.split_batches and not self.flush_every:
+            raise UsageError("Split batches are counted at each flush: add --flush-every 100.")
+        if self.split_batches and (own := self._split_config().keys() & dict(self.topic_config)):
+            raise UsageError(f"--split-batches sets {min(own)}: leave one of them out.")
+
+    @property
+    def java_flag(self) -> str | None:
+        if self.split_batches:
+            return "--split-batches"
+        return "--flush-every" if self.flush_every else None
+
+    @property
+    def _split_bytes(self) -> int:
+        extra_bytes = _RECORD_OVERHEAD_BYTES + self.headers * _RECORD_HEADER_BYTES
+        return _BATCH_HEADER_BYTES + _RECORDS_PER_BATCH * (self.record_size_bytes + extra_bytes)
+
+    def _split_config(self) -> dict[str, str]:
+        # A producer splits into parts of batch.size, which must fit, and it fills a batch by its
+        # estimate of the compressed size.
+        return {"compression.type": "uncompressed", "max.message.bytes": str(self._split_bytes)}
+
+    def topics(self, contract: Contract) -> tuple[TopicSpec, ...]:
+        (topic,) = super(SendPoll, self).topics(contract)
+        added = self._split_config() if self.split_batches else {}
+        return (replace(topic, config=(*topic.config, *added.items())),)
+
+    def refuse(self, contract: Contract, *, kafka: str) -> None:
+        """Raise UsageError if split batches could be reordered without a fault."""
+        del kafka
+        if self.split_batches and not contract.idempotent and contract.max_in_flight > 1:
+            raise UsageError(
+                "Without idempotence, the parts of a split batch arrive after later batches: with "
+                "--split-batches, choose --idempotence on or --max-in-flight 1."
+            )
+
     def clients(self, contract: Contract) -> tuple[ClientSpec, ...]:
         """Return producers, then consumers, then subscribers."""
+        compression = self.compression
+        if self.split_batches:
+            contract = replace(contract, batch_size_bytes=self._split_bytes)
+            compression = "lz4" if compression == "none" else compression
         produce = {
             "topic": self.topic,
             "partitions": self.partitions,
@@ -165,12 +254,13 @@ class SendPoll(Load):
             "life_s": self.producer_life_s,
             "rate_per_s": self.rate_per_s / self.producers,
             "record_size_bytes": self.record_size_bytes,
+            "flush_every": self.flush_every,
             "single_attempt": single_attempt(contract),
             # Every in-flight record completes within the delivery timeout; 2 s more for reports.
             "flush_s": contract.delivery_timeout_ms / 1000 + 2.0,
             "config": overridden(
                 producer_config(
-                    contract, compression=self.compression, client_defaults=self.client_defaults
+                    contract, compression=compression, client_defaults=self.client_defaults
                 ),
                 "producer",
                 self.producer_config,

@@ -260,8 +260,9 @@ _FIELDS = {
 
 
 CLIENT_HELP = (
-    "Client library: librdkafka:2.13.0, java:3.9.1, or kafka-python, aiokafka, sarama, franz-go or "
-    "kafkajs with an optional :VERSION or :PATH. Default: the installed confluent-kafka."
+    "Client library: librdkafka:2.13.0, java (the brokers' version), java:3.9.1, or kafka-python, "
+    "aiokafka, sarama, franz-go or kafkajs with an optional :VERSION or :PATH. Default: the "
+    "installed confluent-kafka."
 )
 WORKLOAD_HELP = "Workload to run; see `list workloads`."
 DURATION_HELP = (

@@ -157,6 +157,8 @@ def workload_for_client(
 def check_capabilities(scenario: Scenario) -> None:
     """Raise UsageError if the scenario needs something that its library does not support."""
     client, workload = scenario.client, scenario.workload
+    if (flag := workload_hooks(workload).java_flag) and (client is None or client.kind != "java"):
+        raise Unsupported(f"{flag} needs Kafka's Java client: add --client java.", flag.split()[0])
     if client is None or (adapter := client.adapter) is None:
         return
     client.check_checkout()

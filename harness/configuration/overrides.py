@@ -9,7 +9,11 @@ from harness.app_records.check import sample_records
 from harness.cluster.compose_files.read import ComposeFile, read_compose_cluster
 from harness.configuration.app_checklist import APP_SCENARIO, choose_plan
 from harness.configuration.app_settings import check_app, names_app, with_app_faults
-from harness.configuration.client_capabilities import contract_for_client, workload_for_client
+from harness.configuration.client_capabilities import (
+    Unsupported,
+    contract_for_client,
+    workload_for_client,
+)
 from harness.configuration.client_settings import check_client_settings, with_producer_keys
 from harness.configuration.descriptions import (
     means_none,
@@ -85,7 +89,8 @@ class Overrides:
         steps: explicit steps that replace the schedule.
         available_within_s: maximum time without an acknowledgement.
         lease_margin_s: the agent heals a fault itself this long after its planned end.
-        client: a client library, in the syntax of `ClientLibrary.parse`.
+        client: a client library, in the syntax of `ClientLibrary.parse`; "java" is that of the
+            brokers' version.
         client_cmd: instead of `client`, a command that implements docs/reference/workloads.md.
     """
 
@@ -144,7 +149,7 @@ def _configure(name: str, overrides: Overrides) -> Scenario:
         of_brokers=broker_statements(changes.get("config", ()), compose_file),
         brokers=cluster.brokers, is_compose=compose_file is not None,
     )  # fmt: skip
-    client = _client(overrides) or scenario.client
+    client = _client(overrides, cluster) or scenario.client
     workload = _workload(scenario, overrides)
     hooks = workload_hooks(workload)
     contract = contract_for_client(
@@ -450,11 +455,19 @@ def _map_fields(part: Any, change: Callable[[str, Any], Any]) -> Any:  # noqa: A
     return replace(part, **changes) if changes else part
 
 
-def _client(overrides: Overrides) -> ClientLibrary | None:
+def _client(overrides: Overrides, cluster: ClusterSpec) -> ClientLibrary | None:
     if overrides.client and overrides.client_cmd:
         raise UsageError("--client and --client-cmd both choose the client: leave one out.")
     if overrides.client_cmd is not None:
         return ClientLibrary(command=overrides.client_cmd, kind="command")
+    if overrides.client == "java":
+        if not cluster.is_ours or cluster.image or cluster.kafka_dist:
+            raise Unsupported(
+                "--client java takes its version from a built-in cluster of a release: write the "
+                "version, as in java:3.9.1.",
+                "--client",
+            )
+        return ClientLibrary(kind="java", version=cluster.unpatched_kafka)
     return ClientLibrary.parse(overrides.client) if overrides.client else None
 
 

@@ -42,6 +42,9 @@ class WorkloadHooks:
     refuse_client: Callable[[ClientLibrary], None] | None = None
     """Raises UsageError for an unsupported client."""
 
+    java_flag: str | None = None
+    """A flag that it was given, and that only Kafka's Java client supports."""
+
     check_topic: _CheckTopic | None = None
     """Raises UsageError if the settings of its topic cannot be verified."""
 

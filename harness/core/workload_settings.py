@@ -35,6 +35,8 @@ class Sample:
         why: the behaviour that these values make more likely.
         since: the first Kafka version that has the setting.
         built_in_only: not sampled on a user's cluster, which may lack what the values need.
+        then: further samples for a run that has one of the values, other than None. They replace
+            those of the same name. A run that is fixed to other values of theirs keeps the default.
     """
 
     name: str
@@ -42,6 +44,7 @@ class Sample:
     why: str
     since: tuple[int, ...] = ()
     built_in_only: bool = False
+    then: Sequence["Sample"] = ()
 
 
 def declared_flags(workload: type) -> list[Flag]:

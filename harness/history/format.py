@@ -70,6 +70,9 @@ SEND_SCHEMA = pa.schema(
 For a send that never completed, `complete_ns` is the last time its client is known to have run.
 """
 
+NO_OUTCOME = "the client ended before it learnt the outcome"
+"""The `error` of such a send."""
+
 POLL_SCHEMA = pa.schema(
     [
         _PROCESS,

@@ -15,6 +15,7 @@ from harness.core.errors import HistoryUnreadable
 from harness.core.op import OpType, value_of
 from harness.history.format import (
     EVENT_SCHEMA,
+    NO_OUTCOME,
     OUTPUT_SCHEMA,
     POLL_SCHEMA,
     SEND_SCHEMA,
@@ -46,7 +47,6 @@ _MAX_INVOKED = 65_536
 _NAMES = pa.array([str(kind) for kind in SEND_TYPES], pa.string())
 _NEWEST = ("complete_ns", "time_ns", "invoke_ns")
 """Time columns. The first one that a table has holds its latest times."""
-_NO_OUTCOME = "the client ended before it learnt the outcome"
 _ADDED_BY_SEALING = {"send": ("type", "info"), "txn": ("type", "info"), "event": ("f", "crash")}
 
 
@@ -262,7 +262,7 @@ class _Sealing:
         have been attempted.
         """
         in_doubt = {
-            "type": str(OpType.INFO), "complete_ns": self._last_ns, "error": _NO_OUTCOME,
+            "type": str(OpType.INFO), "complete_ns": self._last_ns, "error": NO_OUTCOME,
         }  # fmt: skip
         missing = self._done.missing(self._reserved if self._used is None else self._used)
         for begin in range(0, len(missing), _INFO_ROWS):

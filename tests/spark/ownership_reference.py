@@ -73,7 +73,7 @@ def ownership_story(
         title=title,
         why="KIP-345, KIP-429, KIP-848",
         ops=[*log(3), *(op for each in tenures for op in each.ops()), *more.pop("ops", ())],
-        group={"membership": membership},
+        group={"membership": membership, **more.pop("group", {})},
         members=[*(line for restart in restarts for line in restart.lines()), _CAUGHT_UP],
         **more,
     )

@@ -101,6 +101,7 @@ def test_a_correct_run_with_a_confirmed_fault_is_valid(judged: Mapping[str, Judg
         "app-control",
         "app-output-read",
         "app-processing",
+        "flush-exercised",
         "invariants-checked",
         "losses-explained",
         "records-removed",

@@ -85,3 +85,21 @@ def test_a_java_member_leaves_its_group_cleanly(tmp_path: Path) -> None:
     # Who is killed in the end says nothing, and is gone when its session is over.
     for process in leavers:
         assert re.search(rf"Member member-{process}-\S+ has left group through explicit", said)
+
+
+def test_java_flushes_wait_for_split_batches(tmp_path: Path) -> None:
+    flags = ("--client", "java", "--producers", "1", "--consumers", "1", "--rate", "300")
+    verdict, _ = run(tmp_path, *flags, "--flush-every", "100", "--split-batches", "on")
+
+    assert verdict["verdict"] == "VALID", verdict["reasons"]
+    assert verdict["checkers"]["early-flush"] == "ran"
+
+
+@pytest.mark.parametrize("assignor", ["range", "consumer"])
+def test_javas_own_commits_skip_no_record(tmp_path: Path, assignor: str) -> None:
+    flags = ("--client", "java", "--workload", "consumer_group", "--commits", "auto-polled")
+    verdict, _ = run(tmp_path, *flags, "--assignor", assignor)
+
+    assert verdict["verdict"] == "VALID", verdict["reasons"]
+    assert verdict["checkers"]["revoked-delivery"] == "ran"
+    assert verdict["checkers"]["double-owner"] == "skipped"

@@ -70,6 +70,13 @@ def of_processed_records(facts: RunFacts) -> Absence | None:
     return Absence("the run has no group that processes records")
 
 
+def of_ownerships(facts: RunFacts) -> Absence | None:
+    if facts.run.group is not None and facts.run.group.commits == "auto-polled":
+        why = "members without a rebalance listener see a revocation only after it has happened"
+        return Absence(why, exists=False)
+    return None
+
+
 def of_txns(facts: RunFacts) -> Absence | None:
     return None if facts.history.files["txn"] else Absence("there were no transactions")
 

@@ -1,4 +1,4 @@
-"""Rule sets for fatal client errors and unexpected error responses."""
+"""Rule sets for early flushes, fatal client errors and unexpected error responses."""
 
 from verifiers.facts.history.error_responses import FAMILIES, SERVER, SERVER_AT_REST, TIMESTAMP
 from verifiers.oracle import reasons
@@ -12,6 +12,15 @@ _ENDS = (
 )  # fmt: skip
 
 CLIENTS = (
+    rule_set(
+        "early-flush",
+        "A producer's flush returned before an earlier send had completed.",
+        forbidden(
+            "When flush returns, every earlier send must have succeeded or failed. Applications "
+            "then commit the offsets of their input.",
+            source="KafkaProducer.flush, Javadoc",
+        ),
+    ),
     rule_set(
         "client-gave-up",
         "A client failed with a fatal error or exited unexpectedly.",

@@ -19,6 +19,7 @@ from confluent_kafka import KafkaError, KafkaException, TopicPartition
 
 from harness.core.errors import EnvironmentBroken
 from workloads.clients.foreign_pipe import (
+    AUTOMATIC,
     RESPONSE_S,
     Message,
     Pipe,
@@ -55,6 +56,8 @@ class Producer:
         self._bytes = 0
         self._has_died = False
         self._has_fatal_error = False
+        self._on_flushed: dict[int, Callable[[int], None]] = {}
+        self._splits = 0
 
     def __len__(self) -> int:
         return len(self._in_flight)
@@ -82,6 +85,19 @@ class Producer:
         self._in_flight[number] = (Message(topic, partition, value=value), on_delivery)
         self._bytes += len(value or b"")
 
+    @property
+    def is_flushing(self) -> bool:
+        return bool(self._on_flushed)
+
+    def begin_flush(self, on_return: Callable[[int], None]) -> None:
+        """Call the library's flush, unless the previous call has not returned.
+
+        `poll` calls `on_return` in order with the delivery reports. Its argument is the number of
+        batches that were split since the previous flush returned.
+        """
+        if not self.is_flushing:
+            self._on_flushed[self._pipe.post({"op": "flush"})] = on_return
+
     def poll(self, timeout: float = 0) -> int:
         """Serve delivery reports, waiting up to `timeout` seconds for the first."""
         self._pipe.flush()
@@ -107,6 +123,13 @@ class Producer:
     def _deliver(self, response: Mapping[str, Any]) -> int:
         if response.get("event") == "error":
             self._on_error(self._pipe.underlying_error(response["error"]))
+            return 0
+        if on_return := self._on_flushed.pop(response.get("id", 0), None):
+            if "error" in response:
+                self._on_error(self._pipe.underlying_error(response["error"]))
+            else:
+                on_return(response["splits"] - self._splits)
+                self._splits = response["splits"]
             return 0
         sent, on_delivery = self._in_flight.pop(response.get("id", 0), (None, None))
         if sent is None:
@@ -188,7 +211,7 @@ class Consumer:
         self._on_commit = config.get("on_commit")
         self._reports_eof = bool(config.get("enable.partition.eof"))
         # Emulate librdkafka's auto-commit: commit stored offsets periodically and on close.
-        self._commits = bool(config.get("enable.auto.commit"))
+        self._commits = bool(config.get("enable.auto.commit")) and not config.get(AUTOMATIC)
         self._stores = self._commits and bool(config.get("enable.auto.offset.store", True))
         self._every_s = float(config.get("auto.commit.interval.ms", 5000)) / 1000
         self._stored: dict[tuple[str, int], int] = {}
@@ -196,6 +219,7 @@ class Consumer:
         self._ends: dict[tuple[str, int], int] = {}
         self._assigned: dict[tuple[str, int], None] | None = None
         self._callbacks: dict[str, Any] = {}
+        self._owned: set[tuple[str, int]] = set()
 
     def assign(self, partitions: Sequence[TopicPartition]) -> None:
         """Assign partitions, each starting at its offset."""
@@ -243,6 +267,8 @@ class Consumer:
         request = {"op": "poll", "max": num_messages, "timeout_ms": int(timeout * 1000)}
         response = self._pipe.call(request, timeout + _NO_TIMEOUT_S, self._on_rebalance)
         messages = [_to_message(record) for record in response["records"]]
+        if "assignment" in response:
+            self._follow_assignment(response["assignment"], messages)
         if self._stores:
             for message in messages:
                 self.store_offsets(message)
@@ -257,6 +283,18 @@ class Consumer:
         if self._reports_eof:
             messages += self._eof_events(response.get("positions", ()), messages)
         return messages
+
+    def _follow_assignment(
+        self, assignment: Iterable[Sequence[Any]], records: Sequence[Message]
+    ) -> None:
+        """Run the callbacks for what has changed in the assignment of an automatic consumer."""
+        owned = {(topic, partition) for topic, partition in assignment}
+        # A member that is fenced loses all its partitions at any moment, even as a poll returns.
+        owned = owned or {(record.topic(), record.partition()) for record in records}
+        for event, changed in (("revoked", self._owned - owned), ("assigned", owned - self._owned)):
+            if changed:
+                self._on_rebalance({"event": event, "partitions": sorted(changed)})
+        self._owned = owned
 
     def _eof_events(
         self, positions: Iterable[Sequence[Any]], given: Sequence[Message]

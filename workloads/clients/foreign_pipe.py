@@ -28,7 +28,11 @@ The process inherits the producer's niceness, so on a busy machine a JVM gets a 
 """
 _EXIT_S = 5.0
 
+AUTOMATIC = "kafka-chaos.automatic"
+"""A consumer setting: the library commits by itself, and gets no rebalance listener."""
+
 _JAVA_NAMES = {
+    AUTOMATIC: None,
     "sasl.username": None,
     "sasl.password": None,
     "socket.timeout.ms": None,
@@ -209,6 +213,8 @@ class Pipe:
             "config": kafka_config(config),
             "positions": bool(config.get("enable.partition.eof")),
         }
+        if config.get(AUTOMATIC):
+            request["automatic"] = True
         if user := config.get("sasl.username"):
             request["sasl"] = {"username": user, "password": config["sasl.password"]}
         try:

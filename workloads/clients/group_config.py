@@ -5,7 +5,9 @@ from typing import Literal
 from harness.core.version import FIRST_CONSUMER_PROTOCOL, numbers
 from workloads.clients.client_config import Config, Isolation, subscriber_config
 
-Commits = Literal["auto-delivered", "auto-stored", "before-processing", "after-processing"]
+Commits = Literal[
+    "auto-delivered", "auto-stored", "auto-polled", "before-processing", "after-processing"
+]
 """See `workloads.consumer_group.ConsumerGroup`."""
 
 Assignor = Literal["range", "roundrobin", "cooperative-sticky", "consumer"]

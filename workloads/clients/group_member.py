@@ -5,6 +5,7 @@ means writing a `processed` event and flushing it to the operating system. A mem
 before processing seeks back if the commit is not acknowledged, which keeps it at-most-once.
 
 A commit is recorded as `committed` once it is acknowledged, with a time before it was requested.
+The Java consumer's own commits are not: it reports neither their requests nor their failures.
 Before it subscribes, a member fetches the group's offsets (`offset-fetch`). It records `leave`
 before it leaves the group. A static member whose instance id is refused records `instance-fenced`,
 and joins again with a new consumer, as any member does after a fatal error. It obeys
@@ -28,6 +29,7 @@ from harness.core.wait import pause
 from workloads.clients.consumer import RecordingConsumer
 from workloads.clients.control import Control, main
 from workloads.clients.errors import error_text
+from workloads.clients.foreign_pipe import AUTOMATIC
 from workloads.clients.group_config import Commits
 from workloads.clients.member_orders import MemberOrders
 from workloads.clients.settings import ClientSettings
@@ -86,6 +88,8 @@ class ProcessingMember(RecordingConsumer):
             "enable.auto.commit": settings.commits.startswith("auto-"),
             "enable.auto.offset.store": settings.commits == "auto-delivered",
         }
+        if settings.commits == "auto-polled" and not settings.audit:
+            config = {"max.poll.records": settings.poll_records, **config, AUTOMATIC: True}
         if "group.instance.id" in config:
             # A classic coordinator keeps the client id of a static member's first process.
             config["client.id"] = config["group.instance.id"]
@@ -162,7 +166,8 @@ class ProcessingMember(RecordingConsumer):
         every = len(records) if self._settings.commit_position else self._settings.commit_every
         uncommitted: list[Message] = []
         for record in records:
-            if not self._orders.step("processing"):
+            # Closing a Java consumer commits all that it has polled.
+            if not self._orders.step("processing") and self._settings.commits != "auto-polled":
                 return
             self._process(record)
             uncommitted.append(record)

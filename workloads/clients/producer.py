@@ -37,6 +37,8 @@ _RECORDS_PER_TIMESTAMP = 32
 _CAUSE_S = 0.5
 _RENEW_DRAIN_S = 2.0
 """Maximum pause in sending while an expired producer drains."""
+_FLUSH_WAIT_S = 1.0
+"""After this long, sends continue during a flush, so that one partition cannot stop the others."""
 _HEADER = b"kafka-chaos"
 _SLOW_RATE_PER_S = 2.0
 """While a group or followers catch up. Acknowledgements must still show that the cluster works."""
@@ -57,6 +59,7 @@ class ProducerProcessSettings(SendingSettings):
         quiet_s: with a single partition, every other interval is quiet.
         life_s: replace the producer this often; 0 disables it.
         single_attempt: see `workloads.clients.outcome`.
+        flush_every: send in bursts of this many records, and call flush after each; 0 disables it.
         flush_s: how long to wait for in-flight records when stopped.
     """
 
@@ -66,6 +69,7 @@ class ProducerProcessSettings(SendingSettings):
     headers: int = 0
     quiet_s: float = 0.0
     life_s: float = 0.0
+    flush_every: int = 0
     single_attempt: bool
     flush_s: float
 
@@ -116,6 +120,7 @@ class SendingProducer:
         self._delivered = self._delivery_callback()
         self._library = library_name()
         self._in_doubt = False
+        self._burst_s = 0.0
         self._created_s = time.monotonic()
         self._producer = self._open()
 
@@ -138,6 +143,22 @@ class SendingProducer:
             sent += done
             if done < some:
                 break
+        return sent
+
+    def send_burst(self) -> int:
+        """Send `flush_every` records and call flush, unless the last flush still holds them back.
+
+        The event of a flush has the sequence number of the next send.
+        """
+        producer: Any = self._producer  # only `workloads.clients.foreign_client` has these members
+        if producer.is_flushing and time.monotonic() < self._burst_s + _FLUSH_WAIT_S:
+            return 0
+        self._burst_s = time.monotonic()
+        sent = self.send(self._settings.flush_every)
+        used, topic = self.used, self._settings.topic
+        producer.begin_flush(
+            lambda splits: self.recorder.event("flush", op=used, topic=topic, offset=splits)
+        )
         return sent
 
     def follow(self, new: NewPartitions) -> None:
@@ -354,7 +375,7 @@ def run(settings: ProducerProcessSettings, control: Control) -> None:
     while not control.stop.is_set():
         producer.follow(new_partitions)
         due, wait_s = pace.due()
-        sent = producer.send(due)
+        sent = producer.send_burst() if due and settings.flush_every else producer.send(due)
         pace.sent(sent)
         # Wait for room if the queue was full.
         producer.poll(_POLL_S if sent < due else min(wait_s, _POLL_S))

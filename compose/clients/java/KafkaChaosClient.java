@@ -48,6 +48,9 @@ public final class KafkaChaosClient {
     private static KafkaConsumer<byte[], byte[]> consumer;
     private static boolean isInitialized;
     private static boolean tellsPositions;
+    /** The consumer commits by itself, and has no rebalance listener. */
+    private static boolean isAutomatic;
+    private static Set<TopicPartition> assignment;
     /** Polled records not yet delivered: Java's poll() has no per-call record limit. */
     private static final ArrayDeque<ConsumerRecord<byte[], byte[]>> LEFT = new ArrayDeque<>();
 
@@ -105,6 +108,9 @@ public final class KafkaChaosClient {
             case "produce":
                 produce(id, request);
                 return null;
+            case "flush":
+                flush(id);
+                return null;
             case "init_transactions":
                 if (!isInitialized) {
                     producer.initTransactions();
@@ -134,7 +140,11 @@ public final class KafkaChaosClient {
                 assign(request.path("partitions"));
                 return answer;
             case "subscribe":
-                consumer.subscribe(texts(request.path("topics")), new Moves());
+                if (isAutomatic) {
+                    consumer.subscribe(texts(request.path("topics")));
+                } else {
+                    consumer.subscribe(texts(request.path("topics")), new Moves());
+                }
                 return answer;
             case "seek":
                 seek(request.path("partition"));
@@ -200,7 +210,11 @@ public final class KafkaChaosClient {
             config.putIfAbsent("max.block.ms", "10000");
             producer = new KafkaProducer<>(config, new ByteArraySerializer(), new ByteArraySerializer());
         } else if (request.path("kind").asText().equals("consumer")) {
-            config.put("enable.auto.commit", "false");
+            isAutomatic = request.path("automatic").asBoolean();
+            config.put("enable.auto.commit", String.valueOf(isAutomatic));
+            if (isAutomatic) {
+                config.put("interceptor.classes", PollWatch.class.getName());
+            }
             consumer = new KafkaConsumer<>(config, new ByteArrayDeserializer(), new ByteArrayDeserializer());
         }
     }
@@ -229,6 +243,28 @@ public final class KafkaChaosClient {
                 });
     }
 
+    /** Later sends continue meanwhile, as those of an application's other threads would. */
+    private static void flush(long id) {
+        new Thread(() -> {
+            try {
+                producer.flush();
+                ObjectNode answer = JSON.createObjectNode();
+                producer.metrics().forEach((name, metric) -> {
+                    if (name.name().equals("batch-split-total")) {
+                        answer.put("splits", ((Number) metric.metricValue()).longValue());
+                    }
+                });
+                say(id, answer);
+            } catch (RuntimeException error) {
+                say(id, failed(error));
+            }
+        }, "flush").start();
+    }
+
+    static void noteAssignment() {
+        assignment = new HashSet<>(consumer.assignment());
+    }
+
     private static void assign(JsonNode wanted) {
         consumer.assign(places(wanted));
         LEFT.removeIf(record -> !consumer.assignment().contains(of(record)));
@@ -255,6 +291,7 @@ public final class KafkaChaosClient {
 
     private static void poll(long id, int most, Duration limit, ObjectNode answer) {
         Moves.poll = id;
+        assignment = null;
         try {
             // Poll even with records buffered, or the consumer is removed from its group.
             consumer.poll(LEFT.isEmpty() ? limit : Duration.ZERO).forEach(LEFT::add);
@@ -267,7 +304,8 @@ public final class KafkaChaosClient {
             answer.putArray("errors").add(error(error));
         }
         ArrayNode records = answer.putArray("records");
-        while (records.size() < most && !LEFT.isEmpty()) {
+        // The next poll may commit all of them.
+        while ((isAutomatic || records.size() < most) && !LEFT.isEmpty()) {
             ConsumerRecord<byte[], byte[]> record = LEFT.poll();
             ArrayNode told = add(records, of(record)).add(record.offset());
             told.add(text(record.key())).add(text(record.value()));
@@ -278,7 +316,10 @@ public final class KafkaChaosClient {
                 }
             }
         }
-        if (tellsPositions) {
+        if (isAutomatic) {
+            ArrayNode owned = answer.putArray("assignment");
+            (assignment == null ? consumer.assignment() : assignment).forEach(place -> add(owned, place));
+        } else if (tellsPositions) {
             ArrayNode positions = answer.putArray("positions");
             for (TopicPartition place : consumer.assignment()) {
                 try {

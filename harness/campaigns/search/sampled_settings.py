@@ -128,7 +128,8 @@ def sample_flags(
     sampled = {name: value for name, value in flags.items() if value is not None}
     for sample in _run_samples_for(flags, version):
         random = Random(f"{stream}/{sample.name}")  # noqa: S311 (seeded on purpose, not a secret)
-        sampled.setdefault(sample.name, preferred.get(sample.name, random.choice(sample.values)))
+        value = sampled.get(sample.name, preferred.get(sample.name, random.choice(sample.values)))
+        sampled |= _with_dependents(sample, value, flags, random)
     if flags.get("min_isr") is None:
         sampled["min_isr"] = min(sampled["min_isr"], max(1, sampled["replication_factor"] - 1))
     # The settings of a user's cluster cannot be changed.
@@ -147,6 +148,16 @@ def sample_flags(
         max_batch_bytes = int(config["log.segment.bytes"]) // 2
         sampled["batch_size"] = min(max_batch_bytes, Contract().batch_size_bytes)
     return {**sampled, "broker_config": properties} if properties else sampled
+
+
+def _with_dependents(sample: Sample, value: object, flags: Flags, random: Random) -> Flags:
+    """Return a sample's value and those of its `then`; nothing if these conflict with `flags`."""
+    if value is None or value not in sample.values:
+        return {sample.name: value}
+    if any(flags.get(each.name) not in (None, *each.values) for each in sample.then):
+        return {}
+    unset = (each for each in sample.then if flags.get(each.name) is None)
+    return {sample.name: value, **{each.name: random.choice(each.values) for each in unset}}
 
 
 def pair_probabilities(flags: Flags, user_flags: Flags, *, kafka: str) -> dict[str, float]:

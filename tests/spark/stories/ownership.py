@@ -75,6 +75,14 @@ STORIES = (
         )],
     ),
     ownership_story(
+        "members without a listener see revocations late, but get no revoked partition",
+        replace(OLD, polls_s=[111]), NEW, group={"commits": "auto-polled"},
+        finds=[violation(
+            "revoked-delivery", "revoked", 200, 111, offset=0, value=(1, 0), poll=0,
+            after_ns=ns(110),
+        )],
+    ),
+    ownership_story(
         "a static member gets its partition back", LEAVING, Tenure(201, 111, 120),
         restarts=[RESTART],
     ),

@@ -2,10 +2,12 @@
 
 from pyspark.sql.types import ArrayType, BinaryType
 
+from verifiers.checks import absences
 from verifiers.checks.frame import declare
 from verifiers.facts.app import join
 from verifiers.facts.features import (
     delete_records,
+    flushes,
     invariants,
     operations,
     ownership,
@@ -167,13 +169,20 @@ declare(
 )
 
 declare(
+    "flushes",
+    "One row per call of `flush` that returned, at `time_ns`. It followed the sends below `op`. "
+    "`splits` counts the batches that the producer has split since its previous one.",
+    struct(process=INT, topic=TEXT, op=LONG, time_ns=LONG, splits=LONG), feature=flushes.FLUSHES,
+)
+
+declare(
     "ownerships",
     "One row per interval in which a group member believed that it owned a partition. `ended_by` "
     "is `revoked`, `lost` or `exit`.",
     struct(
         group=TEXT, process=INT, topic=TEXT, partition=INT, from_ns=LONG, to_ns=LONG, ended_by=TEXT
     ),
-    old_name="tenures", feature=ownership.OWNERSHIP,
+    old_name="tenures", feature=ownership.OWNERSHIP, why_empty=absences.of_ownerships,
 )
 declare(
     "owner_groups",

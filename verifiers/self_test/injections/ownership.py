@@ -126,6 +126,8 @@ class _NewMembers:
         group = copy.contents.run.group
         if group is None or group.membership is None:
             raise NotInjectable("the run has no consumer group that records its partitions")
+        if group.commits == "auto-polled":
+            raise NotInjectable("the group's members have no rebalance listener")
         self._copy = copy
         self.record = copy.contents.some_clean
         self.tp = self.record.topic_partition

@@ -338,6 +338,21 @@ BROKEN: dict[str, list[tuple[str, Change, str]]] = {
             ("mixed", "the protocols were not mixed"),
         )
     ],
+    "flush-exercised": [
+        (
+            "no flush",
+            lambda g: g.figures.update(flushes={"flushes": 0, "splits": 0}),
+            "No flush returned",
+        ),
+        (
+            "no split",
+            lambda g: (
+                g.meta.update(settings={"workload": {"split_batches": True}}),
+                g.figures.update(flushes={"flushes": 9, "splits": 0}),
+            ),
+            "No producer split a batch",
+        ),
+    ],
     "one-value-one-fate": [
         ("sent twice", lambda g: g.fates(twice=3), "3 values have more than one outcome"),
     ],
@@ -379,6 +394,7 @@ def test_complete_evidence_breaks_no_rule(given: Given) -> None:
         "app-control": RuleState.NOT_APPLICABLE,
         "app-output-read": RuleState.NOT_APPLICABLE,
         "app-processing": RuleState.NOT_APPLICABLE,
+        "flush-exercised": RuleState.NOT_APPLICABLE,
         "invariants-checked": RuleState.NOT_APPLICABLE,
         "losses-explained": RuleState.NOT_APPLICABLE,
         "membership-exercised": RuleState.NOT_APPLICABLE,

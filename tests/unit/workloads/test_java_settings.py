@@ -1,0 +1,77 @@
+"""The settings that use the Java client as applications do, and how a search samples them."""
+
+import pytest
+
+from harness.campaigns.search.sampled_settings import sample_flags
+from harness.cli.settings import scenario_of
+from harness.configuration.client_capabilities import without_unsupported
+from harness.core.errors import UsageError
+
+SPLITTING = {"client": "java", "flush_every": 50, "split_batches": "on"}
+
+
+def sampled(**given):
+    make = without_unsupported(scenario_of, given)
+    flags = (
+        sample_flags(given, f"7/{n}", clusters="7", cluster=0, kafka="4.2.0") for n in range(60)
+    )
+    # The search discards candidates whose settings conflict.
+    usable = (f for f in flags if not (f.get("mixed_protocols") and f["assignor"] == "consumer"))
+    return [make({"kafka": "4.2.0", **each}, None) for each in usable]
+
+
+def test_the_java_client_has_the_version_of_the_brokers():
+    assert str(scenario_of({"client": "java", "kafka": "3.9.1"}).client) == "java:3.9.1"
+
+
+def test_split_parts_fit_into_the_topic_and_only_compressed_batches_do_not():
+    scenario = scenario_of(SPLITTING)
+
+    topic = dict(scenario.workload.topics(scenario.contract)[0].config)
+    producer = scenario.workload.clients(scenario.contract)[0].settings["config"]
+
+    assert int(topic["max.message.bytes"]) == producer["batch.size"] < 2000
+    assert (producer["compression.type"], topic["compression.type"]) == ("lz4", "uncompressed")
+
+
+@pytest.mark.parametrize(
+    ("flags", "message"),
+    [
+        ({"flush_every": 5}, "--flush-every needs Kafka's Java client"),
+        ({"workload": "consumer_group", "commits": "auto-polled", "client": "sarama"}, "Java"),
+        ({"client": "java", "image": "apache/kafka:4.0.0"}, "write the version"),
+        (SPLITTING | {"flush_every": -1}, "cannot be -1"),
+        (SPLITTING | {"flush_every": 0}, "add --flush-every"),
+        (SPLITTING | {"idempotence": "off"}, "--max-in-flight 1"),
+        (SPLITTING | {"topic_config": ["compression.type=gzip"]}, "sets compression.type"),
+    ],
+)
+def test_what_cannot_be_verified_is_rejected(flags, message):
+    with pytest.raises(UsageError, match=message):
+        scenario_of(flags)
+
+
+@pytest.mark.parametrize(
+    ("workload", "flags"),
+    [
+        ("send_poll", {"--flush-every", "--split-batches"}),
+        ("consumer_group", {None, "--commits auto-polled"}),
+    ],
+)
+def test_a_search_gives_some_runs_few_java_clients(workload, flags):
+    scenarios = sampled(workload=workload)
+
+    java = [each.workload for each in scenarios if str(each.client) == "java:4.2.0"]
+
+    assert 0.2 < len(java) / len(scenarios) < 0.7
+    assert {each.java_flag for each in java} == flags
+    assert {each.producers for each in java} == {1}
+
+
+@pytest.mark.parametrize(
+    "given", [{"producers": 6}, {"client": "sarama"}, {"image": "apache/kafka:4.2.0"}]
+)
+def test_a_search_leaves_out_java_where_it_does_not_fit(given):
+    for scenario in sampled(**given):
+        assert not str(scenario.client).startswith("java")
+        assert scenario.workload.java_flag is None
