@@ -31,7 +31,7 @@ _LEFT_OUT = r"\.generated\.|Metrics|\.metrics\.|Quota|Log4j|Config(\$|$)"
 """Their points would take the turns of classes in which a race can harm the data."""
 _NAME = re.compile(r"\w+(\.[\w$]+:\d+:[a-z]+)?", re.ASCII)
 _MAX_MS = 200
-"""A JVM's delays can add up to five times this at once, which must stay below every timeout."""
+"""A JVM's delays can add up to six times this at once, which must stay below every timeout."""
 _WAIT_S = 45.0
 _DELAYING = ("installing", "active")
 

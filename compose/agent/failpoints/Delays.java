@@ -32,9 +32,12 @@ final class Delays {
     private static final long MS = 1_000_000;
     private static final long POLL_MS = 250;
     private static final long TURN_NS = 4000 * MS;
-    /** The most that the delays of all threads add up to, as a share of the time; and those of one point. */
-    private static final double JVM_SHARE = 0.3;
-    private static final double POINT_SHARE = 0.1;
+    /** A point is hot if it was passed within the first time, and rare if it was not passed within the second. */
+    private static final long HOT_NS = 20 * MS;
+    private static final long RARE_NS = 2000 * MS;
+    /** The share of the time that all delays at hot, at rare or at other points add up to; and at one point. */
+    private static final double SHARE = 0.1;
+    private static final double POINT_SHARE = 0.02;
 
     private final Path folder;
     private final Path report;
@@ -45,7 +48,9 @@ final class Delays {
     private final long seed;
     private final long originNs;
     private final long longestNs;
-    private final Budget budget;
+    private final Budget hot;
+    private final Budget rare;
+    private final Budget other;
     private final Map<DelayPoint, Use> uses = new HashMap<>();
     private long delayedNs;
     private volatile long turn;
@@ -61,7 +66,9 @@ final class Delays {
         seed = Long.parseLong(settings.get("seed"));
         originNs = Long.parseLong(settings.get("origin_ns"));
         longestNs = Long.parseLong(settings.get("longest_ms")) * MS;
-        budget = new Budget(JVM_SHARE, 5 * longestNs);
+        hot = new Budget(SHARE, longestNs);
+        other = new Budget(SHARE, longestNs);
+        rare = new Budget(SHARE, 4 * longestNs);
     }
 
     /** Returns at once, so that other faults can attach. */
@@ -165,7 +172,7 @@ final class Delays {
         }
     }
 
-    /** Returns the delay, or 0. The longer a point was idle, the longer it may be and the more budget it may take. */
+    /** Returns the delay, or 0. The longer a point was idle, the longer it may be. */
     private synchronized long grant(DelayPoint point, long idleNs, long nowNs) {
         Use use = uses.get(point);
         if (use == null) {
@@ -174,7 +181,8 @@ final class Delays {
         }
         double rarity = Math.max(0.05, Math.min(1, idleNs / (2.0 * longestNs)));
         long delayNs = MS * (long) Math.ceil(use.fraction * rarity * longestNs / MS);
-        if (!use.budget.has(delayNs, 0, nowNs) || !budget.has(delayNs, 0.8 * (1 - rarity), nowNs)) {
+        Budget budget = idleNs < HOT_NS ? hot : idleNs > RARE_NS ? rare : other;
+        if (!use.budget.has(delayNs, nowNs) || !budget.has(delayNs, nowNs)) {
             return 0;
         }
         use.budget.levelNs -= delayNs;
@@ -224,11 +232,10 @@ final class Delays {
             levelNs = capacityNs;
         }
 
-        /** Returns whether a share of the capacity would be left after a delay. */
-        boolean has(long delayNs, double reserve, long nowNs) {
+        boolean has(long delayNs, long nowNs) {
             levelNs = Math.min(capacityNs, levelNs + share * (nowNs - filledNs));
             filledNs = nowNs;
-            return levelNs - delayNs >= reserve * capacityNs;
+            return levelNs >= delayNs;
         }
     }
 }
