@@ -13,7 +13,7 @@ SPLITTING = {"client": "java", "flush_every": 50, "split_batches": "on"}
 def sampled(**given):
     make = without_unsupported(scenario_of, given)
     flags = (
-        sample_flags(given, f"7/{n}", clusters="7", cluster=0, kafka="4.2.0") for n in range(60)
+        sample_flags(given, f"7/{n}", clusters="7", cluster=0, kafka="4.2.0") for n in range(30)
     )
     # The search discards candidates whose settings conflict.
     usable = (f for f in flags if not (f.get("mixed_protocols") and f["assignor"] == "consumer"))

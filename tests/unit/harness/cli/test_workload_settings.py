@@ -110,8 +110,9 @@ def test_the_command_line_has_every_declared_flag():
 def test_every_sample_is_a_valid_value_of_a_setting():
     assert all(sample.why and sample.values for sample in BROKER_SAMPLES)
     for name, kind in built_in().items():
-        flags = {flag.name for flag in (*declared_flags(kind), *RUN_SAMPLES)}
-        for sample in (*CLUSTER_SAMPLES, *run_samples(name)):
+        flags = {flag.name for flag in (*declared_flags(kind), *RUN_SAMPLES)} | {"client"}
+        dependents = [each for sample in run_samples(name) for each in sample.then]
+        for sample in (*CLUSTER_SAMPLES, *run_samples(name), *dependents):
             assert sample.why
             for value in sample.values:
                 if value is not None:
