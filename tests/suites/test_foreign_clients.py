@@ -93,13 +93,3 @@ def test_java_flushes_wait_for_split_batches(tmp_path: Path) -> None:
 
     assert verdict["verdict"] == "VALID", verdict["reasons"]
     assert verdict["checkers"]["early-flush"] == "ran"
-
-
-@pytest.mark.parametrize("assignor", ["range", "consumer"])
-def test_javas_own_commits_skip_no_record(tmp_path: Path, assignor: str) -> None:
-    flags = ("--client", "java", "--workload", "consumer_group", "--commits", "auto-polled")
-    verdict, _ = run(tmp_path, *flags, "--assignor", assignor)
-
-    assert verdict["verdict"] == "VALID", verdict["reasons"]
-    assert verdict["checkers"]["revoked-delivery"] == "ran"
-    assert verdict["checkers"]["double-owner"] == "skipped"

@@ -6,6 +6,7 @@ from harness.core.verdict import Verdict
 from harness.core.version import DEFAULT_KAFKA
 from harness.journals.run_dir import RunDir
 from harness.journals.verdict import read_verdict
+from tests.suites.verdicts import AFTER_LEADER_CHANGE, assert_nothing_new
 from verifiers.self_test.runner import self_test
 
 pytestmark = [pytest.mark.docker, pytest.mark.nightly]
@@ -38,3 +39,18 @@ def test_javas_kip_848_consumer_survives_the_loss_of_its_coordinator(run_scenari
 
     assert result.verdict is Verdict.VALID, result.report.reasons
     assert result.report.situations["group-coordinator-lost"]["count"]
+
+
+@pytest.mark.parametrize("assignor", ["range", "consumer"])
+def test_javas_own_commits_skip_records_only_by_the_known_defect(run_scenario, assignor):
+    result = run_scenario(
+        client="java",
+        workload={"commits": "auto-polled", "assignor": assignor, "subscribers": 2},
+        faults=("broker_kill",),
+        duration_s=30,
+        **SMALL,
+    )
+
+    assert_nothing_new(result.run_dir.path, defects=(*AFTER_LEADER_CHANGE, "finding-38"))
+    assert result.report.checkers["revoked-delivery"] == "ran"
+    assert result.report.checkers["double-owner"] == "skipped"

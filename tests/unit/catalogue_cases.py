@@ -4,6 +4,7 @@ from dataclasses import replace
 
 from tests.unit.catalogue_fixture import (
     HEALTHY,
+    ORIGIN_S,
     TRANSACTIONS,
     Case,
     batch,
@@ -12,6 +13,7 @@ from tests.unit.catalogue_fixture import (
     power_loss,
     violation,
 )
+from verifiers.run_folder.group import GroupRecord, MoveRecord
 
 
 def one(*arguments, **detail):
@@ -406,7 +408,20 @@ INSTANCE_FENCED = (
     "Request memberId={} for static member with groupInstanceId=member-{} is fenced by",
 )
 
+
+def killed(process, at_s, assignor="consumer"):
+    move = MoveRecord(id="m4", kind="crash", process=process, made_at_s=at_s - ORIGIN_S)
+    return GroupRecord(
+        name="g", assignor=assignor, commits="auto-polled", churned=True, moves=(move,),
+        caught_up=True,
+    )  # fmt: skip
+
+
 GROUP_CASES = [
+    ("finding-38", Case("consume-skip(auto-polled)", client="java:4.2.0", group=killed(2, 81)),
+     [{"client": "java:4.1.2"}, {"group": killed(2, 81, "range")}, {"group": killed(3, 81)},
+      {"group": killed(2, 79)}, {"group": killed(2, 150)},
+      {"anomaly": "consume-skip(after-processing)"}]),
     ("finding-13",
      Case("consume-repeat(committed)", one(after_ns=ns(40)), states=DEPOSED,
           client_logged=((70, RESET.format(1, 50, -1)),),

@@ -91,6 +91,7 @@ class Case:
     share_writes: tuple = ()
     upgrade: tuple | None = None
     features: tuple = ()
+    group: object = None
 
 
 def build(case, folder):
@@ -177,6 +178,7 @@ def _events(case, folder):
         contract=replace(run.contract, max_in_flight=case.in_flight),
         journal=(*run.journal, *parse_faults(_more_faults(case))),
         origin_ns=ORIGIN_S * S,
+        group=case.group,
     )
     return events
 

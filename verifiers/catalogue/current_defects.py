@@ -311,4 +311,11 @@ CURRENT_DEFECTS = (
             share_groups.start_offset_went_back,
         ),
     ),
+    Defect(
+        id="finding-38",
+        finding=38,
+        title="Java's KIP-848 consumer commits records before they are processed",
+        advice="Set enable.auto.commit=false, and commit after processing.",
+        signs={"consume-skip(auto-polled)": groups.killed_with_records},
+    ),
 )

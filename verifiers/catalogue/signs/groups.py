@@ -3,8 +3,10 @@
 import re
 
 from harness.core.coordinators import OFFSETS_TOPIC, coordinating_partition
+from harness.core.version import numbers
 from harness.journals.verdict import ViolationExample
 from verifiers.catalogue.evidence import (
+    RESPONSE_NS,
     SECOND_NS,
     Event,
     Place,
@@ -19,6 +21,7 @@ from verifiers.catalogue.evidence import (
 )
 from verifiers.catalogue.logs import clients_logged, logged
 
+_FIRST_EARLY_COMMIT = (4, 2)
 _STEP_DOWN_NS = 10 * SECOND_NS
 """How long after a heal a broker may still take itself for the leader."""
 _RESET_OFFSET = re.compile(r"offset reset \(at offset (\d+) \(leader epoch -1\)")
@@ -121,3 +124,19 @@ def group_was_downgraded(evidence: RunEvidence, violation: ViolationExample) -> 
         return None
     lines = logged(evidence, "Converted the consumer group to a classic group")
     return first(between(lines, violation.time_ns - _STEP_DOWN_NS, violation.time_ns))
+
+
+def killed_with_records(evidence: RunEvidence, violation: ViolationExample) -> Event | None:
+    """A Java member of a KIP-848 group was killed after its poll had returned the record."""
+    run, group = evidence.run, evidence.run.group
+    version = numbers((run.info.client or "").removeprefix("java:"))
+    if evidence.client != "java" or version < _FIRST_EARLY_COMMIT or violation.time_ns is None:
+        return None
+    if group is None or not (group.assignor == "consumer" or group.was_mixed):
+        return None
+    kills = [
+        Event(at_ns=run.origin_ns + round(move.made_at_s * SECOND_NS))
+        for move in group.moves
+        if move.kind == "crash" and move.process == violation.process and move.made_at_s is not None
+    ]
+    return first(between(kills, violation.time_ns, violation.time_ns + RESPONSE_NS))
