@@ -34,9 +34,11 @@ _RECORD_HEADER_BYTES = 24
 _FIRST_SAMPLED_JAVA = (2, 7)
 """Earlier Java clients cannot take the certificates of a cluster with TLS."""
 _MAX_BURST = 10_000
-_RECORDS_PER_BATCH = 8
+_FITTING_SHARE = 2 / 3
+"""With split batches, the part of the largest burst that fits into one batch per partition."""
+_SPLIT_KEYS = ("compression.type", "max.message.bytes")
 _BATCH_HEADER_BYTES = 61
-_RECORD_OVERHEAD_BYTES = 32
+_RECORD_OVERHEAD_BYTES = 10
 
 Partitioning = Literal["turn", "hash", "sticky"]
 
@@ -88,10 +90,10 @@ class SendPoll(Load):
         producer_life_s: replace each producer, and so its session, this often; 0 disables it.
         seek_s: average time between a consumer's seeks to an earlier offset; 0 disables it.
             Subscribers never seek.
-        flush_every: send in bursts of this many records, and call flush after each; 0 disables it.
+        flush_every: send bursts of up to this many records, each with a flush; 0 disables it.
         split_batches: make the leaders reject some batches as too large, so that the producers
             split them (KIP-126). The producers compress, and the topic stores the records
-            uncompressed. `batch.size` and `max.message.bytes` are those of eight records.
+            uncompressed. `batch.size` and `max.message.bytes` are lowered to suit the bursts.
         isolation: `isolation.level` of all consumers and readers.
         read_stall_s: the final read stops after this long without progress.
     """
@@ -113,8 +115,8 @@ class SendPoll(Load):
         SEEK_EVERY,
         Flag(
             "flush_every",
-            "Send in bursts of this many records, and call the Java producer's flush after each. "
-            "Default: never.",
+            "Send bursts of up to this many records, and call the Java producer's flush after "
+            "each. Default: never.",
         ),
         Flag(
             "split_batches",
@@ -204,7 +206,7 @@ class SendPoll(Load):
             )
         if self.split_batches and not self.flush_every:
             raise UsageError("Split batches are counted at each flush: add --flush-every 100.")
-        if self.split_batches and (own := self._split_config().keys() & dict(self.topic_config)):
+        if self.split_batches and (own := dict(self.topic_config).keys() & _SPLIT_KEYS):
             raise UsageError(f"--split-batches sets {min(own)}: leave one of them out.")
 
     @property
@@ -213,20 +215,25 @@ class SendPoll(Load):
             return "--split-batches"
         return "--flush-every" if self.flush_every else None
 
-    @property
-    def _split_bytes(self) -> int:
-        extra_bytes = _RECORD_OVERHEAD_BYTES + self.headers * _RECORD_HEADER_BYTES
-        return _BATCH_HEADER_BYTES + _RECORDS_PER_BATCH * (self.record_size_bytes + extra_bytes)
+    def _split_bytes(self, contract: Contract) -> int:
+        """Return both `batch.size` and the topic's limit, so that the parts of a batch fit.
 
-    def _split_config(self) -> dict[str, str]:
-        # A producer splits into parts of batch.size, which must fit, and it fills a batch by its
-        # estimate of the compressed size.
-        return {"compression.type": "uncompressed", "max.message.bytes": str(self._split_bytes)}
+        A producer fills a batch by its estimate of the compressed size. The smaller bursts improve
+        that estimate, until a larger one takes a single batch that is too large.
+        """
+        partitions = self._partition_settings(0).get("partitions", self.partitions)
+        record_bytes = self.record_size_bytes + _RECORD_OVERHEAD_BYTES
+        record_bytes += self.headers * _RECORD_HEADER_BYTES
+        fitting_bytes = round(_FITTING_SHARE * self.flush_every / partitions) * record_bytes
+        records_bytes = min(fitting_bytes, contract.batch_size_bytes - _BATCH_HEADER_BYTES)
+        return _BATCH_HEADER_BYTES + max(2 * record_bytes, records_bytes)
 
     def topics(self, contract: Contract) -> tuple[TopicSpec, ...]:
         (topic,) = super(SendPoll, self).topics(contract)
-        added = self._split_config() if self.split_batches else {}
-        return (replace(topic, config=(*topic.config, *added.items())),)
+        if not self.split_batches:
+            return (topic,)
+        added = zip(_SPLIT_KEYS, ("uncompressed", str(self._split_bytes(contract))), strict=True)
+        return (replace(topic, config=(*topic.config, *added)),)
 
     def refuse(self, contract: Contract, *, kafka: str) -> None:
         """Raise UsageError if split batches could be reordered without a fault."""
@@ -241,7 +248,7 @@ class SendPoll(Load):
         """Return producers, then consumers, then subscribers."""
         compression = self.compression
         if self.split_batches:
-            contract = replace(contract, batch_size_bytes=self._split_bytes)
+            contract = replace(contract, batch_size_bytes=self._split_bytes(contract))
             compression = "lz4" if compression == "none" else compression
         produce = {
             "topic": self.topic,

@@ -5,6 +5,7 @@ import time
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from functools import partial
+from random import Random
 from typing import Any
 
 from confluent_kafka import KafkaError, KafkaException, Message, Producer
@@ -59,7 +60,7 @@ class ProducerProcessSettings(SendingSettings):
         quiet_s: with a single partition, every other interval is quiet.
         life_s: replace the producer this often; 0 disables it.
         single_attempt: see `workloads.clients.outcome`.
-        flush_every: send in bursts of this many records, and call flush after each; 0 disables it.
+        flush_every: send bursts of up to this many records, each with a flush; 0 disables it.
         flush_s: how long to wait for in-flight records when stopped.
     """
 
@@ -121,6 +122,7 @@ class SendingProducer:
         self._library = library_name()
         self._in_doubt = False
         self._burst_s = 0.0
+        self._random = Random(f"{settings.seed} {settings.process}")  # noqa: S311 (seeded, not a secret)
         self._created_s = time.monotonic()
         self._producer = self._open()
 
@@ -146,7 +148,7 @@ class SendingProducer:
         return sent
 
     def send_burst(self) -> int:
-        """Send `flush_every` records and call flush, unless the last flush still holds them back.
+        """Send a burst of records and call flush, unless the last flush still holds them back.
 
         The event of a flush has the sequence number of the next send.
         """
@@ -154,7 +156,7 @@ class SendingProducer:
         if producer.is_flushing and time.monotonic() < self._burst_s + _FLUSH_WAIT_S:
             return 0
         self._burst_s = time.monotonic()
-        sent = self.send(self._settings.flush_every)
+        sent = self.send(self._random.randint(1, self._settings.flush_every))
         used, topic = self.used, self._settings.topic
         producer.begin_flush(
             lambda splits: self.recorder.event("flush", op=used, topic=topic, offset=splits)

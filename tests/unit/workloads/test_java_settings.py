@@ -25,7 +25,7 @@ def test_the_java_client_has_the_version_of_the_brokers():
 
 
 def test_split_parts_fit_into_the_topic_and_only_compressed_batches_do_not():
-    scenario = scenario_of(SPLITTING)
+    scenario = scenario_of(SPLITTING | {"topic_partitions": 3})
 
     topic = dict(scenario.workload.topics(scenario.contract)[0].config)
     producer = scenario.workload.clients(scenario.contract)[0].settings["config"]
