@@ -150,6 +150,13 @@ class ConsumerGroup(Load):
                 why="the consumer commits and rebalances without the application",
             ),
             Sample("commit_position", (None,), why="auto-commit excludes it"),
+            Sample(
+                "assignor",
+                (None, "cooperative-sticky", *["consumer"] * 4),
+                why="the KIP-848 consumer is new code, with a background thread",
+                since=FIRST_CONSUMER_PROTOCOL,
+            ),
+            Sample("mixed_protocols", (None,), why="it excludes the assignor consumer"),
             Sample("churn_every", ("8s",), why="each new member is a JVM"),
             Sample("topic_partitions", (6,), why="a member keeps some partitions as others move"),
             one_in=2,

@@ -200,4 +200,4 @@ def _supported(samples: Iterable[Sample], version: tuple[int, ...]) -> Iterator[
         if sample is _SEGMENT_BYTES and version >= FIRST_WITH_LARGE_SEGMENTS:
             yield replace(sample, values=(str(SMALLEST_SEGMENT),))
         elif version >= sample.since:
-            yield sample
+            yield replace(sample, then=tuple(_supported(sample.then, version)))

@@ -25,12 +25,12 @@ def test_the_java_client_has_the_version_of_the_brokers():
 
 
 def test_split_parts_fit_into_the_topic_and_only_compressed_batches_do_not():
-    scenario = scenario_of(SPLITTING | {"topic_partitions": 3})
+    scenario = scenario_of(SPLITTING | {"topic_partitions": 3, "producers": 1})
 
     topic = dict(scenario.workload.topics(scenario.contract)[0].config)
     producer = scenario.workload.clients(scenario.contract)[0].settings["config"]
 
-    assert int(topic["max.message.bytes"]) == producer["batch.size"] < 2000
+    assert int(topic["max.message.bytes"]) == producer["batch.size"] == 61 + 11 * 110
     assert (producer["compression.type"], topic["compression.type"]) == ("lz4", "uncompressed")
 
 
