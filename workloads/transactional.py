@@ -15,7 +15,14 @@ from workloads.clients.client_config import (
     overridden,
     producer_config,
 )
-from workloads.send_poll import FIRST_CONSUMER, FIRST_PRODUCER, RATES, SEEK_EVERY, SendPoll
+from workloads.send_poll import (
+    FIRST_CONSUMER,
+    FIRST_PRODUCER,
+    RATES,
+    SEEK_EVERY,
+    SendPoll,
+    java_sample,
+)
 from workloads.support.load import Load
 
 _MAX_CLIENTS = 50
@@ -87,6 +94,11 @@ class Transactional(Load):
             "think_time",
             (None, None, "3s", "30s"),
             why="transactions stay open during faults and past their timeout",
+        ),
+        java_sample(
+            Sample("takeover_share", (0.01,), why="each successor is a JVM"),
+            Sample("subscribers", (0,), why="each client is a JVM"),
+            one_in=3,
         ),
     )
 

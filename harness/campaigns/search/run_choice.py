@@ -292,6 +292,9 @@ class NextRun:
         if not recipe.is_complete:
             faults = swarm.faults(is_destructive=self._turn in _DESTRUCTIVE_TURNS, required=faults)
             patterns = swarm.patterns(faults, required=patterns)
+        # The brokers of a program are not under test, and full speed needs all the CPU.
+        if recipe not in (APP, FULL_SPEED):
+            faults += swarm.delays()
         texts = {"faults": faults, "patterns": patterns}
         if self._turn != _TURN_WITHOUT_DENSE:
             texts["dense_faults"] = swarm.dense_faults(required=recipe.dense_faults)

@@ -112,7 +112,7 @@ _ONE_DOWN = {
 _TWO_DOWN = {**_BUSY, "controllers": 1, _LAG: "10000", FETCH_BYTES.name: FETCH_BYTES.values[-1]}
 _TOURED = {
     **_ONE_DOWN, _LAG: "3000", "replica.fetch.wait.max.ms": "500", "compression.type": "producer",
-    "log.segment.bytes": str(SMALLEST_SEGMENT), "producer_life": None,
+    "log.segment.bytes": str(SMALLEST_SEGMENT), "producer_life": None, "client": None,
 }  # fmt: skip
 _UNCLEAN_ELECTIONS = Recipe(
     faults=(*_KILL, "broker_pause"), patterns=("stale_leader", "brief_leader"), is_complete=True,
@@ -124,7 +124,15 @@ _OLD_COORDINATORS = Recipe(
     faults=(*_KILL, "age_coordinators"), optional_faults=("clock_jump", "reassign(internal=on)"),
     patterns=("alone",), preferred=_ONE_DOWN, is_complete=True,
 )  # fmt: skip
-_QUICK_FAILOVERS = {"hold": "1s-3s", "gap": "3s", "max_at_once": 2}
+_QUICK_FAILOVERS = {"hold": "1s-3s", "gap": "8s", "max_at_once": 1}
+_LAST_EPOCHS = Recipe(
+    faults=_KILL, patterns=("alone",), workloads=("transactional",), is_complete=True,
+    settings={
+        **_QUICK_FAILOVERS, "targets": "transaction_coordinator_of", "gap": "10s",
+        "epochs_left": 40, "takeover_share": 0.3, "duration": "45s",
+    },
+    preferred={**_ONE_DOWN, "rate": "300", "producers": 1, "client": None},
+)  # fmt: skip
 _EXPIRING_IDS = [
     "transactional.id.expiration.ms=5000",
     "transaction.remove.expired.transaction.cleanup.interval.ms=2000",
@@ -219,14 +227,12 @@ OPENINGS: Mapping[str, Recipe] = {
         settings={"gap": "15s", "max_at_once": 1},
         preferred={**_ONE_DOWN, "log.segment.bytes": str(SMALLEST_SEGMENT)},
     ),
-    "last epochs": Recipe(
-        faults=_KILL, patterns=("alone",), workloads=("transactional",), is_complete=True,
-        settings={
-            **_QUICK_FAILOVERS, "targets": "transaction_coordinator_of", "epochs_left": 60,
-            "takeover_share": 0.4, "duration": "45s",
-        },
-        preferred={**_ONE_DOWN, "rate": "60"},
+    # From 4.0 on, each transaction of the Java client has its own epoch (KIP-890).
+    "last epochs of Java": replace(
+        _LAST_EPOCHS, patterns=("alone", "recovering"),
+        settings={**_LAST_EPOCHS.settings, "client": "java", "takeover_share": 0.03},
     ),
+    "last epochs": _LAST_EPOCHS,
 }  # fmt: skip
 """The first runs of each workload, in this order.
 

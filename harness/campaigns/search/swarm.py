@@ -20,7 +20,7 @@ from harness.core.fault_hooks import fault_hooks
 from harness.core.rotation import cycled
 from harness.core.scenario import Scenario
 from harness.core.schedule import Mix
-from harness.core.workload import transactional_ids_of
+from harness.core.workload import WORKLOADS, transactional_ids_of
 from harness.core.workload_hooks import workload_hooks
 from harness.security.access import has_client_tls
 
@@ -38,7 +38,7 @@ FAMILIES = (
     ("link", "fetch_stall", "client_link", "partition(shape=bridge)"),
     ("crash_at", "crash_at", "pause_at"),
     ("disk_stall", "disk_slow", "disk_full", "disk_error", "io_error_at"),
-    ("latency(jitter=50)", "packet_loss", "bandwidth", "cpu_limit", "clock_jump", "thread_delay"),
+    ("latency(jitter=50)", "packet_loss", "bandwidth", "cpu_limit", "clock_jump"),
     (
         "reassign", "reassign(how=cancel)", "reassign(how=add)", "leader_election",
         "add_partitions", "config_change", "rolling_restart", "broker_replace",
@@ -54,6 +54,14 @@ DESTRUCTIVE = (
     *["power_loss"] * 3, "power_loss(how=device)", "crash_at(power_loss=true)", "disk_wipe",
     "corrupt_batch",
 )  # fmt: skip
+
+DELAYS = "thread_delay"
+_DELAYED_AREAS = {
+    "consumer_group": ("group_coordinator", "all"),
+    "transactional": ("transaction_coordinator", "group_coordinator", "all"),
+    "share_group": ("share_coordinator", "all"),
+}
+_DELAYED_BY_DEFAULT = ("storage", "replication", "all")
 
 ON_REQUEST = "on_request"
 _EFFECTS = ("request_hold", "response_drop", "response_delay")
@@ -109,6 +117,13 @@ class Swarm:
         if families and len(chosen) < 3:
             chosen += self._one_of(cycled(families, f"{self.stream}/second family", self.index))
         return list(dict.fromkeys(chosen))
+
+    def delays(self) -> list[str]:
+        """Return thread delays for three runs of four, mostly in the workload's own area."""
+        areas = _DELAYED_AREAS.get(WORKLOADS.name_of(self.scenario.workload), _DELAYED_BY_DEFAULT)
+        text = f"{DELAYS}({cycled(areas, f'{self.stream}/area', self.index)})"
+        has_turn = cycled((True, True, True, False), f"{self.stream}/delays", self.index)
+        return self._possible([text] if has_turn else [])
 
     def _common_faults(self, chosen: Sequence[str]) -> list[str]:
         """Return an isolation in one run of two, and a trigger for `on_request` in one of three."""
@@ -192,7 +207,7 @@ class Swarm:
 
 def checks_of_swarm(scenario: Scenario) -> set[str]:
     """Return the `doctor` checks that decide which faults a search of this scenario can use."""
-    texts = filter(_is_built_in, (*chain(*FAMILIES), *DESTRUCTIVE, *_EFFECTS))
+    texts = filter(_is_built_in, (*chain(*FAMILIES), *DESTRUCTIVE, *_EFFECTS, DELAYS))
     return {name for text in texts for name in _checks_for(parse_fault(text), scenario)}
 
 

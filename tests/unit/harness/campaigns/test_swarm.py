@@ -14,7 +14,7 @@ from harness.campaigns.search.campaign import Search
 from harness.campaigns.search.run_choice import NextRun
 from harness.campaigns.search.sampled_settings import sample_flags
 from harness.campaigns.search.steering import FULL_SPEED, OPENINGS, RECIPES
-from harness.campaigns.search.swarm import DESTRUCTIVE, FAMILIES, ISOLATIONS
+from harness.campaigns.search.swarm import DELAYS, DESTRUCTIVE, FAMILIES, ISOLATIONS
 from harness.campaigns.shared.accepted_findings import AcceptedFindings
 from harness.campaigns.shared.scenario_result import ScenarioResult
 from harness.campaigns.shared.shard import WHOLE
@@ -62,7 +62,9 @@ def names(faults):
 
 
 def test_every_built_in_fault_can_be_chosen_except_three():
-    listed = names(map(parse_fault, (*chain(*FAMILIES), *DESTRUCTIVE, *APP_FAMILY, "app_kill")))
+    listed = names(
+        map(parse_fault, (*chain(*FAMILIES), *DESTRUCTIVE, *APP_FAMILY, "app_kill", DELAYS))
+    )
     dense = names(f for cell in default_cells() for f in cell.run.scenario.schedule.dense_faults)
     built_in = {name for name in FAULTS if FAULTS[name].__module__.startswith("faults.")}
 
@@ -87,7 +89,7 @@ def test_only_the_destructive_list_destroys_data():
 def test_a_run_has_few_faults_and_one_in_three_destroys_data():
     subsets = [cell.run.scenario.schedule.faults for cell in default_cells()]
 
-    assert max(map(len, subsets)) <= 4
+    assert max(len(names(each) - {DELAYS}) for each in subsets) <= 4
     assert len(set(subsets)) > 15
     assert sum(any(fault_traits(f).destroys_data for f in subset) for subset in subsets) == 6
 
@@ -108,6 +110,14 @@ def test_one_run_in_six_sends_at_full_speed_unless_the_user_sets_the_rate():
 
     assert [(each.workload.producers, each.duration_s) for each in fast] == [(6, 30)] * 3
     assert {each.workload.rate_per_s for each in scenarios(search(rate="50"), 6)} == {50}
+
+
+def test_most_runs_delay_threads_in_the_area_of_their_workload():
+    runs = scenarios(search(workload="share_group"), 8)
+
+    areas = [f.area for run in runs for f in run.schedule.faults if names([f]) == {DELAYS}]
+
+    assert (len(areas), set(areas)) == (6, {"share_coordinator", "all"})
 
 
 def test_the_users_faults_are_kept_and_nothing_is_added():
@@ -311,7 +321,7 @@ def test_each_opening_gets_one_of_the_first_runs_to_itself():
     for name, cell in list(zip(openings_of(cells), cells, strict=True))[len(TOURS) :]:
         slow = [f for f in cell.run.scenario.schedule.faults if not fault_traits(f).hits_requests]
         listed = (*OPENINGS[name].faults, *OPENINGS[name].optional_faults)
-        assert names(slow) - {"upgrade"} <= names(map(parse_fault, listed))
+        assert names(slow) - {"upgrade", DELAYS} <= names(map(parse_fault, listed))
         patterns = {step.pattern for step in plan(cell.run.scenario, cell.seed) if not step.dense}
         assert patterns == set(OPENINGS[name].patterns)
 
@@ -319,7 +329,11 @@ def test_each_opening_gets_one_of_the_first_runs_to_itself():
 @pytest.mark.parametrize(
     ("workload", "first", "last"),
     [
-        ("transactional", ["old transaction coordinator"], ["upgrade", "last epochs"]),
+        (
+            "transactional",
+            ["old transaction coordinator"],
+            ["upgrade", "last epochs of Java", "last epochs"],
+        ),
         ("compacted", ["stalled replication", "old logs", "idle compaction"], ["upgrade"]),
         ("share_group", ["old share coordinator"], ["added partitions", "upgrade"]),
     ],
