@@ -19,6 +19,7 @@ from workloads.clients.group_config import (
     SESSION_MS,
     Assignor,
     Commits,
+    GroupReset,
     assignor_config,
     member_config,
     short_sessions,
@@ -74,6 +75,8 @@ class ConsumerGroup(Load):
         static_members: each member has a `group.instance.id`, and members are also restarted.
         mixed_protocols: every third member uses the KIP-848 protocol, and the others `assignor`.
             The coordinator converts the group whenever the first one joins or the last one goes.
+        group_reset: the members' `auto.offset.reset`. With latest, they skip what a partition
+            receives before the group's first commit in it, as when the partition is added.
         freeze_members: members are also suspended before a commit until the group replaces them.
     """
 
@@ -111,6 +114,7 @@ class ConsumerGroup(Load):
             "freeze_members",
             "Suspend members before a commit until their session has expired. Default: off.",
         ),
+        Flag("group_reset", "The members' auto.offset.reset, for partitions without a commit."),
     )
     calm_share: ClassVar[float] = CALM_SHARE
     search_apis: ClassVar[tuple[str, ...]] = ("OffsetCommit", "Heartbeat", "ConsumerGroupHeartbeat")
@@ -178,6 +182,7 @@ class ConsumerGroup(Load):
     static_members: bool = False
     mixed_protocols: bool = False
     freeze_members: bool = False
+    group_reset: GroupReset = "earliest"
 
     def __post_init__(self) -> None:
         # SendPoll validates the shared fields.
@@ -187,7 +192,9 @@ class ConsumerGroup(Load):
                 "librdkafka has no eager sticky assignor: choose cooperative-sticky or "
                 "another assignor."
             )
-        self.reject_unlisted(assignor=get_args(Assignor), commits=get_args(Commits))
+        self.reject_unlisted(
+            assignor=get_args(Assignor), commits=get_args(Commits), group_reset=get_args(GroupReset)
+        )
         if self.offset_reset != "earliest" and not self.consumers:
             raise UsageError(
                 f"With auto.offset.reset={self.offset_reset}, a new group does not process the "
@@ -208,6 +215,10 @@ class ConsumerGroup(Load):
             raise UsageError(
                 "With --mixed-protocols, --assignor is that of the classic members: choose range, "
                 "roundrobin or cooperative-sticky."
+            )
+        if self.group_reset == "latest" and self.commits != "after-processing":
+            raise UsageError(
+                "--group-reset latest is verified only with --commits after-processing."
             )
         if self.freeze_members and not self.churn_s:
             raise UsageError("Freezes are among the membership changes: set --churn-every above 0.")
@@ -293,6 +304,7 @@ class ConsumerGroup(Load):
             "members": self.subscribers,
             "churn_s": self.churn_s,
             "membership": asdict(self.membership),
+            **({"reset": self.group_reset} if self.group_reset != "earliest" else {}),
         }
 
     def cluster_config(self, kafka: str) -> Mapping[str, str]:
@@ -359,6 +371,7 @@ class ConsumerGroup(Load):
         config = member_config(
             self.group, assignor_config(assignor or self.assignor), isolation="read_committed"
         )
+        config["auto.offset.reset"] = self.group_reset
         if self.partition_eof:
             config["enable.partition.eof"] = True
         return config

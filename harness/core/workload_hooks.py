@@ -69,6 +69,7 @@ class WorkloadHooks:
     subscribers: int = 0
     transformers: int = 0
     epochs_left: int = 0
+    group_reset: str = "earliest"
     assignor: str | None = None
     commits: str | None = None
     compression: str | None = None

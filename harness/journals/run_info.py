@@ -103,6 +103,7 @@ class GroupInfo:
     churn_s: float | None = None
     share: ShareLimits | None = None
     membership: Membership | None = None
+    reset: str = "earliest"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -22,7 +22,7 @@ from harness.core.fault import describe
 from harness.core.producer_settings import require_settings
 from harness.core.scenario import Scenario, Step
 from harness.core.schedule import Mix, explicit_steps, longest_outage_s
-from harness.core.wait import wait_until
+from harness.core.wait import occurs, wait_until
 from harness.core.workload import (
     WORKLOADS,
     ClientSpec,
@@ -241,6 +241,10 @@ class ScenarioRun:
             transactional = bool(transactional_ids_of(workload))
             progress = ShareProgress(context, watch, limits, transactional=transactional)
         context.catch_up = partial(churn.catch_up, limit_s=_CATCH_UP_S, progress=progress)
+        if workload_hooks(workload).group_reset == "latest":
+            context.await_working = lambda: (
+                _await_working(context) and _await_commits(workload, context)
+            )
         if self.scenario.keeps_going and limits is None:
             load_over = threading.Event()
             context.at_end.append(load_over.set)
@@ -407,6 +411,25 @@ def _await_working(context: RunContext) -> bool:
     except WaitTimeout as error:
         context.progress.say(str(error))
         return False
+    return True
+
+
+def _await_commits(workload: Grouped, context: RunContext) -> bool:
+    """Keep the load on until the group has committed in every partition, or is stuck.
+
+    A member that starts at the end of a partition commits nothing until it gets another record.
+    """
+    admin, topic = context.cluster.admin, workload.topic
+
+    def has_all_commits() -> bool:
+        partitions = sorted(number for _, number in admin.partitions(topic))
+        committed = admin.group_offsets(workload.group, topic, partitions)
+        return bool(partitions) and all(committed.get(number, 0) > 0 for number in partitions)
+
+    occurs(
+        has_all_commits, timeout_s=workload.stuck_after_s, interval_s=_POLL_S, stop=context.stop,
+        what="the group's first commit in every partition",
+    )  # fmt: skip
     return True
 
 

@@ -27,7 +27,10 @@ _GOAL_EXECUTED, _GOAL_FOUND = 15, 9
 _FIXED_S = 300.0
 """A fixed release is searched for this long, or for one run more than its bug took to find."""
 _ONE_RUN_S = 150.0
-_TEXTS = ("run.json", "faults.jsonl", "verdict.json", "cluster/*/*.log", "clients/*.log")
+_TEXTS = (
+    "run.json", "faults.jsonl", "verdict.json", "cluster/threads.jsonl", "cluster/*/*.log",
+    "clients/*.log",
+)  # fmt: skip
 
 Outcome = Literal["found", "reported", "happened", "executed", "not executed"]
 """Best first. `reported`: a verdict shows its sign, but no violation of its kind. `happened`: only

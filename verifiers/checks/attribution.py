@@ -96,4 +96,5 @@ def _explains(window: Column) -> Column:
         & affects("process")(window)
         & (window["node"].isNull() | window["node"].cast("string").eqNullSafe(node))
         & F.coalesce(F.col("offset") >= window["lowest_offset"], F.lit(True))
+        & F.coalesce(F.col("offset") < window["end_offset"], F.lit(True))
     )

@@ -24,6 +24,7 @@ class Cause(StrEnum):
         "below-min-isr",
         "the destruction of a copy that was served while the partition's ISR was too small",
     )
+    NO_COMMIT = "no-commit", "the time before the first commit of a group that resets to latest"
     OFFSETS_UNCLEAN = "offsets-unclean-election", "an unclean election of the group's coordinator"
     OFFSETS_DESTROYED = (
         "offsets-destroyed",

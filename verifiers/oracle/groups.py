@@ -55,6 +55,13 @@ GROUPS = (
             "CONFIGURATION.md; " + _SEMANTICS,
             by="automatic commits of what was handed over",
         ).only_after(Cause.MEMBER_EXIT),
+        permitted(
+            "With auto.offset.reset=latest, a member starts at the end of a partition in which the "
+            "group has no commit, even if the partition was just added.",
+            "after-processing",
+            source="auto.offset.reset in Kafka's consumer configuration",
+            by="auto.offset.reset=latest",
+        ).only_after(Cause.NO_COMMIT),
         reasons.unclean_election(),
         reasons.copies_destroyed(*MAY_SKIP),
         reasons.the_loss_itself(_READ_TRUNCATED_LOG, "lost"),

@@ -10,6 +10,8 @@ Commits = Literal[
 ]
 """See `workloads.consumer_group.ConsumerGroup`."""
 
+GroupReset = Literal["earliest", "latest"]
+
 Assignor = Literal["range", "roundrobin", "cooperative-sticky", "consumer"]
 """range and roundrobin are eager, cooperative-sticky is KIP-429, and consumer is KIP-848.
 

@@ -222,6 +222,12 @@ OPENINGS: Mapping[str, Recipe] = {
         faults=(*_KILL, "add_partitions"), patterns=("each_role",), is_complete=True,
         workloads=("consumer_group", "share_group"), preferred={**_ONE_DOWN, "topic_partitions": 2},
     ),
+    "added partitions with latest": Recipe(
+        faults=(*_KILL, "add_partitions"), patterns=("alone",), is_complete=True,
+        workloads=("consumer_group",),
+        settings={"group_reset": "latest", "commits": "after-processing", "max_at_once": 1},
+        preferred={**_ONE_DOWN, "topic_partitions": 2, "client": None},
+    ),
     "upgrade": Recipe(
         faults=_KILL, upgrades=True, patterns=("alone",), is_complete=True,
         settings={"gap": "15s", "max_at_once": 1},

@@ -5,7 +5,7 @@ from dataclasses import replace
 from tests.spark import ownership_reference as owning
 from tests.spark import share_reference as sharing
 from tests.spark.group_story import at as member_event
-from tests.spark.ops import Rec, end, event, final, info, ok, poll, txn
+from tests.spark.ops import TOPIC, Rec, end, event, final, info, ok, poll, txn
 from tests.spark.removal_runs import (
     at,
     compacted,
@@ -240,6 +240,32 @@ def early_commits():
         yield case(title, "consume-skip", ruling, ops, journals() | {"clients.jsonl": lines})
 
 
+# Offset 1 is sent before the commit, but the group had already passed offset 0.
+AFTER_FIRST_COMMIT = [
+    *sent(0, 1, 2), joins(FIRST), at(203, given(FIRST, 0, 0)), at(204, processes(FIRST, 0)),
+    at(205, commits(FIRST, 1)), at(206, given(FIRST, 1, 2)), at(207, processes(FIRST, 2, op=1)),
+    at(208, commits(FIRST, 3)), read(0, 1, 2),
+]  # fmt: skip
+
+
+def resets_to_the_end():
+    def starts_at_1(*earlier):
+        return [
+            *sent(0, 1), joins(FIRST), *earlier, at(205, given(FIRST, 0, 1)),
+            at(206, processes(FIRST, 1)), at(207, commits(FIRST, 2)), read(0, 1),
+        ]  # fmt: skip
+
+    for name, reset, ruling, ops in (
+        ("before the first commit", "latest", permitted("no-commit"), starts_at_1()),
+        ("before the first commit", "earliest", FORBIDDEN, starts_at_1()),
+        ("after a commit", "latest", FORBIDDEN, starts_at_1(at(150, commits(FIRST, 0)))),
+        ("just after the first commit", "latest", FORBIDDEN, AFTER_FIRST_COMMIT),
+    ):
+        title = f"a group that resets to {reset} skips a record {name}"
+        meta = {"group": {"name": "g one", "topic": TOPIC, "reset": reset}}
+        yield case(title, "consume-skip", ruling, ops, journals(), meta)
+
+
 def late_requests_that_must_be_fenced():
     def callback(at_s, process, detail):
         return member_event(at_s, process, "rebalance", detail)
@@ -431,6 +457,7 @@ STORIES = (
     *retries(),
     *internal_topics(),
     *early_commits(),
+    *resets_to_the_end(),
     *late_requests_that_must_be_fenced(),
     *owners(),
     *share_groups(),

@@ -101,7 +101,8 @@ def test_the_traits_of_the_faults_are_these() -> None:
         "service_pause",
     }
     assert PLAIN - those("needs_container") - those("hits_app") == {
-        "add_partitions", "config_change", "leader_election", "reassign",
+        "add_partitions", "config_change", "leader_election", "reassign", "topic_recreate",
+        "age_coordinators",
     }  # fmt: skip
 
 

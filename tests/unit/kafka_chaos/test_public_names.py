@@ -12,35 +12,32 @@ from harness.core.registry import Registry
 from kafka_chaos.__main__ import main
 
 NAMES = """
-    ACKS_0 ACKS_1 ALWAYS AddPartitions AddressChange Advice After AllBrokers Alone Alternation
-    AnomalyResult Answer App AppBadInput AppKill AppPause AppScale AppStop AppWipe AppWriteError
-    Bandwidth Blackout
-    BriefLeader Broker BrokerAnswers BrokerKill BrokerOfId BrokerPause BrokerReplace BrokerStop
-    COPIES_DESTROYED CaughtUp Cause Change Chaos Circumstances Claim ClientLink ClientSpec ClockJump
-    Cluster ClusterBroken ClusterMetadata ClusterSpec CommitsRest CommitsResume Compacted Condition
-    ConfigChange ConnectionReset ConsumerGroup Contract ContractRule Controller ControllerElected
-    CoordinatorElected CoordinatorOf CorruptBatch CpuLimit CrashAt Deck DiskError DiskFull DiskSlow
-    DiskStall DiskWipe Disks Divided EachRole EndpointError
-    EnvironmentBroken Event Evidence EvidenceLabel
-    Expectation Fault FaultHit FaultTraits FetchStall FollowerOf GarbageCollections GcPause
-    GroupRebalances HealFailed Healed HistoryUnreadable HistoryVerdict Hit HostVanish IoErrorAt
-    IsrButOneFollower IsrDownTo IsrGrew IsrShrank KafkaChaosError LATE_PRODUCE LATE_REQUEST Lab
-    LastHit LastInSync LastRestarted Late Latency LeaderAndFollower LeaderElected LeaderElection
-    LeaderOf Link Links MAY_LOSE MAY_REORDER MAY_REPEAT Majority Minority Mix NodeLayout Nodes
-    NotInjected OnRequest Operation OperationRun OutOfSync OwnCommand PacketLoss Partition Pattern
-    PauseAt PowerLoss PreconditionUnmet Processes Rack RandomBroker Read Reason Reassign Receivers
-    Recorder Recovering Relapse Report RequestHold ResponseDelay ResponseDrop Retention Returned
+    ACKS_0 ACKS_1 ALWAYS AddPartitions AddressChange Advice After AgeCoordinators AllBrokers Alone
+    Alternation AnomalyResult Answer App AppBadInput AppKill AppPause AppScale AppStop AppWipe
+    AppWriteError Bandwidth Blackout BriefLeader Broker BrokerAnswers BrokerKill BrokerOfId
+    BrokerPause BrokerReplace BrokerStop COPIES_DESTROYED CaughtUp Cause Change Chaos Circumstances
+    Claim ClientLink ClientSpec ClockJump Cluster ClusterBroken ClusterMetadata ClusterSpec
+    CommitsRest CommitsResume Compacted Condition ConfigChange ConnectionReset ConsumerGroup
+    Contract ContractRule Controller ControllerElected CoordinatorElected CoordinatorOf CorruptBatch
+    CpuLimit CrashAt Deck DiskError DiskFull DiskSlow DiskStall DiskWipe Disks Divided EachRole
+    EndpointError EnvironmentBroken Event Evidence EvidenceLabel Expectation Fault FaultHit
+    FaultTraits FetchStall FollowerOf GarbageCollections GcPause GroupRebalances HealFailed Healed
+    HistoryUnreadable HistoryVerdict Hit HostVanish InterruptedRestart IoErrorAt IsrButOneFollower
+    IsrDownTo IsrGrew IsrShrank KafkaChaosError LATE_PRODUCE LATE_REQUEST Lab LastHit LastInSync
+    LastRestarted Late Latency LeaderAndFollower LeaderElected LeaderElection LeaderOf Link Links
+    LogDirMove MAY_LOSE MAY_REORDER MAY_REPEAT Majority Minority Mix NodeLayout Nodes NotInjected
+    OnRequest Operation OperationRun OutOfSync OwnCommand PacketLoss Partition Pattern PauseAt
+    PowerLoss PreconditionUnmet Processes Rack RandomBroker Read Reason Reassign Receivers Recorder
+    Recovering Relapse Report RequestHold ResponseDelay ResponseDrop Retention Returned
     RollingRestart RuleSet RunResult SERVES_BELOW_MIN_ISR SHARES_TXN_EPOCHS Scenario Script SendPoll
-    Sent ServiceCut ServiceKill ServicePause
-    Severity ShareCoordinatorElected ShareCoordinatorOf ShareGroup StaleLeader StaleReplica
-    StandbyController
-    Step Successor Target TargetTraits TheApp ThreadDelay TopicSpec TransactionCoordinatorElected
-    TransactionCoordinatorOf TransactionPrepared Transactional Tripwire TwoFollowers UNCLEAN
-    UNCOUNTED_RETRY_REORDERS UNCOUNTED_RETRY_REPEATS Upgrade UsageError Verdict Versions View
-    WaitTimeout WholeIsr Workload answers await_answers checker claim event fault forbidden
-    hit_details launch offences pattern permitted read_failpoints register_case rule_set run
-    scenario seen
-    shared_frame target undecided verify wait_until workload written
+    Sent ServiceCut ServiceKill ServicePause Severity ShareCoordinatorElected ShareCoordinatorOf
+    ShareGroup StaleLeader StaleReplica StandbyController Step Successor Target TargetTraits TheApp
+    ThreadDelay TopicRecreate TopicSpec TransactionCoordinatorElected TransactionCoordinatorOf
+    TransactionPrepared Transactional Tripwire TwoFollowers UNCLEAN UNCOUNTED_RETRY_REORDERS
+    UNCOUNTED_RETRY_REPEATS Upgrade UsageError Verdict Versions View VoterChange WaitTimeout
+    WholeIsr Workload answers await_answers checker claim event fault forbidden hit_details launch
+    offences pattern permitted read_failpoints register_case rule_set run scenario seen shared_frame
+    target undecided verify wait_until workload written
 """
 HEAVY = "pyspark docker confluent_kafka pyarrow numpy typer rich jinja2 yaml"
 

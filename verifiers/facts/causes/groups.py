@@ -19,6 +19,7 @@ from verifiers.facts.causes.window import (
     later,
     node_faults,
     states_during,
+    tested_partitions,
     unknown_window,
 )
 from verifiers.oracle.causes import Cause
@@ -89,6 +90,29 @@ def coordinator_faults(events: RunEvents) -> Iterator[CauseWindow]:
             yield replace(window, cause=Cause.COORDINATOR_FAULT)
         elif change.cause is not Cause.PARTITION_START:
             yield replace(window, cause=Cause.GROUP_OUTAGE)
+
+
+def resets_to_end(events: RunEvents) -> Iterator[CauseWindow]:
+    """Yield until when each partition had no commit, if the group then starts at its end."""
+    group = events.run.info.group
+    if group is None or group.reset != "latest":
+        return
+    firsts = {
+        (commit["topic"], commit["partition"]): commit
+        for commit in reversed(events.events_of("committed"))
+    }
+    for tp in tested_partitions(events):
+        first = firsts.get(tp)
+        until = f"until {at(events, first['time_ns'])}" if first else "at any time"
+        yield CauseWindow(
+            cause=Cause.NO_COMMIT,
+            text=f"the group had no commit in {partition_name(tp)} {until}",
+            at_ns=0,
+            from_ns=0,
+            to_ns=first["time_ns"] if first else END_NS,
+            end_offset=first["offset"] if first else None,
+            tp=tp,
+        )
 
 
 def member_changes(events: RunEvents) -> Iterator[CauseWindow]:

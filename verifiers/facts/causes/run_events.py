@@ -264,7 +264,11 @@ class RunEvents:
     @cached_property
     def client_events(self) -> list[dict[str, Any]]:
         """The clients' rebalance, fenced, takeover, fetch-source and close events, in order."""
-        wanted = pa.array(["rebalance", "fenced", "takeover", "fetch-source", "close"])
+        return self.events_of("rebalance", "fenced", "takeover", "fetch-source", "close")
+
+    def events_of(self, *kinds: str) -> list[dict[str, Any]]:
+        """Return the clients' events of some kinds, in order."""
+        wanted = pa.array(kinds)
         tables = [storage.read_parquet(file) for file in self._files("event")]
         rows = [row for t in tables for row in t.filter(pc.is_in(t["f"], wanted)).to_pylist()]
         return sorted(rows, key=lambda row: row["time_ns"])

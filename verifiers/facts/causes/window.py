@@ -35,7 +35,7 @@ class CauseWindow:
         tp, process: the only partition and the only client that it affects; None for all.
         node: it explains only the violations with this `node` in their detail; None for all.
         broker: the replica that was absent.
-        lowest_offset: it affects no record below this offset.
+        lowest_offset, end_offset: it affects no record below the first, or from the second on.
         attempts: the most delivery attempts of one record in a share group that it can use up.
         lost_share: the part of the interval, from 0 to 1, that the machine took from the run.
         is_certain: false if the run does not show whether the event happened.
@@ -52,6 +52,7 @@ class CauseWindow:
     node: int | None = None
     broker: int | None = None
     lowest_offset: int | None = None
+    end_offset: int | None = None
     attempts: int = 0
     lost_share: float = 0.0
     is_certain: bool = True

@@ -5,7 +5,12 @@ from typing import Any
 
 from verifiers.facts.causes.app import kafka_losses, killed_services
 from verifiers.facts.causes.closed_connections import reconnects
-from verifiers.facts.causes.groups import coordinator_faults, member_changes, session_ns
+from verifiers.facts.causes.groups import (
+    coordinator_faults,
+    member_changes,
+    resets_to_end,
+    session_ns,
+)
 from verifiers.facts.causes.leaders import elections, isr_changes, long_absences
 from verifiers.facts.causes.lost_records import lost_records, lost_state
 from verifiers.facts.causes.machine import machine_windows
@@ -34,6 +39,7 @@ def cause_windows(
         *request_hits(events, session_ns(events.run)),
         *coordinator_faults(events),
         *member_changes(events),
+        *resets_to_end(events),
         *disk_faults(events),
         *coordinator_moves(events),
         *machine_windows(events),

@@ -291,14 +291,17 @@ def test_runs_share_a_cluster_and_have_settings_of_their_own() -> None:
 @pytest.mark.parametrize("workload", ["send_poll", "consumer_group", "transactional"])
 def test_a_repetition_has_the_plan_of_its_run(workload: str) -> None:
     looked = search(workload=workload)
-    # The first run may hit only a coordinator, and then its plan names no topic.
-    _, first = islice(looked.cells(), 2)
+    # A run may hit only coordinators or random brokers, and then its plan names no topic.
+    cells = enumerate(looked.cells(), 1)
+    topic, first = next(
+        (f"run-{n}", cell) for n, cell in cells if f"run-{n}" in cell.run.plan_json(cell.seed)
+    )
     assert first.again is not None
     again = first.again(1)
 
     plans = [cell.run.plan_json(cell.seed) for cell in (first, again)]
-    assert "run-2-again-1" in plans[1]
-    assert plans[1].replace("run-2-again-1", "run-2") == plans[0]
+    assert f"{topic}-again-1" in plans[1]
+    assert plans[1].replace(f"{topic}-again-1", topic) == plans[0]
 
 
 def test_given_settings_are_not_randomised() -> None:

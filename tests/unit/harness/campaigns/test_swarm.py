@@ -34,7 +34,8 @@ from verifiers.verdict.fingerprint import Fingerprint
 
 __all__ = ["any_version", "machine"]
 DEFAULT_OPENINGS = [name for name, recipe in OPENINGS.items() if recipe.fits({})]
-OPENING_RUNS = len(DEFAULT_OPENINGS)
+OPENING_RUNS = len(DEFAULT_OPENINGS) + 1
+"""The twelfth run is the second with unclean election, for which no opening is left."""
 TOURS = [name for name, recipe in OPENINGS.items() if recipe.tour]
 
 
@@ -317,8 +318,10 @@ def test_each_opening_gets_one_of_the_first_runs_to_itself():
     cells = first_cells()[:OPENING_RUNS]
 
     unclean, *others = DEFAULT_OPENINGS
-    assert openings_of(cells) == [*others[:5], unclean, *others[5:]]
+    assert openings_of(cells) == [*others[:5], unclean, *others[5:10], None, *others[10:]]
     for name, cell in list(zip(openings_of(cells), cells, strict=True))[len(TOURS) :]:
+        if name is None:
+            continue
         slow = [f for f in cell.run.scenario.schedule.faults if not fault_traits(f).hits_requests]
         listed = (*OPENINGS[name].faults, *OPENINGS[name].optional_faults)
         assert names(slow) - {"upgrade", DELAYS} <= names(map(parse_fault, listed))

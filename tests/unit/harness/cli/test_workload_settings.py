@@ -143,10 +143,10 @@ def test_a_conflicting_flag_is_rejected(flag, message):
 @pytest.mark.parametrize(
     ("workload", "digest"),
     [
-        (None, "35dbc49eebadb7fc"),
-        ("send_poll", "6ce86c0b5f0fd187"),
-        ("transactional", "aba6a97e7fb1b204"),
-        ("consumer_group", "e5e5d5d79a59ba73"),
+        (None, "88486f2e1fce6c3a"),
+        ("send_poll", "3e39a187b7e1e082"),
+        ("transactional", "70fbf56d2c3c1edc"),
+        ("consumer_group", "20468acbaa901711"),
         ("none", "6cc24c8defa90e79"),
     ],
 )
@@ -156,7 +156,8 @@ def test_a_seed_keeps_sampling_the_same_settings(workload, digest):
     for kafka in ("0.10.2.2", "3.9.1", "4.3.1"):
         for n in range(30):
             flags = sample_flags(user_flags, f"7/{n}", clusters="7", cluster=n, kafka=kafka)
-            # The digests are older than this sample, which must not shift the others.
+            # The digests are older than these two samples, which must not shift the others.
+            flags.pop("feature", None)
             flags["broker_config"] = [
                 text for text in flags["broker_config"] if not text.startswith(FETCH_BYTES.name)
             ]

@@ -138,6 +138,7 @@ def test_the_machine_permits_nothing_and_affects_only_time_limits():
 
     timed = (
         "unavailable", "isr-not-whole", "hanging-transaction", "group-stuck", "share-undelivered",
-        "operation-stuck", "app-stuck", "double-owner", "static-reassignment",
+        "operation-stuck", "app-stuck", "double-owner", "static-reassignment", "deadlock",
+        "quorum-leaderless",
     )  # fmt: skip
     assert rulings == {(name, "UNKNOWN") for name in timed}
