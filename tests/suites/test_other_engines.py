@@ -49,6 +49,7 @@ def usable(prefix):
     return prefix
 
 
+@pytest.mark.nightly
 def test_with_another_clock_held_requests_are_excused_and_the_invariants_checked(tmp_path):
     done = execute(*usable(OWN_CLOCK), *CLI, "run", *HELD_REQUESTS, "--store", tmp_path)
 
