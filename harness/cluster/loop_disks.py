@@ -12,6 +12,7 @@ from harness.cluster.node_storage import LoopDisk
 from harness.core.cluster import ClusterSpec
 from harness.core.errors import ClusterBroken, EnvironmentBroken
 from harness.machine.engine import ENGINE_ERRORS
+from harness.machine.execution import run_to_end
 from harness.machine.templates import agent_rights
 
 DISKS_LABEL = "kafka-chaos.disks"
@@ -67,9 +68,8 @@ def release_disks(
             labels=own_labels, **agent_rights(has_disks=True),
         )  # fmt: skip
         try:
-            container.start()
-            if container.wait(timeout=_RELEASE_S)["StatusCode"] != 0:
-                output = container.logs().decode(errors="replace").strip()
+            exit_code, output = run_to_end(container, timeout_s=_RELEASE_S)
+            if exit_code != 0:
                 raise ClusterBroken(f"Cannot release the loop devices of {project}: {output}")
         finally:
             with suppress(*ENGINE_ERRORS):
