@@ -62,6 +62,7 @@ class Circumstances:
             NOT_LEADER_OR_FOLLOWER, or of a request that it had not sent yet.
         clients_log_disconnects: the run shows when a client closed a connection.
         late_requests: a fault held a client's request, and delivered it later.
+        resets_to_latest: the workload's consumer group has auto.offset.reset=latest.
         guarantee: that of the user's application; None if the run has none.
         causes: the types of recorded event that explain the violation in question. None stands for
             every type, to ask what a contract can permit.
@@ -77,6 +78,7 @@ class Circumstances:
     clients_obey_retries: bool = False
     clients_log_disconnects: bool = True
     late_requests: bool = False
+    resets_to_latest: bool = False
     offsets_topic: InternalTopic = InternalTopic()
     transactions_topic: InternalTopic = InternalTopic()
     share_topic: InternalTopic = InternalTopic()
@@ -179,6 +181,7 @@ ACKS_0_UNRECORDED = Condition(
     lambda at: ACKS_0.holds(at) and not at.clients_log_disconnects,
 )
 LATE_REQUEST = Condition("a fault delivered a request late", lambda at: at.late_requests)
+RESETS_TO_LATEST = Condition("--group-reset latest", lambda at: at.resets_to_latest)
 LATE_PRODUCE = Condition(
     "idempotence off, and a fault delivered a request late",
     lambda at: at.late_requests and not at.idempotent,

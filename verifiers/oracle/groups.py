@@ -3,7 +3,7 @@
 from verifiers.facts.history.consumption import AT_MOST_ONCE, EXACTLY_ONCE, MAY_SKIP
 from verifiers.oracle import reasons
 from verifiers.oracle.causes import Cause
-from verifiers.oracle.circumstances import LATE_REQUEST
+from verifiers.oracle.circumstances import LATE_REQUEST, RESETS_TO_LATEST
 from verifiers.oracle.internal_topics import commits_lost, transaction_state_lost
 from verifiers.oracle.machine import busy_machine
 from verifiers.oracle.rules import Reason, forbidden, permitted, rule_set, undecided
@@ -60,6 +60,7 @@ GROUPS = (
             "group has no commit, even if the partition was just added.",
             "after-processing",
             source="auto.offset.reset in Kafka's consumer configuration",
+            given=RESETS_TO_LATEST,
             by="auto.offset.reset=latest",
         ).only_after(Cause.NO_COMMIT),
         reasons.unclean_election(),

@@ -30,6 +30,7 @@ def circumstances_of(
         clients_obey_retries=run.clients_obey_retries,
         clients_log_disconnects=run.clients_log_disconnects,
         late_requests=any(map(delivered_late, run.decided_faults)),
+        resets_to_latest=run.info.group is not None and run.info.group.reset == "latest",
         offsets_topic=internal.get(OFFSETS_TOPIC, InternalTopic()),
         transactions_topic=internal.get(TRANSACTIONS_TOPIC, InternalTopic()),
         share_topic=internal.get(SHARE_TOPIC, InternalTopic()),
