@@ -195,7 +195,10 @@ OPENINGS: Mapping[str, Recipe] = {
     ),
     "old share coordinator": replace(
         _OLD_COORDINATORS, workloads=("share_group",),
-        settings={**_QUICK_FAILOVERS, "targets": "coordinator_of,share_coordinator_of"},
+        # With a shorter gap, the faults excuse too much of the load for a VALID verdict.
+        settings={
+            **_QUICK_FAILOVERS, "targets": "coordinator_of,share_coordinator_of", "gap": "15s",
+        },
     ),
     "failovers": Recipe(
         faults=_KILL_OR_ISOLATE, patterns=("each_role",), preferred=_ONE_DOWN, is_complete=True
