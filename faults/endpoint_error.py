@@ -7,7 +7,7 @@ from typing import ClassVar, Literal
 
 from faults.scheduling.targets import TheApp
 from faults.support.app_instances import app_traits, application_of, occurs
-from harness.core.app_dependencies import Endpoint
+from harness.core.app_dependencies import Endpoint, require_error_status
 from harness.core.cluster import Broker, Nodes
 from harness.core.errors import NotInjected, UsageError
 from harness.core.evidence import EvidenceLabel, EvidenceLabels
@@ -29,8 +29,9 @@ class EndpointError:
     Limits: the program must send a request within 30 s.
 
     Attributes:
-        kind: `error` responds with 503. `timeout` does not respond, and closes the connection when
-            it is healed.
+        kind: `error` responds with `status`. `timeout` does not respond, and closes the connection
+            when it is healed.
+        status: an HTTP status from 400 to 599.
     """
 
     traits: ClassVar[FaultTraits] = app_traits("the endpoint must refuse a request of the program")
@@ -41,6 +42,10 @@ class EndpointError:
     }
 
     kind: Literal["error", "timeout"] = "error"
+    status: int = 503
+
+    def __post_init__(self) -> None:
+        require_error_status(self.status)
 
     def resolve_step(self, step: Step, random: Random, scenario: Scenario) -> Step:
         del random
@@ -53,7 +58,7 @@ class EndpointError:
         del victims
         app, endpoint = application_of(cluster), _endpoint_of(cluster)
         before = cluster.fault_state["refused"] = endpoint.switch(
-            self.kind, cluster.lease.limit_s
+            self.kind, cluster.lease.limit_s, self.status
         ).refused
         occurs(app, lambda: endpoint.state().refused > before, _REQUEST_S, "a request to refuse")
         refused = endpoint.state().refused - before

@@ -4,6 +4,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import replace
 from typing import Any
 
+from faults.cases.outages import OUTAGE_S, usual_outage_s
 from faults.endpoint_error import EndpointError
 from faults.service_cut import ServiceCut
 from faults.service_kill import ServiceKill
@@ -14,23 +15,21 @@ from harness.core.app_case import CASES, Case
 from harness.core.app_traffic import AppProfile
 from harness.core.fault import Fault
 
-_OUTAGE_S = 35.0
-"""Above the common timeout of 30 s, and above five retries whose backoff doubles from 1 s."""
 _JAVA_OUTAGE_S = 330.0
 """By default Spring tries a record ten times, and HikariCP waits 30 s for each connection."""
 
 
-def _outage_s(app: Application) -> float:
-    return app.spec.outage_s or _OUTAGE_S
-
-
 def _longest_outage_s(app: Application) -> float:
     is_java = any("apache-kafka-java" in name for name in app.traffic().profile.libraries)
-    return app.spec.outage_s or (_JAVA_OUTAGE_S if is_java else _OUTAGE_S)
+    return app.spec.outage_s or (_JAVA_OUTAGE_S if is_java else OUTAGE_S)
 
 
 def _for_each_service(fault: Any, app: Application) -> Mapping[str, Fault]:  # noqa: ANN401 (a ServiceFault)
     return {name: replace(fault, service=name) for name in app.dependencies()}
+
+
+def _for_each_status(fault: Any, app: Application) -> Mapping[str, Fault]:  # noqa: ANN401 (an EndpointError)
+    return {str(status): replace(fault, status=status) for status in app.spec.endpoint_statuses}
 
 
 def _without_endpoint(spec: AppSpec, _: AppProfile) -> str:
@@ -57,16 +56,16 @@ _ADVICE = (
 
 def _of_endpoint(name: str, what: str, fault: Fault) -> Case:
     return Case(
-        name=name, what=what, fault=fault, hold_s=_OUTAGE_S, family="endpoint", advice=_ADVICE,
-        inapplicable=_without_endpoint, outage_s=_outage_s,
+        name=name, what=what, fault=fault, hold_s=OUTAGE_S, family="endpoint", advice=_ADVICE,
+        inapplicable=_without_endpoint, outage_s=usual_outage_s,
     )  # fmt: skip
 
 
 def _of_service(
-    name: str, what: str, fault: Fault, outage_s: Callable[[Application], float] = _outage_s
+    name: str, what: str, fault: Fault, outage_s: Callable[[Application], float] = usual_outage_s
 ) -> Case:
     return Case(
-        name=name, what=what, fault=fault, hold_s=_OUTAGE_S, family="dependency", advice=_ADVICE,
+        name=name, what=what, fault=fault, hold_s=OUTAGE_S, family="dependency", advice=_ADVICE,
         by_service=_for_each_service, outage_s=outage_s,
     )  # fmt: skip
 
@@ -74,6 +73,11 @@ def _of_service(
 _IN_ORDER = (
     _of_endpoint("endpoint-fails", "the endpoint responded with 503", EndpointError()),
     _of_endpoint("endpoint-times-out", "the endpoint did not respond", EndpointError("timeout")),
+    replace(
+        _of_endpoint("endpoint-refuses", "the endpoint refused its requests", EndpointError()),
+        by_service=_for_each_status,
+        is_on_request=True,
+    ),
     _of_service(
         "dependency-reset",
         "its connections to a service were reset",

@@ -6,12 +6,14 @@ from random import Random
 from typing import Any
 
 from faults.app_bad_input import AppBadInput
+from faults.app_input_idle import AppInputIdle
 from faults.app_kill import AppKill
 from faults.app_pause import AppPause
 from faults.app_scale import AppScale
 from faults.app_stop import AppStop
 from faults.app_write_error import AppWriteError
 from faults.broker_kill import BrokerKill
+from faults.cases.outages import OUTAGE_S, usual_outage_s
 from faults.partition import Partition
 from faults.scheduling.targets import CoordinatorOf, TransactionCoordinatorOf
 from harness.core.app import FEED, Application, AppSpec
@@ -357,6 +359,34 @@ _IN_ORDER = (
                 cause="The program does not get past a record that it cannot parse.",
                 fix="Catch the error, and skip the record or write it to a dead-letter topic.",
             ),
+        ),
+    ),
+    Case(
+        name="idle-input", what="the input was idle and then resumed", fault=AppInputIdle(),
+        hold_s=OUTAGE_S, outage_s=usual_outage_s, family="idle", is_on_request=True,
+        advice=tuple(
+            Advice(
+                anomaly=anomaly, source=_CONSUMER,
+                cause="A connection, a session or a transaction of the program ends while it is "
+                "idle.",
+                fix="Keep polling while idle, begin a transaction only for records, and reconnect "
+                "after an error.",
+            )
+            for anomaly in ("app-stuck", "app-missing")
+        ),
+    ),
+    Case(
+        name="idle-after-marker", what="the input was idle after a transaction marker",
+        fault=AppInputIdle(marker=True), hold_s=10.0, family="idle", inapplicable=_without_topic,
+        is_on_request=True,
+        advice=tuple(
+            Advice(
+                anomaly=anomaly, source="KafkaConsumer's Javadoc, Reading Transactional Messages",
+                cause="The program or its library expects a record at every offset, but a marker "
+                "has an offset too.",
+                fix="Allow gaps between offsets, and compare the position with the end offset.",
+            )
+            for anomaly in ("app-stuck", "app-missing", "app-duplicate")
         ),
     ),
 )  # fmt: skip

@@ -27,6 +27,7 @@ with warnings.catch_warnings():
     from kafka.protocol.metadata import FindCoordinatorRequest, MetadataRequest
     from kafka.protocol.producer import (
         AddOffsetsToTxnRequest,
+        AddPartitionsToTxnRequest,
         EndTxnRequest,
         InitProducerIdRequest,
         TxnOffsetCommitRequest,
@@ -35,6 +36,7 @@ with warnings.catch_warnings():
 
 __all__ = [
     "AddOffsetsToTxnRequest",
+    "AddPartitionsToTxnRequest",
     "DeleteGroupsRequest",
     "DeleteRecordsRequest",
     "DescribeGroupsRequest",

@@ -44,6 +44,12 @@ APP = "app"
 INSTANCES = "instances"
 """The key of the instances that a fault has hit, in its evidence and in its `fault_state`."""
 
+INPUTS_PAUSED = "inputs_paused"
+"""A key in the evidence of a fault during which the run sends no input."""
+
+ENDPOINT_STATUSES = (401, 429)
+"""The default of `--app-endpoint-status`."""
+
 INPUT_HEADER = "kafka-chaos-input"
 """Identifies an input whose value has no id as text. It does not count as an id in an output."""
 
@@ -105,8 +111,9 @@ class AppSpec:
         side_inputs: topics with reference data or joined records, which need not come out.
         outputs: the topics that it writes, DUMP if it has a dump command, and ENDPOINT.
         endpoint: the `host:port` at which it calls the recording endpoint. Port 0 is a free one.
+        endpoint_statuses: those with which the case `endpoint-refuses` responds, in turn.
         registry: the URL or the service of its schema registry.
-        outage_s: for how long the checklist takes a dependency away; None for the default.
+        outage_s: for how long the checklist takes a dependency or the input away, or None.
         required: the rule of `--app-require`.
         ordered: it must keep the order of the inputs of each key.
         stuck_after_s: it is stuck after this long without progress on a healthy cluster.
@@ -130,6 +137,7 @@ class AppSpec:
     side_inputs: tuple[str, ...] = ()
     producers: int = 1
     endpoint: str | None = None
+    endpoint_statuses: tuple[int, ...] = ENDPOINT_STATUSES
     registry: str | None = None
     outage_s: float | None = None
     liveness_s: float | None = None
@@ -239,6 +247,14 @@ class Application(Protocol):
 
     def send_bad_inputs(self, kind: BadInput) -> int:
         """Write extra records to the input topic, and return how many were acknowledged."""
+
+    def pause_inputs(self, *, is_paused: bool) -> None:
+        """Tell the producers or the feed to stop sending, or to continue."""
+
+    def acknowledged_inputs(self) -> int: ...
+
+    def write_markers(self) -> int:
+        """Commit an empty transaction; return how many input partitions have grown by one."""
 
     def processed_since(self, time_ns: int) -> list[bool]:
         """Return for each partition whether an input that was sent after a time has arrived."""

@@ -46,7 +46,7 @@ class Case:
         inapplicable: returns why else it does not apply to a program, or "".
         candidates: returns the victims instead of `target`, best first; one for each attempt.
         adapt: returns the fault for a program and the number of an attempt.
-        by_service: returns the fault for each service, if the case is tried on each in turn.
+        by_service: returns the fault for each service or status, if the case tries each in turn.
         outage_s: returns the hold, if it depends on the program.
         until: the hold begins once this is true, or after a time limit.
         missed: returns what the attempt lacks at the end of its hold, or "".

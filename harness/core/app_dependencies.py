@@ -1,10 +1,12 @@
 """What a user's application calls, as faults see it: other services, and the recording endpoint."""
 
+import re
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Literal, Protocol
 
 from harness.core.cluster import Answer, Lease
+from harness.core.errors import UsageError
 
 EndpointMode = Literal["accept", "error", "timeout"]
 ServiceAction = Literal["kill", "start", "pause", "unpause"]
@@ -20,6 +22,13 @@ KILLED_SERVICE = "killed_service"
 """The key, in a fault's evidence, of a service that may have lost data."""
 DUMPED_NS = "dumped_ns"
 """The key, in that evidence, of the time at which the dump just before the kill had ended."""
+
+
+def require_error_status(status: object) -> int:
+    """Return an HTTP status of an error as a number, or raise UsageError."""
+    if not re.fullmatch(r"[45][0-9][0-9]", str(status)):
+        raise UsageError(f"The endpoint's status must be from 400 to 599, not {status}.")
+    return int(str(status))
 
 
 class Dependency(Protocol):
@@ -56,5 +65,5 @@ class Endpoint(Protocol):
 
     def state(self) -> EndpointState: ...
 
-    def switch(self, mode: EndpointMode, limit_s: float) -> EndpointState:
-        """Treat requests in another way. After `limit_s` it accepts them again by itself."""
+    def switch(self, mode: EndpointMode, limit_s: float, status: int = 503) -> EndpointState:
+        """Treat requests in another way for `limit_s`. An error has this status."""

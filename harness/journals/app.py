@@ -164,7 +164,10 @@ class MembersRemoved:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BadInputs:
-    """Each of these partitions of the input topic has got one record of `app_bad_input`."""
+    """Each of these partitions of the input topic has got one record of `app_bad_input`.
+
+    The kind "marker" names no partition: each may have got a transaction marker without a record.
+    """
 
     event: Literal["bad-inputs"] = "bad-inputs"
     time_ns: int

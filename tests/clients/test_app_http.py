@@ -125,6 +125,14 @@ def test_a_fault_that_refuses_no_request_is_not_confirmed(endpoint, monkeypatch)
     assert not EndpointError().inject(cluster, ()).observed
 
 
+@pytest.mark.parametrize("status", [401, 429, 599])
+def test_an_error_has_the_chosen_status(endpoint, status):
+    endpoint.switch("error", 600, status)
+
+    assert call(endpoint, "POST /orders/{0}") == status
+    assert recorded(endpoint) == []
+
+
 @pytest.mark.parametrize("method", ["GET", "HEAD", "OPTIONS"])
 def test_a_read_is_served_and_refused_but_never_recorded(endpoint, method):
     assert call(endpoint, f"{method} /stock/{{0}}") == 200

@@ -45,7 +45,7 @@ class Feed(ABC):
         pace = Pace(load.first_rate_per_s)
         while not control.stop.is_set():
             for order in control.taken_orders():
-                pace = Pace(load.first_rate_per_s if order["is_slow"] else load.rate_per_s)
+                pace = Pace.ordered(order, load.first_rate_per_s, load.rate_per_s)
             due, wait_s = pace.due()
             sent = self.send(due)
             pace.sent(sent)

@@ -76,15 +76,24 @@ class ProducerProcessSettings(SendingSettings):
 
 
 class Pace:
-    """A rate limiter. A rate of 0 is unthrottled."""
+    """A rate limiter. A rate of 0 is unthrottled, and with None nothing is due."""
 
-    def __init__(self, rate_per_s: float) -> None:
+    def __init__(self, rate_per_s: float | None) -> None:
         self._rate = rate_per_s
         self._origin = time.monotonic()
         self._sent = 0
 
+    @classmethod
+    def ordered(cls, order: Mapping[str, Any], slow_per_s: float, full_per_s: float) -> "Pace":
+        """Return the pace that the order "slow" asks for."""
+        if order.get("is_paused"):
+            return cls(None)
+        return cls(slow_per_s if order["is_slow"] else full_per_s)
+
     def due(self) -> tuple[int, float]:
         """Return the number of records due now and, if that is 0, the seconds to wait."""
+        if self._rate is None:
+            return 0, _POLL_S
         if not self._rate:
             return _BATCH, 0.0
         now = time.monotonic()
@@ -371,7 +380,7 @@ def run(settings: ProducerProcessSettings, control: Control) -> None:
         nonlocal pace
         if order["do"] == "slow":
             slow_per_s = settings.first_rate_per_s or _SLOW_RATE_PER_S
-            pace = Pace(slow_per_s if order["is_slow"] else settings.rate_per_s)
+            pace = Pace.ordered(order, slow_per_s, settings.rate_per_s)
 
     new_partitions = NewPartitions(control, settings.topic, obey)
     while not control.stop.is_set():

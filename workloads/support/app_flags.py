@@ -61,8 +61,14 @@ APP_FLAGS = (
     ),
     Flag("app_endpoint_response", "The endpoint's response. Default: {}.", metavar="JSON"),
     Flag(
+        "app_endpoint_status",
+        "The endpoint's statuses in the case endpoint-refuses. Default: 401,429.",
+        metavar="STATUS,…",
+    ),
+    Flag(
         "app_outage",
-        "For how long the checklist takes a dependency away. Default: 35s, and once 330s for Java.",
+        "For how long the checklist takes a dependency or the input away. Default: 35s, and once "
+        "330s for Java.",
         field="app_outage_s",
     ),
     Flag("app_output", "The topics that the program writes.", metavar="TOPIC,…"),

@@ -15,8 +15,17 @@ from harness.app_records.templates import (
     stored_header,
     stored_record,
 )
-from harness.core.app import DUMP, ENDPOINT, FEED, KEYS, STUCK_AFTER_S, AppSpec, Guarantee
-from harness.core.app_dependencies import AUTO_ENDPOINT
+from harness.core.app import (
+    DUMP,
+    ENDPOINT,
+    ENDPOINT_STATUSES,
+    FEED,
+    KEYS,
+    STUCK_AFTER_S,
+    AppSpec,
+    Guarantee,
+)
+from harness.core.app_dependencies import AUTO_ENDPOINT, require_error_status
 from harness.core.app_formats import DEFAULT_KEY, DEFAULT_RECORD, AppFormats, AppSetup, InputFormat
 from harness.core.app_outputs import parse_rule
 from harness.core.command_secrets import hide_passwords
@@ -70,6 +79,7 @@ class AppSettings(Load):
     app_setup: str | None = None
     app_endpoint: str | None = None
     app_endpoint_response: str | None = None
+    app_endpoint_status: Names = None
     app_outage_s: float | None = None
     app_liveness_s: float | None = None
     fail_fast: bool = False
@@ -99,7 +109,7 @@ class AppSettings(Load):
         """Return the fields in a form from which a stored run can be repeated."""
         is_line = bool(self.app_feed) and not self.feed_url
         commands = ("app", "app_feed", "app_dump", "app_setup", "app_registry")
-        lists = ("app_input", "app_output", "app_joined", "app_require")
+        lists = ("app_input", "app_output", "app_joined", "app_require", "app_endpoint_status")
         pairs: dict[str, Callable[[str, str], str]] = {
             "app_header": stored_header, "app_topic_header": stored_header,
             "app_topic_key": lambda _, text: str(text),
@@ -124,6 +134,10 @@ class AppSettings(Load):
     @property
     def output_topics(self) -> tuple[str, ...]:
         return _names(self.app_output)
+
+    @property
+    def endpoint_statuses(self) -> tuple[int, ...]:
+        return tuple(map(require_error_status, _names(self.app_endpoint_status)))
 
     @property
     def feed_url(self) -> str | None:
@@ -183,6 +197,7 @@ class AppSettings(Load):
             ready_within_s=self.app_ready_within_s,
             stuck_after_s=self.app_stuck_after_s,
             endpoint=self.app_endpoint and self._endpoint_address(self.app_endpoint),
+            endpoint_statuses=self.endpoint_statuses or ENDPOINT_STATUSES,
             registry=self.app_registry,
             outage_s=self.app_outage_s,
             liveness_s=self.app_liveness_s,
@@ -230,6 +245,8 @@ class AppSettings(Load):
                 "To test an application, give --app-output TOPIC or --app-dump COMMAND, or "
                 "--app-endpoint HOST:PORT."
             )
+        if self.app_endpoint_status and not self.app_endpoint:
+            raise UsageError("--app-endpoint-status needs --app-endpoint.")
         if launcher := launcher_in(self.app or ""):
             raise UsageError(
                 f"--app ends in `{launcher}`, so faults would hit only that launcher, and the "

@@ -1,5 +1,6 @@
-"""Writes the records of the fault `app_bad_input`, each modelled on a recent input."""
+"""Writes what is no input to the input topics: markers, and the records of `app_bad_input`."""
 
+from itertools import product
 from typing import Any
 from uuid import uuid4
 
@@ -8,7 +9,8 @@ from confluent_kafka import OFFSET_END, Consumer, KafkaException, Message, Produ
 from harness.app_records.numbers import UNUSED_PRODUCER, UNUSED_VALUES
 from harness.app_records.placement import partition_of
 from harness.app_records.render import Renderer
-from harness.cluster.admin import CLIENT_CONFIG
+from harness.cluster.admin import CLIENT_CONFIG, Admin
+from harness.cluster.empty_transaction import commit_empty_transaction
 from harness.core.app import BAD_INPUT_HEADER, INPUT_HEADER, KEY_BURST, KEYS, AppSpec, BadInput
 from harness.core.errors import ClusterBroken
 from harness.core.op import sequence_of, value_of
@@ -16,11 +18,12 @@ from harness.core.wait import occurs
 from harness.security.access import Access
 
 _REQUEST_S = 30.0
+_MARKERS_S = 15.0
 _MALFORMED = b"\xff\xfe{ malformed"
 
 
 def send_bad_inputs(kind: BadInput, spec: AppSpec, access: Access, render: Renderer) -> list[int]:
-    """Return the partitions that have acknowledged a record."""
+    """Model each record on a recent input; return the partitions that have acknowledged one."""
     config: dict[str, Any] = {
         "client.id": CLIENT_CONFIG["client.id"],
         "log_level": 0,
@@ -58,6 +61,23 @@ def send_bad_inputs(kind: BadInput, spec: AppSpec, access: Access, render: Rende
     except KafkaException as error:
         raise ClusterBroken(f"The {kind} inputs could not be written: {error}") from error
     return written
+
+
+def write_markers(spec: AppSpec, access: Access) -> int:
+    """While no input is sent, end each partition in a marker; return how many have one."""
+    admin = Admin(access)
+    places = list(product(spec.inputs, range(spec.partitions)))
+    before = {place: admin.end_offset(*place) for place in places}
+
+    def marked() -> int:
+        return sum(admin.end_offset(*place) == before[place] + 1 for place in places)
+
+    addresses = list(admin.addresses().values())
+    if commit_empty_transaction(
+        spec.inputs, spec.partitions, addresses=addresses, security=access.security()
+    ):
+        occurs(lambda: marked() == len(places), timeout_s=_MARKERS_S, what="the markers")
+    return marked()
 
 
 def _next_inputs(spec: AppSpec, config: dict[str, Any], render: Renderer) -> list[Any]:

@@ -59,8 +59,8 @@ class RecordingEndpoint:
     def state(self) -> EndpointState:
         return self._ask({})
 
-    def switch(self, mode: EndpointMode, limit_s: float) -> EndpointState:
-        return self._ask({"mode": mode, "limit_s": limit_s})
+    def switch(self, mode: EndpointMode, limit_s: float, status: int = 503) -> EndpointState:
+        return self._ask({"mode": mode, "limit_s": limit_s, "status": status})
 
     def problems(self) -> list[str]:
         """Return why the log may lack an accepted write."""

@@ -2,8 +2,8 @@
 
 It needs only the standard library, because it also runs in a container. It prints one line for each
 accepted write to stdout: its `_identity`, a space, and the request. Each line of stdin is a JSON
-object, optionally with a new `mode` and its `limit_s`, and is answered on stderr with the state.
-It exits when stdin closes.
+object, optionally with a new `mode`, its `limit_s` and `status`, and is answered on stderr with the
+state. It exits when stdin closes.
 """
 
 import gzip
@@ -28,16 +28,20 @@ class Server(ThreadingHTTPServer):
         self.response = response.encode()
         self.changed = threading.Condition()
         self._mode, self._until_s = "accept", 0.0
+        self.status = 0
         self._accepted = self._refused = 0
 
     @property
     def mode(self) -> str:
         return self._mode if time.monotonic() < self._until_s else "accept"
 
-    def obey(self, mode: str | None = None, limit_s: float = 0.0) -> dict[str, object]:
+    def obey(
+        self, mode: str | None = None, limit_s: float = 0.0, status: int = 0
+    ) -> dict[str, object]:
         with self.changed:
             if mode is not None:
                 self._mode, self._until_s = mode, time.monotonic() + limit_s
+                self.status = status or self.status
                 self.changed.notify_all()
             counts = {"accepted": self._accepted, "refused": self._refused}
             return {"mode": self.mode, "port": self.server_address[1], **counts}
@@ -74,7 +78,10 @@ class Handler(BaseHTTPRequestHandler):
             self.close_connection = True
             return
         body = self.server.response if mode == "accept" else b"{}"
-        self.send_response(HTTPStatus.OK if mode == "accept" else HTTPStatus.SERVICE_UNAVAILABLE)
+        status = HTTPStatus.OK if mode == "accept" else self.server.status
+        self.send_response(status)
+        if status == HTTPStatus.UNAUTHORIZED:
+            self.send_header("WWW-Authenticate", "Bearer")
         self.send_header("Content-Type", "application/json")
         self.send_header("Content-Length", str(len(body)))
         self.end_headers()

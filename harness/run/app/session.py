@@ -28,7 +28,7 @@ from harness.journals.app import (
     OutputsRead,
 )
 from harness.run.app import preparation, probes, readiness
-from harness.run.app.bad_inputs import send_bad_inputs
+from harness.run.app.bad_inputs import send_bad_inputs, write_markers
 from harness.run.app.catch_up import CatchUp
 from harness.run.app.command_runtime import CommandRuntime, log_file
 from harness.run.app.commits import MAX_GROUPS, CommitWatch
@@ -226,6 +226,18 @@ class AppSession:
         written = tuple(send_bad_inputs(kind, self.spec, context.cluster.access, render))
         self.record(BadInputs(time_ns=time.monotonic_ns(), kind=kind, partitions=written))
         return len(written)
+
+    def pause_inputs(self, *, is_paused: bool) -> None:
+        self._throttle.pause(is_paused=is_paused)
+
+    def acknowledged_inputs(self) -> int:
+        self.ledger.refresh()
+        return self.ledger.acknowledged
+
+    def write_markers(self) -> int:
+        # The verifier must expect gaps in the offsets even if the markers come late.
+        self.record(BadInputs(time_ns=time.monotonic_ns(), kind="marker", partitions=()))
+        return write_markers(self.spec, self._context.cluster.access)
 
     def dependencies(self) -> list[str]:
         return self._around.used_services()

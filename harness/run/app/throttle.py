@@ -33,7 +33,7 @@ class Throttle:
         self._producers: Sequence[ClientProcess] = ()
         self._limit = 0.0
         self._arrivals = deque[tuple[float, int]]()
-        self._follows_backlog = False
+        self._follows_backlog = self._is_paused = False
         self._healthy_seconds: list[int] = []
         self._lock = threading.Lock()
 
@@ -50,6 +50,12 @@ class Throttle:
         with self._lock:
             self._follows_backlog = False
             self._order(is_slow=False)
+
+    def pause(self, *, is_paused: bool) -> None:
+        """Send nothing, whatever the backlog, or continue at the low rate."""
+        with self._lock:
+            self._is_paused, self.full_since_ns = is_paused, None
+            self._tell(is_slow=True, is_paused=is_paused)
 
     def adjust(self) -> None:
         """Call this after each refresh of the ledger."""
@@ -73,10 +79,13 @@ class Throttle:
         return len(self._healthy_seconds) - bisect(self._healthy_seconds, since_ns / 1e9)
 
     def _order(self, *, is_slow: bool) -> None:
-        if is_slow == (self.full_since_ns is None):
+        if self._is_paused or is_slow == (self.full_since_ns is None):
             return
         self.full_since_ns = None if is_slow else time.monotonic_ns()
+        self._tell(is_slow=is_slow)
+
+    def _tell(self, **pace: bool) -> None:
         for producer in self._producers:
             # The run reports a client that has exited.
             with suppress(ClusterBroken):
-                producer.order({"do": "slow", "is_slow": is_slow})
+                producer.order({"do": "slow", **pace})

@@ -13,7 +13,8 @@ from kafka_chaos.__main__ import main
 
 NAMES = """
     ACKS_0 ACKS_1 ALWAYS AddPartitions AddressChange Advice After AgeCoordinators AllBrokers Alone
-    Alternation AnomalyResult Answer App AppBadInput AppKill AppPause AppScale AppStop AppWipe
+    Alternation AnomalyResult Answer App AppBadInput
+    AppInputIdle AppKill AppPause AppScale AppStop AppWipe
     AppWriteError Bandwidth Blackout BriefLeader Broker BrokerAnswers BrokerKill BrokerOfId
     BrokerPause BrokerReplace BrokerStop COPIES_DESTROYED CaughtUp Cause Change Chaos Circumstances
     Claim ClientLink ClientSpec ClockJump Cluster ClusterBroken ClusterMetadata ClusterSpec

@@ -5,6 +5,7 @@ from itertools import pairwise
 from operator import attrgetter
 from typing import Any
 
+from harness.core.app import INPUTS_PAUSED
 from harness.core.cluster import voters
 from harness.core.contract import Contract
 from harness.core.grouping import by_key
@@ -140,7 +141,8 @@ def demands(
         hit = frozenset[int]().union(*(f.victims for f in active))
         # A broker with a stalled thread keeps its session, so no other takes over its roles.
         is_stalled = any(f.traits.hits_code and not f.traits.stops_process for f in active)
-        if _is_enough(hit, cluster, contract) and not is_stalled:
+        is_idle = any(INPUTS_PAUSED in f.details("inject") for f in active)
+        if _is_enough(hit, cluster, contract) and not (is_stalled or is_idle):
             if intervals and intervals[-1][1] == begin_ns:
                 intervals[-1] = (intervals[-1][0], end_ns)
             else:

@@ -78,6 +78,7 @@ def test_every_built_in_fault_can_be_chosen_except_three():
         "service_kill",
         "service_pause",
         "app_bad_input",
+        "app_input_idle",
         "app_write_error",
     }
 
@@ -325,7 +326,8 @@ def test_each_opening_gets_one_of_the_first_runs_to_itself():
         slow = [f for f in cell.run.scenario.schedule.faults if not fault_traits(f).hits_requests]
         listed = (*OPENINGS[name].faults, *OPENINGS[name].optional_faults)
         assert names(slow) - {"upgrade", DELAYS} <= names(map(parse_fault, listed))
-        patterns = {step.pattern for step in plan(cell.run.scenario, cell.seed) if not step.dense}
+        steps = (step for step in plan(cell.run.scenario, cell.seed) if not step.dense)
+        patterns = {step.pattern for step in steps if names([step.fault]) != {DELAYS}}
         assert patterns == set(OPENINGS[name].patterns)
 
 

@@ -36,7 +36,13 @@ from verifiers.verdict.app_cases import counted_faults, with_cases
 FLAGS = {"app": "./billing", "app_input": "orders", "app_output": "invoices"}
 PLAIN = AppProfile(acks=("all",), groups=("g",), apis=("JoinGroup", "OffsetCommit", "Produce"))
 FOR_COMMANDS = {name for name in CASES if not name.startswith(("dependency-", "endpoint-"))}
-ON_REQUEST = {"duplicate-input", "aborted-input", "malformed-input"}
+ON_REQUEST = {
+    "duplicate-input",
+    "aborted-input",
+    "malformed-input",
+    "idle-input",
+    "idle-after-marker",
+}
 
 
 def names(scenario):
@@ -279,6 +285,32 @@ def test_bad_inputs_count_only_if_they_were_acknowledged(written):
     cluster = SimpleNamespace(fault_state={APP: Mock(send_bad_inputs=lambda _: written)})
 
     assert AppBadInput().inject(cluster, ()).observed == bool(written)
+
+
+@pytest.mark.parametrize(
+    ("markers", "sent_in_hold", "observed"),
+    [(6, 0, [True, True]), (5, 0, [False, True]), (6, 1, [True, False])],
+)
+def test_idleness_counts_only_with_every_marker_and_without_inputs(
+    monkeypatch, markers, sent_in_hold, observed
+):
+    monkeypatch.setattr("faults.app_input_idle._QUIET_S", 0)
+    app = Mock(spec=None, stop=threading.Event(), write_markers=lambda: markers)
+    app.spec = SimpleNamespace(inputs=("orders", "customers"), partitions=3)
+    cluster, fault = SimpleNamespace(fault_state={APP: app}), kafka_chaos.AppInputIdle(marker=True)
+
+    app.acknowledged_inputs.return_value = 40
+    injected = fault.inject(cluster, ())
+    app.acknowledged_inputs.return_value = 40 + sent_in_hold
+
+    assert [injected.observed, fault.heal(cluster, ()).observed] == observed
+    app.pause_inputs.assert_called_with(is_paused=False)
+
+
+@pytest.mark.parametrize("status", [200, 399, 600, "4xx"])
+def test_an_endpoint_error_needs_the_status_of_an_error(status):
+    with pytest.raises(UsageError, match="from 400 to 599"):
+        kafka_chaos.EndpointError(status=status)
 
 
 def advice(case, anomaly="app-missing", *, source="orders", profile=PLAIN, **seen):

@@ -17,6 +17,7 @@ from harness.run.app.catch_up import CatchUp
 from harness.run.app.control import observe_control
 from harness.run.app.ledger import Ledger
 from harness.run.app.throttle import Throttle
+from workloads.clients.producer import Pace
 
 STEP_S = 0.2
 FIRST, SECOND = 1, 2
@@ -131,6 +132,21 @@ def test_a_backlog_of_one_batch_is_not_throttled_once_such_a_batch_was_seen(monk
     run.wait(30)
 
     assert run.sent - before == 30 * 200
+
+
+def test_the_backlog_does_not_end_a_pause_of_the_input(monkeypatch):
+    run, orders = Simulation(monkeypatch, outbox(0)), []
+    spec = SimpleNamespace(settings={"rate_per_s": 200})
+    run.throttle.take([SimpleNamespace(order=orders.append, spec=spec)])
+
+    run.throttle.pause(is_paused=True)
+    run.wait(5)
+    run.throttle.lift()
+    run.throttle.pause(is_paused=False)
+    run.throttle.lift()
+
+    assert [Pace.ordered(order, 25, 200).due()[0] for order in orders] == [0, 1, 1]
+    assert [order["is_slow"] for order in orders] == [True, True, False]
 
 
 def test_a_program_is_stalled_only_after_the_whole_limit_at_the_full_rate(monkeypatch):

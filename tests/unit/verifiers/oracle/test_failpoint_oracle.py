@@ -1,7 +1,10 @@
 """Which exits, errors, outages and truncations a failpoint explains."""
 
+from dataclasses import replace
+
 import pytest
 
+from harness.core.app import INPUTS_PAUSED
 from harness.core.contract import Contract
 from tests.parsed import info_of, parse_faults
 from tests.unit.verifiers.oracle.test_disk_oracle import S, unexplained
@@ -65,6 +68,19 @@ def test_writes_must_continue_after_a_crash_but_not_during_a_pause(traits, requi
     cluster = info_of({"cluster": {"brokers": 3, "metadata": "kraft"}}).cluster
 
     assert demands(from_20_to_40_s(traits), cluster, Contract(), (0, 60 * S)) == required
+
+
+@pytest.mark.parametrize(
+    ("details", "required"),
+    [({INPUTS_PAUSED: 7}, [(0, 20 * S), (40 * S, 60 * S)]), ({"written": 6}, [(0, 60 * S)])],
+    ids=["idle input", "bad input"],
+)
+def test_no_acknowledgement_is_required_while_the_run_sends_nothing(details, required):
+    cluster = info_of({"cluster": {"brokers": 3, "metadata": "kraft"}}).cluster
+    (fault,) = from_20_to_40_s({"hits_app": True})
+    faults = [replace(fault, evidence={"inject": {"details": details}})]
+
+    assert demands(faults, cluster, Contract(), (0, 60 * S)) == required
 
 
 def test_a_power_loss_at_a_failpoint_is_dated_at_the_hit():
