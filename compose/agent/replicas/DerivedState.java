@@ -4,6 +4,7 @@ import static kafkachaos.Broker.get;
 import static kafkachaos.Broker.list;
 import static kafkachaos.Broker.number;
 
+import java.nio.channels.Channel;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.Collections;
@@ -39,7 +40,7 @@ final class DerivedState {
                 long nowMs = System.currentTimeMillis();
                 String line = describe(log, end, nowMs, nowNs);
                 // A truncation or an append in between would change the second description.
-                if (line.equals(describe(log, end, nowMs, nowNs)) && isWhole(log, end)) {
+                if (line.equals(describe(log, end, nowMs, nowNs)) && isWhole(log, end) && isOpen(log)) {
                     lines.append("D " + get(log, "topicPartition") + " " + System.nanoTime() + " " + line + " .\n");
                 }
             }
@@ -50,6 +51,16 @@ final class DerivedState {
     private static boolean isWhole(Object log, long end) throws ReflectiveOperationException {
         return end > 0 && number(log, "logStartOffset") == 0 && number(log, "highWatermark") == end
                 && number(log, "logEndOffset") == end;
+    }
+
+    /** A closed transaction index seems empty. Each segment closes its records before that index. */
+    private static boolean isOpen(Object log) throws ReflectiveOperationException {
+        for (Object segment : list(get(log, "logSegments"))) {
+            if (!((Channel) get(get(segment, "log"), "channel")).isOpen()) {
+                return false;
+            }
+        }
+        return true;
     }
 
     /** Returns producer.id.expiration.ms, or before Kafka 3.4 transactional.id.expiration.ms. */

@@ -36,7 +36,9 @@ public final class RestartedReplica {
     }
 
     private void print() throws Exception {
-        log.updateHighWatermark(log.logEndOffset());
+        if (log.highWatermark() < log.logEndOffset()) {
+            log.updateHighWatermark(log.logEndOffset());
+        }
         DerivedState sampler = new DerivedState();
         StringBuilder lines = new StringBuilder();
         sampler.sample(List.of(this), lines);
@@ -60,6 +62,9 @@ public final class RestartedReplica {
         }
         running.print();
         new RestartedReplica(second, expirationMs).print();
+        // A broker that shuts down still has its partitions, whose closed logs must give no line.
+        running.log.close();
+        running.print();
         System.exit(0);
     }
 }
