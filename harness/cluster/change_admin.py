@@ -34,6 +34,7 @@ _DYNAMIC = {
     ResourceType.BROKER: ConfigSource.DYNAMIC_BROKER_CONFIG,
 }
 _BROKER_ID_NOT_REGISTERED, _DUPLICATE_VOTER, _VOTER_NOT_FOUND = 102, 126, 127
+_NO_BROKER = 2**31 - 1
 
 _Resource = tuple[ResourceType, str]
 
@@ -171,7 +172,11 @@ class ChangeAdmin(Admin):
                 suppress(OSError),
                 closing(BrokerSocket(address, security, timeout_s=_TIMEOUT_S)) as broker,
             ):
-                code = request(broker)
+                if (code := request(broker)) == KafkaError.NOT_LEADER_FOR_PARTITION:
+                    # A broker keeps forwarding to a former controller until that one responds with
+                    # NOT_CONTROLLER, as it does to this request, which changes nothing.
+                    flexible_requests.unregister_broker(broker, _NO_BROKER)
+                    code = request(broker)
                 break
         if code not in (0, done_before):
             problem = "no broker responded" if code is None else KafkaError(code).name()
