@@ -236,6 +236,8 @@ ERASED = (
     "of conflicting entries"
 )
 ERASED_4_4 = ERASED.replace("(", "[").replace(")", "]")
+OLD_EPOCH = ERASED_4_4.format("orders-1", 0, 20) + " [EpochEntry[epoch=2, startOffset=15]]"
+NEW_METADATA = (fault(45, 55, 1, replaces_metadata=True),)
 DIVERGED = one(at_s=None, last_offset=10, broker=1, other_broker=2)
 TRUNCATED = "Truncating log orders-{} to offset {}."
 UNCLEAN = ((0, 1, (1,)), (50, 2, (2,)))
@@ -310,6 +312,17 @@ REPLICA_CASES = [
      Case("epoch-disorder(checkpoint)", one(at_s=None, broker=1, epoch=3),
           logged=line(50, ERASED_4_4.format("orders-1", 3, 20))),
      [{"logged": line(50, ERASED_4_4.format("orders-1", 4, 20))}]),
+    ("finding-39",
+     Case("epoch-disorder(checkpoint)", one(at_s=None, broker=1, epoch=1),
+          logged=line(50, OLD_EPOCH), faults=NEW_METADATA),
+     [{"faults": (fault(45, 55, 1),)}, {"logged": line(60, OLD_EPOCH)},
+      {"faults": (fault(45, 55, 2, replaces_metadata=True),)},
+      {"logged": line(50, OLD_EPOCH.replace("epoch=0", "epoch=3"))},
+      {"violations": one(at_s=None, broker=2, epoch=1)}]),
+    ("finding-39",
+     Case("derived-state-divergence(leader-epochs)", one(broker=2, steps='[[1, "node 1", ""]]'),
+          logged=line(50, OLD_EPOCH), faults=NEW_METADATA),
+     [{"violations": one(broker=2, steps='[[1, "node 3", ""]]')}]),
     ("finding-7",
      Case("replica-divergence(in-sync)", DIVERGED, kafka="2.8.2", faults=(power_loss(50, 1),),
           others={"epoch-disorder(ambiguous)": DIVERGED}),

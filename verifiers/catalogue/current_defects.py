@@ -71,6 +71,17 @@ CURRENT_DEFECTS = (
         advice=f"{_NEW_PRODUCER} after a leader restarts.",
         signs={"client-gave-up": producers.retry_was_forgotten},
     ),
+    # Before finding 6, whose sign also fits some of its violations.
+    Defect(
+        id="finding-39",
+        finding=39,
+        title="A broker without its metadata log leads in an old epoch",
+        advice="When you replace a broker's metadata directory, empty its log directories too.",
+        signs=dict.fromkeys(
+            ("epoch-disorder(checkpoint)", "derived-state-divergence(leader-epochs)"),
+            replication.led_in_an_old_epoch,
+        ),
+    ),
     Defect(
         id="finding-6",
         finding=6,

@@ -43,6 +43,25 @@ def epoch_entry_was_erased(evidence: RunEvidence, violation: ViolationExample) -
     )
 
 
+def led_in_an_old_epoch(evidence: RunEvidence, violation: ViolationExample) -> Event | None:
+    """A broker of this violation lost later epochs after its metadata directory was replaced."""
+    named = re.findall(r'"node (\d+)"', violation.detail.get("steps", ""))
+    nodes = {number(violation, "broker"), *map(int, named)}
+    replaced = [f for f in evidence.run.decided_faults if f.traits.replaces_metadata]
+    lines = logged_about(evidence, "caused truncation of conflicting entries", place_of(violation))
+
+    def erases_later_epoch(line: Event) -> bool:
+        new, *erased = map(int, re.findall(r"epoch=(\d+)", line.text))
+        return max(erased, default=0) > new
+
+    return first(
+        line
+        for line in lines
+        if line.node in nodes and erases_later_epoch(line)
+        if any(line.node in fault.victims and fault.covers(line.at_ns) for fault in replaced)
+    )
+
+
 @once
 def _truncations(evidence: RunEvidence, place: Place) -> list[tuple[Event, int]]:
     """Return a partition's truncations during the load, which are to a high watermark."""
