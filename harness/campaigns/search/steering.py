@@ -177,8 +177,9 @@ OPENINGS: Mapping[str, Recipe] = {
         settings={**_SPARE_BROKER, "targets": "controller,standby_controller,random"},
         preferred=_ONE_DOWN,
     ),
+    # No broker is killed, because it would miss tombstones that are kept so briefly (finding 16).
     "idle compaction": Recipe(
-        faults=(*_KILL, "reassign"), patterns=("successor", "alone"), workloads=("compacted",),
+        faults=("reassign", "leader_election"), patterns=("alone",), workloads=("compacted",),
         settings={"transactors": 0, "quiet": "10s"}, is_complete=True,
         preferred={
             **_ONE_DOWN, "topic_partitions": 2, "hot_keys": 1, "tombstone_percent": 60,
