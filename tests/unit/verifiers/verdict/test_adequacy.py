@@ -519,6 +519,18 @@ def test_the_members_of_a_group_are_one_reader(given: Given) -> None:
     assert RULES["readers-read"](given.evidence()).state is RuleState.HELD
 
 
+@pytest.mark.parametrize(
+    ("mode", "reset", "is_held"),
+    [("subscribe", "latest", True), ("subscribe", "earliest", False), ("assign", "latest", False)],
+)
+def test_only_a_group_that_resets_to_latest_may_begin_late(given, mode, reset, is_held):
+    given.meta["group"] = {"name": "g", "topic": "orders", "reset": reset}
+    given.meta["clients"][1]["mode"] = given.settings[CONSUMER]["mode"] = mode
+    given.read(1, ReadCount(rows=490, first=10, last=499))
+
+    assert (RULES["readers-read"](given.evidence()).state is RuleState.HELD) is is_held
+
+
 def test_a_checker_without_data_is_skipped_with_a_reason(given: Given) -> None:
     answer = RULES["checkers-ran"](given.evidence())
 

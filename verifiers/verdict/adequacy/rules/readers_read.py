@@ -21,7 +21,8 @@ def readers_read(evidence: RunEvidence) -> RuleResult:
     """Every consumer began at the start of its partitions, and came close to their ends.
 
     It must reach 90 % of all its partitions together, and of each that has at least 100 records.
-    The members of a group count as one consumer. Records skipped on the way are left to checkers.
+    The members of a group count as one consumer. Records skipped on the way are left to checkers,
+    as are those before the start of a group with `--group-reset latest`.
     """
     consumers = [
         client
@@ -37,9 +38,15 @@ def readers_read(evidence: RunEvidence) -> RuleResult:
     figures: dict[str, dict[str, float]] = {}
     for name, members, partitions in _readers(evidence, consumers):
         read = {tp: own for tp in partitions if (own := _combined_reads(evidence, members, tp))}
-        reasons += _late_starts(evidence, name, read)
+        if not _starts_at_the_end(evidence, evidence.clients[members[0]]):
+            reasons += _late_starts(evidence, name, read)
         reasons += _early_ends(evidence, name, partitions, read, figures)
     return rule_result(reasons, share_read=figures)
+
+
+def _starts_at_the_end(evidence: RunEvidence, client: ClientEvidence) -> bool:
+    group = evidence.run.info.group
+    return client.mode != "assign" and group is not None and group.reset == "latest"
 
 
 def _readers(
