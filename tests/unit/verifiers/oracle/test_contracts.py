@@ -122,8 +122,9 @@ def test_every_row_is_reached(chapter: RuleSet) -> None:
     late = Circumstances(contract=Contract(idempotence=False), kafka="4.3.1", late_requests=True)
     apps = [replace(late, guarantee=guarantee) for guarantee in ("at-least-once", "at-most-once")]
     silent = replace(late, contract=Contract(acks="0"), clients_log_disconnects=False)
+    special = (late, silent, replace(late, resets_to_latest=True), *apps)
     for kind in (None, *chapter.kinds):
-        for at in (*WEAK_INTERNAL_TOPICS, late, silent, *apps, *list(everywhere().values())[::7]):
+        for at in (*WEAK_INTERNAL_TOPICS, *special, *list(everywhere().values())[::7]):
             # Each rule that needs an event is reached by that event, and the next one without any.
             needing = chapter.needing_events(kind, at)
             reached += [row for row in chapter.rows if row.matches(kind, at)][: len(needing) + 1]
