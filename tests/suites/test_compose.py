@@ -59,6 +59,7 @@ def nothing_new(done: subprocess.CompletedProcess[str], store: Path) -> tuple[di
     return json.loads(done.stdout), folder
 
 
+@pytest.mark.nightly
 def test_faults_work_on_a_foreign_image_and_leave_the_users_data_unchanged(
     tmp_path, tmp_path_factory, environment, foreign_image
 ):

@@ -71,6 +71,7 @@ def test_with_another_clock_each_injected_violation_of_an_invariant_is_found(tmp
     assert {each.name: each.outcome for each in outcomes} == dict.fromkeys(names, "found")
 
 
+@pytest.mark.nightly
 def test_with_another_loopback_client_faults_pass_through_the_relay(tmp_path):
     steps = [
         {
