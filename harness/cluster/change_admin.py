@@ -203,7 +203,8 @@ class ChangeAdmin(Admin):
         if not change.numbers:
             return code == KafkaError.UNKNOWN_TOPIC_OR_PART
         exists = code == KafkaError.TOPIC_ALREADY_EXISTS
-        return exists and len(self._states_of(change.topic)) == change.numbers[0]
+        # A request that names the topic could create it.
+        return exists and len(_of_topic(change.topic, self.partitions())) == change.numbers[0]
 
     def _create(self, topic: str, partitions: int) -> None:
         """Create a topic with a replica on every broker, even on a stopped one."""
@@ -216,10 +217,6 @@ class ChangeAdmin(Admin):
 
     def _replica_holders(self) -> Sequence[int]:
         return self._place_on or sorted(self.broker_ids())
-
-    def _states_of(self, topic: str) -> dict[Partition, PartitionState]:
-        # A request that names the topic could create it.
-        return {key: state for key, state in self.partitions().items() if key[0] == topic}
 
     # -- readings ----------------------------------------------------------------------------------
 
@@ -257,7 +254,7 @@ class ChangeAdmin(Admin):
     def _topic_size(
         self, change: Change, partitions: Mapping[Partition, PartitionState]
     ) -> Reading | None:
-        states = {key: state for key, state in partitions.items() if key[0] == change.topic}
+        states = _of_topic(change.topic, partitions)
         if not states:
             return Reading(value=()) if partitions else None
         is_pending = any(s.leader is None or set(s.isr) != set(s.replicas) for s in states.values())
@@ -309,6 +306,12 @@ class ChangeAdmin(Admin):
         except (ClusterBroken, UsageError):
             return None
         return Reading(value=(levels.finalized if levels else 0,))
+
+
+def _of_topic(
+    topic: str, partitions: Mapping[Partition, PartitionState]
+) -> dict[Partition, PartitionState]:
+    return {key: state for key, state in partitions.items() if key[0] == topic}
 
 
 def _change_voter(change: Change, broker: BrokerSocket) -> int:

@@ -11,6 +11,9 @@ from harness.core.errors import UsageError
 EndpointMode = Literal["accept", "error", "timeout"]
 ServiceAction = Literal["kill", "start", "pause", "unpause"]
 
+UNAVAILABLE = 503
+"""The status of the endpoint's errors, unless another is chosen."""
+
 ENDPOINT_SERVICE = "kafka-chaos-endpoint"
 AUTO_ENDPOINT = f"{ENDPOINT_SERVICE}:8080"
 """Where a service calls the recording endpoint with `--app-endpoint auto`."""
@@ -65,5 +68,7 @@ class Endpoint(Protocol):
 
     def state(self) -> EndpointState: ...
 
-    def switch(self, mode: EndpointMode, limit_s: float, status: int = 503) -> EndpointState:
+    def switch(
+        self, mode: EndpointMode, limit_s: float, status: int = UNAVAILABLE
+    ) -> EndpointState:
         """Treat requests in another way for `limit_s`. An error has this status."""

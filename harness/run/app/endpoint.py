@@ -10,7 +10,7 @@ from pathlib import Path
 from harness.app_records.finder import IdFinder
 from harness.app_records.templates import SAMPLE_RUN
 from harness.cluster.run_container import RunContainer
-from harness.core.app_dependencies import EndpointMode, EndpointState
+from harness.core.app_dependencies import UNAVAILABLE, EndpointMode, EndpointState
 from harness.core.app_formats import AppFormats
 from harness.core.errors import ClusterBroken
 from harness.core.wait import occurs
@@ -59,7 +59,9 @@ class RecordingEndpoint:
     def state(self) -> EndpointState:
         return self._ask({})
 
-    def switch(self, mode: EndpointMode, limit_s: float, status: int = 503) -> EndpointState:
+    def switch(
+        self, mode: EndpointMode, limit_s: float, status: int = UNAVAILABLE
+    ) -> EndpointState:
         return self._ask({"mode": mode, "limit_s": limit_s, "status": status})
 
     def problems(self) -> list[str]:

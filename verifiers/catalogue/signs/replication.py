@@ -26,6 +26,7 @@ _SAME_LEADER = re.compile(
     r"partitionEpoch=(\d+).*already the leader.*high watermark (\d+), ISR \[(.*?)\]"
 )
 _EXPANSION_NS = 3 * SECOND_NS
+_ERASED = "caused truncation of conflicting entries"
 _NEW_ENTRY = re.compile(r"New epoch entry EpochEntry[(\[]epoch=(\d+), startOffset=(\d+)")
 """Square brackets are the format of a Java record, which EpochEntry is in Kafka 4.4."""
 _SKIPPING_EPOCHS = ("two-leader-changes-before-catch-up", "unclean-election")
@@ -33,7 +34,7 @@ _SKIPPING_EPOCHS = ("two-leader-changes-before-catch-up", "unclean-election")
 
 def epoch_entry_was_erased(evidence: RunEvidence, violation: ViolationExample) -> Event | None:
     """This broker moved the start of this batch's epoch to a higher offset."""
-    lines = logged_about(evidence, "caused truncation of conflicting entries", place_of(violation))
+    lines = logged_about(evidence, _ERASED, place_of(violation))
     return first(
         line
         for line in lines
@@ -48,7 +49,7 @@ def led_in_an_old_epoch(evidence: RunEvidence, violation: ViolationExample) -> E
     named = re.findall(r'"node (\d+)"', violation.detail.get("steps", ""))
     nodes = {number(violation, "broker"), *map(int, named)}
     replaced = [f for f in evidence.run.decided_faults if f.traits.replaces_metadata]
-    lines = logged_about(evidence, "caused truncation of conflicting entries", place_of(violation))
+    lines = logged_about(evidence, _ERASED, place_of(violation))
 
     def erases_later_epoch(line: Event) -> bool:
         new, *erased = map(int, re.findall(r"epoch=(\d+)", line.text))
