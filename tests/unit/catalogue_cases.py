@@ -24,6 +24,12 @@ def line(at_s, text, broker=1):
     return ((at_s, broker, text),)
 
 
+def regained(commit_s=74, at_s=79):
+    moves = ((70, "assigned"), (72, "revoked"), (at_s, "assigned"))
+    rebalances = ((seconds, 2, "rebalance", move, None) for seconds, move in moves)
+    return (*rebalances, (commit_s, 3, "committed", None, 20))
+
+
 SENT = {"invoke_ns": ns(79.5)}
 OFFSETS, TXN_STATE = ("__consumer_offsets", 0), ("__transaction_state", 0)
 
@@ -444,6 +450,15 @@ GROUP_CASES = [
       {"client_logged": ((70, RESET.format(1, 10, -1)),)}, {"states": HEALTHY},
       {"violations": one(at_s=50, after_ns=ns(40))}, {"violations": one(after_ns=ns(75))},
       {"faults": (fault(60, 75, 1, by="crash", stops_process=True),)}]),
+    ("finding-40", Case("consume-repeat(committed)", one(after_ns=ns(73)), events=regained()),
+     [{"events": regained(commit_s=71)}, {"events": regained(at_s=76)}, {"events": regained()[2:]},
+      {"violations": one(process=3, after_ns=ns(73))}, {"violations": one(after_ns=ns(60))},
+      {"client": "java:4.4.0"}]),
+    ("finding-40",
+     Case("consume-repeat(committed)", one(at_s=99, process=3, after_ns=ns(73)),
+          events=(*regained(), (80, 2, "committed", None, 10))),
+     [{"events": (*regained(), commit)}
+      for commit in ((80, 2, "committed", None, 11), (90, 2, "committed", None, 10))]),
     ("finding-19", Case("client-gave-up(fatal)", one(error="UNKNOWN"), logged=line(79, CONVERSION)),
      [{"logged": ()}, {"logged": line(10, CONVERSION)}, {"logged": line(90, CONVERSION)},
       {"violations": one(error="UNKNOWN_PRODUCER_ID")},

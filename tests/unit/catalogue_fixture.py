@@ -10,7 +10,7 @@ from faults.request_hold import RequestHold
 from harness.core.hit import hit_details
 from harness.core.upgrade_paths import PROTOCOL_VERSION
 from harness.core.verdict import Verdict
-from harness.history.format import SEND_SCHEMA, TXN_SCHEMA
+from harness.history.format import EVENT_SCHEMA, SEND_SCHEMA, TXN_SCHEMA
 from harness.journals.reasons import LossCause, LossCode
 from harness.journals.verdict import AnomalyFinding, Report, ViolationExample
 from tests.batches import value_of
@@ -67,6 +67,7 @@ class Case:
         states: of orders-1, as (seconds, leader, ISR). `internal` has those of other partitions.
         transactions: of clients 2 and 3, as (from, to, type).
         failed: sends as (client, partition, from, to, error).
+        events: of clients in orders-1, as (seconds, client, kind, detail, offset).
         share_writes: the arguments of `share_write` after the offset.
         upgrade: the new version, and when the restarts begin; it is finalized 10 s later.
     """
@@ -84,6 +85,7 @@ class Case:
     internal: dict = field(default_factory=dict)
     transactions: tuple = TRANSACTIONS
     failed: tuple = ()
+    events: tuple = ()
     batches: tuple = ()
     lost: bool = False
     in_flight: int = 5
@@ -148,6 +150,13 @@ def _write_history(case, folder):
         | times(*span)
         for process, partition, *span, error in case.failed
     ]
+    events = [
+        {"process": process, "f": kind, "topic": "orders", "partition": 1, "detail": detail}
+        | {"time_ns": round(at_s * S), "offset": offset}
+        for at_s, process, kind, detail, offset in case.events
+    ]
+    if events:
+        _write(folder / "history/event", events, EVENT_SCHEMA)
     _write(folder / "history/txn", transactions, TXN_SCHEMA)
     _write(folder / "history/send", sends, SEND_SCHEMA)
 

@@ -329,4 +329,11 @@ CURRENT_DEFECTS = (
         advice="Set enable.auto.commit=false, and commit after processing.",
         signs={"consume-skip(auto-polled)": groups.killed_with_records},
     ),
+    Defect(
+        id="finding-40",
+        finding=40,
+        title="A consumer fetches a revoked partition, and later returns those records",
+        advice="Commit an offset for each partition before the group reads it.",
+        signs={"consume-repeat(committed)": groups.fetched_while_revoked},
+    ),
 )

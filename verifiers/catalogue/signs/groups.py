@@ -1,10 +1,18 @@
 """Consumer groups that lost their position, and members that their coordinator rejected."""
 
+import math
 import re
+from itertools import pairwise
+from operator import itemgetter
+from typing import NamedTuple
+
+import pyarrow.compute as pc
 
 from harness.core.coordinators import OFFSETS_TOPIC, coordinating_partition
+from harness.core.grouping import by_key
 from harness.core.version import numbers
 from harness.journals.verdict import ViolationExample
+from verifiers.catalogue.datasets import read_rows
 from verifiers.catalogue.evidence import (
     RESPONSE_NS,
     SECOND_NS,
@@ -24,6 +32,8 @@ from verifiers.catalogue.logs import clients_logged, logged
 _FIRST_EARLY_COMMIT = (4, 2)
 _STEP_DOWN_NS = 10 * SECOND_NS
 """How long after a heal a broker may still take itself for the leader."""
+_FIRST_POLL_NS = 3 * SECOND_NS
+"""A member has processed its first poll this long after its assignment."""
 _RESET_OFFSET = re.compile(r"offset reset \(at offset (\d+) \(leader epoch -1\)")
 _TIMED_OUT_CLIENT = re.compile(r"\|SESSTMOUT\|([^#|]+)#")
 _HEARTBEAT_WITHOUT_MEMBER_ID = (
@@ -92,6 +102,55 @@ def _resets(evidence: RunEvidence, place: Place) -> list[Event]:
         for line in clients_logged(evidence, f" {place[0]} [{place[1]}]: offset reset", None)
         if "Offset out of range" in line.text
         and any(each.decided_ns <= line.at_ns <= each.end_ns + _STEP_DOWN_NS for each in deposing)
+    ]
+
+
+def fetched_while_revoked(evidence: RunEvidence, violation: ViolationExample) -> Event | None:
+    """A member lost the partition before its first commit, and regained it after this record.
+
+    Its first poll then returned the record, or moved the group's offset back to it.
+    """
+    if evidence.client != "librdkafka" or violation.offset is None:
+        return None
+    processed_ns, repeated_ns = commit_interval(violation)
+    return first(
+        Event(at_ns=each.regained_ns)
+        for each in _early_moves(evidence, place_of(violation))
+        if each.lost_ns <= processed_ns <= each.regained_ns <= repeated_ns
+        if each.committed <= violation.offset
+        or (each.process == violation.process and repeated_ns <= each.regained_ns + _FIRST_POLL_NS)
+    )
+
+
+class _EarlyMove(NamedTuple):
+    """`committed` is the lowest offset that the member committed after its first poll."""
+
+    process: int
+    lost_ns: int
+    regained_ns: int
+    committed: float
+
+
+@once
+def _early_moves(evidence: RunEvidence, place: Place) -> list[_EarlyMove]:
+    is_own = (pc.field("topic") == place[0]) & (pc.field("partition") == place[1])
+    columns = ("process", "f", "topic", "partition", "offset", "time_ns", "detail")
+    batches = read_rows(evidence.run.path, "history/event", columns, is_own)
+    rows = sorted((row for each in batches for row in each.to_pylist()), key=itemgetter("time_ns"))
+    commits = [row for row in rows if row["f"] == "committed"]
+    rebalances = by_key((row for row in rows if row["f"] == "rebalance"), itemgetter("process"))
+
+    def committed(process: int, from_ns: int) -> float:
+        own = (c for c in commits if c["process"] == process and c["time_ns"] >= from_ns)
+        early = (c["offset"] for c in own if c["time_ns"] <= from_ns + _FIRST_POLL_NS)
+        return min(early, default=math.inf)
+
+    return [
+        _EarlyMove(process, lost["time_ns"], again["time_ns"], committed(process, again["time_ns"]))
+        for process, own in rebalances.items()
+        for lost, again in pairwise(own)
+        if lost["detail"] != "assigned" == again["detail"]
+        if commits and lost["time_ns"] < commits[0]["time_ns"]
     ]
 
 
