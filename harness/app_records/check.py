@@ -45,7 +45,7 @@ def sample_records(formats: AppFormats) -> dict[str, InputRecord]:
 
 def template_warnings(formats: AppFormats) -> list[str]:
     """Return a warning for each template with text that only looks like a placeholder."""
-    known = ", ".join(f"{{{name}}}" for name in PLACEHOLDERS)
+    known = ", ".join(f"{{{name}}}" for name in (*PLACEHOLDERS, "int:LOW..HIGH", "choice:A|B"))
     return [
         f"Warning: {flag} has {', '.join(map(_with_hint, unknown))}, which is sent unchanged. "
         f"The placeholders are {known}."
@@ -91,7 +91,7 @@ def _check_json(subject: str, topic: str, formats: AppFormats) -> None:
         except (ValueError, RecursionError) as error:
             raise UsageError(
                 f"{subject} {'has a schema' if has_schema else 'looks like JSON'}, but its records "
-                f"are not valid JSON ({error}). {{id}}, {{uuid}} and {{now}} are text, and need "
+                f"are not valid JSON ({error}). Text, such as {{id}}, {{uuid}} and {{now}}, needs "
                 f"double quotes, as in {DEFAULT_RECORD}."
             ) from error
 

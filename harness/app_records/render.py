@@ -19,6 +19,8 @@ from harness.core.app import (
 from harness.core.app_formats import AppFormats
 from harness.core.command_secrets import with_passwords
 from harness.core.errors import UsageError
+from harness.core.event_clock import EventClock
+from harness.core.op import sequence_of
 
 NO_KEY = "none"
 BINARY_INTEGER = re.compile(r"int(32|64):(.*)", re.DOTALL)
@@ -26,12 +28,16 @@ BINARY_INTEGER = re.compile(r"int(32|64):(.*)", re.DOTALL)
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class InputRecord:
-    """`text` is the filled template, before a schema has encoded it as `value`."""
+    """`text` is the filled template, before a schema has encoded it as `value`.
+
+    `time_ms` is its event time, or 0, for which a producer takes the current time.
+    """
 
     key: bytes | None
     value: bytes
     headers: Mapping[str, bytes]
     text: bytes
+    time_ms: int = 0
 
 
 class Renderer:
@@ -39,30 +45,31 @@ class Renderer:
 
     def __init__(self, formats: AppFormats, topic: str, run_id: str) -> None:
         self._formats, self._topic, self._run_id = formats, topic, run_id
-        self._format = formats.inputs[topic]
+        self._format, self.clock = formats.inputs[topic], formats.clock
         self._forms = templates.placeholders_in(*self._format.templates) & set(templates.ID_FORMS)
         self._headers = {name: with_passwords(text) for name, text in self._format.headers.items()}
         record = self._format.record
         in_record = templates.placeholders_in(record)
         self._is_marked = in_record.isdisjoint(("id", "uuid"))
-        may_vary = templates.is_function(record) or not in_record.isdisjoint(templates.TIMES)
+        may_vary = templates.is_function(record) or in_record - {"key", *templates.ID_FORMS}
         self._is_repeatable = not may_vary and topic not in formats.schemas
 
     def __call__(self, value: int) -> InputRecord:
-        own, texts = self._format, self._texts(value)
+        own, texts, seed = self._format, self._texts(value), f"{self._formats.seed} {value}"
         if templates.is_function(own.record):
             text = self._function(str(texts["id"]), str(texts["key"]))
         else:
-            text = templates.fill(own.record, texts).encode()
+            text = templates.fill(own.record, texts, seed).encode()
         content = text
         if path := self._formats.schemas.get(self._topic):
             prefix = bytes.fromhex(self._formats.prefixes.get(self._topic, ""))
             content = prefix + load_schema(path).encode(text)
-        headers = {name: _field(template, texts) for name, template in self._headers.items()}
+        headers = {name: _field(text, texts, seed) for name, text in self._headers.items()}
         if self._is_marked:
             headers[INPUT_HEADER] = input_mark(value)
-        key = None if own.key == NO_KEY else _field(own.key, texts)
-        return InputRecord(key=key, value=content, headers=headers, text=text)
+        key = None if own.key == NO_KEY else _field(own.key, texts, seed)
+        time_ms = self.clock.time_ms(sequence_of(value)) if self.clock else 0
+        return InputRecord(key=key, value=content, headers=headers, text=text, time_ms=time_ms)
 
     def decode(
         self, payload: bytes | None, _topic: str
@@ -82,17 +89,24 @@ class Renderer:
 
     def _texts(self, value: int) -> dict[str, object]:
         run_id, producers, now = self._run_id, self._formats.producers, datetime.now(UTC)
+        event_ms = (self.clock or EventClock()).time_ms(sequence_of(value))
         return {
             "key": key_of(value),
-            "now": now.isoformat(timespec="milliseconds").replace("+00:00", "Z"),
+            "now": _iso(now),
             "now_ms": int(now.timestamp() * 1000),
+            "event_time": _iso(datetime.fromtimestamp(event_ms / 1000, UTC)),
+            "event_time_ms": event_ms,
             **{n: templates.id_as(n, run_id, value, producers) for n in self._forms},
         }
 
 
-def _field(template: str, texts: Mapping[str, object]) -> bytes:
+def _iso(moment: datetime) -> str:
+    return moment.isoformat(timespec="milliseconds").replace("+00:00", "Z")
+
+
+def _field(template: str, texts: Mapping[str, object], seed: str) -> bytes:
     """Return a key or header. An integer is big-endian, as from Kafka's IntegerSerializer."""
-    text = templates.fill(template, texts)
+    text = templates.fill(template, texts, seed)
     if not (binary := BINARY_INTEGER.fullmatch(text)):
         return text.encode()
     try:

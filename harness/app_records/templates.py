@@ -5,9 +5,11 @@ import codecs
 import pickle
 import re
 import sys
+from collections import Counter
 from collections.abc import Callable, Mapping
 from pathlib import Path
 
+from harness.app_records.draws import DRAW, drawn
 from harness.app_records.numbers import NUMBER_FORMS
 from harness.core.app import id_of, uuid_of, values_of_ids
 from harness.core.command_secrets import hide_passwords, with_passwords
@@ -18,15 +20,15 @@ from harness.core.passwords import is_secret_name, password_spans
 
 SAMPLE_RUN = "0123456789abcdef"
 ID_FORMS = ("id", "uuid", *NUMBER_FORMS)
-TIMES = ("now", "now_ms")
-PLACEHOLDERS = (*ID_FORMS, "key", *TIMES)
+EVENT_TIMES = ("event_time", "event_time_ms")
+PLACEHOLDERS = (*ID_FORMS, "key", "now", "now_ms", *EVENT_TIMES)
 LIKE_JSON = re.compile(r"""[\s\[]*(?:\{+\s*(?:\\?["'“]|\w+\s*:|/[/*])|\[\s*")""")
 
 _MAX_BYTES = 900_000
 """Below Kafka's default max.message.bytes."""
 _MIN_SECRET_CHARS = 4
 _PICKLED = "pickled function:"
-_NAMES = "|".join(PLACEHOLDERS)
+_NAMES = "|".join((*PLACEHOLDERS, DRAW))
 _KNOWN = re.compile(rf"\{{\{{ *({_NAMES}) *\}}\}}|\{{({_NAMES})\}}")
 _ANY = re.compile(r"""\{(?!KC_SECRET_) *[A-Za-z_$][\w.$-]*(?:\([^(){}]*\)|[:!|][^{}"\n]*)? *\}""")
 _SECRET_HEADER = re.compile(
@@ -60,8 +62,16 @@ def unknown_placeholders(template: str) -> list[str]:
     return list(dict.fromkeys(_ANY.findall(_KNOWN.sub('""', template))))
 
 
-def fill(template: str, texts: Mapping[str, object]) -> str:
-    return _KNOWN.sub(lambda match: str(texts[match[1] or match[2]]), template)
+def fill(template: str, texts: Mapping[str, object], seed: str = "") -> str:
+    """The nth use of a seeded placeholder has the same value in all templates with that seed."""
+    uses = Counter[str]()
+
+    def text_of(match: re.Match[str]) -> str:
+        name = match[1] or match[2]
+        uses[name] += 1
+        return str(texts[name]) if name in PLACEHOLDERS else drawn(name, f"{seed} {uses[name]}")
+
+    return _KNOWN.sub(text_of, template)
 
 
 def stored_header(name: str, template: object) -> str:

@@ -4,6 +4,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any, Self
 
+from harness.core.event_clock import EventClock
+
 DEFAULT_RECORD = '{"id": "{id}", "key": "{key}"}'
 DEFAULT_KEY = "{key}"
 
@@ -32,6 +34,8 @@ class AppFormats:
         registry: the schema registry's URL for this machine, once the run knows it.
         may_register: the run may add a schema to a registry that is not one of its services.
         prefixes: in hexadecimal, the bytes before each value that name its registered schema.
+        seed: the run's, for the placeholders with seeded values.
+        clock: None if the inputs have no event time.
     """
 
     inputs: Mapping[str, InputFormat] = field(default_factory=dict)
@@ -40,12 +44,15 @@ class AppFormats:
     registry: str | None = None
     may_register: bool = False
     prefixes: Mapping[str, str] = field(default_factory=dict)
+    seed: int = 0
+    clock: EventClock | None = None
 
     @classmethod
     def of(cls, document: Mapping[str, Any]) -> Self:
         """Undo `asdict`."""
         inputs = {topic: InputFormat(**each) for topic, each in document.get("inputs", {}).items()}
-        return cls(**{**document, "inputs": inputs})
+        clock = document.get("clock")
+        return cls(**{**document, "inputs": inputs, "clock": clock and EventClock(**clock)})
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -1,11 +1,14 @@
 """What the two kinds of `--app-feed` share. An unconfirmed input has an unknown outcome."""
 
+import json
 import time
 from abc import ABC, abstractmethod
 from collections import deque
+from dataclasses import dataclass
 
 from harness.app_records.placement import partition_of
 from harness.app_records.render import InputRecord
+from harness.core.event_clock import EventClock
 from harness.core.op import OpType, sequence_of
 from harness.history.sends import SendRecorder
 from workloads.clients.control import Control
@@ -16,10 +19,17 @@ POLL_S = 0.05
 DRAIN_S = 10.0
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class FeedSettings(SendingSettings):
+    """`inputs_file` gets a JSON line with the value, event time and text of each input."""
+
+    inputs_file: str | None = None
+
+
 class Feed(ABC):
     """Numbers the inputs, and records their outcomes."""
 
-    def __init__(self, settings: SendingSettings) -> None:
+    def __init__(self, settings: FeedSettings) -> None:
         self._load = settings
         self.recorder = settings.begin_sends(SendRecorder)
         self.used = 0
@@ -46,6 +56,8 @@ class Feed(ABC):
         while not control.stop.is_set():
             for order in control.taken_orders():
                 pace = Pace.ordered(order, load.first_rate_per_s, load.rate_per_s)
+                if "clock" in order:
+                    self._render.clock = EventClock(**order["clock"])
             due, wait_s = pace.due()
             sent = self.send(due)
             pace.sent(sent)
@@ -62,7 +74,12 @@ class Feed(ABC):
         self.recorder.pending.add(range(value, value + 1), time.monotonic_ns())
         self._unconfirmed.add(value)
         self.used = sequence_of(value) + 1
-        return value, self._render(value)
+        record = self._render(value)
+        if path := self._load.inputs_file:
+            line = [value, record.time_ms or time.time_ns() // 10**6, record.text.decode("latin-1")]
+            with open(path, "a", encoding="utf-8") as file:
+                file.write(json.dumps(line) + "\n")
+        return value, record
 
     def _complete(self, value: int, error: str | None = None) -> None:
         if value in self._unconfirmed:

@@ -12,9 +12,8 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 
 from harness.processes.command import ShellCommand
-from workloads.clients.app_feed import DRAIN_S, POLL_S, Feed
+from workloads.clients.app_feed import DRAIN_S, POLL_S, Feed, FeedSettings
 from workloads.clients.control import Control, main
-from workloads.clients.settings import SendingSettings
 
 _RESTART_DELAY_S = 1.0
 _MAX_UNCONFIRMED = 5000
@@ -22,7 +21,7 @@ _MAX_LINE_BYTES = 1 << 20
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class FeederSettings(SendingSettings):
+class FeederSettings(FeedSettings):
     """`variables` are added to the environment of the shell `command`."""
 
     command: str

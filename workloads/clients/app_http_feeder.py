@@ -19,9 +19,8 @@ from harness.core.app import INPUT_HEADER, key_of
 from harness.core.app_dependencies import RELAY_GREETING
 from harness.core.command_secrets import with_passwords
 from harness.core.wait import pause
-from workloads.clients.app_feed import DRAIN_S, POLL_S, Feed
+from workloads.clients.app_feed import DRAIN_S, POLL_S, Feed, FeedSettings
 from workloads.clients.control import Control, main
-from workloads.clients.settings import SendingSettings
 
 _THREADS = 15
 """One thread posts all inputs of a key, so that they stay in order."""
@@ -32,7 +31,7 @@ _SHOWN_BYTES = 200
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class HttpFeederSettings(SendingSettings):
+class HttpFeederSettings(FeedSettings):
     """`url` is as the user gave it, and `urls` are those of the instances for this machine."""
 
     url: str

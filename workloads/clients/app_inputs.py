@@ -7,6 +7,7 @@ from confluent_kafka import KafkaError, Producer
 from harness.app_records.placement import partition_of
 from harness.app_records.render import Renderer
 from harness.core.errors import ClusterBroken
+from harness.core.event_clock import EventClock
 from harness.history.recorder import Delivered
 from workloads.clients.keyed_records import Produce, WithPayload
 from workloads.clients.record import value_in
@@ -50,6 +51,10 @@ class AppInputs:
 
         return send
 
+    def set_clock(self, clock: EventClock) -> None:
+        for render in (self._render, *self._joined.values()):
+            render.clock = clock
+
     def flush(self, limit_s: float) -> None:
         if self._producer is not None:
             self._producer.flush(limit_s)
@@ -59,7 +64,8 @@ class AppInputs:
     ) -> None:
         record = render(value)
         partition = self.last_partition = partition_of(record.key, value, self._partitions)
-        produce(topic, record.value, record.key, partition, report, headers=record.headers or None)
+        optional = {"headers": record.headers or None, "timestamp": record.time_ms}
+        produce(topic, record.value, record.key, partition, report, **optional)
 
 
 def _require_delivery(error: KafkaError | None, message: Delivered) -> None:

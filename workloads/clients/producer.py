@@ -1,6 +1,7 @@
 """The producer process: sends records at a given rate until stopped, and records every send."""
 
 import logging
+import math
 import time
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
@@ -10,6 +11,7 @@ from typing import Any
 
 from confluent_kafka import KafkaError, KafkaException, Message, Producer
 
+from harness.core.event_clock import CLOSING_INPUTS, EventClock
 from harness.core.op import sequence_of
 from harness.history.sends import SendRecorder
 from workloads.clients.app_inputs import AppInputs
@@ -43,6 +45,7 @@ _FLUSH_WAIT_S = 1.0
 _HEADER = b"kafka-chaos"
 _SLOW_RATE_PER_S = 2.0
 """While a group or followers catch up. Acknowledgements must still show that the cluster works."""
+_CLOSING_RATE_PER_S = 1000.0
 _CATCH_UP_S = 1.0
 """After a longer stall, pacing restarts instead of sending the whole backlog."""
 
@@ -78,21 +81,23 @@ class ProducerProcessSettings(SendingSettings):
 class Pace:
     """A rate limiter. A rate of 0 is unthrottled, and with None nothing is due."""
 
-    def __init__(self, rate_per_s: float | None) -> None:
-        self._rate = rate_per_s
+    def __init__(self, rate_per_s: float | None, limit: float = math.inf) -> None:
+        self._rate, self._left = rate_per_s, limit
         self._origin = time.monotonic()
         self._sent = 0
 
     @classmethod
     def ordered(cls, order: Mapping[str, Any], slow_per_s: float, full_per_s: float) -> "Pace":
-        """Return the pace that the order "slow" asks for."""
+        """Return the pace that the order "slow" asks for. One with a `clock` closes windows."""
+        if "clock" in order:
+            return cls(_CLOSING_RATE_PER_S, CLOSING_INPUTS)
         if order.get("is_paused"):
             return cls(None)
         return cls(slow_per_s if order["is_slow"] else full_per_s)
 
     def due(self) -> tuple[int, float]:
         """Return the number of records due now and, if that is 0, the seconds to wait."""
-        if self._rate is None:
+        if self._rate is None or not self._left:
             return 0, _POLL_S
         if not self._rate:
             return _BATCH, 0.0
@@ -101,13 +106,14 @@ class Pace:
         if due > self._rate * _CATCH_UP_S + 1:
             self._origin, self._sent, due = now, 0, 1
         if due > 0:
-            return min(due, _BATCH), 0.0
+            return int(min(due, _BATCH, self._left)), 0.0
         # librdkafka rounds a wait below 1 ms down to 0, which would be a busy loop.
         return 0, max(0.001, self._origin + self._sent / self._rate - now)
 
     def sent(self, count: int) -> None:
         """Count records that were sent."""
         self._sent += count
+        self._left -= count
 
 
 class SendingProducer:
@@ -120,7 +126,7 @@ class SendingProducer:
         self._encode = block_encoder(
             run_id=settings.run_id, topic=settings.topic, size_bytes=settings.record_size_bytes
         )
-        self._app_inputs = AppInputs(settings) if settings.app_formats else None
+        self.app_inputs = AppInputs(settings) if settings.app_formats else None
         self._block = range(0)
         self._chunk = range(0)
         self._encoded_from = 0
@@ -214,8 +220,8 @@ class SendingProducer:
             produce = partial(produce, headers=self._headers)
         if keys := settings.key_space:
             produce = with_keys(produce, keys)
-        elif self._app_inputs:
-            produce = self._app_inputs.wrap(produce)
+        elif self.app_inputs:
+            produce = self.app_inputs.wrap(produce)
         for value, payload in zip(values, self._payloads[skip : skip + len(values)], strict=True):
             place = lowest + value % partitions
             if place == quiet:
@@ -265,8 +271,8 @@ class SendingProducer:
             return stopped + bound_s - time.monotonic()
 
         self.drain(left_s)
-        if self._app_inputs:
-            self._app_inputs.flush(max(0.0, left_s()))
+        if self.app_inputs:
+            self.app_inputs.flush(max(0.0, left_s()))
         if self._fatal is not None:
             self._record_fatal(self._fatal)
         self.recorder.close(used=self.used)
@@ -318,7 +324,7 @@ class SendingProducer:
         self.recorder.completed(value, kind, partition=partition, error=error.name())
 
     def _refused(self, value: int, place: int, error: KafkaError) -> None:
-        place = self._app_inputs.last_partition if self._app_inputs else place
+        place = self.app_inputs.last_partition if self.app_inputs else place
         partition = None if place < 0 else place
         self.recorder.completed(value, REFUSED, partition=partition, error=error.name())
         if self._fatal is None:
@@ -381,6 +387,8 @@ def run(settings: ProducerProcessSettings, control: Control) -> None:
         if order["do"] == "slow":
             slow_per_s = settings.first_rate_per_s or _SLOW_RATE_PER_S
             pace = Pace.ordered(order, slow_per_s, settings.rate_per_s)
+        if "clock" in order and producer.app_inputs:
+            producer.app_inputs.set_clock(EventClock(**order["clock"]))
 
     new_partitions = NewPartitions(control, settings.topic, obey)
     while not control.stop.is_set():

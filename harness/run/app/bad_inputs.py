@@ -53,7 +53,7 @@ def send_bad_inputs(kind: BadInput, spec: AppSpec, access: Access, render: Rende
             producer.produce(
                 spec.input, _MALFORMED if kind == "malformed" else content, key, partition,
                 headers=[*headers.items(), (BAD_INPUT_HEADER, kind.encode())],
-                on_delivery=on_delivery,
+                timestamp=model.timestamp()[1], on_delivery=on_delivery,
             )  # fmt: skip
         producer.flush(_REQUEST_S)
         if own:

@@ -114,6 +114,8 @@ def write_reference_data(spec: AppSpec, formats: AppFormats, context: RunContext
                 record.value,
                 record.key,
                 partition_of(record.key, value, spec.partitions),
+                # A join by event time must find it before the first input.
+                timestamp=formats.clock.origin_ms - 1 if formats.clock else 0,
                 headers=[*record.headers.items()],
                 on_delivery=lambda error, _: errors.append(error),
             )
