@@ -12,6 +12,7 @@ from harness.campaigns.shared.stored_runs import history_or_run, kind_of, open_r
 from harness.configuration.app_settings import APP_SETTINGS
 from harness.configuration.overrides import Overrides, configure
 from harness.configuration.stated_contract import source_lines
+from harness.core.app_queries import Queries, reject_queries
 from harness.core.contract import Contract
 from harness.core.errors import UsageError
 from harness.core.progress import Progress, Say
@@ -113,6 +114,9 @@ def verify(  # noqa: PLR0913 (what may be verified, and how)
     subscribe: bool = False,
     ww_deps: bool = False,
     say: Say = _LOG.info,
+    app_expect: str | None = None,
+    app_actual: str | None = None,
+    app_where: str | None = None,
 ) -> "Report | HistoryVerdict":
     """Verify a run folder, an op history, tool logs or lists of records. No cluster is needed.
 
@@ -136,6 +140,7 @@ def verify(  # noqa: PLR0913 (what may be verified, and how)
         subscribe: for an op history or records, rebalances may have moved consumers.
         ww_deps: for an op history, each write depends on the previous one in the log.
         say: receives progress messages.
+        app_expect, app_actual, app_where: replace the queries of a run folder.
 
     Returns:
         The `verdict`, its `reasons`, and `anomalies` by name with counts and examples. With `sent`
@@ -146,8 +151,10 @@ def verify(  # noqa: PLR0913 (what may be verified, and how)
         HistoryUnreadable: the run folder's history is corrupt.
         EnvironmentBroken: there is no Java, or Spark did not start.
     """
+    queries = Queries.given(app_expect, app_actual, app_where)
 
     def verify_history(history: "HistoryInput") -> "HistoryVerdict":
+        reject_queries(queries)
         from verifiers.op_history.job import verify_histories
         from verifiers.op_history.verdict import OpOptions
 
@@ -187,7 +194,7 @@ def verify(  # noqa: PLR0913 (what may be verified, and how)
         with TemporaryDirectory(prefix="kafka-chaos-run-") as fetched:
             run_dir = open_run(location, Path(fetched))
             return verify_and_report(
-                run_dir, master=master, progress=Progress(say=say), exact=exact
+                run_dir, master=master, progress=Progress(say=say), exact=exact, queries=queries
             ).report
     if kind is None:
         raise UsageError(f"There is no file or folder {path}.")

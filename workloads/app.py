@@ -68,6 +68,9 @@ class App(AppSettings):
             "default.replication.factor": str(copies),
             "min.insync.replicas": str(max(1, copies - 1)),
         }
+        if self.formats.clock:
+            # Kafka 4 rejects a record whose event time is over an hour ahead.
+            defaults["log.message.timestamp.after.max.ms"] = str(2**63 - 1)
         return with_broker_defaults(cluster, defaults)
 
     def topics(self, contract: Contract) -> tuple[TopicSpec, ...]:

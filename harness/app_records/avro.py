@@ -68,6 +68,10 @@ class AvroSchema:
                 return fastavro.schemaless_reader(BytesIO(content), schema)
         raise Undecodable
 
+    def field_names(self) -> list[str]:
+        is_record = isinstance(self._parsed, dict)
+        return [field["name"] for field in self._parsed.get("fields", ())] if is_record else []
+
     def register(self, topic: str, _text: bytes, client: Any) -> bytes:  # noqa: ANN401 (confluent-kafka's)
         return register_text(topic, self.source, client)
 

@@ -60,6 +60,10 @@ class JsonSchema:
     def decode(self, content: bytes) -> object:
         return decode(content)
 
+    def field_names(self) -> list[str]:
+        """A record may have fields that its schema does not name."""
+        return []
+
     def register(self, topic: str, _text: bytes, client: Any) -> bytes:  # noqa: ANN401 (confluent-kafka's)
         return register_text(topic, self.source, client)
 

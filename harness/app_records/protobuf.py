@@ -5,7 +5,7 @@ import re
 import subprocess
 import sys
 from base64 import b64encode
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -62,6 +62,9 @@ class ProtobufSchema:
         except (DecodeError, UnicodeDecodeError) as error:
             raise Undecodable from error
 
+    def field_names(self) -> list[str]:
+        return [field.name for field in self._descriptor.fields]
+
     def register(self, topic: str, text: bytes, client: Any) -> bytes:  # noqa: ANN401 (confluent-kafka's)
         serialize: Any = ProtobufSerializer(self._kind, client, _SERIALIZER_CONFIG)
         context = SerializationContext(topic, MessageField.VALUE)
@@ -98,30 +101,68 @@ class ProtobufSchema:
         return value
 
 
-def _plain(value: Any) -> object:  # noqa: ANN401 (the library has no types)
+def _plain(value: Any, enum: Any = None) -> object:  # noqa: ANN401 (the library has no types)
     """Unlike the JSON mapping, keep bytes and 64-bit integers, and never fail on an `Any`."""
     if isinstance(value, Message):
         return {
-            field.name: _plain(getattr(value, field.name))
+            field.name: _plain(getattr(value, field.name), field.enum_type)
             if not field.has_presence or value.HasField(field.name)
             else None
             for field in value.DESCRIPTOR.fields
         }
     if isinstance(value, Mapping):
         return {key: _plain(value[key]) for key in value}
-    return value if isinstance(value, str | bytes | int | float) else list(map(_plain, value))
+    if not isinstance(value, str | bytes | int | float):
+        return [_plain(each, enum) for each in value]
+    return enum.values_by_number[value].name if enum and value in enum.values_by_number else value
+
+
+def split_position(content: bytes) -> tuple[list[int], bytes]:
+    """Split what follows a schema's id into the message's indexes and its bytes."""
+    end = 1 + int.from_bytes(content[:1]) // 2
+    return [index // 2 for index in content[1:end]] or [0], content[end:]
+
+
+def registered_decoder(text: str, imports: Mapping[str, str]) -> Callable[[bytes], object]:
+    """Return the decoder for a registry's schema, or raise UsageError."""
+    if _BASE64.fullmatch(text) or any(".." in name or name.startswith("/") for name in imports):
+        raise UsageError("The registry has no usable .proto text: give --app-topic-schema.")
+    with TemporaryDirectory() as folder:
+        for name, imported in imports.items():
+            Path(folder, name).parent.mkdir(parents=True, exist_ok=True)
+            Path(folder, name).write_text(imported, encoding="utf-8")
+        path = Path(folder, "registered.proto")
+        indexes = _message_types(_compile(path, text, [Path(folder)]))
+    schemas = {
+        tuple(own): ProtobufSchema(message, path, Source(kind="PROTOBUF", texts=[text]))
+        for message, own in indexes.items()
+    }
+
+    def decode(content: bytes) -> object:
+        position, message = split_position(content)
+        if tuple(position) not in schemas:
+            raise Undecodable
+        return schemas[tuple(position)].decode(message)
+
+    return decode
+
+
+def _message_types(files: Any) -> dict[Any, list[int]]:  # noqa: ANN401 (as above)
+    """Return the messages of the last file, with their index at each level of nesting."""
+    pool = descriptor_pool.DescriptorPool()
+    for file in files:
+        pool.Add(file)
+    return {
+        pool.FindMessageTypeByName(full): own
+        for full, own in _messages(files[-1].message_type, files[-1].package, [])
+    }
 
 
 def load(path: Path, text: str, name: str) -> ProtobufSchema:
     """Without a `name`, the message is the only one of the file that no other one contains."""
-    pool, folders = descriptor_pool.DescriptorPool(), list(path.absolute().parents)
+    folders = list(path.absolute().parents)
     files = _compile(path, text, folders)
-    for file in files:
-        pool.Add(file)
-    indexes = {
-        pool.FindMessageTypeByName(full): own
-        for full, own in _messages(files[-1].message_type, files[-1].package, [])
-    }
+    indexes = _message_types(files)
     if name:
         chosen = [m for m in indexes if f".{m.full_name}".endswith(f".{name}")]
         chosen = [m for m in chosen if not m.containing_type] or chosen

@@ -27,7 +27,8 @@ def is_framed(content: bytes) -> bool:
 class Registry:
     """Methods raise ClusterBroken if the registry is down, and UsageError if it refuses."""
 
-    def __init__(self, url: str) -> None:
+    def __init__(self, url: str, *, has_names: bool = False) -> None:
+        self._has_names = has_names
         self._avro = schema_module("avro")
         from confluent_kafka.schema_registry import SchemaRegistryClient
 
@@ -78,11 +79,12 @@ class Registry:
             return schema.register(topic, sample, self._client)
 
     def decode(self, content: bytes, *, is_key: bool = False) -> object:
-        """Decode a record as `Schema.decode` does, but Protobuf only as a list of its values.
+        """Decode a record as `Schema.decode` does.
 
+        Without `has_names`, Protobuf is only a list of its values, which needs no compiler.
         A key with an unknown schema id is Undecodable, as a binary integer also starts with 0.
         """
-        if not is_framed(content):
+        if not (self._has_names or is_framed(content)):
             raise Undecodable
         schema_id = int.from_bytes(content[1:PREFIX_BYTES])
         if schema_id not in self._decoders:
@@ -105,9 +107,10 @@ class Registry:
             references = dict(self._references(schema))
         # Apicurio omits the type of a schema.
         if not schema.schema_str.lstrip().startswith(("{", "[", '"')):
-            return lambda content: schema_module("protobuf").fields_of(
-                content[1 + content[0] // 2 :]
-            )
+            protobuf = schema_module("protobuf")
+            if self._has_names:
+                return protobuf.registered_decoder(schema.schema_str, references)  # type: ignore[no-any-return]  # a module
+            return lambda content: protobuf.fields_of(protobuf.split_position(content)[1])
         document = json.loads(schema.schema_str)
         if schema.schema_type == "JSON" or "$schema" in document:
             return lambda content: schema_module("json_schema").decode(content)

@@ -51,9 +51,12 @@ class Schema(Protocol):
     def decode(self, content: bytes) -> object:
         """Return a record without a registry's prefix as dicts, lists and scalars.
 
-        Bytes stay bytes, Avro's logical types become Python's, and a Protobuf enum is its number.
+        Bytes stay bytes, Avro's logical types become Python's, and a Protobuf enum is its name.
         Raises Undecodable.
         """
+
+    def field_names(self) -> list[str]:
+        """Return all fields of a record; none if they are not known."""
 
     def register(self, topic: str, text: bytes, client: Any) -> bytes:  # noqa: ANN401 (confluent-kafka's)
         """Register it for a topic with records like the JSON `text`, and return their prefix."""

@@ -25,6 +25,9 @@ from harness.cli.matrix import matrix
 from harness.cli.nightly import nightly
 from harness.cli.options import (
     DEFAULT_STORE,
+    AppActual,
+    AppExpect,
+    AppWhere,
     Archived,
     Exact,
     Json,
@@ -51,6 +54,7 @@ from harness.cli.up import up
 from harness.cli.validate import ValidateCommand, validate
 from harness.configuration.stated_contract import source_lines
 from harness.configuration.versions import reject_misspelt_versions
+from harness.core.app_queries import Queries
 from harness.core.errors import KafkaChaosError, UsageError
 from harness.core.passwords import without_passwords
 from harness.core.progress import Progress
@@ -187,12 +191,17 @@ def verify(
     plots: Plots = None,
     self_test: SelfTest = False,
     as_json: Json = False,
+    app_expect: AppExpect = None,
+    app_actual: AppActual = None,
+    app_where: AppWhere = None,
 ) -> None:
     """Verify run folders, op histories or the logs of Kafka's tools. Needs no cluster."""
     from harness.cli.verify import run_self_test, verify_paths, worst_exit_code
 
-    paths = paths or []
+    paths, queries = paths or [], Queries.given(app_expect, app_actual, app_where)
     if self_test:
+        if queries:
+            raise UsageError("--self-test uses the queries of the run: leave out the others.")
         if produced or consumed:
             raise UsageError("--produced and --consumed cannot be combined with --self-test.")
         if subscribe or ww_deps:
@@ -209,6 +218,7 @@ def verify(
         plots=plots,
         produced=produced or (),
         consumed=consumed or (),
+        queries=queries,
     )
     if as_json:
         documents = [path.document for path in results]
@@ -363,7 +373,7 @@ def bench(
         str,
         typer.Argument(
             help="verify, verify-small, verify-runs, verify-ops, verify-logs, op-cycles, segments, "
-            "recording, checklist, scaling, verify-app, "
+            "recording, checklist, scaling, verify-app, verify-results, "
             "throughput, start-up, faults, reactions or power."
         ),
     ],

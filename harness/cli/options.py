@@ -143,6 +143,16 @@ Exact = Annotated[
         help="Check every record and execute every checker, without shortcuts.",
     ),
 ]
+AppExpect = Annotated[
+    str | None, option("--app-expect", help="Replace the run's query on the inputs.", metavar="SQL")
+]
+AppActual = Annotated[
+    str | None,
+    option("--app-actual", help="Replace the run's query on the outputs.", metavar="SQL"),
+]
+AppWhere = Annotated[
+    str | None, option("--app-where", help="Replace the run's filter.", metavar="CONDITION")
+]
 SelfTest = Annotated[
     bool,
     typer.Option(

@@ -107,6 +107,7 @@ def validate(scenario: Scenario, seed: int, as_json: Json = False) -> None:
         for warning in template_warnings(setup.formats):
             console.say(warning)
     if app := workload_hooks(scenario.workload).application:
+        document |= _print_expected(app, setup.formats if setup else AppFormats())
         document["untried_cases"] = _print_untried(scenario, app, seed)
     if spec.client_config:
         summary = summarize_client_properties(Path(spec.client_config))
@@ -136,6 +137,20 @@ def _print_untried(scenario: Scenario, app: AppSpec, seed: int) -> dict[str, str
     for reason, names in by_key(reasons, reasons.__getitem__).items():
         console.say(f"- {', '.join(names)}: {reason}")
     return reasons
+
+
+def _print_expected(app: AppSpec, formats: AppFormats) -> dict[str, list[str]]:
+    """Check any queries, and print and return the first rows that they expect of sample inputs."""
+    from harness.run.app.comparer import check_queries
+
+    if app.queries is None:
+        return {}
+    result = check_queries(app, formats)
+    rows = [": ".join(filter(None, (row["row"], row["expected"]))) for row in result.rows]
+    console.say(f"The queries are valid. For sample inputs they expect {result.expected:,} rows:")
+    for row in rows or ["Warning: a run stops if its first inputs give no row either."]:
+        console.say(f"- {row}")
+    return {"expected_rows": rows}
 
 
 def _print_records(formats: AppFormats) -> dict[str, dict[str, str]]:

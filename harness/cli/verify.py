@@ -10,6 +10,7 @@ import typer
 
 from harness.campaigns.shared.stored_runs import Named, history_or_run, kind_of, open_run, tool_logs
 from harness.cli import console
+from harness.core.app_queries import Queries, reject_queries
 from harness.core.errors import EnvironmentBroken, KafkaChaosError, UsageError
 from harness.core.verdict import Verdict
 from harness.journals.run_dir import SCHEMA, RunDir, canonical_json
@@ -46,6 +47,7 @@ def verify_paths(
     plots: Path | None = None,
     produced: Sequence[Path | str] = (),
     consumed: Sequence[Path | str] = (),
+    queries: Queries | None = None,
 ) -> tuple[PathResult, ...]:
     """Verify run folders and op histories, print each verdict, and return the results in order.
 
@@ -73,12 +75,14 @@ def verify_paths(
     files = [name for name in inputs if name not in folders]
     by_path: dict[HistoryInput, PathResult] = {}
     if files:
+        reject_queries(queries)
         from verifiers.op_history.verdict import OpOptions
 
         options = OpOptions(subscribe=subscribe, ww_deps=ww_deps)
         by_path |= _verify_histories(files, options, master=master, exact=exact, plots=plots)
     if folders:
-        by_path.update(_verify_runs(folders, alone=alone, master=master, exact=exact).items())
+        runs = _verify_runs(folders, alone=alone, master=master, exact=exact, queries=queries)
+        by_path.update(runs.items())
     return tuple(by_path[name] for name in inputs)
 
 
@@ -130,7 +134,7 @@ def _fields(example: dict[str, Any]) -> str:
 
 
 def _verify_runs(
-    paths: Sequence[Named], *, alone: bool, master: str | None, exact: bool
+    paths: Sequence[Named], *, alone: bool, master: str | None, exact: bool, queries: Queries | None
 ) -> dict[Named, PathResult]:
     from harness.campaigns.shared.single_run import verify_and_report_all
 
@@ -152,7 +156,11 @@ def _verify_runs(
                 refuse(path, error)
         with console.live_progress() as progress:
             results = verify_and_report_all(
-                list(opened.values()), master=master, progress=progress, exact=exact
+                list(opened.values()),
+                master=master,
+                progress=progress,
+                exact=exact,
+                queries=queries,
             )
     for path, result in zip(opened, results, strict=True):
         if isinstance(result, KafkaChaosError):

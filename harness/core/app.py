@@ -10,6 +10,7 @@ from urllib.parse import urlsplit
 from harness.core import app_outputs
 from harness.core.app_dependencies import Dependency, Endpoint
 from harness.core.app_outputs import OutputRule, output_text
+from harness.core.app_queries import Queries
 from harness.core.app_traffic import ProgramRoutes, Traffic
 from harness.core.cluster import Broker
 from harness.core.op import producer_of, sequence_of, value_of
@@ -120,6 +121,8 @@ class AppSpec:
         liveness_s: after this long without progress, the user's liveness probe would restart it.
         fails_fast: no further case is tried once one has failed.
         spread_inputs: the topics whose record keys do not follow `key_of`, such as UUIDs.
+        queries: with them, results are compared, and no input needs to come out.
+        close_windows_s: how far the event time jumps before each comparison.
     """
 
     command: str | None = None
@@ -143,10 +146,17 @@ class AppSpec:
     liveness_s: float | None = None
     fails_fast: bool = False
     spread_inputs: tuple[str, ...] = ()
+    queries: Queries | None = None
+    close_windows_s: float | None = None
 
     @property
     def inputs(self) -> tuple[str, ...]:
         return (self.input, *self.more_inputs)
+
+    @property
+    def tables(self) -> tuple[str, ...]:
+        """What the queries can read. The index of each names its file."""
+        return (*self.inputs, *self.side_inputs, *self.outputs)
 
     def input_number(self, value: int) -> int:
         """Return the index in `inputs` of a value's topic; 0 if no producer can have sent it."""

@@ -1,9 +1,10 @@
 """The likely cause and the usual fix of a program's failure. A case has further advice."""
 
 from collections.abc import Callable, Iterable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from harness.core.app import FEED, AppSpec
+from harness.core.app_queries import LIKE_ANOMALY, RESULT
 from harness.core.app_traffic import AppProfile
 
 SEMANTICS = "Kafka's documentation, Message Delivery Semantics"
@@ -103,7 +104,20 @@ _WHATEVER_THE_CASE = (
         fix="Commit or confirm an input only after all of its writes have succeeded.",
     ),
 )  # fmt: skip
+_STATE = Advice(
+    anomaly=RESULT, source=SEMANTICS, given=lambda seen: seen.kind in ("too-high", "too-low"),
+    cause="The program's state and its input offsets were not saved or restored together, so "
+    "inputs were counted twice or not at all.",
+    fix="Store the offsets in the same transaction or checkpoint as the state, and resume from "
+    "them. In Kafka Streams, set processing.guarantee=exactly_once_v2.",
+)  # fmt: skip
 _OTHERWISE = (
+    Advice(
+        anomaly=RESULT, source=SEMANTICS,
+        cause="The program processed inputs again or skipped them, and so wrote another result.",
+        fix="Let the result depend only on the inputs, and write it in one transaction with their "
+        "offsets.",
+    ),
     Advice(
         anomaly="app-missing", given=lambda seen: seen.is_partial, source=SEMANTICS,
         cause="The program wrote one output, and never wrote the other.",
@@ -141,7 +155,9 @@ _OTHERWISE = (
 
 def advice_lines(symptom: Symptom, of_case: Iterable[Advice] = ()) -> list[str]:
     """Return the first advice that fits, for display. A case's own comes before general advice."""
-    for advice in (*_WHATEVER_THE_CASE, *of_case, *_OTHERWISE):
+    if symptom.anomaly == RESULT and symptom.kind in LIKE_ANOMALY:
+        symptom = replace(symptom, anomaly=LIKE_ANOMALY[symptom.kind], kind="")
+    for advice in (*_WHATEVER_THE_CASE, *of_case, _STATE, *_OTHERWISE):
         if advice.anomaly == symptom.anomaly and advice.given(symptom):
             fix = advice.by_library.get(symptom.library, advice.fix)
             source = f" ({advice.source})" if advice.source else ""

@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import Literal, get_args
+from typing import Any, Literal, get_args
 
 from harness.core.app_outputs import OutputRule
 from harness.core.app_traffic import AppProfile
@@ -194,6 +194,44 @@ class Unreplicated:
     replaced: tuple[str, ...]
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class TableCut:
+    """The `rows` of a file in history/tables that one comparison reads, and their columns.
+
+    Attributes:
+        ends: by partition, the offset after the last row. Each dump has a partition of its own, and
+            so has each state of the feed or the endpoint.
+        unknown: how many more rows are inputs of a feed that it has not confirmed.
+        key, window, value, fields: as in `harness.app_records.columns.Columns`.
+    """
+
+    rows: int
+    unknown: int = 0
+    ends: Mapping[int, int]
+    key: str
+    window: str
+    value: str
+    fields: Mapping[str, Any]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class AppCompared:
+    """With the input paused, the run has waited for the right result. The first is the control.
+
+    Attributes:
+        closing_ms: the event time of the inputs that have closed the windows.
+        still_s: for how long the differences had stayed the same, on a healthy cluster.
+        problems: why the `tables` are incomplete, or the program may not have caught up.
+    """
+
+    event: Literal["compared"] = "compared"
+    time_ns: int
+    tables: Mapping[str, TableCut]
+    closing_ms: int | None = optional()
+    still_s: float = 0.0
+    problems: tuple[str, ...] = ()
+
+
 AppEvent = (
     InstanceChange
     | AppReady
@@ -209,6 +247,7 @@ AppEvent = (
     | BadInputs
     | OutputsRead
     | Unreplicated
+    | AppCompared
 )
 
 APP_EVENTS = LinesFile[AppEvent](

@@ -222,6 +222,30 @@ class CaseResult(_Section):
     violations: Mapping[str, int]
 
 
+class DifferentRow(_Section):
+    """A row in which two results differ, for display. `kind` is that of `app-result`."""
+
+    row: str
+    kind: str
+    expected: str
+    actual: str
+    difference: str
+
+
+class ResultSection(_Section):
+    """What the `queries` gave in a number of `comparisons`.
+
+    The last one `expected` that many rows. Of all rows, `wrong` had a difference that the guarantee
+    does not permit, and `rows` are the first of them.
+    """
+
+    queries: Mapping[str, str]
+    comparisons: int
+    expected: int
+    wrong: int
+    rows: Sequence[DifferentRow]
+
+
 class AppSection(_Section, total=False):
     """Of the `inputs` that the program had to process, `arrived` are in the `required` outputs.
 
@@ -241,5 +265,6 @@ class AppSection(_Section, total=False):
     lost_by_kafka: int
     causes: Sequence[AppCause]
     cases: Sequence[CaseResult]
+    result: ResultSection
     settings: Mapping[str, Any]
     latencies: Sequence[Sequence[float]]

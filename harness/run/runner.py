@@ -96,14 +96,15 @@ class Runner:
         """Execute the run and return its sealed folder.
 
         Raises:
-            UsageError: no plan can be made, or the Kafka or client version does not exist.
-                Nothing was started and no folder was created.
+            UsageError: no plan can be made, a query is wrong, or the Kafka or client version does
+                not exist. Nothing was started and no folder was created.
             EnvironmentBroken: the versions could not be checked. Nothing was started.
             ClusterBroken: the cluster did not start, or was unhealthy before any fault.
             HealFailed: a fault could not be healed. The history is still sealed.
         """
         plan = self.run.plan_json(self.seed)
         reject_unknown_versions(self.run.cluster, self.run.client, say=self.progress.say)
+        getattr(self.run, "preflight", lambda: None)()
         run_dir = RunDir.create(self.store, scenario=self.run.name, seed=self.seed)
         write_atomically(run_dir.path / PLAN, plan)
         self._write_metadata(run_dir)

@@ -108,7 +108,7 @@ def verified(
     for path, story in paths.items():
         story.write(path)
 
-    def loaded(path: Path) -> LoadedRun:
+    def loaded(path: Path, *_: object) -> LoadedRun:
         # A folder has what a timeline is made from; a story has what came of it.
         made = load_run(path)
         if path not in paths:

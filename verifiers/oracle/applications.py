@@ -121,6 +121,39 @@ APPLICATIONS = (
         kinds=("", "divided", "undivided"),
     ),
     rule_set(
+        "app-result",
+        "The program's result differs from the one that the user's query expects.",
+        permitted(
+            "At-least-once processing may write a right row again.",
+            "repeated",
+            source=_SEMANTICS,
+            by="at-least-once",
+            given=_AT_LEAST_ONCE,
+        ),
+        undecided(
+            "The feed did not confirm some inputs of these rows, which may still have been stored.",
+            "unconfirmed",
+            source=_JOURNAL,
+        ),
+        undecided(
+            "They did not last for --app-stuck-after. Repeat the run with these queries.",
+            "unfinished",
+            source=_JOURNAL,
+        ),
+        _MAY_BE_KAFKA,
+        _MAY_BE_STORE.only_after(Cause.SERVICE_KILL),
+        busy_machine("missing", "too-low"),
+        forbidden(
+            "The queries agreed without a fault, and must agree again once the program has "
+            "caught up.",
+            source="docs/guides/results.md",
+        ),
+        kinds=(
+            *("unconfirmed", "repeated", "unfinished", "too-high", "too-low", "different"),
+            *("missing", "unexpected"),
+        ),
+    ),
+    rule_set(
         "app-disorder",
         "The program wrote the inputs of one key in another order.",
         undecided(

@@ -6,8 +6,11 @@ from dataclasses import replace
 
 from harness.core.app_advice import Symptom, advice_lines
 from harness.core.app_case import CASES
+from harness.core.app_queries import RESULT
 from harness.core.grouping import by_key
+from harness.core.verdict import Verdict
 from harness.journals.app import STOPPED
+from harness.journals.comparison import row_lines
 from harness.journals.verdict_sections import AppCause, CaseResult
 from verifiers.report import units
 from verifiers.report.model import RunRecord
@@ -22,7 +25,12 @@ _EFFECTS = {
     "app-duplicate": "repeated",
     "app-disorder": "out of order",
     "app-phantom": "passed on although never committed",
+    RESULT: "wrong",
 }
+KINDS_OF_ROWS = {
+    "too-high": "too high", "too-low": "too low", "different": "with other values",
+    "missing": "missing", "unexpected": "not expected", "repeated": "repeated",
+}  # fmt: skip
 _OWN_STOPS = {
     "heal": "when the run ended the case by sending SIGTERM to the added instance",
     "restart": "when the run killed the program to end its hang",
@@ -57,14 +65,17 @@ def _causes_in(record: RunRecord, case: CaseResult) -> list[AppCause]:
 def _effects(record: RunRecord, causes: Sequence[AppCause]) -> str:
     counts = Counter[str]()
     for cause in causes:
-        effect = cause["kind"] if cause["kind"] in ("hung", "vanished") else cause["anomaly"]
-        counts[effect] += cause["count"]
+        has_own_text = cause["anomaly"] == RESULT or cause["kind"] in ("hung", "vanished")
+        counts[cause["kind"] if has_own_text else cause["anomaly"]] += cause["count"]
     hangs = record.app.hangs if record.app and counts.pop("hung", 0) else ()
-    effects = [
-        f"{units.counted(n, 'input')} {_EFFECTS.get(name, name)}" for name, n in counts.items()
-    ]
+    effects = [_effect(name, count) for name, count in counts.items()]
     stills = [f"no work for {hang.still_s:.0f} s without exiting" for hang in hangs[:1]]
     return ", ".join([*stills, *effects])
+
+
+def _effect(name: str, count: int) -> str:
+    noun = "row" if name == RESULT or name in KINDS_OF_ROWS else "input"
+    return f"{units.counted(count, noun)} {(_EFFECTS | KINDS_OF_ROWS).get(name, name)}"
 
 
 def explanation(record: RunRecord) -> list[str]:
@@ -79,6 +90,11 @@ def explanation(record: RunRecord) -> list[str]:
     failed = [case for case in cases(record) if case["state"] == "failed"]
     for advice, own in by_key(failed, lambda case: _advice_in(record, case)).items():
         lines += [*(line for case in own for line in _failure(record, case)), *advice]
+    if rest := unexplained(record, [c for c in _forbidden(record) if c["anomaly"] == RESULT]):
+        lines += [f"After the random faults: {_effects(record, rest)}.", *_advice(record, rest)]
+    if (result := record.report.app.get("result")) and record.report.verdict is not Verdict.VALID:
+        # They are those of the first failure.
+        lines[1:1] = [f"  {line}." for line in row_lines(result["rows"])]
     unconfirmed = dict(_unconfirmed(record))
     lines += [f"Case {name} is unconfirmed: {text}." for name, text in unconfirmed.items()]
     return lines + _again(record, [*(case["name"] for case in failed), *unconfirmed])
@@ -108,7 +124,7 @@ def _unconfirmed(record: RunRecord) -> Iterator[tuple[str, str]]:
     for case, result in zip(record.app.cases if record.app else (), cases(record), strict=False):
         if result["state"] == "not reached" and case.suspected:
             counts = case.suspected.items()
-            seen = (f"{units.counted(n, 'input')} {_EFFECTS[name]}" for name, n in counts)
+            seen = (_effect(name, count) for name, count in counts)
             yield case.name, f"the run saw {', '.join(seen)}"
         elif result["state"] == "not reached" and case.faults and case.reason == STOPPED:
             yield case.name, case.reason

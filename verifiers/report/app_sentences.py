@@ -4,10 +4,11 @@ from collections import Counter
 
 from harness.core.app import FEED, AppSpec
 from harness.core.app_outputs import output_text, rule_text
+from harness.core.app_queries import RESULT
 from harness.journals.verdict import AnomalyFinding
 from harness.journals.verdict_sections import AppCause, AppSection
 from verifiers.report import units
-from verifiers.report.app_checklist import explanation, unexplained
+from verifiers.report.app_checklist import KINDS_OF_ROWS, explanation, unexplained
 from verifiers.report.model import RunRecord
 
 _OF_INPUTS = {
@@ -32,6 +33,11 @@ def lead(record: RunRecord, name: str, finding: AnomalyFinding) -> str:
     if record.app and list(finding.kinds) == ["hung"]:
         times = f" {finding.count:,} times" * (finding.count > 1)
         return f"The program stopped working{times}, without exiting."
+    if record.app and name == RESULT:
+        wrong = units.counted(record.report.app["result"]["wrong"], "wrong row")
+        kinds = " or ".join(KINDS_OF_ROWS.get(kind, kind) for kind in finding.kinds)
+        inputs = _inputs(record.app.spec, record.report.app["inputs"])
+        return units.visible(f"The result of {inputs} had {wrong} ({kinds}).")
     if record.app is None or name not in _OF_INPUTS or "output-lost" in finding.kinds:
         return ""
     spec = record.app.spec
@@ -52,6 +58,11 @@ def valid_lead(record: RunRecord, faults: str) -> str:
         return ""
     spec, section = record.app.spec, record.report.app
     arrived, total = section.get("arrived", 0), section.get("inputs", 0)
+    if result := section.get("result"):
+        rows = units.counted(result["expected"], "row")
+        return units.visible(
+            f"The result of {_inputs(spec, total)} was right under {faults}: {rows}."
+        )
     share = "All" if arrived == total else f"{units.count(arrived)} of"
     once = " exactly once" if spec.guarantee == "exactly-once" and arrived == total else ""
     order = " in order" if spec.ordered else ""
@@ -76,6 +87,7 @@ def causes(record: RunRecord) -> list[str]:
     for cause in record.report.app.get("causes", ()):
         if cause["kind"] == "pending":
             pending[str(cause.get("pending_in"))] += cause["count"]
+    own = [cause for cause in own if cause["anomaly"] != RESULT]
     others = [_cause(cause, is_only=len(own) == 1) for cause in unexplained(record, own)]
     lines = [*explanation(record), *others[:_MAX_CAUSES]]
     lines += [
@@ -93,6 +105,11 @@ def _causes_of(record: RunRecord, name: str, finding: AnomalyFinding) -> list[Ap
 def notes(record: RunRecord) -> list[str]:
     """Return what a reader must know about the program's outputs and topics."""
     lines = _output_rule(record)
+    if result := record.report.app.get("result"):
+        queries = result["queries"].items()
+        lines += [
+            units.visible(f"app-{name}: {' '.join(sql.split())}.", 1000) for name, sql in queries
+        ]
     if record.app and (single := record.app.unreplicated):
         kinds = {
             "Kafka can lose their records": single.topics,
@@ -154,6 +171,8 @@ def counts(section: AppSection) -> tuple[str, ...]:
     figures: dict[str, object] = dict(section)
     return (
         units.counted(section.get("inputs", 0), "input"),
-        f"{units.count(section.get('arrived', 0))} in the output",
+        units.counted(section["result"]["comparisons"], "comparison")
+        if "result" in section
+        else f"{units.count(section.get('arrived', 0))} in the output",
         *(f"{count:,} {what}" for key, what in optional.items() if (count := figures.get(key))),
     )

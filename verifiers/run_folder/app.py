@@ -13,6 +13,7 @@ from harness.journals.app import (
     AppBaseline,
     AppCase,
     AppCommits,
+    AppCompared,
     AppEvent,
     AppHang,
     AppPending,
@@ -52,6 +53,7 @@ class AppRecord:
     awaited: AppAwaited | None = None
     read: OutputsRead | None = None
     unreplicated: Unreplicated | None = None
+    comparisons: Sequence[AppCompared] = ()
 
     @classmethod
     def of(cls, spec: AppSpec, events: Sequence[AppEvent]) -> "AppRecord":
@@ -73,6 +75,7 @@ class AppRecord:
             awaited=next(iter(every(AppAwaited)), None),
             read=next(iter(every(OutputsRead)), None),
             unreplicated=next(iter(every(Unreplicated)), None),
+            comparisons=every(AppCompared),
         )
 
     @property

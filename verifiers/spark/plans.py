@@ -36,6 +36,11 @@ def keep(frame: DataFrame) -> DataFrame:
     return _KeptFrame(rows, frame.sparkSession, frame.unpersist)
 
 
+def in_session(session: SparkSession, frame: DataFrame) -> DataFrame:
+    """Return a frame of another session of the same application as one of `session`."""
+    return DataFrame(_planned(session.range(0), frame._jdf.queryExecution().analyzed()), session)
+
+
 def known_size(frame: DataFrame) -> int | None:
     """Return the number of rows of a frame that `keep` has computed; None for any other frame."""
     return frame.size if isinstance(frame, _KeptFrame) else None

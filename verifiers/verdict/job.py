@@ -10,6 +10,7 @@ from tempfile import TemporaryDirectory
 
 from pyspark.sql import SparkSession
 
+from harness.core.app_queries import Queries
 from harness.core.errors import (
     KafkaChaosError,
     UsageError,
@@ -66,16 +67,19 @@ def verify_all(
     master: str | None = None,
     say: Say | None = None,
     exact: bool = False,
+    queries: Queries | None = None,
 ) -> tuple[Report | KafkaChaosError, ...]:
     """Return the verdicts of several runs in order. The arguments are those of `verify`.
 
     A run that cannot be verified gets its error instead, and only EnvironmentBroken is raised.
+    `queries` replace those of the runs.
     """
     progress = say or _LOG.info
     results: dict[int, Report | KafkaChaosError] = {}
     ready: dict[int, LoadedRun] = {}
     for number, run_dir in enumerate(run_dirs):
-        result = result_or_error(f"{run_dir} cannot be read as a run", partial(load_run, run_dir))
+        load = partial(load_run, run_dir, queries)
+        result = result_or_error(f"{run_dir} cannot be read as a run", load)
         if isinstance(result, KafkaChaosError):
             results[number] = result
         else:

@@ -5,6 +5,8 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
+from harness.core.app_queries import Queries
+from harness.core.errors import UsageError
 from harness.core.grouping import by_key
 from harness.history.seal import seal
 from harness.journals.final_read import read_ends
@@ -42,9 +44,9 @@ class LoadedRun:
     circumstances: Circumstances
 
 
-def load_run(run_dir: Path) -> LoadedRun:
+def load_run(run_dir: Path, queries: Queries | None = None) -> LoadedRun:
     """Load a run, sealing its raw history first if necessary. Errors are those of `read_run`."""
-    run = read_run(run_dir)
+    run = _with_queries(read_run(run_dir), queries) if queries else read_run(run_dir)
     if (run.path / "history" / "raw").is_dir():
         seal(run.path)
         run = replace(run, ends=read_ends(run.path))
@@ -72,6 +74,18 @@ def load_run(run_dir: Path) -> LoadedRun:
         windows=windows,
         circumstances=replace(circumstances, last_known_led=bool(events.last_known_leaders)),
     )
+
+
+def _with_queries(run: RunInput, given: Queries) -> RunInput:
+    if run.app is None or run.app.spec.queries is None:
+        raise UsageError(
+            f"{run.path} has no tables to query, because it ran without --app-expect and "
+            "--app-where."
+        )
+    spec = replace(run.app.spec, queries=given.completed_by(run.app.spec.queries))
+    if given.where and not spec.stated_rule:
+        raise UsageError("With several outputs, --app-where needs a run with --app-require.")
+    return replace(run, app=replace(run.app, spec=spec))
 
 
 def _trusted_ceilings(

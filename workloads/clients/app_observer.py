@@ -4,12 +4,14 @@ During the run it records when each id arrives. Started with `is_final`, it read
 from its beginning. It reports `problem`, which is empty if the last read was complete.
 """
 
+import hashlib
+import os
 import shlex
 import shutil
 import subprocess
 import time
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -49,6 +51,7 @@ class ObserverSettings(ClientSettings):
         stall_s, log_ends: as for a reader; the latter is by topic.
         earlier_history: for the final read, the history of the observer.
         usual_error_lines: how many lines a successful dump writes to stderr.
+        latest_file: it gets each complete dump, and the history only the fact that it has changed.
     """
 
     outputs: list[str]
@@ -59,6 +62,7 @@ class ObserverSettings(ClientSettings):
     log_ends: dict[str, dict[str, int]] = field(default_factory=dict)
     earlier_history: str | None = None
     usual_error_lines: int = 0
+    latest_file: str | None = None
 
 
 class OutputRecorder(RawRecorder):
@@ -156,6 +160,7 @@ class Dump:
         self.usual_error_lines: int | None = None
         self.vanished, self._began_ns = 0, 0
         self._present: set[int] = set()
+        self._digest, self._size = hashlib.blake2b().digest(), 0
         earlier = read_frames(Path(settings.earlier_history)) if settings.earlier_history else ()
         self._seen = Counter[int](
             value
@@ -169,8 +174,14 @@ class Dump:
         own, known, began_ns = self._settings, len(self._seen), time.monotonic_ns()
         with TemporaryFile() as lines:
             problem, errors = self._execute(own.command or "", lines, control)
+            if own.latest_file and not own.is_final:
+                return problem or self._keep(
+                    Path(own.latest_file), lines, errors, began_ns, control
+                )
             if own.is_final and not problem and (lacking := self._count_lacking(lines)):
-                reason = self._hidden_failure(errors, control) if is_last_try else "It is repeated."
+                reason = "It is repeated."
+                if is_last_try:
+                    reason = self._hidden_failure(errors, control, self._count_lacking)
                 problem = reason and f"The dump lacks {lacking:,} ids that it had before. {reason}"
             lines.seek(0)
             printed = Counter[int]()
@@ -183,6 +194,26 @@ class Dump:
             count, usual = len(errors.splitlines()), self.usual_error_lines
             self.usual_error_lines = count if usual is None else min(count, usual)
         return problem
+
+    def _keep(
+        self, file: Path, lines: IO[bytes], errors: bytes, began_ns: int, control: Control
+    ) -> str:
+        """Store a dump, and record a change. Its offset is when the dump before it began."""
+        lines.seek(0)
+        content = lines.read()
+        if len(content) < self._size and (
+            problem := self._hidden_failure(
+                errors, control, lambda again: again.tell() < self._size
+            )
+        ):
+            return f"The dump lacks rows that it had before. {problem}"
+        file.with_suffix(".draft").write_bytes(content)
+        os.replace(file.with_suffix(".draft"), file)
+        if (digest := hashlib.blake2b(content).digest()) != self._digest:
+            self._recorder.output((self._settings.outputs[0], 0, self._began_ns), [], None, None)
+            self.usual_error_lines = len(errors.splitlines())
+        self._digest, self._size, self._began_ns = digest, len(content), began_ns
+        return ""
 
     def _compare(self, present: set[int], began_ns: int) -> None:
         """Record the ids that have vanished. The offset is when the dump that had them began."""
@@ -213,9 +244,11 @@ class Dump:
         printed = (value for line in lines for value in self._recorder.finder.in_text(line))
         return len(self._seen.keys() - printed)
 
-    def _hidden_failure(self, errors: bytes, control: Control) -> str:
+    def _hidden_failure(
+        self, errors: bytes, control: Control, lacks_rows: Callable[[IO[bytes]], object]
+    ) -> str:
         """Return any sign that a command failed, although the shell's status was 0."""
-        if len(errors.splitlines()) > self._settings.usual_error_lines:
+        if len(errors.splitlines()) > (self.usual_error_lines or self._settings.usual_error_lines):
             return f"Its command printed: {_end_of(errors)}"
         if not shutil.which("bash"):
             return ""
@@ -225,7 +258,8 @@ class Dump:
         )
         with TemporaryFile() as lines:
             problem, _ = self._execute(strict, lines, control)
-            return problem or ("" if self._count_lacking(lines) else "A later dump had them.")
+            lines.seek(0, os.SEEK_END)
+            return problem or ("" if lacks_rows(lines) else "A later dump had them.")
 
     def _take(self, number: int, line: bytes, printed: Counter[int]) -> None:
         """`printed` counts the lines of this dump by id, so that a repeat is recorded too."""

@@ -83,6 +83,22 @@ APP_FLAGS = (
         "'dump,invoices|dead'. Default: what the program does in a calm period.",
         metavar="OUTPUT,…",
     ),
+    Flag(
+        "app_expect",
+        "A query on the inputs that gives the right result; see docs/guides/results.md.",
+        metavar="SQL",
+    ),
+    Flag("app_actual", "A query on the outputs that must give the same rows.", metavar="SQL"),
+    Flag(
+        "app_where",
+        "Instead of both queries, for a filter: exactly the inputs that match must come out.",
+        metavar="CONDITION",
+    ),
+    Flag(
+        "app_close_windows",
+        "Before each comparison, send inputs whose event time is this much later.",
+        field="app_close_windows_s",
+    ),
     Flag("guarantee", "How often each input must reach the output. Default: at-least-once."),
     Flag(
         "app_cases",

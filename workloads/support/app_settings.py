@@ -9,6 +9,7 @@ from urllib.parse import urlsplit
 
 from harness.app_records.numbers import UNUSED_PRODUCER
 from harness.app_records.templates import (
+    EVENT_TIMES,
     has_id,
     is_function,
     placeholders_in,
@@ -28,8 +29,10 @@ from harness.core.app import (
 from harness.core.app_dependencies import AUTO_ENDPOINT, require_error_status
 from harness.core.app_formats import DEFAULT_KEY, DEFAULT_RECORD, AppFormats, AppSetup, InputFormat
 from harness.core.app_outputs import parse_rule
+from harness.core.app_queries import Queries, table_name
 from harness.core.command_secrets import hide_passwords
 from harness.core.errors import UsageError
+from harness.core.event_clock import EventClock
 from harness.processes.launchers import launcher_in
 from workloads.support.load import Load
 
@@ -83,6 +86,10 @@ class AppSettings(Load):
     app_outage_s: float | None = None
     app_liveness_s: float | None = None
     fail_fast: bool = False
+    app_expect: str | None = None
+    app_actual: str | None = None
+    app_where: str | None = None
+    app_close_windows_s: float | None = None
 
     def __post_init__(self) -> None:
         self.reject_beyond(app_instances=(1, _MAX_INSTANCES), partitions=(1, KEYS))
@@ -91,7 +98,8 @@ class AppSettings(Load):
             raise UsageError("An application needs a --rate above 0 records/s.")
         if min(self.app_ready_within_s, self.app_stuck_after_s) <= 0:
             raise UsageError("--app-ready-within and --app-stuck-after must be above 0 s.")
-        for flag, seconds in (("outage", self.app_outage_s), ("liveness", self.app_liveness_s)):
+        for flag in ("outage", "liveness", "close-windows"):
+            seconds = getattr(self, f"app_{flag.replace('-', '_')}_s")
             if seconds is not None and seconds <= 0:
                 raise UsageError(f"--app-{flag} must be above 0 s.")
         if self.record_size_bytes != Load().record_size_bytes:
@@ -148,7 +156,9 @@ class AppSettings(Load):
     def formats(self) -> AppFormats:
         inputs = {topic: self._format_of(topic) for topic in self.input_topics or (FEED,)}
         schemas = dict.fromkeys(inputs, self.app_schema) if self.app_schema else {}
+        used = placeholders_in(*(text for own in inputs.values() for text in own.templates))
         return AppFormats(
+            clock=EventClock() if self.app_close_windows_s or used & set(EVENT_TIMES) else None,
             inputs=inputs,
             schemas=schemas | dict(self.app_topic_schema),
             producers=self.producers * len(self._numbered_inputs()),
@@ -205,6 +215,8 @@ class AppSettings(Load):
             spread_inputs=tuple(
                 topic for topic in inputs if placeholders_in(self._format_of(topic).key) - {"key"}
             ),
+            queries=Queries.given(self.app_expect, self.app_actual, self.app_where),
+            close_windows_s=self.app_close_windows_s,
         )
 
     @property
@@ -264,11 +276,35 @@ class AppSettings(Load):
             if url and not _is_address(url):
                 raise UsageError(f"{flag} {url} is not a URL such as http://host:8080/path.")
 
+    def _check_queries(self) -> None:
+        """Raise UsageError unless the other settings fit the presence of queries."""
+        spec = self.application
+        if self.app_close_windows_s and not self.app_expect:
+            raise UsageError("--app-close-windows needs --app-expect and --app-actual.")
+        if spec.queries is None:
+            return
+        spec.queries.check()
+        if self.guarantee == "at-most-once":
+            raise UsageError("Queries state what must come out, so at-most-once cannot apply.")
+        if self.app_expect and (self.app_ordered or self.app_require):
+            raise UsageError(
+                "--app-ordered and --app-require follow ids. With --app-expect, leave them out, "
+                "and let the queries state the order and the outputs."
+            )
+        if self.app_where and not spec.stated_rule:
+            raise UsageError("With several outputs, --app-where needs --app-require.")
+        names = [table_name(name).lower() for name in spec.tables]
+        for name in (name for name in names if names.count(name) > 1):
+            raise UsageError(f"A query could not tell the two tables named {name} apart.")
+
     def check_records(self) -> None:
         """Raise UsageError unless the settings of the records fit the inputs and each other."""
+        self._check_queries()
         formats = self.formats
         first = next(iter(formats.inputs.values()))
-        if not has_id(*first.templates):
+        # A feed command confirms an input by its id.
+        needs_id = not self.app_expect or (self.app_feed and not self.feed_url)
+        if needs_id and not has_id(*first.templates):
             raise UsageError(
                 "--app-record must contain {id}, {uuid} or {number}, unless --app-key or "
                 f"--app-header does: write a template such as '{DEFAULT_RECORD}'. With several "

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from functools import partial
 
 from harness.campaigns.shared.early_spark import EarlySpark
+from harness.core.app_queries import Queries
 from harness.core.errors import KafkaChaosError
 from harness.core.progress import Progress
 from harness.core.verdict import Verdict
@@ -65,9 +66,12 @@ def verify_and_report(
     master: str | None = None,
     progress: Progress | None = None,
     exact: bool = False,
+    queries: Queries | None = None,
 ) -> RunResult:
     """Verify one run folder. Unlike the batch function below, this raises its error."""
-    (result,) = verify_and_report_all([run_dir], master=master, progress=progress, exact=exact)
+    (result,) = verify_and_report_all(
+        [run_dir], master=master, progress=progress, exact=exact, queries=queries
+    )
     if isinstance(result, KafkaChaosError):
         raise result
     return result
@@ -79,6 +83,7 @@ def verify_and_report_all(
     master: str | None = None,
     progress: Progress | None = None,
     exact: bool = False,
+    queries: Queries | None = None,
 ) -> tuple[RunResult | KafkaChaosError, ...]:
     """Verify run folders together, write their verdicts and reports, and return results or errors.
 
@@ -91,7 +96,8 @@ def verify_and_report_all(
     # A run with missing evidence is not verified, so that it keeps the verdict that it has.
     refused = {run_dir: error for run_dir in run_dirs if (error := _why_unverifiable(run_dir))}
     paths = [run_dir.path for run_dir in run_dirs if run_dir not in refused]
-    reports = iter(verify_all(paths, master=master, say=progress.say, exact=exact) if paths else ())
+    verify = partial(verify_all, master=master, say=progress.say, exact=exact, queries=queries)
+    reports = iter(verify(paths) if paths else ())
     log.info("verified in %.1f s", (time.monotonic_ns() - begin_ns) / 1e9)
     results: list[RunResult | KafkaChaosError] = []
     for run_dir in run_dirs:

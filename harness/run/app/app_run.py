@@ -11,10 +11,14 @@ from harness.core.scenario import Scenario
 from harness.core.schedule import Checklist
 from harness.core.workload_hooks import workload_hooks
 from harness.run.app.checklist import run_checklist
+from harness.run.app.comparer import check_queries
 from harness.run.app.session import AppSession
 from harness.run.context import RunContext
 from harness.run.nemesis import plan
 from harness.run.scenario_run import ScenarioRun
+
+_CHECKED: set[str] = set()
+"""Checking queries starts Spark, so a campaign does it once for the same settings."""
 
 
 def run_of(scenario: Scenario) -> ScenarioRun:
@@ -32,6 +36,12 @@ class AppRun(ScenarioRun):
     def described(self) -> Mapping[str, Any]:
         # A dataclass with slots is recreated, which breaks `super()` without arguments.
         return {**ScenarioRun.described(self), "app": self.spec}
+
+    def preflight(self) -> None:
+        if self.spec.queries and (setup := workload_hooks(self.scenario.workload).app_setup_plan):
+            if (settings := repr((self.spec, setup.formats))) not in _CHECKED:
+                check_queries(self.spec, setup.formats)
+            _CHECKED.add(settings)
 
     def _apply_load(self, context: RunContext) -> None:
         scenario, steps = self.scenario, plan(self.scenario, context.seed)

@@ -124,7 +124,7 @@ class ChecklistRun:
         first = next((each for each in self._cases if each.case.is_first), None)
         clients, suspicion = scenario.workload.clients(scenario.contract), Suspicion(app, from_ns)
         skipped = active = None
-        if first and app.routes.ports and app.spec.input != FEED:
+        if first and app.routes.ports and app.spec.input != FEED and not app.results:
             gate = app.watch.block_commits()
             try:
                 app.launch(clients)
@@ -265,9 +265,23 @@ class ChecklistRun:
             tried.services += [service] if service else []
             missed = self._obstacle or self._reach(tried)
             if missed or app.stop.is_set():
+                self._compare(case.name)
                 return "not reached", STOPPED if app.stop.is_set() else missed
+        problem = self._compare(case.name)
         self._times_s.append(max(0.0, time.monotonic() - begin_s - waits_s))
-        return "reached", ""
+        return "not reached" if problem else "reached", problem
+
+    def _compare(self, after: str) -> str:
+        """Compare the results of any queries, and move the boundary; return a problem, or ""."""
+        results = self._app.results
+        if results is None or self._obstacle or self._app.stop.is_set():
+            return ""
+        results.compare()
+        self._boundary_ns = time.monotonic_ns()
+        problem = " ".join(results.compared.problems) or results.latest.error
+        if problem or not self._app.await_caught_up(self._boundary_ns):
+            self._obstacle = f"the program did not catch up after {after}"
+        return problem and f"its result was not compared. {problem}"
 
     def _reach(self, tried: _Tried) -> str:
         """Repeat the attempt until it does not miss; return why the last one did, or ""."""
@@ -342,13 +356,14 @@ class ChecklistRun:
             )
             return
         # A loss may continue until the program is back, so the boundary comes after that.
-        for _ in range(2):
+        for _ in range(1 if app.results else 2):
             self._boundary_ns = time.monotonic_ns()
             if not app.await_caught_up(self._boundary_ns):
                 stalled = f"the program did not catch up after {after}"
                 self._obstacle = "" if app.stop.is_set() else stalled
                 return
-        self._await_stragglers()
+        if not app.results:
+            self._await_stragglers()
 
     def _await_stragglers(self) -> None:
         """Parallel workers may still hold earlier inputs, which the next case could lose."""

@@ -12,11 +12,11 @@ from harness.core.wait import occurs, pause
 from harness.journals.app import AppBaseline
 from harness.run.app.ledger import Input, Ledger
 
-_CALM_S = 5.0
+CALM_S = 5.0
 """At the default rate, the inputs of this time have every key twice."""
 _SETTLE_S = 8.0
 """How long one output may lag behind another. A relay often polls its outbox every 5 s."""
-_LOST_S = 35.0
+LOST_S = 35.0
 """How long to wait for inputs that the program has worked past. Streams commits every 30 s."""
 
 
@@ -60,7 +60,7 @@ def observe_control(
         UsageError: it is unclear which outputs are required.
     """
     from_ns = time.monotonic_ns()
-    pause(_CALM_S, stop)
+    pause(CALM_S, stop)
     until_ns = time.monotonic_ns()
     is_past = await_past(until_ns)
     inputs = ledger.sent_between(from_ns, until_ns)
@@ -123,6 +123,6 @@ def _settle(
     # A user who has raised the limit expects long delays.
     is_raised = spec.stuck_after_s > STUCK_AFTER_S
     occurs(
-        is_settled, timeout_s=spec.stuck_after_s if is_raised else min(spec.stuck_after_s, _LOST_S),
+        is_settled, timeout_s=spec.stuck_after_s if is_raised else min(spec.stuck_after_s, LOST_S),
         stop=stop, what="the inputs of the calm period to reach all of their outputs",
     )  # fmt: skip

@@ -19,6 +19,7 @@ from harness.core.app import KEY_BURST, KEYS, AppSpec, key_of
 from harness.core.app_outputs import OutputRule, bits_of
 from harness.core.op import OpType, producer_of
 from harness.history.format import SEND_TYPES, read_frames
+from harness.journals.app import AppEvent
 
 _OK = SEND_TYPES.index(OpType.OK)
 
@@ -90,6 +91,9 @@ class Ledger:
     def follow(self, files: Iterable[Path]) -> None:
         with self._lock:
             self._positions |= dict.fromkeys(files, 0)
+
+    def note(self, event: AppEvent) -> None:
+        """Take a line of the journal. Ids show the progress without them."""
 
     def refresh(self) -> None:
         """Read what the clients have recorded since the last call."""

@@ -3,20 +3,16 @@
 import time
 from collections.abc import Iterator, Sequence
 
-from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, TopicPartition
-
 from harness.app_records.finder import IdFinder
-from harness.cluster.admin import CLIENT_CONFIG, Admin
+from harness.cluster.admin import Admin
 from harness.core.app import AppSpec
 from harness.core.errors import ClusterBroken
 from harness.core.grouping import by_key
-from harness.core.wait import wait_until
 from harness.journals.app import AppPending, Unreplicated
+from harness.run.app.topic_reader import TopicReader
 from harness.run.context import RunContext
 
-_READ_S = 120.0
 _METADATA_S = 15.0
-_POLL_RECORDS, _POLL_S = 5_000, 0.1
 
 
 class OtherTopics:
@@ -85,26 +81,12 @@ class OtherTopics:
         self, topic: str, numbers: Sequence[int], finder: IdFinder
     ) -> list[tuple[int, int, int]]:
         """Return the partition, offset and value of each id in a topic."""
-        context, unread, records = self._context, set(numbers), list[tuple[int, int, int]]()
-        own = {"group.id": "kafka-chaos", "enable.auto.commit": False, "enable.partition.eof": True}
-        consumer = Consumer({**CLIENT_CONFIG, **context.cluster.access.config(), **own})
-
-        def is_read() -> bool:
-            for message in consumer.consume(_POLL_RECORDS, _POLL_S):
-                partition, offset = message.partition() or 0, message.offset() or 0
-                if (error := message.error()) is None:
-                    values = finder.in_record(message)
-                    records.extend((partition, offset, value) for value in values)
-                elif error.code() == KafkaError._PARTITION_EOF:
-                    unread.discard(partition)
-            return not unread
-
-        try:
-            consumer.assign([TopicPartition(topic, n, OFFSET_BEGINNING) for n in numbers])
-            wait_until(
-                is_read, timeout_s=_READ_S, interval_s=0, stop=context.stop,
-                what=f"the end of the topic {topic}",
-            )  # fmt: skip
-        finally:
-            consumer.close()
+        reader, known = TopicReader(topic, self._context), self._context.cluster.log_ends(topic)
+        records = [
+            (message.partition() or 0, message.offset() or 0, value)
+            for message in reader.read({number: known.get(number, 1 << 62) for number in numbers})
+            for value in finder.in_record(message)
+        ]
+        if reader.stalled:
+            raise ClusterBroken(f"The topic {topic} could not be read to its end.")
         return records

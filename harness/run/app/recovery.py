@@ -47,14 +47,18 @@ class Recovery:
         spec, end_s = self.app.spec, time.monotonic() + limit_s
         still_s = max(spec.liveness_s or spec.stuck_after_s, self.app.startup_s)
         if self._is_hung(is_recovered, still_s, end_s):
-            self.hangs += 1
-            self.say(f"The program has done no work for {still_s:.0f} s, and is restarted.")
-            self.record(AppHang(time_ns=time.monotonic_ns(), still_s=round(still_s, 1)))
-            self.instances.restart()
+            self.restart(still_s)
             self._is_hung(is_recovered, max(spec.stuck_after_s, self.app.startup_s), end_s)
         if has_recovered := is_recovered():
             self._recovered_s = time.monotonic()
         return has_recovered
+
+    def restart(self, still_s: float) -> None:
+        """End a hang that has lasted for a time."""
+        self.hangs += 1
+        self.say(f"The program has done no work for {still_s:.0f} s, and is restarted.")
+        self.record(AppHang(time_ns=time.monotonic_ns(), still_s=round(still_s, 1)))
+        self.instances.restart()
 
     def _is_hung(self, is_recovered: Callable[[], bool], still_s: float, end_s: float) -> bool:
         """Wait for the condition. Return True if instead the program stays up and is still."""

@@ -6,6 +6,7 @@ import time
 from collections import Counter
 from collections.abc import Callable, Sequence
 from dataclasses import asdict, replace
+from datetime import UTC, datetime
 
 from harness.app_records.finder import IdFinder
 from harness.app_records.render import Renderer
@@ -16,10 +17,12 @@ from harness.core.app_formats import AppSetup
 from harness.core.app_outputs import rule_text
 from harness.core.app_traffic import Traffic
 from harness.core.errors import KafkaChaosError, UsageError
+from harness.core.event_clock import EventClock
 from harness.core.wait import StopOf, occurs, pause
 from harness.core.workload import ClientSpec
 from harness.journals.app import (
     APP_EVENTS,
+    AppEvent,
     AppPending,
     AppProgress,
     AppReady,
@@ -38,7 +41,9 @@ from harness.run.app.final_read import read_outputs
 from harness.run.app.instances import InstanceSet
 from harness.run.app.ledger import Input, Ledger
 from harness.run.app.other_topics import OtherTopics
+from harness.run.app.progress import ProgressLedger
 from harness.run.app.recovery import Recovery
+from harness.run.app.results import ResultWatch
 from harness.run.app.surroundings import Surroundings
 from harness.run.app.throttle import Throttle
 from harness.run.app.traffic import TrafficWatch
@@ -73,6 +78,7 @@ class AppSession:
         control_failure: why no fault may follow the control; empty if they may.
         is_stalled: it did not catch up in the latest wait of `await_caught_up`.
         has_other_lanes: operations or dense faults run beside its recovery, so it cannot be judged.
+        results: None unless the user has given queries.
     """
 
     def __init__(
@@ -86,9 +92,11 @@ class AppSession:
         (self._folder / "state").mkdir(parents=True)
         context.spoils_cluster = True
         around = self._around = Surroundings(spec, setup, context, self._folder)
-        self.endpoint, self._formats = around.endpoint, setup.formats
+        clock = setup.formats.clock and EventClock.starting(datetime.now(UTC))
+        self.endpoint = around.endpoint
+        self._formats = replace(setup.formats, seed=context.seed, clock=clock)
         self._journal = APP_EVENTS.open(context.run_dir.path)
-        self.record = self._journal.append
+        self.ledger = ProgressLedger(spec) if spec.queries else Ledger(spec)
         admin, runtime = Admin(context.cluster.access), around.runtime
         self._commits = CommitWatch(context.cluster.access, admin, spec, self.record)
         self._other_topics = OtherTopics(spec, context, admin)
@@ -101,7 +109,6 @@ class AppSession:
         self._connections = None
         if isinstance(runtime, CommandRuntime) and (brokers := admin.addresses()):
             self._connections = ConnectionWatch(runtime.pids, brokers.values())
-        self.ledger = Ledger(spec)
         self._throttle = Throttle(spec, self.ledger)
         self.recovery = Recovery(
             app=self, instances=self.instances, ledger=self.ledger, throttle=self._throttle,
@@ -115,6 +122,18 @@ class AppSession:
         self._has_been_idle = self._lacks_partition = False
         context.at_end.append(self._close)
         self._prepare()
+        self.results: ResultWatch | None = None
+        if isinstance(self.ledger, ProgressLedger):
+            self.results = ResultWatch(
+                app=self, context=context, formats=self._formats, ledger=self.ledger,
+                recovery=self.recovery, endpoint=self.endpoint, record=self.record,
+                dump_problem=lambda: self._dump.counts.get("problem", "") if self._dump else "",
+            )  # fmt: skip
+            context.at_end.append(self.results.close)
+
+    def record(self, event: AppEvent) -> None:
+        self._journal.append(event)
+        self.ledger.note(event)
 
     def _prepare(self) -> None:
         context, url = self._context, self._around.registry_url
@@ -167,7 +186,10 @@ class AppSession:
             "app_formats": asdict(self._formats),
             **(self._around.feed_settings(self._setup.feed_url) if self._setup.feed_url else {}),
         }
-        return self._context.start_clients([client.with_settings(**shared) for client in clients])
+        clients = [client.with_settings(**shared) for client in clients]
+        return self._context.start_clients(
+            list(map(self.results.prepared, clients)) if self.results else clients
+        )
 
     def finish_start(self, *, is_hit: bool) -> None:
         """Run the control, and prepare for the faults. `is_hit` means that some are faults on it.
@@ -180,7 +202,7 @@ class AppSession:
             self.ledger.has_begun_everywhere, timeout_s=_ALL_PARTITIONS_S,
             stop=context.stop, what="the program to process every partition",
         )  # fmt: skip
-        if (silent := self.ledger.silent_inputs()) and not context.stop.is_set():
+        if (silent := self.ledger.silent_inputs()) and not (self.results or context.stop.is_set()):
             raise UsageError(
                 f"No id of {', '.join(silent)} reached {self.spec.output_names}. For reference "
                 "data, give the topic a template without an id. For a join by id, use --app-joined."
@@ -327,7 +349,7 @@ class AppSession:
             pause(min(_LATE_INSTANCE_S, 1 + self.startup_s / 2), context.stop)
             self.await_members()
         context.progress.say("Control: a calm period, without any fault")
-        control = observe_control(
+        control = self.results.control() if self.results else observe_control(
             self.spec, ledger, self.stop, await_past=self.await_caught_up,
             count_lost=self._count_lost,
         )  # fmt: skip
@@ -340,8 +362,11 @@ class AppSession:
             if self.may_be_launcher():
                 probes.reject_launcher(self, ledger)
             self._commits.list_groups()
-            groups, is_repeated = self.traffic().profile.groups, probes.repeats_inputs(control)
-            probes.reject_redundant_instances(self, ledger, groups, is_repeated=is_repeated)
+            profile = self.traffic().profile
+            # Without ids, only a group that assigns the partitions rules repeats out.
+            may_repeat = self.results and self.spec.input != FEED and not profile.is_member
+            is_repeated = bool(may_repeat) or probes.repeats_inputs(control)
+            probes.reject_redundant_instances(self, ledger, profile.groups, is_repeated=is_repeated)
         return control
 
     def _count_lost(self, missing: dict[int, Input]) -> int:
@@ -413,13 +438,19 @@ class AppSession:
         def await_working() -> bool:
             serves = cluster_serves()
             if serves and not (context.ended_early or control.lost):
-                catch_up.await_due()
+                (self.results.end_input if self.results else catch_up.await_due)()
             return serves
 
-        def finish() -> None:
+        def await_rest() -> list[str]:
+            if self.results:
+                self.record(self.results.finish())
+                return []
             awaited = catch_up.end_with(control.baseline) if control.lost else catch_up.await_rest()
             self.record(awaited)
-            problems = self._record_pending() if awaited.outcome in ("quiet", "stalled") else []
+            return self._record_pending() if awaited.outcome in ("quiet", "stalled") else []
+
+        def finish() -> None:
+            problems = await_rest()
             self.record(AppSeen(time_ns=time.monotonic_ns(), profile=self.traffic().profile))
             self.record(self._other_topics.unreplicated())
             problems += self.endpoint.problems() if self.endpoint else []

@@ -4,12 +4,15 @@ from collections import Counter
 
 from harness.core.app_advice import Symptom, advice_lines
 from harness.core.app_case import Case
+from harness.core.app_queries import RESULT
+from harness.journals.comparison import row_lines
 from harness.run.app.session import AppSession
 
 _EFFECTS = {
     ("app-stuck", "hung"): "the program stopped working",
     ("app-missing", "vanished"): "stored inputs that have vanished: {:,}",
     ("app-missing", ""): "inputs missing so far: {:,}",
+    (RESULT, ""): "rows that differ: {:,}",
     ("app-duplicate", ""): "inputs repeated: {:,}",
     ("app-disorder", ""): "inputs out of order: {:,}",
     ("app-phantom", ""): "aborted inputs passed on: {:,}",
@@ -24,7 +27,11 @@ class Suspicion:
 
     def counts(self, until_ns: int) -> Counter[tuple[str, str]]:
         counts = _totals(self._app) - self._before
-        if self._app.spec.guarantee != "at-most-once":
+        if results := self._app.results:
+            counts = Counter({key: n for key, n in counts.items() if key[0] == "app-stuck"})
+            is_own = results.compared.time_ns > self._from_ns and not results.compared.problems
+            counts[RESULT, ""] = results.latest.count * is_own
+        elif self._app.spec.guarantee != "at-most-once":
             counts["app-missing", ""] = len(self._app.ledger.missing(self._from_ns, until_ns))
         return +counts
 
@@ -33,15 +40,19 @@ class Suspicion:
         app, counts, lines = self._app, self.counts(until_ns), []
         missing = app.ledger.missing(self._from_ns, until_ns)
         for anomaly, kind in (each for each in _EFFECTS if counts[each]):
+            rows = app.results.latest.rows[:1] if app.results and anomaly == RESULT else ()
             symptom = Symptom(
-                anomaly=anomaly, kind=kind, spec=app.spec, profile=app.traffic().profile,
+                anomaly=anomaly, kind=rows[0]["kind"] if rows else kind, spec=app.spec,
+                profile=app.traffic().profile,
                 is_partial=2 * sum(bool(each.route) for each in missing) > len(missing),
                 own_stop="restart" if counts["app-stuck", "hung"] else "",
                 reads_from_start=bool(app.ledger.read_from_start),
             )  # fmt: skip
             effect = _EFFECTS[anomaly, kind].format(counts[anomaly, kind])
             lines.append(f"case {case.name} has probably failed (unconfirmed); {effect}")
-            lines += [f"  {line}" for line in advice_lines(symptom, case.advice)]
+            lines += [
+                f"  {line}" for line in (*row_lines(rows), *advice_lines(symptom, case.advice))
+            ]
         return lines
 
 

@@ -6,9 +6,11 @@ from bisect import bisect
 from collections import deque
 from collections.abc import Sequence
 from contextlib import suppress
+from dataclasses import asdict
 
 from harness.core.app import AppSpec
 from harness.core.errors import ClusterBroken
+from harness.core.event_clock import EventClock
 from harness.run.app.ledger import Ledger
 from harness.run.client_process import ClientProcess
 
@@ -57,6 +59,10 @@ class Throttle:
             self._is_paused, self.full_since_ns = is_paused, None
             self._tell(is_slow=True, is_paused=is_paused)
 
+    def close_windows(self, clock: EventClock) -> None:
+        """During a pause, send the inputs that begin a later event time."""
+        self._tell(clock=asdict(clock))
+
     def adjust(self) -> None:
         """Call this after each refresh of the ledger."""
         now_s, arrivals = time.monotonic(), self._arrivals
@@ -84,7 +90,7 @@ class Throttle:
         self.full_since_ns = None if is_slow else time.monotonic_ns()
         self._tell(is_slow=is_slow)
 
-    def _tell(self, **pace: bool) -> None:
+    def _tell(self, **pace: object) -> None:
         for producer in self._producers:
             # The run reports a client that has exited.
             with suppress(ClusterBroken):

@@ -19,6 +19,7 @@ from tests.spark.stories import (
     operations,
     order,
     ownership,
+    results,
     retention,
     share_groups,
     timeline,
@@ -54,4 +55,5 @@ STORIES = (
     *unrelated_faults.STORIES,
     *machine.STORIES,
     *applications.STORIES,
+    *results.STORIES,
 )

@@ -5,6 +5,7 @@ from pyspark.sql.types import ArrayType, BinaryType
 from verifiers.checks import absences
 from verifiers.checks.frame import declare
 from verifiers.facts.app import join
+from verifiers.facts.app.results import WRONG_ROWS_SCHEMA
 from verifiers.facts.features import (
     delete_records,
     flushes,
@@ -77,6 +78,12 @@ declare(
     "app_phantoms",
     "The `app_inputs` that are in an output, although they were never sent or their send failed.",
     _INPUT, feature=APPLICATION,
+)
+declare(
+    "app_wrong_rows",
+    "The rows in which your program's result differs from the expected one, as text. `time_ns` is "
+    "that of the first comparison with the difference, and `kind` that of `app-result`.",
+    WRONG_ROWS_SCHEMA, feature=APPLICATION,
 )
 
 _KEYED = struct(_SEND, key=LONG, tombstone=BOOL)

@@ -62,6 +62,8 @@ def requirements(
 def _required(app: AppRecord, starts: Mapping[tuple[str, str], Sequence[Start]]) -> Required:
     """`starts` is by the topic's own name and its name in the job."""
     spec, baseline = app.spec, app.baseline
+    # With queries, no id is required.
+    ready = None if spec.queries else app.ready
     routes = {route for own in starts.values() for start in own for route in start.routes}
     # Earlier releases settled for a weaker rule, so theirs is inferred again.
     settled = baseline.rule if baseline and baseline.from_ns else infer_rule(routes, spec.outputs)
@@ -74,8 +76,8 @@ def _required(app: AppRecord, starts: Mapping[tuple[str, str], Sequence[Start]])
         reads_all = any(start.first_ns < app.launched_ns for start in own)
         firsts = sorted((each for start in own for each in start.begun.items()), reverse=True)
         return Expected(
-            ready_ns=END_NS if app.ready is None else -1 if reads_all else app.ready.time_ns,
-            begun=dict(firsts) if app.ready else {},
+            ready_ns=END_NS if ready is None else -1 if reads_all else ready.time_ns,
+            begun=dict(firsts) if ready else {},
             rule=bits,
             alternatives=tuple(exclusive),
             divided=tuple(exclusive.values()),
@@ -85,7 +87,7 @@ def _required(app: AppRecord, starts: Mapping[tuple[str, str], Sequence[Start]])
 
     return Required(
         rule=rule,
-        is_clear=bool(spec.stated_rule or settled),
+        is_clear=bool(spec.stated_rule or settled or spec.queries),
         by_topic={name: expected(topic, own) for (topic, name), own in starts.items()},
     )
 
@@ -123,6 +125,7 @@ def ambiguous_lines(outputs: DataFrame, apps: Sequence[tuple[JobRun, AppRecord]]
         for member, app in apps
         for name in app.spec.outputs
         if name not in app.spec.output_topics and app.spec.is_checked(name)
+        if not (app.spec.queries and app.spec.queries.expect)
     }
     ordered = [name for name, spec in dumps.items() if spec.ordered]
     unique = [name for name, spec in dumps.items() if spec.guarantee != "at-least-once"]

@@ -7,18 +7,22 @@ from collections.abc import Sequence
 
 import numpy as np
 from pyspark.sql import DataFrame
+from pyspark.sql import functions as F
 
+from harness.core.app_queries import RESULT
 from harness.core.grouping import by_key
+from harness.journals.verdict_sections import AppSection
 from verifiers.facts.app import summary, suspects
 from verifiers.facts.app.join import each_part, joined, packed_ids, recorded_outputs
 from verifiers.facts.app.outputs import ambiguous_lines, requirements
+from verifiers.facts.app.results import WRONG_ROWS_SCHEMA, Results, compare_results
 from verifiers.facts.app.tally import Tally, suspects_in, tally
 from verifiers.facts.causes import app as causes
 from verifiers.facts.features.feature import FeatureFrames, FeatureInputs, feature
 from verifiers.facts.scanning.scan import Numbers
 from verifiers.run_folder.shared_job import number_of
-from verifiers.spark.arrow import nothing_like
-from verifiers.spark.plans import keep
+from verifiers.spark.arrow import frame_of, nothing_like
+from verifiers.spark.plans import keep, union
 
 APPLICATION = "application"
 
@@ -34,6 +38,10 @@ def application(inputs: FeatureInputs) -> FeatureFrames:
     """The inputs and outputs of a user's program."""
     spark, members = inputs.spark, inputs.members
     apps = [(member, app) for member in members if (app := member.run.app)]
+    faults = {m.number: causes.suspects(inputs.events[m.number], app) for m, app in apps}
+    queried = [(member, app) for member, app in apps if app.spec.queries]
+    results = {m.number: compare_results(spark, m, app, faults[m.number]) for m, app in queried}
+    wrong = [each.rows for each in results.values() if each.rows is not None]
     outputs = recorded_outputs(spark, inputs.history, members)
     packed = keep(packed_ids(inputs.history, members, rows=inputs.rows))
     required, ambiguous = requirements(packed, apps), ambiguous_lines(outputs, apps)
@@ -50,14 +58,20 @@ def application(inputs: FeatureInputs) -> FeatureFrames:
     ids, gaps = joined(packed), _gaps(tallies)
     few = joined(packed, lambda topic, ids: suspects_in(ids, expected[topic], gaps[topic]))
     few = keep(ids if inputs.exact else few)
+    # An aggregate may repeat ids on purpose, and the queries check those of a filter.
+    topics = [member.named(topic) for member, app in queried for topic in app.spec.inputs]
+    followed = few.where(~F.col("topic").isin(topics)) if topics else few
     assert inputs.history.outputs is not None  # noqa: S101 (the history of a run folder has it)
     vanished = suspects.vanished_frame(spark, inputs.history.outputs, apps)
     candidates = {
-        "app-missing": suspects.absent(few, runs, suspects.pending_frame(spark, apps), vanished),
+        "app-missing": suspects.absent(
+            followed, runs, suspects.pending_frame(spark, apps), vanished
+        ),
         "app-stuck": suspects.hangs(spark, apps, runs),
-        "app-duplicate": suspects.repeats(few, runs),
+        "app-duplicate": suspects.repeats(followed, runs),
         "app-disorder": suspects.disorder(ids, outputs, runs),
-        "app-phantom": suspects.phantoms(few, runs),
+        "app-phantom": suspects.phantoms(followed, runs),
+        RESULT: union(wrong) if wrong else frame_of(spark, [], WRONG_ROWS_SCHEMA),
     }
     # A frame that is known to be empty is neither planned nor computed.
     may_have_rows = {
@@ -66,6 +80,7 @@ def application(inputs: FeatureInputs) -> FeatureFrames:
         "app-duplicate": any(t["repeated"] for t in totals),
         "app-disorder": any(app.spec.ordered for _, app in apps),
         "app-phantom": any(t["phantoms"] for t in totals),
+        RESULT: bool(wrong),
     }
     found = {
         name: keep(frame)
@@ -74,23 +89,25 @@ def application(inputs: FeatureInputs) -> FeatureFrames:
     }
     groups = summary.group_violations(found)
 
-    def frame_of(anomaly: str) -> DataFrame:
+    def rows_of(anomaly: str) -> DataFrame:
         return found[anomaly] if anomaly in found else nothing_like(candidates[anomaly])
 
     return FeatureFrames(
         by_name={
             "app_inputs": ids,
             "app_outputs": outputs.where("is_final").select(*_OUTPUT_COLUMNS),
-            "app_absent": frame_of("app-missing"),
-            "app_hangs": frame_of("app-stuck"),
-            "app_repeats": frame_of("app-duplicate"),
-            "app_disorder": frame_of("app-disorder"),
-            "app_phantoms": frame_of("app-phantom"),
+            "app_absent": rows_of("app-missing"),
+            "app_hangs": rows_of("app-stuck"),
+            "app_repeats": rows_of("app-duplicate"),
+            "app_disorder": rows_of("app-disorder"),
+            "app_phantoms": rows_of("app-phantom"),
+            "app_wrong_rows": rows_of(RESULT),
         },
         kept=(packed, few, *found.values()),
         figures={
             number: {
                 **each.totals,
+                **_figures(results.get(number)),
                 "ambiguous_lines": ambiguous.get(number, 0),
                 "unclear_rules": int(number in required and not required[number].is_clear),
             }
@@ -103,11 +120,22 @@ def application(inputs: FeatureInputs) -> FeatureFrames:
                 required[member.number],
                 counted[member.number],
                 groups.get(member.number, ()),
-                causes.suspects(inputs.events[member.number], app),
+                faults[member.number],
             )
+            | _section(results.get(member.number))
             for member, app in apps
         },
     )
+
+
+def _figures(results: Results | None) -> dict[str, object]:
+    return {"arrived": results.inputs, "uncompared": list(results.problems)} if results else {}
+
+
+def _section(results: Results | None) -> AppSection:
+    if results is None:
+        return {}
+    return {"result": results.section, "inputs": results.inputs, "repeated": 0, "by_output": {}}
 
 
 def _gaps(tallies: Sequence[tuple[str, Tally]]) -> dict[str, dict[int, Numbers]]:

@@ -9,6 +9,7 @@ from typing import Any
 import numpy as np
 
 from harness.core.app import VANISHED, key_of
+from harness.core.app_queries import RESULT, table_name
 from harness.core.op import value_of
 from harness.journals.app import (
     APP_EVENTS,
@@ -16,9 +17,11 @@ from harness.journals.app import (
     AppBaseline,
     AppCase,
     AppCommits,
+    AppCompared,
     AppProgress,
     OutputsRead,
 )
+from harness.journals.records import as_json
 from verifiers.facts.features.app import APPLICATION
 from verifiers.run_folder.app import AppRecord
 from verifiers.self_test.injection import InjectedChange, injected, injection
@@ -117,6 +120,29 @@ def app_stuck(copy: RunCopy) -> InjectedChange:
     )
 
 
+@injection(RESULT, feature=APPLICATION)
+def app_result(copy: RunCopy) -> InjectedChange:
+    """Take one row out of the last actual result."""
+    app = _app(copy.contents)
+    spec, queries = app.spec, app.spec.queries
+    if not (queries and queries.actual) or any(r.anomaly == RESULT for r in copy.contents.found):
+        raise NotInjectable("the run has no --app-actual, or its result is wrong already")
+    last, actual = app.comparisons[-1], queries.actual.strip().removesuffix(";")
+    inputs = f"SELECT count(*) FROM `{table_name(spec.input)}`"  # noqa: S608 (checked like any query)
+    one = f"SELECT * FROM ({actual}\n) WHERE ({inputs}) = {last.tables[spec.input].rows} LIMIT 1"  # noqa: S608
+    fewer = replace(queries, actual=f"({actual}\n) EXCEPT ALL ({one})")
+    copy.edit_json("run.json", lambda run: run | {"app": as_json(replace(spec, queries=fewer))})
+    copy.edit_lines(
+        APP_EVENTS,
+        lambda events: (
+            replace(each, still_s=spec.stuck_after_s) if isinstance(each, AppCompared) else each
+            for each in events
+        ),
+    )
+    missing = AnomalyRow(anomaly=RESULT, topic=spec.input, kind="missing")
+    return injected("the last result lacks a row", missing)
+
+
 @injection(rule="app-processing", feature=APPLICATION)
 def the_program_was_idle(copy: RunCopy) -> InjectedChange:
     if not copy.contents.run.decided_faults:
@@ -172,6 +198,8 @@ def _due_sends(contents: RunContents) -> dict[int, tuple[str, int, int | None]]:
 
 def _inputs(contents: RunContents) -> list[_Input]:
     """Return the inputs that an injection may change, in the order of their values."""
+    if _app(contents).spec.queries:
+        raise NotInjectable("the run compares results, and follows no ids")
     finals = [row for row in contents.rows("output").table.to_pylist() if row["is_final"]]
     times = Counter(value for row in finals for value in row["ids"])
     alone = {row["ids"][0]: row for row in finals if len(row["ids"]) == 1}

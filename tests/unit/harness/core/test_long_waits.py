@@ -84,7 +84,7 @@ def test_a_long_phase_is_reported_whatever_it_blocks_on(tmp_path, name, what):
 def test_a_long_verification_is_reported(tmp_path, monkeypatch):
     messages = []
 
-    def load_run(run_dir):
+    def load_run(*_):
         messages.extend(LongWaits().messages(10))
         raise WaitTimeout("Stop before Spark starts.")
 

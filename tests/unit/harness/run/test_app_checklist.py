@@ -136,7 +136,7 @@ def run_cases(*, profile=PLAIN, confirmed=None, once=(), recovers=True, missing=
     injector.inject.side_effect = lambda *_: Mock(evidence=Evidence("inject", next(answers)))
     lost = [Mock(route=0)] * missing
     app = Mock(
-        stop=threading.Event(), startup_s=1, control_failure="", record=lines.append,
+        stop=threading.Event(), startup_s=1, control_failure="", record=lines.append, results=None,
         traffic=lambda: Traffic(
             profile=profile, writes={1: 1 if "Produce" in once else next(sent)},
             requests={api: 1 if api in once else next(sent) for api in profile.apis},

@@ -70,12 +70,14 @@ def app_cases_reached(evidence: RunEvidence) -> RuleResult:
 
 @rule("app-output-read")
 def app_output_read(evidence: RunEvidence) -> RuleResult:
-    """The run waited for the user's program, and then read its output to the end."""
+    """The run waited for the user's program, read all of its output, and executed any queries."""
     app = evidence.run.app
     if app is None:
         return not_applicable(_NO_APPLICATION)
     problems = app.read.problems if app.read else ["There was no final read."]
     reasons = [f"The program's output was not read to its end. {text}" for text in problems]
+    uncompared = evidence.figures[APPLICATION].get("uncompared", ())
+    reasons += [f"The program's result was not compared in full. {text}" for text in uncompared]
     if lines := evidence.figures[APPLICATION].get("ambiguous_lines"):
         reasons.append(
             f"The dump or the endpoint has several ids on {lines:,} of its lines, which hides "

@@ -1,0 +1,80 @@
+"""The messages between a run and the process that executes the user's queries for it."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from harness.core.app import AppSpec
+from harness.core.app_outputs import output_text
+from harness.core.text import visible
+from harness.journals.app import AppCompared
+from harness.journals.verdict_sections import DifferentRow
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Request:
+    """Compare the tables below `folder`.
+
+    Attributes:
+        is_sample: the inputs are samples, and the outputs are empty.
+        is_next: the previous request was the last one of its comparison.
+    """
+
+    folder: str
+    spec: AppSpec
+    compared: AppCompared
+    is_sample: bool = False
+    is_next: bool = False
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Response:
+    """The forbidden differences that the previous comparison did not have.
+
+    Attributes:
+        count, digest, rows: their number, a hash of all, and the first ones.
+        expected: the number of expected rows.
+        error: why a query failed.
+    """
+
+    count: int = 0
+    digest: int = 0
+    rows: Sequence[DifferentRow] = ()
+    expected: int = 0
+    error: str = ""
+
+    def control_problem(self, compared: AppCompared, spec: AppSpec) -> str:
+        """Return the message of a usage error if this is the result of the control, or ""."""
+        inputs = sum(compared.tables[name].rows for name in spec.inputs)
+        flag = "--app-where" if spec.queries and spec.queries.where else "--app-expect"
+        empty = [name for name in spec.outputs if not compared.tables[name].rows]
+        nothing = [f"  Nothing was written to {output_text(empty)}."] * bool(empty)
+        if self.error:
+            return "\n".join([self.error, *nothing])
+        if not self.expected:
+            return f"{flag} gives no row for {inputs:,} inputs, so the run would prove nothing."
+        if not self.count:
+            return ""
+        windows = (
+            "leave out the inputs that close them: WHERE NOT is_closing"
+            if spec.close_windows_s
+            else "give --app-close-windows"
+        )
+        return "\n".join([
+            f"Without any fault, {self.count:,} rows differ from the {self.expected:,} that {flag} "
+            f"gives for {inputs:,} inputs. The queries do not describe this program.",
+            *(f"  {line}" for line in (*row_lines(self.rows), *map(str.strip, nothing))),
+            "  The program must read its input from the beginning, and start with an empty result.",
+            *[f"  If it writes only closed windows, {windows}."] * (flag == "--app-expect"),
+        ])  # fmt: skip
+
+
+def row_lines(rows: Sequence[DifferentRow]) -> list[str]:
+    """Return differences for display."""
+    return [
+        visible(
+            f"{row['row'] or 'the result'}: expected {row['expected']}, actual {row['actual']}"
+            + (f", difference {row['difference']}" if row["difference"] else ""),
+            600,
+        )
+        for row in rows
+    ]

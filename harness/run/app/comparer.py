@@ -1,0 +1,108 @@
+"""Executes the user's queries during a run, in a process with a Spark session of its own.
+
+There, a query that never ends can be killed, and Spark's environment does not reach the program.
+"""
+
+import json
+import os
+import select
+import signal
+import subprocess
+import sys
+import threading
+from contextlib import closing, suppress
+from pathlib import Path
+from tempfile import TemporaryDirectory, TemporaryFile
+
+from harness.app_records import rows
+from harness.app_records.render import Renderer
+from harness.app_records.schema import load_schema
+from harness.app_records.templates import SAMPLE_RUN
+from harness.core.app import FEED, AppSpec
+from harness.core.app_formats import AppFormats
+from harness.core.errors import EnvironmentBroken, UsageError
+from harness.core.event_clock import CLOSING_INPUTS
+from harness.core.wait import occurs
+from harness.history.tables import table_file
+from harness.journals.app import AppCompared
+from harness.journals.comparison import Request, Response
+from harness.journals.parsing import parse
+from harness.journals.records import as_json
+from harness.run.app.tables import Table
+
+_MODULE = "verifiers.facts.results.server"
+_QUERY_S = 600.0
+
+
+class Comparer:
+    def __init__(self) -> None:
+        self._log = TemporaryFile()  # noqa: SIM115 (see `close`)
+        self._process = subprocess.Popen(  # noqa: S603 (our own interpreter and module)
+            [sys.executable, "-m", _MODULE], cwd=Path(__file__).parents[3], stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE, stderr=self._log, start_new_session=True,
+        )  # fmt: skip
+
+    def compare(self, request: Request, stop: threading.Event | None = None) -> Response:
+        """Raises EnvironmentBroken if Spark does not start, or has ended."""
+        requests, responses = self._process.stdin, self._process.stdout
+        assert requests and responses  # noqa: S101, PT018 (follows from PIPE)
+        with suppress(BrokenPipeError):
+            requests.write(json.dumps(as_json(request)).encode() + b"\n")
+            requests.flush()
+        if not occurs(
+            lambda: select.select([responses], [], [], 0)[0], timeout_s=_QUERY_S, interval_s=0.02,
+            stop=stop, what="Spark to execute the queries",
+        ):  # fmt: skip
+            self._kill()
+            return Response(error=f"The queries did not end within {_QUERY_S:g} s.")
+        if line := responses.readline():
+            return parse(Response, json.loads(line))
+        self._log.seek(0)
+        reason = self._log.read().decode(errors="replace").strip().rpartition("\n")[2]
+        raise EnvironmentBroken(f"Spark could not execute the queries: {reason or 'it has ended'}")
+
+    def close(self) -> None:
+        """End its input, so that Spark removes its temporary files."""
+        with self._log, suppress(subprocess.TimeoutExpired):
+            self._process.communicate(timeout=10)
+        self._kill()
+
+    def _kill(self) -> None:
+        if self._process.poll() is None:
+            os.killpg(self._process.pid, signal.SIGKILL)
+            self._process.wait()
+
+
+def check_queries(spec: AppSpec, formats: AppFormats) -> Response:
+    """Execute the queries on sample inputs, and return the expected rows, or raise UsageError."""
+    with TemporaryDirectory(prefix="kafka-chaos-") as folder, closing(Comparer()) as comparer:
+        cuts = {
+            name: _sample(table_file(Path(folder), number), name, formats).cut()
+            for number, name in enumerate(spec.tables)
+        }
+        compared = AppCompared(time_ns=0, tables=cuts)
+        result = comparer.compare(
+            Request(folder=folder, spec=spec, compared=compared, is_sample=True)
+        )
+    if result.error:
+        raise UsageError(result.error)
+    return result
+
+
+def _sample(file: Path, name: str, formats: AppFormats) -> Table:
+    table, path = Table(file, formats, SAMPLE_RUN), formats.schemas.get(name)
+    if name not in formats.inputs:
+        table.columns.fields = dict.fromkeys(
+            load_schema(path).field_names() if path else (), "null"
+        )
+        table.replace(())
+        return table
+    render, decode = Renderer(formats, name, SAMPLE_RUN), rows.ValueDecoder(formats, name)
+    records = list(map(render, range(CLOSING_INPUTS)))
+    table.replace(
+        table.row(None if name == FEED else each.key, decode(each.value), [value])._replace(
+            time_ms=each.time_ms
+        )
+        for value, each in enumerate(records)
+    )
+    return table

@@ -1,0 +1,83 @@
+"""Follows the progress of a program whose inputs need not come out."""
+
+import math
+import time
+
+import pyarrow as pa
+
+from harness.core.app import DUMP, FEED, AppSpec
+from harness.core.op import sequence_of
+from harness.journals.app import AppCommits, AppEvent, AppSeen, InstanceChange
+from harness.run.app.ledger import Ledger
+
+_COMMITS_S = 7.0
+"""Commits are the only evidence while they come this often. Auto-commit takes 5 s."""
+_OUTPUT_NS = 2_000_000_000
+"""An output may be read this long after it was written."""
+_SESSION_S = 45.0
+
+
+class ProgressLedger(Ledger):
+    """An input has arrived once the program has committed past it.
+
+    Without recent commits, any later change of an output counts for all partitions. That only says
+    when to continue: a comparison then waits for the result itself.
+
+    Attributes:
+        confirmed: the inputs that the feed has acknowledged.
+        last_sequence: the highest of any acknowledged input.
+    """
+
+    def __init__(self, spec: AppSpec) -> None:
+        super().__init__(spec)
+        self.confirmed: set[int] = set()
+        self.last_sequence = self._changed_ns = 0
+        self._committed: dict[tuple[str, int], int] = {}
+        self._committed_s = -math.inf
+        self._frozen_s: dict[int, float] = {}
+        self._takeover_s = 0.0
+
+    def note(self, event: AppEvent) -> None:
+        with self._lock:
+            if isinstance(event, AppCommits):
+                for number, offset in event.offsets.items():
+                    place = event.topic or self._spec.input, number
+                    self._committed[place] = max(offset, self._committed.get(place, 0))
+                self._committed_s = time.monotonic()
+            elif isinstance(event, AppSeen) and event.profile.is_member:
+                self._takeover_s = 1 + (event.profile.session_timeout_s or _SESSION_S)
+            elif isinstance(event, InstanceChange) and event.event == "paused":
+                self._frozen_s[event.instance] = time.monotonic()
+            elif isinstance(event, InstanceChange):
+                self._frozen_s.pop(event.instance, None)
+
+    def refresh(self) -> None:
+        with self._lock:
+            super().refresh()
+            for value, each in list(self._waiting.items()):
+                committed = self._committed.get(each.place, 0)
+                is_committed = each.offset is not None and each.offset < committed
+                if is_committed or each.acknowledged_ns < self._changed_ns:
+                    self._reach(value, sum(set(self._bits.values())))
+
+    def _acknowledge(
+        self, value: int, sent_ns: int, acknowledged_ns: int, partition: int, offset: int | None
+    ) -> None:
+        super()._acknowledge(value, sent_ns, acknowledged_ns, partition, offset)
+        self.last_sequence = max(self.last_sequence, sequence_of(value))
+        if self._spec.input == FEED:
+            self.confirmed.add(value)
+
+    def _take(self, batch: pa.RecordBatch) -> None:
+        if batch.schema.metadata[b"table"] != b"output":
+            super()._take(batch)
+            return
+        self.outputs = self.with_ids = self.outputs + batch.num_rows
+        now_s = time.monotonic()
+        # The partitions of a frozen member do not move until its session has expired.
+        is_frozen = any(now_s < since_s + self._takeover_s for since_s in self._frozen_s.values())
+        if not is_frozen and now_s > self._committed_s + _COMMITS_S:
+            for output in batch.to_pylist():
+                is_dump = output["topic"] == DUMP
+                since_ns = output["offset"] if is_dump else output["time_ns"] - _OUTPUT_NS
+                self._changed_ns = max(self._changed_ns, since_ns)

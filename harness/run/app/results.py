@@ -1,0 +1,237 @@
+"""Pauses the input, and waits until the program has the result that the user's queries expect."""
+
+import math
+import time
+from collections.abc import Callable
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+
+from harness.core.app import DUMP, ENDPOINT, FEED, STUCK_AFTER_S, Application
+from harness.core.app_formats import AppFormats
+from harness.core.errors import ClusterBroken, UsageError
+from harness.core.event_clock import CLOSING_INPUTS
+from harness.core.wait import occurs, pause
+from harness.core.workload import ClientSpec
+from harness.history.tables import table_file
+from harness.journals.app import AppAwaited, AppBaseline, AppCompared, AppEvent, Outcome
+from harness.journals.comparison import Request, Response
+from harness.run.app.comparer import Comparer
+from harness.run.app.control import CALM_S, LOST_S, Control
+from harness.run.app.endpoint import RecordingEndpoint
+from harness.run.app.progress import ProgressLedger
+from harness.run.app.recovery import Recovery
+from harness.run.app.tables import Table, TopicTable
+from harness.run.context import RunContext
+
+_DRAIN_S, _QUIET_S = 60.0, 1.0
+_SLOW_S = 300.0
+"""How much longer a wait lasts while the result changes, or cannot be read."""
+_AGAIN_S = 8.0
+"""The least wait for a further difference, once one has lasted and so decided the verdict."""
+_LAST_S = 3.0
+"""The last result must stay right for this long."""
+
+
+@dataclass(slots=True, kw_only=True)
+class ResultWatch:
+    """The comparisons of one run.
+
+    Attributes:
+        dump_problem: returns why the latest dump failed, or "".
+        latest: the result of the latest comparison, and `compared` its line in the journal.
+    """
+
+    app: Application
+    context: RunContext
+    formats: AppFormats
+    ledger: ProgressLedger
+    recovery: Recovery
+    endpoint: RecordingEndpoint | None
+    dump_problem: Callable[[], str]
+    record: Callable[[AppEvent], None]
+    latest: Response = field(default_factory=Response)
+    compared: AppCompared = field(default_factory=lambda: AppCompared(time_ns=0, tables={}))
+    _comparer: Comparer = field(default_factory=Comparer)
+    _tables: dict[str, Table] = field(default_factory=dict)
+    _closing_ms: int | None = None
+    _problem: str = ""
+    _has_failed: bool = False
+    _is_ended: bool = False
+    _slowest_s: float = 0.0
+
+    def prepared(self, client: ClientSpec) -> ClientSpec:
+        """Return a client with the file in which it keeps the feed or the dump for a table."""
+        if client.settings.get("topic") == FEED:
+            return client.with_settings(inputs_file=str(self.feed_file))
+        is_dump = DUMP in client.settings.get("outputs", ())
+        return client.with_settings(latest_file=str(self.dump_file)) if is_dump else client
+
+    @property
+    def feed_file(self) -> Path:
+        return self.context.run_dir.path.resolve() / "app" / "feed.log"
+
+    @property
+    def dump_file(self) -> Path:
+        return self.feed_file.with_name("dump.log")
+
+    def close(self) -> None:
+        self._comparer.close()
+        self.feed_file.unlink(missing_ok=True)
+        self.dump_file.unlink(missing_ok=True)
+
+    def control(self) -> Control:
+        """Compare after a calm period, or raise UsageError."""
+        spec, from_ns = self.app.spec, time.monotonic_ns()
+        pause(CALM_S, self.app.stop)
+        self._open_tables(spec.tables)
+        is_raised = spec.stuck_after_s > STUCK_AFTER_S
+        self.compare(spec.stuck_after_s if is_raised else min(spec.stuck_after_s, LOST_S))
+        problems = self.compared.problems
+        problem = " ".join(problems) or self.latest.control_problem(self.compared, spec)
+        if problem and not self.app.stop.is_set():
+            flags = "--app-where" if spec.queries and spec.queries.where else "--app-expect"
+            hint = (
+                f"Try another query with: kafka-chaos verify {self.context.run_dir.path} {flags} …"
+            )
+            raise UsageError(problem if problems else f"{problem}\n  {hint}")
+        now_ns = time.monotonic_ns()
+        baseline = AppBaseline(time_ns=now_ns, from_ns=from_ns, until_ns=now_ns, rule=())
+        return Control(baseline=baseline, total=self.ledger.acknowledged, lost=0, repeated=0)
+
+    def compare(self, limit_s: float | None = None) -> None:
+        """Compare without input, and resume it."""
+        self.end_input()
+        try:
+            self._wait(limit_s)
+        finally:
+            self._is_ended = False
+            self.app.pause_inputs(is_paused=False)
+
+    def end_input(self) -> None:
+        """Pause the input, and close the open windows."""
+        spec, ledger, clock = self.app.spec, self.ledger, self.formats.clock
+        self.app.pause_inputs(is_paused=True)
+        count, since_s, self._problem, self._is_ended = -1, math.inf, "", True
+
+        def is_drained() -> bool:
+            nonlocal count, since_s
+            if (latest := self.app.acknowledged_inputs()) != count:
+                count, since_s = latest, time.monotonic()
+            return time.monotonic() >= since_s + _QUIET_S
+
+        self._occurs(is_drained, _DRAIN_S, "the last inputs to be acknowledged")
+        if spec.close_windows_s and clock:
+            clock = clock.after_jump(spec.close_windows_s, ledger.last_sequence)
+            self.formats, self._closing_ms = replace(self.formats, clock=clock), clock.floor_ms
+            self.recovery.throttle.close_windows(clock)
+            due = count + CLOSING_INPUTS * self.formats.producers
+            if not self._occurs(lambda: self.app.acknowledged_inputs() >= due, _DRAIN_S, "inputs"):
+                self._problem = "The inputs that close the windows were not all acknowledged."
+
+    def finish(self) -> AppAwaited:
+        """After `end_input`, read the topics again from their start, and compare."""
+        due_ns = time.monotonic_ns()
+        if self._is_ended and not self.context.stop.is_set():
+            self._open_tables(tuple(n for n in self._tables if n not in (FEED, DUMP, ENDPOINT)))
+            self._wait(None, right_s=_LAST_S)
+        is_over = self.compared.time_ns > due_ns and not self.compared.problems
+        outcome: Outcome = "quiet" if self.latest.count else "caught-up"
+        return AppAwaited(
+            time_ns=time.monotonic_ns(), due_ns=due_ns, still_s=self.compared.still_s,
+            outcome=outcome if is_over else "unfinished",
+        )  # fmt: skip
+
+    def _open_tables(self, names: tuple[str, ...]) -> None:
+        for name in names:
+            file = table_file(self.context.run_dir.path, self.app.spec.tables.index(name))
+            self._tables[name] = (
+                Table(file, self.formats, self.context.run_id)
+                if name in (FEED, DUMP, ENDPOINT)
+                else TopicTable(file, self.formats, name, self.context)
+            )
+
+    def _wait(self, limit_s: float | None, right_s: float = 0.0) -> None:
+        spec, is_control = self.app.spec, not self.compared.time_ns
+        again_s = min(spec.stuck_after_s, _AGAIN_S + 2 * self._slowest_s)
+        limit_s = limit_s or (again_s if self._has_failed else spec.stuck_after_s)
+        begin_s = time.monotonic()
+        self._settle(limit_s, right_s, is_next=True)
+        is_wrong = self.latest.count and not self.compared.problems
+        if is_wrong and spec.liveness_s and not is_control and not self._has_failed:
+            # A hang would look the same, and the user's probe would end it.
+            self.recovery.restart(self.compared.still_s)
+            self._settle(limit_s, right_s)
+        if self.latest.count:
+            self._has_failed |= not self.compared.problems
+        else:
+            self._slowest_s = max(self._slowest_s, time.monotonic() - begin_s)
+        self.record(self.compared)
+        for table in self._tables.values():
+            table.keep()
+
+    def _settle(self, limit_s: float, right_s: float, *, is_next: bool = False) -> None:
+        """Compare until the result has been right for `right_s`, or wrong for `limit_s`."""
+        context, since_s, state = self.context, time.monotonic(), tuple[object, ...]()
+
+        def is_settled() -> bool:
+            nonlocal since_s, state, is_next
+            self._compare_once(is_next=is_next)
+            is_next, latest, problems = False, self.latest, self.compared.problems
+            is_right = not (latest.count or latest.error)
+            if not (is_right or context.cluster.has_full_isr(context.topics)):
+                problems += ("The cluster was unhealthy.",)
+            if has_failed := context.note_failures():
+                problems += ("A client of the run failed.",)
+            now = latest.digest, latest.error, 0 if is_right else self.ledger.arrived
+            if now != state or problems:
+                state, since_s = now, time.monotonic()
+            still_s = math.floor(10 * (time.monotonic() - since_s)) / 10
+            self.compared = replace(self.compared, still_s=still_s, problems=problems)
+            # The rows of unconfirmed inputs are not waited for, but they may be late too.
+            is_doubtful = any(cut.unknown for cut in self.compared.tables.values())
+            needed_s = max(right_s, _AGAIN_S * is_doubtful) if is_right else limit_s
+            return any((has_failed, self._problem, not problems and still_s >= needed_s))
+
+        if not self._occurs(is_settled, limit_s + _SLOW_S, "the program to have the right result"):
+            problems = self.compared.problems or ("The result was still changing.",)
+            self.compared = replace(self.compared, problems=problems)
+
+    def _compare_once(self, *, is_next: bool) -> None:
+        problems = tuple(filter(None, [self._problem, *map(self._read, self._tables)]))
+        cuts, before = {name: each.cut() for name, each in self._tables.items()}, self.compared
+        self.compared = AppCompared(
+            time_ns=time.monotonic_ns(), tables=cuts, closing_ms=self._closing_ms, problems=problems
+        )
+        # The rows of a dump change in place.
+        if is_next or cuts != before.tables or DUMP in cuts:
+            folder = str(self.context.run_dir.path.resolve())
+            request = Request(
+                folder=folder, spec=self.app.spec, compared=self.compared, is_next=is_next
+            )
+            self.latest = self._comparer.compare(request, self.context.stop)
+
+    def _read(self, name: str) -> str:
+        """Bring a table up to date; return why it is incomplete, or ""."""
+        table = self._tables[name]
+        if isinstance(table, TopicTable):
+            try:
+                return table.read()
+            except ClusterBroken as error:
+                # A record may have been taken and not stored.
+                self._open_tables((name,))
+                return str(error)
+        if name == FEED:
+            self.ledger.refresh()
+            table.take_feed(self.feed_file.read_bytes(), self.ledger.confirmed)
+            return ""
+        if name == ENDPOINT and self.endpoint:
+            problems = self.endpoint.problems()
+            table.take_requests(self.endpoint.log.read_bytes())
+            return " ".join(problems)
+        is_dumped = self.app.await_dump()
+        table.take_dump(self.dump_file.read_bytes() if is_dumped else b"")
+        return "" if is_dumped else self.dump_problem() or "The dump command is too slow."
+
+    def _occurs(self, condition: Callable[[], object], timeout_s: float, what: str) -> bool:
+        stop = self.context.stop
+        return occurs(condition, timeout_s=timeout_s, interval_s=0.3, stop=stop, what=what)

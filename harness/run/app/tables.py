@@ -1,0 +1,125 @@
+"""Copies the inputs and outputs of a program into the tables that the user's queries read."""
+
+import json
+from collections.abc import Collection, Iterable, Iterator
+from itertools import islice
+from pathlib import Path
+from typing import Any
+
+import pyarrow as pa
+
+from harness.app_records import rows as decoding
+from harness.app_records.columns import Columns
+from harness.app_records.finder import IdFinder
+from harness.app_records.templates import ID_FORMS, id_as, placeholders_in
+from harness.core.app import BAD_INPUT_HEADER
+from harness.core.app_formats import AppFormats
+from harness.history.tables import TableRow, batch_of, write_table
+from harness.journals.app import TableCut
+from harness.run.app.topic_reader import TopicReader
+from harness.run.context import RunContext
+
+_BATCH_ROWS = 50_000
+
+
+class Table:
+    """The rows of one file. Ids are stored in the form that the first template gives them."""
+
+    def __init__(self, file: Path, formats: AppFormats, run_id: str) -> None:
+        self._file, self._formats, self._run_id = file, formats, run_id
+        used = placeholders_in(*next(iter(formats.inputs.values())).templates)
+        self._id_form = next((form for form in ID_FORMS if form in used), "id")
+        self.finder, self.columns = IdFinder(formats, run_id), Columns()
+        self._batches: list[pa.RecordBatch] = []
+        self._kept = self._state = self._rows = self._unknown = 0
+        self._ends: dict[int, int] = {}
+
+    def cut(self) -> TableCut:
+        (key, window), columns = self.columns.layouts[0], self.columns
+        return TableCut(
+            rows=self._rows - self._unknown, unknown=self._unknown, ends=dict(self._ends), key=key,
+            window=window, value=columns.values[0], fields=columns.fields,
+        )  # fmt: skip
+
+    def row(
+        self, key: bytes | None, value: decoding.Decoded | None, ids: Iterable[int] = ()
+    ) -> TableRow:
+        """Return a row without its place, and note its columns."""
+        content, decoded = value or (None, None)
+        self.columns.add(key, content, decoded)
+        texts = [id_as(self._id_form, self._run_id, each, self._formats.producers) for each in ids]
+        return TableRow(0, 0, None, key, content, texts)
+
+    def replace(self, rows: Iterable[TableRow]) -> None:
+        """Store the current state of a dump, the feed or the endpoint."""
+        del self._batches[self._kept :]
+        self._rows = self._unknown = 0
+        self._append(row._replace(partition=self._state, offset=n) for n, row in enumerate(rows))
+        self._ends = {self._state: self._rows}
+        write_table(self._file, self._batches)
+
+    def keep(self) -> None:
+        """Never replace the current rows, because the journal refers to them."""
+        self._kept, self._state = len(self._batches), self._state + 1
+
+    def _append(self, rows: Iterator[TableRow]) -> None:
+        while some := list(islice(rows, _BATCH_ROWS)):
+            self._batches.append(batch_of(some))
+            self._rows += len(some)
+            self._unknown += sum(row.is_unknown for row in some)
+
+    def take_dump(self, content: bytes) -> None:
+        values = decoding.dump_rows(content)
+        self.replace(self.row(None, each, self.finder.in_text(each[0])) for each in values)
+
+    def take_requests(self, log: bytes) -> None:
+        lines = log.split(b"\n")[:-1]
+        self.replace(self.row(*decoding.request_row(n), self.finder.in_text(n)) for n in lines)
+
+    def take_feed(self, log: bytes, acknowledged: Collection[int]) -> None:
+        self.replace(
+            self.row(None, decoding.plain(text.encode("latin-1")), [value])._replace(
+                time_ms=time_ms, is_unknown=value not in acknowledged
+            )
+            for value, time_ms, text in map(json.loads, log.split(b"\n")[:-1])
+        )
+
+
+class TopicTable(Table):
+    """It is read from the start of the topic, with `read_committed`."""
+
+    def __init__(self, file: Path, formats: AppFormats, topic: str, context: RunContext) -> None:
+        super().__init__(file, formats, context.run_id)
+        self._topic, self._context = topic, context
+        self._reader = TopicReader(topic, context)
+        self._decode = decoding.ValueDecoder(formats, topic)
+
+    def read(self) -> str:
+        """Add the new records; return why some may be missing, or ""."""
+        cluster, reader, topic = self._context.cluster, self._reader, self._topic
+        ends, before = cluster.log_ends(topic), self._rows
+        self._append(
+            self._row_of(message)
+            for message in reader.read(ends)
+            if BAD_INPUT_HEADER not in dict(message.headers() or ()) or not self._is_input
+        )
+        self._ends = dict(reader.positions)
+        if self._rows > before or not self._rows:
+            write_table(self._file, self._batches)
+        if not ends or len(ends) < cluster.partition_count(topic):
+            return f"The end of {topic} is not known."
+        return " ".join(
+            f"{topic}-{number} was read to offset {reader.positions.get(number, 0):,} of "
+            f"{ends[number]:,}; an open transaction may block it."
+            for number in reader.behind(ends)[:1]
+        )
+
+    @property
+    def _is_input(self) -> bool:
+        return self._topic in self._formats.inputs
+
+    def _row_of(self, message: Any) -> TableRow:  # noqa: ANN401 (the client's type)
+        value = None if message.value() is None else self._decode(message.value())
+        return self.row(message.key(), value, self.finder.in_record(message))._replace(
+            partition=message.partition(), offset=message.offset(), time_ms=message.timestamp()[1]
+        )

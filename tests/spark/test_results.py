@@ -1,0 +1,144 @@
+"""A user's queries on small tables: their columns, their differences, and what they may not do."""
+
+import os
+from dataclasses import replace
+
+import pytest
+
+from harness.app_records.templates import SAMPLE_RUN
+from harness.core.app import FEED, AppSpec, id_of
+from harness.core.app_queries import Queries
+from harness.core.errors import UsageError
+from harness.history.tables import table_file
+from tests.spark.result_runs import write_tables
+from verifiers.facts.results.queries import ResultQueries
+from verifiers.spark.session import tuned
+
+SUMS = "SELECT who, sum(n) AS total FROM orders GROUP BY who"
+ORDERS = [{"who": 1, "n": 5}, {"who": 1, "n": 6}, {"who": 2, "n": 7}]
+
+
+@pytest.fixture
+def compare(spark, tmp_path):
+    def compare(expect, actual, where=None, *, is_sample=False, closing_ms=None, **tables):
+        tables = {FEED if name == "feed" else name: rows for name, rows in tables.items()}
+        source, *outputs = tables = tables or {"orders": ORDERS, "out": []}
+        queries = Queries(expect=expect, actual=actual, where=where)
+        spec = AppSpec(input=source, outputs=tuple(outputs), partitions=1, queries=queries)
+        (compared,) = write_tables(tmp_path, spec, tables)
+        own = ResultQueries(spark, spec, [str(table_file(tmp_path, n)) for n in range(len(tables))])
+        with tuned(own.spark, rows=1):
+            run = own.compare_samples if is_sample else own.compare
+            outcome = run(replace(compared, closing_ms=closing_ms))
+            return sorted(tuple(row)[:5] for row in outcome.differences.collect())
+
+    return compare
+
+
+def test_an_aggregate_is_compared_by_its_group_with_the_latest_record_of_each_key(compare):
+    orders = [*ORDERS, {"who": 3, "n": 1}, {"who": 4, "n": 1}]
+    totals = [(b"1", 5), (b"1", 11), (b"2", 9), (b"3", 1), (b"3", None), (b"4", -1), (b"5", 2)]
+    out = [(key, total and {"total": total}) for key, total in totals]
+
+    assert compare(SUMS, "SELECT total, key AS who FROM latest_out;", orders=orders, out=out) == [
+        ("who=2", "too-high", "total=7", "total=9", "+2"),
+        ("who=3", "missing", "total=1", "no row", "-1 row"),
+        ("who=4", "too-low", "total=1", "total=-1", "-2"),
+        ("who=5", "unexpected", "no row", "total=2", "+1 row"),
+    ]
+
+
+def test_a_fraction_may_differ_only_by_rounding(compare):
+    orders = [{"id": n, "price": p} for n, p in enumerate((0.3, 0.0000005, 19.99, 1.5))]
+    paid = enumerate((0.1 + 0.2, 0.00000049999, 20.0, 1.5))
+    out = [{"id": str(n), "paid": price} for n, price in (*paid, (3, 1.5))]
+
+    queries = "SELECT id, price FROM orders", "SELECT id, paid FROM out"
+    assert compare(*queries, orders=orders, out=out) == [
+        ("id=2", "too-high", "price=19.99", "price=20.0", "+0.01"),
+        ("id=3", "repeated", "price=1.5", "price=1.5 2 times", "+1 row"),
+    ]  # fmt: skip
+
+
+def test_binary_keys_and_windows_are_columns_and_a_field_hides_the_name_of_another(compare):
+    def windowed(key, start_ms):
+        return key.to_bytes(4, signed=True) + start_ms.to_bytes(8)
+
+    orders = [
+        (b"a", {"key": key, "at": {"n": 1}}, {"time_ms": time_ms})
+        for key, time_ms in ((-7, 61_000), (-7, 62_000), (8, 5_000), (8, 500_000))
+    ]
+    counts = [(windowed(-7, 60_000), (2).to_bytes(8)), (windowed(8, 0), (1).to_bytes(8))]
+    expect = (
+        "SELECT key, window.start, sum(at.n) FROM `shop.orders` "
+        "WHERE _key = 'a' AND NOT is_closing GROUP BY key, window(timestamp, '1 minute')"
+    )
+    tables = {"shop.orders": orders, "by-minute": counts}
+
+    actual = "SELECT key, window_start, value FROM latest_by_minute"
+    assert compare(expect, actual, closing_ms=500_000, **tables) == []
+
+
+def test_a_filter_must_pass_exactly_the_inputs_that_match(compare):
+    ids = [id_of(SAMPLE_RUN, n) for n in range(6)]
+    feed = [(None, {"id": ids[n], "n": n}, {"is_unknown": n > 3}) for n in range(6)]
+    out = [ids[n].encode() for n in (0, 1, 4, 5)]
+
+    rows = compare(None, None, "n % 2 = 0 -- even", feed=feed, out=out)
+
+    assert [(row[0][:27], row[1]) for row in rows] == [
+        (f"id={ids[1]}", "unexpected"), (f"id={ids[2]}", "missing"), (f"id={ids[5]}", "unexpected"),
+    ]  # fmt: skip
+
+
+def test_unconfirmed_inputs_that_cancel_out_still_explain_a_difference(compare):
+    feed = [*ORDERS, *((None, {"who": 1, "n": n}, {"is_unknown": True}) for n in (4, -4))]
+    out = [{"who": 1, "total": 15}, {"who": 2, "total": 11}]
+
+    rows = compare(SUMS.replace("orders", "feed"), "SELECT who, total FROM out", feed=feed, out=out)
+
+    assert [row[:2] for row in rows] == [("who=1", "unconfirmed"), ("who=2", "too-high")]
+
+
+@pytest.mark.parametrize(
+    ("query", "message"),
+    [
+        ("DROP TABLE orders", "Syntax error"),
+        ("SELECT 1 FROM orders; SELECT 2", "Syntax error"),
+        ("WITH a AS (SELECT * FROM orders) INSERT INTO out SELECT * FROM a", "Syntax error"),
+        ("SELECT * FROM orders, text.`{file}`", "not a table of the run"),
+        ("WITH a AS (SELECT * FROM csv.`{file}`) SELECT * FROM orders, a", "not a table"),
+        ("SELECT (SELECT ReFlect('java.lang.Math', 'abs', 1)) FROM orders", "cannot use ReFlect"),
+        ("SELECT system.builtin.java_method('a', 'b') FROM orders", "cannot use system"),
+        ("SELECT IDENTIFIER(concat('ref', 'lect'))('a', 'b') FROM orders", "cannot use IDENTIFIER"),
+        ("SELECT TRANSFORM(n) USING 'touch {file}' AS x FROM orders", "cannot use TRANSFORM"),
+        ("SELECT from_xml(value, 'a int') FROM orders", "cannot use from_xml"),
+        ("SELECT * FROM orders, sql_keywords()", "cannot use sql_keywords"),
+        ("SELECT rand() FROM orders", "the same rows each time"),
+        ("SELECT * FROM order", "Those are orders, out, latest_orders, latest_out"),
+        ("SELECT key FROM out", "--app-expect must read orders"),
+        ("SELECT whom FROM orders", "Did you mean one of the following? [`who`"),
+        ("SELECT nosuch(n) FROM orders", "nosuch"),
+        ("SELECT who, n FROM orders", "has the columns who, n, but --app-actual has key"),
+    ],
+)  # fmt: skip
+def test_a_query_can_only_read_the_tables(compare, tmp_path, query, message):
+    with pytest.raises(UsageError) as error:
+        compare(query.format(file=tmp_path / "file"), "SELECT key FROM out")
+
+    assert message in str(error.value)
+    assert not (tmp_path / "file").exists()
+
+
+def test_a_query_sees_no_variable_and_leaves_no_view(compare, spark):
+    rows = compare("SELECT DISTINCT '${env:PATH}' AS p FROM orders", "SELECT key FROM out")
+
+    assert os.environ["PATH"] not in rows[0][0]
+    assert not spark._jsparkSession.sessionState().catalog().getTempView("orders").isDefined()
+
+
+def test_samples_check_as_much_of_a_query_as_an_unknown_output_allows(compare):
+    assert len(compare(SUMS, "SELECT o.who, o.state.total FROM out o", is_sample=True)) == 2
+    for wrong, message in (("who", "Select the same ones"), ("who, summ(total)", "summ")):
+        with pytest.raises(UsageError, match=message):
+            compare(SUMS, f"SELECT {wrong} FROM latest_out", is_sample=True)

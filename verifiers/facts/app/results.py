@@ -1,0 +1,151 @@
+"""Repeats the comparisons of a run, and attributes each difference to the first that has it."""
+
+from collections.abc import Sequence
+from dataclasses import asdict, dataclass
+
+from pyspark.sql import DataFrame, SparkSession, Window
+from pyspark.sql import functions as F
+
+from harness.core.app_queries import Queries
+from harness.core.errors import HistoryUnreadable, UsageError
+from harness.history.tables import table_file
+from harness.journals.app import AppCompared
+from harness.journals.verdict_sections import ResultSection
+from verifiers.facts.causes.app import Suspect
+from verifiers.facts.causes.window import END_NS, S
+from verifiers.facts.results.queries import Outcome, ResultQueries, first_rows, summary
+from verifiers.run_folder.app import AppRecord
+from verifiers.run_folder.large_files import LargeFiles
+from verifiers.run_folder.shared_job import JobRun
+from verifiers.spark import storage
+from verifiers.spark.arrow import frame_of
+from verifiers.spark.columns import BOOL, DOUBLE, INT, LONG, TEXT, struct
+from verifiers.spark.plans import in_session, union
+from verifiers.spark.session import tuned
+
+_POINT = struct(
+    point=INT, since_ns=LONG, time_ns=LONG, still_ns=LONG, fault_id=TEXT, fault=TEXT
+)  # fmt: skip
+WRONG_ROWS_SCHEMA = struct(
+    topic=TEXT, row=TEXT, kind=TEXT, expected=TEXT, actual=TEXT, difference=TEXT, since_ns=LONG,
+    time_ns=LONG, read_ns=LONG, limit_s=DOUBLE, has_lasted=BOOL, fault_id=TEXT, fault=TEXT,
+)  # fmt: skip
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Results:
+    """One run's `rows` in WRONG_ROWS_SCHEMA, if it has any, and why others may be hidden."""
+
+    rows: DataFrame | None
+    section: ResultSection
+    inputs: int
+    problems: Sequence[str]
+
+
+def compare_results(
+    spark: SparkSession, member: JobRun, app: AppRecord, suspects: Sequence[Suspect]
+) -> Results:
+    """Raises UsageError if the queries fail in the control, or differ there."""
+    spec, large = app.spec, LargeFiles.of(member.run.path)
+    files = [table_file(member.run.path, number) for number in range(len(spec.tables))]
+    if app.comparisons and not set(files) <= set(large.within(files[0].parent, ".parquet")):
+        raise HistoryUnreadable(f"{files[0].parent} lacks a table: restore it, or run again.")
+    queries = ResultQueries(spark, spec, [storage.spark_name(large.name(file)) for file in files])
+    last = app.comparisons[-1].tables if app.comparisons else {}
+    with tuned(queries.spark, rows=sum(cut.rows for cut in last.values())):
+        outcomes, problems = _outcomes(queries, app)
+        texts = asdict(spec.queries or Queries())
+        rows, section = None, ResultSection(
+            queries={name: text for name, text in texts.items() if text},
+            comparisons=len(outcomes), expected=outcomes[-1][1].expected if outcomes else 0,
+            wrong=0, rows=(),
+        )  # fmt: skip
+        if not all(each.differences.isEmpty() for _, each in outcomes):
+            rows = _attributed(queries, app, outcomes, suspects).localCheckpoint()
+            wrong = rows.where(queries.is_forbidden() & (F.col("kind") != "unfinished"))
+            section["wrong"] = wrong.select("row").distinct().count()
+            section["rows"] = first_rows(wrong if section["wrong"] else rows, "point")
+            rows = rows.withColumn("topic", F.lit(member.named(spec.input)))
+            rows = in_session(spark, rows.select(*WRONG_ROWS_SCHEMA.names))
+    if outcomes and not section["expected"]:
+        problems.append("The expected result is empty.")
+    inputs = sum(last[name].rows for name in spec.inputs if name in last)
+    return Results(rows=rows, section=section, inputs=inputs, problems=problems)
+
+
+def _outcomes(
+    queries: ResultQueries, app: AppRecord
+) -> tuple[list[tuple[AppCompared, Outcome]], list[str]]:
+    """Return the complete comparisons, and the problems of the others."""
+    if not app.comparisons or app.comparisons[0].problems:
+        return [], ["The control did not confirm the queries."]
+    control, *later = app.comparisons
+    outcomes, problems = [(control, queries.compare(control))], list[str]()
+    rows, expected = outcomes[0][1].differences, outcomes[0][1].expected
+    result = summary(rows.where(queries.is_forbidden()), expected)
+    if problem := result.control_problem(control, app.spec):
+        raise UsageError(problem)
+    for compared in later:
+        problems += compared.problems
+        try:
+            outcomes += [] if compared.problems else [(compared, queries.compare(compared))]
+        except UsageError as error:
+            problems.append(str(error))
+    if app.awaited is None or app.comparisons[-1].time_ns < app.awaited.due_ns:
+        problems.append("There was no comparison after the end of the load.")
+    return outcomes, list(dict.fromkeys(problems))
+
+
+def _attributed(
+    queries: ResultQueries,
+    app: AppRecord,
+    outcomes: Sequence[tuple[AppCompared, Outcome]],
+    suspects: Sequence[Suspect],
+) -> DataFrame:
+    """Return each difference once. Unless it is certain, its kind is "unfinished".
+
+    It is certain if it has lasted for --app-stuck-after. Once one has, the run waits less, and a
+    difference is also certain if its row is still wrong in the last comparison.
+    """
+    times_ns = [compared.time_ns for compared, _ in outcomes]
+    points = [
+        (
+            n,
+            times_ns[n - 1] if n else 0,
+            at_ns,
+            round(outcomes[n][0].still_s * S),
+            *_case(suspects, at_ns),
+        )
+        for n, at_ns in enumerate(times_ns)
+    ]
+    numbered = (
+        each.differences.withColumn("point", F.lit(n)) for n, (_, each) in enumerate(outcomes)
+    )
+    rows = union(list(numbered)).join(F.broadcast(frame_of(queries.spark, points, _POINT)), "point")
+    same, point = Window.partitionBy("row", "signature"), F.col("point")
+    count, first, last = (each(point).over(same) for each in (F.collect_set, F.min, F.max))
+    later_ns = F.max("time_ns").over(same) - F.col("time_ns")
+    lasted_ns = F.col("still_ns") + F.when(F.size(count) == last - first + 1, later_ns).otherwise(0)
+    rows = rows.withColumns(
+        {
+            "is_new": point == first,
+            "has_lasted": lasted_ns >= round(app.spec.stuck_after_s * S),
+            "is_left": F.max(point).over(Window.partitionBy("row")) == len(outcomes) - 1,
+        }
+    ).where("is_new")
+    has_failed = not rows.where(queries.is_forbidden() & F.col("has_lasted")).isEmpty()
+    is_certain = F.col("has_lasted") | (F.col("is_left") & F.lit(has_failed))
+    return rows.withColumns(
+        {
+            "kind": F.when(queries.is_forbidden() & ~is_certain, "unfinished").otherwise(
+                F.col("kind")
+            ),
+            "read_ns": F.lit(app.read.time_ns if app.read else END_NS).cast("long"),
+            "limit_s": F.lit(float(app.spec.stuck_after_s)),
+        }
+    )
+
+
+def _case(suspects: Sequence[Suspect], at_ns: int) -> tuple[str | None, str | None]:
+    own = (each for each in suspects if each.is_case and each.from_ns <= at_ns <= each.to_ns)
+    return next(((each.fault_id, each.text) for each in own), (None, None))

@@ -1,0 +1,102 @@
+"""The tables that a user's queries read."""
+
+import re
+from collections.abc import Mapping
+from typing import Any
+
+from pyspark.sql import Column, DataFrame, SparkSession, Window
+from pyspark.sql import functions as F
+from pyspark.sql import types as T
+from pyspark.sql.pandas.types import from_arrow_schema
+
+from harness.app_records.columns import WINDOW_BYTES
+from harness.core.app import DUMP, ENDPOINT, FEED, AppSpec
+from harness.core.app_queries import table_name
+from harness.history.tables import TABLE_SCHEMA
+from harness.journals.app import TableCut
+from verifiers.spark.session import FEW_ROWS, is_short
+
+_OFFSET_BITS = 48
+_TYPES: Mapping[str, T.DataType] = {
+    "boolean": T.BooleanType(), "long": T.LongType(), "double": T.DoubleType(),
+    "binary": T.BinaryType(), "timestamp": T.TimestampType(), "date": T.DateType(),
+}  # fmt: skip
+
+
+def view_names(spec: AppSpec) -> dict[str, tuple[str, str]]:
+    """Map each name in lower case to its table, and to "latest", "unconfirmed" or ""."""
+    views = {table_name(name): (name, "") for name in spec.tables}
+    for name in spec.tables:
+        if name not in (DUMP, ENDPOINT):
+            view = "unconfirmed" if name == FEED else "latest"
+            views.setdefault(f"{view}_{table_name(name)}", (name, view))
+    for text in list(views):
+        views.setdefault(re.sub(r"\W", "_", text), views[text])
+    return {text.lower(): view for text, view in views.items()}
+
+
+def stored_rows(spark: SparkSession, file: str, cut: TableCut) -> DataFrame:
+    """Return the rows of a file that belong to one comparison."""
+    ends = F.create_map(*(F.lit(number) for entry in cut.ends.items() for number in entry))
+    is_within = F.col("offset") < F.try_element_at(ends, F.col("partition").cast("long"))
+    rows = spark.read.schema(from_arrow_schema(TABLE_SCHEMA)).parquet(file)
+    rows = rows.where(is_within if cut.ends else F.lit(False))
+    # A single partition is grouped and joined without a shuffle.
+    return rows.coalesce(1) if is_short(spark) else rows
+
+
+def latest(rows: DataFrame) -> DataFrame:
+    """Return the last row of each key, unless it is a tombstone. Times order the partitions."""
+    place = F.shiftleft(F.col("partition").cast("long"), _OFFSET_BITS) + F.col("offset")
+    last = rows.groupBy("partition", "key").agg(F.max(place).alias("last")).select("last")
+    if not is_short(rows.sparkSession) and (last := last.localCheckpoint()).count() < FEW_ROWS:
+        last = F.broadcast(last)
+    newest = Window.partitionBy("key").orderBy(F.desc("time_ms"), "partition")
+    ranked = rows.join(last, place == F.col("last"), "semi").withColumn(
+        "rank", F.row_number().over(newest)
+    )
+    return ranked.where("rank = 1 AND value IS NOT NULL")
+
+
+def decoded(rows: DataFrame, cut: TableCut, closing_ms: int | None) -> DataFrame:
+    """Return the fields, and each other column under its name and with an underscore before it.
+
+    A field takes the name without the underscore.
+    """
+    key, window_bytes = F.col("key"), WINDOW_BYTES[cut.window]
+    own = {
+        "key": _scalar(F.substr(key, F.lit(1), F.length(key) - window_bytes), cut.key),
+        "value": _scalar(F.col("value"), "text" if cut.fields else cut.value),
+        "partition": F.col("partition"),
+        "offset": F.col("offset"),
+        "timestamp": F.timestamp_millis("time_ms"),
+        "ids": F.col("ids"),
+        "is_closing": F.col("time_ms") >= closing_ms if closing_ms else F.lit(False),
+    }
+    for name, start in (("window_start", 8), ("window_end", 16))[: window_bytes // 8]:
+        own[name] = F.timestamp_millis(_scalar(F.substring(key, -start, 8), "int64"))
+    taken = {name.lower() for name in cut.fields}
+    named = {**own, **{f"_{name}": column for name, column in own.items()}}
+    others = {name: column for name, column in named.items() if name not in taken}
+    if not cut.fields:
+        return rows.select(*(column.alias(name) for name, column in others.items()))
+    fields = F.from_json(F.col("value").cast("string"), _type_of(cut.fields))
+    parsed = rows.select(fields.alias("(fields)"), *(c.alias(name) for name, c in others.items()))
+    return parsed.select("`(fields)`.*", *others)
+
+
+def _scalar(content: Column, encoding: str) -> Column:
+    if encoding in ("int32", "int64"):
+        number = F.conv(F.hex(content), 16, -10).cast("long")
+        return number if encoding == "int64" else F.shiftright(F.shiftleft(number, 32), 32)
+    types = {"integer": "long", "number": "double", "text": "string"}
+    return content.cast("string").cast(types[encoding]) if encoding in types else content
+
+
+def _type_of(known: Any) -> Any:  # noqa: ANN401 (a type, as in `Columns`)
+    if isinstance(known, list):
+        return T.ArrayType(_type_of(known[0]))
+    if isinstance(known, Mapping):
+        fields = [T.StructField(name, _type_of(each)) for name, each in known.items()]
+        return T.StructType(fields) if fields else T.StringType()
+    return _TYPES.get(known, T.StringType())
