@@ -11,7 +11,7 @@ SPARK_WORKERS ?= 2
 LOCK ?= constraints.txt
 OLD_KAFKA := 0.10.2.2
 SCREENSHOT := chromium --headless --no-sandbox --hide-scrollbars --window-size=1280,1000 --screenshot
-BENCHES ?= segments verify verify-ops op-cycles verify-runs verify-compacted verify-app recording throughput faults start-up scaling
+BENCHES ?= segments verify verify-ops op-cycles verify-runs verify-compacted verify-app verify-results recording throughput faults start-up scaling
 
 VENV := .venv
 BIN := $(VENV)/bin
