@@ -30,6 +30,7 @@ NOT_RUN: Mapping[str, str] = {
     r"kafka-chaos validate --client-cmd .*": "tests/clients/test_protocol_check.py runs it",
     r"kafka-chaos .*--compose docker-compose\.yml.*": THEIRS,
     r"kafka-chaos run --app .*": "tests/suites/test_applications.py runs the example",
+    r"kafka-chaos (run examples/streams|verify .*--app-expect).*": "tests/suites/test_results.py",
     r"kafka-chaos .*--kafka-(dist|patch) .*": THEIRS,
     r"kafka-chaos .*--bootstrap .*": THEIRS,
     r"kafka-chaos (shrink|bisect|compare) .*": FOUND,

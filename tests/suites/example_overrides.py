@@ -30,6 +30,7 @@ def example_image(stage):
 def write_override(example, path):
     program, base, dependency, image = {
         "spring": ("billing", "java", "db", "postgres"),
+        "balances": ("balances", "python", "db", "postgres"),
         "intake": ("intake", "python", "registry", "registry"),
     }[example]
     services = {
