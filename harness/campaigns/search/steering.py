@@ -77,6 +77,11 @@ class Recipe:
         return merged
 
 
+def _aimed_at(targets: str) -> dict[str, str]:
+    """Request faults keep `receivers`, because these targets may get no request of their API."""
+    return {"targets": f"{targets},receivers"}
+
+
 FULL_SPEED = Recipe(
     workloads=("send_poll", "transactional"),
     settings={
@@ -128,7 +133,7 @@ _QUICK_FAILOVERS = {"hold": "1s-3s", "gap": "8s", "max_at_once": 1}
 _LAST_EPOCHS = Recipe(
     faults=_KILL, patterns=("alone",), workloads=("transactional",), is_complete=True,
     settings={
-        **_QUICK_FAILOVERS, "targets": "transaction_coordinator_of", "gap": "10s",
+        **_QUICK_FAILOVERS, **_aimed_at("transaction_coordinator_of"), "gap": "10s",
         "epochs_left": 40, "takeover_share": 0.3, "duration": "45s",
     },
     preferred={**_ONE_DOWN, "rate": "300", "producers": 1, "client": None},
@@ -174,7 +179,7 @@ OPENINGS: Mapping[str, Recipe] = {
     "changing quorum": Recipe(
         faults=(*_KILL_OR_ISOLATE, "broker_pause", "voter_change", "voter_change(how=replace)"),
         patterns=("alone", "successor"), workloads=("send_poll",), is_complete=True,
-        settings={**_SPARE_BROKER, "targets": "controller,standby_controller,random"},
+        settings={**_SPARE_BROKER, **_aimed_at("controller,standby_controller,random")},
         preferred=_ONE_DOWN,
     ),
     # No broker is killed, because it would miss tombstones that are kept so briefly (finding 16).
@@ -188,17 +193,19 @@ OPENINGS: Mapping[str, Recipe] = {
     ),
     "old group coordinator": replace(
         _OLD_COORDINATORS, workloads=("consumer_group",),
-        settings={**_QUICK_FAILOVERS, "targets": "coordinator_of", "broker_config": _EXPIRING_IDS},
+        settings={
+            **_QUICK_FAILOVERS, **_aimed_at("coordinator_of"), "broker_config": _EXPIRING_IDS,
+        },
     ),
     "old transaction coordinator": replace(
         _OLD_COORDINATORS, workloads=("transactional",),
-        settings={**_QUICK_FAILOVERS, "targets": "transaction_coordinator_of,random"},
+        settings={**_QUICK_FAILOVERS, **_aimed_at("transaction_coordinator_of,random")},
     ),
     "old share coordinator": replace(
         _OLD_COORDINATORS, workloads=("share_group",),
         # With a shorter gap, the faults excuse too much of the load for a VALID verdict.
         settings={
-            **_QUICK_FAILOVERS, "targets": "coordinator_of,share_coordinator_of", "gap": "15s",
+            **_QUICK_FAILOVERS, **_aimed_at("coordinator_of,share_coordinator_of"), "gap": "15s",
         },
     ),
     "failovers": Recipe(

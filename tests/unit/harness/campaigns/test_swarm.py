@@ -315,6 +315,14 @@ def openings_of(cells):
     ]
 
 
+def test_the_request_faults_of_every_opening_hit_all_nodes():
+    steps = [step for cell in first_cells()[:OPENING_RUNS] for step in plan(cell.run.scenario, 1)]
+    aimed = [each.settings.get("targets") for each in (*OPENINGS.values(), *RECIPES.values())]
+
+    assert {describe(step.target)["name"] for step in steps if step.dense} == {"receivers"}
+    assert all("receivers" in targets.split(",") for targets in filter(None, aimed))
+
+
 def test_each_opening_gets_one_of_the_first_runs_to_itself():
     cells = first_cells()[:OPENING_RUNS]
 
