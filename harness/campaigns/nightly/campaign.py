@@ -212,6 +212,10 @@ class NightSummary:
         return self.known.verdict_of_night(self.results, self.state)
 
     @property
+    def heading(self) -> str:
+        return self.known.heading(self.verdict, self.results)
+
+    @property
     def gaps(self) -> list[str]:
         """The reasons why the campaign cannot be VALID even if no run found anything."""
         return gaps_of_night(self.results, self.state)
@@ -269,7 +273,7 @@ class NightSummary:
             f"{text:<{width}} {result.seconds:5,.0f} s  {result.found}"
             for text, result in zip(titles, self.results, strict=True)
         ]
-        return [f"{self.verdict.name}  {self.tally}", *rows, *self.gaps, *self.notes()]
+        return [f"{self.heading}  {self.tally}", *rows, *self.gaps, *self.notes()]
 
     def notes(self) -> list[str]:
         """Return one line per finding, known.yaml status and environment error."""

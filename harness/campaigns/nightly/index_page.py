@@ -50,6 +50,7 @@ class NightRow:
     name: str
     folders: Sequence[str]
     verdict: Verdict
+    heading: str
     runs: str
     under_fault: float | None
     acked_per_s: float | None
@@ -109,10 +110,12 @@ class Index:
         results, state = [run.result for run in runs], runs[-1].night_state
         missing = missing_shard_notes(runs[-1].missing_shards)
         verdict = self.known.verdict_of_night(results, state)
+        verdict = Verdict.merge([verdict, Verdict.UNKNOWN]) if missing else verdict
         return NightRow(
             name=night,
             folders=sorted({run.folder or night for run in runs}),
-            verdict=Verdict.merge([verdict, Verdict.UNKNOWN]) if missing else verdict,
+            verdict=verdict,
+            heading=self.known.heading(verdict, results),
             runs=tally_of(results),
             under_fault=_under_fault(runs),
             acked_per_s=_acked_per_s(runs),

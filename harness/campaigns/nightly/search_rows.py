@@ -23,6 +23,7 @@ class SearchRow:
     name: str
     folders: Sequence[str]
     verdict: Verdict
+    heading: str
     outcomes: Outcomes
     findings: Sequence[tuple[Fingerprint, str, bool]]
     gaps: Sequence[str]
@@ -48,10 +49,12 @@ def _row(store: Path, group: ShardGroup, known: AcceptedFindings) -> SearchRow:
         for each in result.fingerprints:
             is_known = known.of(each, kafka=result.kafka) is not None
             findings.setdefault((each, is_known), (each, result.run, is_known))
+    verdict = known.verdict_of_search(results, is_complete=not gaps)
     return SearchRow(
         name=group.name,
         folders=folders,
-        verdict=known.verdict_of_search(results, is_complete=not gaps),
+        verdict=verdict,
+        heading=known.heading(verdict, results),
         outcomes=Outcomes.of(results, known),
         findings=sorted(findings.values(), key=lambda entry: entry[2]),
         gaps=gaps,

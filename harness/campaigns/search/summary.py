@@ -67,6 +67,10 @@ class SearchSummary:
         return self.known.verdict_of_search(self.results, is_complete=has_ended)
 
     @property
+    def heading(self) -> str:
+        return self.known.heading(self.verdict, self.results)
+
+    @property
     def outcomes(self) -> Outcomes:
         return Outcomes.of(self.results, self.known)
 
@@ -144,7 +148,7 @@ class SearchSummary:
         verdicts = Counter(result.verdict.name for result in self.firsts)
         tally = ", ".join(f"{verdicts[v.name]} {v.name}" for v in Verdict if verdicts[v.name])
         headline = (
-            f"{self.verdict.name}  {len(self.firsts):,} run{'s' * (len(self.firsts) != 1)} "
+            f"{self.heading}  {len(self.firsts):,} run{'s' * (len(self.firsts) != 1)} "
             f"({tally}) on Kafka {self.kafka}",
             f"{self.runs_an_hour:,.0f} runs per hour",
             f"{self.faults_an_hour:,.0f} confirmed faults per hour",

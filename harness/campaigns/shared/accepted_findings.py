@@ -114,6 +114,13 @@ class AcceptedFindings:
             return Verdict.INVALID
         return Verdict.VALID if is_complete and Verdict.VALID in verdicts else Verdict.UNKNOWN
 
+    def heading(self, verdict: Verdict, results: Sequence[ScenarioResult]) -> str:
+        """Return a campaign's verdict for display. VALID would hide what known defects did."""
+        known = {each for result in results if self.covers(result) for each in result.fingerprints}
+        if verdict is Verdict.VALID and known:
+            return f"No new findings ({len(known):,} known)"
+        return verdict.name
+
     def covers(self, result: ScenarioResult) -> bool:
         """Return whether a run has findings, and all of them are known."""
         return bool(result.fingerprints) and all(

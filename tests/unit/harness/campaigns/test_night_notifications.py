@@ -94,6 +94,15 @@ def test_a_case_with_known_findings_only_is_skipped_and_says_its_fingerprint(
     assert ("fingerprint", LOSS.id) in properties_of(case)
 
 
+def test_a_night_with_known_findings_is_not_headed_valid() -> None:
+    summary = night(result(LOSS), result(LOSS), findings=known())
+
+    assert summary.lines()[0].startswith("No new findings (1 known)  ")
+    assert summary.document()["verdict"] == "VALID"
+    assert night(result(), findings=known()).heading == "VALID"
+    assert night(result(LOSS), findings=KnownFindings()).heading == "INVALID"
+
+
 def test_the_name_of_a_case_holds_no_seed() -> None:
     assert case_name(CONTROLLED) == case_name(
         replace(CONTROLLED, settings={**CONTROLLED.settings, "seed": 99}, run="other")
