@@ -41,7 +41,7 @@ HELP_PAGES = {
     ),
     "up": HelpPage(
         {
-            "": "faults until Ctrl-C",
+            "": "a healthy cluster, until Ctrl-C",
             "--faults broker_kill --duration 10m": "only broker kills",
             "--topic payments --print-bootstrap": "for your own clients",
         },
