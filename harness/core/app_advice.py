@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 
 from harness.core.app import FEED, AppSpec
-from harness.core.app_queries import LIKE_ANOMALY, RESULT
+from harness.core.app_queries import LIKE_ANOMALY, RESULT, WRONG_SUMS
 from harness.core.app_traffic import AppProfile
 
 SEMANTICS = "Kafka's documentation, Message Delivery Semantics"
@@ -105,7 +105,7 @@ _WHATEVER_THE_CASE = (
     ),
 )  # fmt: skip
 _STATE = Advice(
-    anomaly=RESULT, source=SEMANTICS, given=lambda seen: seen.kind in ("too-high", "too-low"),
+    anomaly=RESULT, source=SEMANTICS, given=lambda seen: seen.kind in WRONG_SUMS,
     cause="The program's state and its input offsets were not saved or restored together, so "
     "inputs were counted twice or not at all.",
     fix="Store the offsets in the same transaction or checkpoint as the state, and resume from "

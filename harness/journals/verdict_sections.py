@@ -236,7 +236,7 @@ class ResultSection(_Section):
     """What the `queries` gave in a number of `comparisons`.
 
     The last one `expected` that many rows. Of all rows, `wrong` had a difference that the guarantee
-    does not permit, and `rows` are the first of them.
+    does not permit, and `rows` are some from the first comparison that had any.
     """
 
     queries: Mapping[str, str]

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from harness.core.app_advice import Symptom, advice_lines
 from harness.core.app_case import CASES
-from harness.core.app_queries import RESULT
+from harness.core.app_queries import RESULT, WRONG_SUMS
 from harness.core.grouping import by_key
 from harness.core.verdict import Verdict
 from harness.journals.app import STOPPED
@@ -152,7 +152,7 @@ def _advice(record: RunRecord, causes: Sequence[AppCause], case: str = "") -> tu
     )  # fmt: skip
     advice = []
     for (anomaly, stop), own in by_key(causes, lambda c: (c["anomaly"], c.get("own_stop"))).items():
-        largest = max(own, key=lambda cause: cause["count"])
+        largest = max(own, key=lambda cause: (cause["kind"] in WRONG_SUMS, cause["count"]))
         symptom = replace(
             seen, anomaly=anomaly, own_stop=stop or "", kind=largest["kind"],
             is_partial=largest.get("is_partial", False), is_calm=anomaly in calm,

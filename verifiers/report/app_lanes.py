@@ -58,7 +58,9 @@ def _instances_lane(record: RunRecord, app: AppRecord, axis: TimeAxis) -> Drawin
 
 def _lags(record: RunRecord, app: AppRecord) -> Iterator[Lag]:
     waiting = ((record.at_s(line.time_ns) or 0.0, line.waiting) for line in app.progress)
-    yield Lag(reader="not in the output", records=tuple(waiting))
+    yield Lag(
+        reader="not processed" if app.spec.queries else "not in the output", records=tuple(waiting)
+    )
     if app.commits:
         yield Lag(reader="not committed", records=tuple(_uncommitted(record, app)))
 

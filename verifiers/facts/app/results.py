@@ -64,7 +64,9 @@ def compare_results(
             rows = _attributed(queries, app, outcomes, suspects).localCheckpoint()
             wrong = rows.where(queries.is_forbidden() & (F.col("kind") != "unfinished"))
             section["wrong"] = wrong.select("row").distinct().count()
-            section["rows"] = first_rows(wrong if section["wrong"] else rows, "point")
+            shown = wrong if section["wrong"] else rows
+            first = shown.agg(F.min("point")).collect()[0][0]
+            section["rows"] = first_rows(shown.where(F.col("point") == first))
             rows = rows.withColumn("topic", F.lit(member.named(spec.input)))
             rows = in_session(spark, rows.select(*WRONG_ROWS_SCHEMA.names))
     if outcomes and not section["expected"]:

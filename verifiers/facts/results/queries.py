@@ -205,8 +205,8 @@ def summary(rows: DataFrame, expected: int) -> Response:
     return Response(count=count, digest=digest or 0, rows=first, expected=expected)
 
 
-def first_rows(rows: DataFrame, *order: str) -> list[DifferentRow]:
-    first = rows.orderBy(*order, F.length("row"), "row", "signature").limit(_SHOWN_ROWS).collect()
+def first_rows(rows: DataFrame) -> list[DifferentRow]:
+    first = rows.orderBy(F.length("row"), "row", "signature").limit(_SHOWN_ROWS).collect()
     return [
         DifferentRow(
             row=each["row"], kind=each["kind"], expected=each["expected"], actual=each["actual"],
