@@ -22,7 +22,7 @@ SAMPLE_RUN = "0123456789abcdef"
 ID_FORMS = ("id", "uuid", *NUMBER_FORMS)
 EVENT_TIMES = ("event_time", "event_time_ms")
 PLACEHOLDERS = (*ID_FORMS, "key", "now", "now_ms", *EVENT_TIMES)
-LIKE_JSON = re.compile(r"""[\s\[]*(?:\{+\s*(?:\\?["'“]|\w+\s*:|/[/*])|\[\s*")""")
+LIKE_JSON = re.compile(r"""[\s\[]*(?:\{+\s*(?:\\?["'“]|(?!int:|choice:)\w+\s*:|/[/*])|\[\s*")""")
 
 _MAX_BYTES = 900_000
 """Below Kafka's default max.message.bytes."""

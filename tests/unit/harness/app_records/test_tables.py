@@ -40,6 +40,10 @@ def test_seeded_values_cover_their_range_and_depend_only_on_the_seed():
     assert records() == records(run_id="f" * 16) != records(seed=2)
 
 
+def test_text_that_begins_with_a_seeded_value_is_not_taken_for_json():
+    assert renderer("{choice:a|b} word")(0).value in (b"a word", b"b word")
+
+
 def test_a_key_has_the_same_seeded_value_as_its_record():
     render = renderer("{int:1..999}", app_key="{int:1..999}")
 
