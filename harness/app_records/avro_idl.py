@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 _TOKEN = re.compile(
-    r'(?P<comment>//[^\n]*|/\*.*?\*/)|"(?:\\.|[^"\\])*+"|@[\w.`-]+|-?\d[\w.+-]*|[\w.`]+|\S',
+    r'(?P<comment>//[^\n]*|/\*.*?\*/)|"(?>(?:\\.|[^"\\])*)"|@[\w.`-]+|-?\d[\w.+-]*|[\w.`]+|\S',
     re.DOTALL,
 )
 _LOGICAL_TYPES: Mapping[str, tuple[str, str]] = {

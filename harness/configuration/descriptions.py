@@ -39,7 +39,7 @@ _Entry = TypeVar("_Entry")
 _QUOTED = r'''"(?=(?:\\.|[^"\\])*?[,()])(?:\\["\\nt]|[^"\\])*"'''
 """A value with a comma or a parenthesis is written as a JSON string."""
 _ARGUMENT = re.compile(rf"\s*(?:[\w-]+\s*=\s*)?{_QUOTED}\s*(?=,|$)|[^,]+")
-_CALL = re.compile(rf"(?:\((?:(?<=[(,=])\s*{_QUOTED}(?=\s*[,)])|[^()])*+\)|[^,])+")
+_CALL = re.compile(rf"(?:\((?>(?:(?<=[(,=])\s*{_QUOTED}(?=\s*[,)])|[^()])*)\)|[^,])+")
 
 
 def split_calls(text: str) -> tuple[str, ...]:

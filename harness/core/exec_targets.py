@@ -3,7 +3,7 @@
 import re
 
 _WITH_VALUE = "-[euwf]|--(?:env|env-file|user|workdir|index|file|profile|project-directory)"
-_OPTIONS = rf"""(?:\s+(?:(?:{_WITH_VALUE})\s+(?:'[^']*'|"[^"]*"|\S)++|-\S+))*+"""
+_OPTIONS = rf"""(?>(?:\s+(?:(?:{_WITH_VALUE})\s+(?>(?:'[^']*'|"[^"]*"|\S)+)|-\S+))*)"""
 _EXEC = re.compile(rf"\bdocker([ -]compose)?{_OPTIONS}\s+exec{_OPTIONS}\s+(\w[\w.-]*)\s")
 _OTHER_PROJECT = re.compile(
     r"COMPOSE_PROJECT_NAME=|compose\b[^|;&]*\s(-p|--project-name)\b.*\bexec\b"

@@ -26,7 +26,7 @@ _PATTERNS = (
     rf"(?i:{_NAME})(?:=| = ){_WORD}",
     rf"(?<![\w-])--?[\w.-]*?(?i:{_NAME})(?<!no-password)(?<!no-auth)[ \t]+(?!-){_WORD}",
     rf"""(?i:{_NAME})\\?["']\s*:\s*\\?["'](?P<secret>[^"']*[^"'\\])""",
-    rf"""["'][\w-]*?(?i:(?:authorization|cookie|{_NAME}):\s*+(?:(?:bearer|basic|token) )?+)"""
+    rf"""["'][\w-]*?(?i:(?:authorization|cookie|{_NAME}):\s*+(?>(?:(?:bearer|basic|token) )?))"""
     r"""(?P<secret>[^"']*[^"'\\])""",
     r"(?i:\b(?:password|identified by)) '(?P<secret>[^']+)'",
     rf"--(?:requirepass|masterauth|oauth2-bearer)\s+{_WORD}",

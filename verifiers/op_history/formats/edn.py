@@ -17,7 +17,7 @@ from verifiers.op_history.formats.source import FormatError
 
 MAX_DEPTH = 200
 
-_STRING_BODY = r'(?:[^"\\]++|\\.)*+'
+_STRING_BODY = r'(?>(?:[^"\\]++|\\.)*)'
 _NAME = r'[^\s,\[\]{}()";\\]'
 _TOKEN = re.compile(
     rf'[\[\]{{}}()^]|#[{{_]|{_NAME}++|"{_STRING_BODY}"?|\\.{_NAME}*+|;[^\n]*+', re.DOTALL

@@ -19,7 +19,7 @@ _HEAD_CHARS = 1 << 20
 _SNIFFED_BYTES = 64
 _GZIP = b"\x1f\x8b"
 _CONTROL = re.compile(r"[\x00-\x06\x0e-\x1a]")
-_EDN = re.compile(r"(?:[\s,\[(]|;.*+|#[\w./:-]++)*+\{(?:[\s,]|;.*+)*+[:#]")
+_EDN = re.compile(r"(?>(?:[\s,\[(]|;.*+|#[\w./:-]++)*)\{(?>(?:[\s,]|;.*+)*)[:#]")
 _JSON_DOCUMENT = re.compile(r'\s*+(?:\[\s*+[{\]]|\{[ \t\r]*+\n\s*+")')
 _OP_OR_TOOL = re.compile(
     r'(?P<op>"process"\s*+:)|"payload"\s*+:|"name"\s*+:\s*+'

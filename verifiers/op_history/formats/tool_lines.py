@@ -45,7 +45,7 @@ _NUMBERED = re.compile(r"(-?[0-9]{1,10}\.|)(0|[1-9][0-9]{0,17})")
 _OBJECT_START = re.compile(r'\{\s*+"')
 _EVENT_START = re.compile(r'\{\s*+"(?:timestamp|name|topic)"')
 _FRAGMENT = re.compile(r'^\s*+\{\s*+(?:"|$)|"(?:offset|payload)"\s*+:')
-_CONTAINER = re.compile(r"(?:\x1b\[[0-9;]*+m)*+(?:([A-Za-z][\w.-]*+) *+\||\[(pod/[^\]]++)\])")
+_CONTAINER = re.compile(r"(?>(?:\x1b\[[0-9;]*+m)*)(?:([A-Za-z][\w.-]*+) *+\||\[(pod/[^\]]++)\])")
 """The prefix of `docker compose logs` and of `kubectl logs --prefix`."""
 _KCAT_REBALANCE = re.compile(r"% Group .* rebalanced")
 _KCAT_END = re.compile(
