@@ -22,6 +22,7 @@ from verifiers.run_folder.app import AppRecord
 from verifiers.run_folder.shared_job import JobRun
 from verifiers.spark.arrow import frame_of
 from verifiers.spark.columns import BOOL, INT, LONG, TEXT, struct
+from verifiers.spark.places import OFFSET_BITS, packed_place
 
 NEAR_NS = 10 * S
 """A fault that is further from a violation is not named."""
@@ -41,7 +42,6 @@ _RUNS_SCHEMA = struct(
 )  # fmt: skip
 _HANGS_SCHEMA = struct(topic=TEXT, kind=TEXT, from_ns=LONG, until_ns=LONG)
 _VANISHED_SCHEMA = struct(vanished_topic=TEXT, topic=TEXT)
-_OFFSET_BITS = 48
 
 
 def runs_frame(
@@ -301,15 +301,15 @@ def disorder(ids: DataFrame, outputs: DataFrame, runs: DataFrame) -> DataFrame:
     `after_position` is that input's position. Their `kind` is "overtaken". The first input of each
     key that the first output has in several partitions is returned too, with the kind "spread".
     """
-    place = F.shiftleft(F.col("partition").cast("long"), _OFFSET_BITS) + F.col("offset")
+    place = packed_place()
     firsts = (
         outputs.where("is_final AND is_checked")
         .withColumn("value", F.explode("ids"))
         .select(topic_of_id().alias("topic"), "output", place.alias("place"), "value")
         .groupBy("topic", "value", "output")
         .agg(F.min("place").alias("place"))
-        .withColumn("output_partition", F.shiftright("place", _OFFSET_BITS))
-        .withColumn("output_offset", F.col("place").bitwiseAND((1 << _OFFSET_BITS) - 1))
+        .withColumn("output_partition", F.shiftright("place", OFFSET_BITS))
+        .withColumn("output_offset", F.col("place").bitwiseAND((1 << OFFSET_BITS) - 1))
     )
     of_key = Window.partitionBy("topic", "key", "output").orderBy("place")
     all_of_key = of_key.rowsBetween(Window.unboundedPreceding, Window.unboundedFollowing)

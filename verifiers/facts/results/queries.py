@@ -135,9 +135,9 @@ class ResultQueries:
                 return tables.latest(rows)
             if view == "unconfirmed" or name != FEED:
                 return rows.where("is_unknown") if view else rows
-            rank = F.row_number().over(Window.partitionBy("is_unknown").orderBy("offset"))
             if unknown is None:
                 return rows.where("NOT is_unknown")
+            rank = F.row_number().over(Window.partitionBy("is_unknown").orderBy("offset"))
             return rows.withColumn("rank", rank).where(~F.col("is_unknown") | unknown)
 
         return self._table(name, compared, choose)

@@ -14,9 +14,9 @@ from harness.core.app import DUMP, ENDPOINT, FEED, AppSpec
 from harness.core.app_queries import table_name
 from harness.history.tables import TABLE_SCHEMA
 from harness.journals.app import TableCut
+from verifiers.spark.places import packed_place
 from verifiers.spark.session import FEW_ROWS, is_short
 
-_OFFSET_BITS = 48
 _TYPES: Mapping[str, T.DataType] = {
     "boolean": T.BooleanType(), "long": T.LongType(), "double": T.DoubleType(),
     "binary": T.BinaryType(), "timestamp": T.TimestampType(), "date": T.DateType(),
@@ -47,7 +47,7 @@ def stored_rows(spark: SparkSession, file: str, cut: TableCut) -> DataFrame:
 
 def latest(rows: DataFrame) -> DataFrame:
     """Return the last row of each key, unless it is a tombstone. Times order the partitions."""
-    place = F.shiftleft(F.col("partition").cast("long"), _OFFSET_BITS) + F.col("offset")
+    place = packed_place()
     last = rows.groupBy("partition", "key").agg(F.max(place).alias("last")).select("last")
     if not is_short(rows.sparkSession) and (last := last.localCheckpoint()).count() < FEW_ROWS:
         last = F.broadcast(last)
