@@ -37,7 +37,7 @@ def verify_histories(
             logs.
         master: a Spark master; None uses all local cores.
         say: receives progress messages.
-        exact: skip screening, and run every checker on every key.
+        exact: parse each line by itself, skip screening, and run every checker on every key.
         plots: output folder for plots; None draws none.
 
     Raises:
@@ -52,7 +52,7 @@ def verify_histories(
     started_ns = time.monotonic_ns()
     size = sum(_size_of(file) for path in paths for file in files_of(path))
     with in_service(spark), tuned(spark, rows=size // _ROW_BYTES):
-        histories = read_histories(spark, paths)
+        histories = read_histories(spark, paths, exact=exact)
         read_ns = time.monotonic_ns()
         try:
             checked = check_histories(histories, ww_deps=chosen.ww_deps, exact=exact)

@@ -4,6 +4,7 @@ import codecs
 import re
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
+from copy import copy
 from typing import Any, Final
 
 import orjson
@@ -94,7 +95,27 @@ class Parser:
         """Parse lines. Blank lines are counted and skipped."""
         if lines and self._first and self._line == 0:
             lines = [lines[0].removeprefix(codecs.BOM_UTF8), *lines[1:]]
-        for line in lines:
+        self._feed(lines, range(len(lines)))
+
+    def try_part(
+        self, lines: list[bytes], chosen: Sequence[int], others: Mapping[tuple[str, str], int]
+    ) -> bool:
+        """Parse some lines of a block. Change nothing, and return False, if one is invalid.
+
+        The other lines must be whole, valid ops. `others` counts them as `summary` does.
+        """
+        before = {name: copy(value) for name, value in vars(self).items()}
+        self._feed(lines, chosen)
+        if self.problems > before["problems"]:
+            vars(self).update(before)
+            return False
+        self._counts.update(others)
+        return True
+
+    def _feed(self, lines: list[bytes], chosen: Sequence[int]) -> None:
+        first = self._line
+        for number in chosen:
+            line, self._line = lines[number], first + number
             try:
                 if len(line) > MAX_OP_LINE_BYTES:
                     self._add_problem(f"is longer than the limit of {MAX_OP_LINE_BYTES // MIB} MiB")
@@ -102,7 +123,7 @@ class Parser:
                     self._parse_line(line)
             except Malformed as error:
                 self._add_problem(str(error))
-            self._line += 1
+        self._line = first + len(lines)
 
     def finish(self) -> None:
         lines = self._line

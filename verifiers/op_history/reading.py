@@ -62,12 +62,14 @@ class OpHistories:
         self.kept.close()
 
 
-def read_histories(spark: SparkSession, paths: Sequence[HistoryInput]) -> OpHistories:
+def read_histories(
+    spark: SparkSession, paths: Sequence[HistoryInput], *, exact: bool = False
+) -> OpHistories:
     """Parse op histories in one job. The frames' `run` is the index in `paths`.
 
     `paths` are paths or URIs that the workers can also open. Other formats than JSON lines are
     converted first. An unreadable or invalid file does not affect the others: its summary has the
-    problems, and its ops are left out.
+    problems, and its ops are left out. `exact` reads no lines in bulk.
     """
     with FrameCache() as kept:
         names = [storage.name_of(files_of(path)[0]) for path in paths]
@@ -83,10 +85,10 @@ def read_histories(spark: SparkSession, paths: Sequence[HistoryInput]) -> OpHist
                 unreadable[run] = error.problem
             else:
                 splits += splits_of(run, *files)
-        table = spark.createDataFrame(
-            balanced(splits, spark.sparkContext.defaultParallelism), SPLITS_SCHEMA
-        )
-        parsed = kept.keep(map_in_arrow(table, partial(parse, scratch), schema.PARSED_SCHEMA))
+        cores = spark.sparkContext.defaultParallelism
+        table = frame_of(spark, balanced(splits, cores), SPLITS_SCHEMA)
+        parse_splits = partial(parse, scratch, exact=exact)
+        parsed = kept.keep(map_in_arrow(table, parse_splits, schema.PARSED_SCHEMA))
         paired = pairing.paired_events(parsed) if any(split.begin for split in splits) else None
         by_run = _summary_rows(parsed, paired)
         described = tuple(

@@ -19,6 +19,7 @@ from pyspark.sql.types import StructType
 
 from harness.core.grouping import by_key
 from harness.core.input_limits import MAX_OP_LINE_BYTES
+from verifiers.op_history.bulk import feed_in_bulk
 from verifiers.op_history.lags import worst_lags_of
 from verifiers.op_history.parser import OP_COLUMNS, VALUE_GROUP_COLUMNS, Parser, Row
 from verifiers.op_history.schema import FILE, LAG, MOP, OP, PARSED_SCHEMA, SPLIT
@@ -82,11 +83,13 @@ def balanced(splits: Sequence[Split], cores: int) -> list[Split]:
     return [split for core in range(cores) for split in largest[core::cores]]
 
 
-def parse(scratch: str, batches: Iterator[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
+def parse(
+    scratch: str, batches: Iterator[pa.RecordBatch], *, exact: bool = False
+) -> Iterator[pa.RecordBatch]:
     """Parse a task's splits (SPLITS_SCHEMA). Write ops and mops to `scratch`; yield other rows.
 
     Another attempt of the same task may be running, so each attempt writes separate files. Only the
-    files whose names reach the driver are used.
+    files whose names reach the driver are used. `exact` parses every line by itself.
     """
     task = TaskContext.get()
     writers: dict[str, pq.ParquetWriter] = {}
@@ -107,7 +110,7 @@ def parse(scratch: str, batches: Iterator[pa.RecordBatch]) -> Iterator[pa.Record
 
             for batch in batches:
                 for split in batch.to_pylist():
-                    yield from _parse_split(split, write)
+                    yield from _parse_split(split, write, exact=exact)
     finally:
         gc.enable()
     if files:
@@ -115,29 +118,19 @@ def parse(scratch: str, batches: Iterator[pa.RecordBatch]) -> Iterator[pa.Record
 
 
 def _parse_split(
-    split: Mapping[str, Any], write: Callable[[str, pa.RecordBatch], None]
+    split: Mapping[str, Any], write: Callable[[str, pa.RecordBatch], None], *, exact: bool
 ) -> Iterator[pa.RecordBatch]:
     parser = Parser(first=split["begin"] == 0, last=split["last"])
     is_only_split = split["begin"] == 0 and split["last"]
     retained: dict[str, list[pa.RecordBatch]] = {"ops": [], "mops": []}
 
-    def flush() -> Iterator[pa.RecordBatch]:
-        for kind, batch in _batches(parser, split):
-            if kind is None:
-                yield batch
-                continue
-            write(kind, batch)
-            if is_only_split:
-                retained[kind].append(batch)
-        parser.ops.clear()
-        parser.mops.clear()
-
-    for lines in _lines_of(split):
-        parser.feed(lines)
-        if len(parser.ops) + len(parser.mops) >= _BATCH_ROWS:
-            yield from flush()
-    parser.finish()
-    yield from flush()
+    for kind, batch in _parsed(parser, split, exact=exact):
+        if kind is None:
+            yield batch
+            continue
+        write(kind, batch)
+        if is_only_split:
+            retained[kind].append(batch)
     summary = parser.summary()
     # A file with invalid lines is not verified.
     if is_only_split and not parser.problems:
@@ -147,6 +140,25 @@ def _parse_split(
         if lags := [(LAG, *worst) for worst in worst_lags_of(ops, mops)]:
             yield _batch(_LAG_COLUMNS, lags, split, _PARSED)
     yield _batch(_SPLIT_COLUMNS, [(SPLIT, json.dumps(summary))], split, _PARSED)
+
+
+def _parsed(
+    parser: Parser, split: Mapping[str, Any], *, exact: bool
+) -> Iterator[tuple[str | None, pa.RecordBatch]]:
+    """Feed a split to the parser, and yield its rows, labelled as by `_batches`."""
+    for lines in _lines_of(split):
+        if exact:
+            parser.feed(lines)
+        elif bulk := feed_in_bulk(parser, lines):
+            yield "ops", _of_arrays(bulk.ops, split, _OPS)
+            if bulk.mops:
+                yield "mops", _of_arrays(bulk.mops, split, _MOPS)
+        if len(parser.ops) + len(parser.mops) >= _BATCH_ROWS:
+            yield from _batches(parser, split)
+            parser.ops.clear()
+            parser.mops.clear()
+    parser.finish()
+    yield from _batches(parser, split)
 
 
 def _suspects(ops: pa.Table, mops: pa.Table) -> list[tuple[str | None, bool]]:
@@ -224,14 +236,26 @@ def _constant(split: Mapping[str, Any], column: pa.Field, count: int) -> pa.Arra
     return pa.nulls(count, column.type)
 
 
-def _batch(
-    columns: Sequence[str], rows: Sequence[Row], split: Mapping[str, Any], schema: pa.Schema
+def _of_arrays(
+    given: Mapping[str, pa.Array], split: Mapping[str, Any], schema: pa.Schema
 ) -> pa.RecordBatch:
-    by_column: dict[str, Any] = dict(zip(columns, zip(*rows, strict=True), strict=True))
+    count = len(next(iter(given.values())))
     arrays = [
-        pa.array(by_column[column.name], column.type)
-        if column.name in by_column
-        else _constant(split, column, len(rows))
+        given[column.name].cast(column.type)
+        if column.name in given
+        else _constant(split, column, count)
         for column in schema
     ]
     return pa.RecordBatch.from_arrays(arrays, schema=schema)
+
+
+def _batch(
+    columns: Sequence[str], rows: Sequence[Row], split: Mapping[str, Any], schema: pa.Schema
+) -> pa.RecordBatch:
+    by_column = zip(columns, zip(*rows, strict=True), strict=True)
+    given = {
+        name: pa.array(cells, schema.field(name).type)
+        for name, cells in by_column
+        if name in schema.names
+    }
+    return _of_arrays(given, split, schema)
