@@ -112,17 +112,23 @@ def lost_to_another(kind: str, what: str, *causes: dict[str, Any], offset: int =
     )
 
 
-def lost_near_truncation(kind: str, what: str, *causes: dict[str, Any], is_named: bool) -> Story:
+def cut(broker, to, at_ns, **more):
+    """Return a truncation at a time, and its name. The record is sent at 10 s."""
+    named = {"cut_by": broker, "cut_to": to, "cut_at_utc": f"at {at_ns}"}
+    return named | {"at_ns": at_ns, "until_ns": at_ns * 10**9} | more
+
+
+def lost_near_truncation(kind: str, what: str, *causes: dict[str, Any], named=()) -> Story:
     """Return the story of a record lost at offset 5, to which broker 2 logged a truncation."""
     story = lost_to_another(kind, what, *causes)
     line = "[2026-11-21 14:08:18,021] INFO [Log partition=orders-0, dir=/d] Truncating to offset 5"
-    named = {"cut_by": "2", "cut_to": "5", "cut_at_utc": "2026-11-21 14:08:18.021"}
     lost, *others = story.finds
+    detail = lost["detail"] | dict(zip(("cut_by", "cut_to", "cut_at_utc"), named, strict=False))
     return replace(
         story,
         why="a truncation is named only if it can have removed the record",
         disks=but(Disk(content=v2(0, TEN)), {2: Disk(content=v2(0, TEN), server_log=line)}),
-        finds=[{**lost, "detail": lost["detail"] | named} if is_named else lost, *others],
+        finds=[{**lost, "detail": detail}, *others],
     )
 
 
@@ -185,13 +191,28 @@ STORIES = (
         {"cut_to": 18, "is_lead": True}, offset=12,
     ),
     lost_to_another("unexplained", "a cut above it", {"cut_to": 8}),
-    lost_near_truncation("explained", "a logged truncation", {"cut_to": 5}, is_named=True),
     lost_near_truncation(
-        "unexplained", "a truncation before the send", {"cut_to": 5, "until_ns": 3}, is_named=False
+        "explained", "a logged truncation", cut("2", 5, 20), named=("2", "5", "at 20")
     ),
+    lost_near_truncation("unexplained", "a truncation before the send", cut("2", 5, 3)),
     lost_near_truncation(
         "explained", "a truncation before the send, and a new leader",
-        {"cut_to": 5, "until_ns": 3}, {"cut_to": 5, "is_lead": True}, is_named=False,
+        cut("2", 5, 3), {"cut_to": 5, "is_lead": True},
+    ),
+    lost_near_truncation(
+        "explained", "a truncation before the send, and a lower one after it",
+        cut("2", 5, 3), cut("1", 4, 20), named=("1", "4", "at 20"),
+    ),
+    lost_near_truncation(
+        "explained", "a truncation, and a nearer one of the same broker later",
+        cut("2 (power_loss)", 3, 20), cut("2", 5, 30), named=("2 (power_loss)", "3", "at 20"),
+    ),
+    lost_near_truncation(
+        "explained", "truncations of a lagging broker, and of the two that had it",
+        cut("1", 2, 15), cut("3", 5, 21), cut("2", 5, 20), named=("2,3", "5,5", "at 20,at 21"),
+    ),
+    lost_near_truncation(
+        "explained", "a truncation of a log that ended below it", cut("2", 3, 20, cut_end=5)
     ),
     lost_to_another(
         "explained", "a cut below it, and a leader whose log went on above it",

@@ -26,7 +26,8 @@ def lost_write(losses: DataFrame) -> DataFrame:
     - polled: how often consumers read the record before it was lost.
     - held_by, lacking, replaced_on: the brokers that have it on disk, lack it, or have another
       record at its offset.
-    - cut_by, cut_to, cut_at_utc, cut_epoch: the nearest truncation at or below it.
+    - cut_by, cut_to, cut_at_utc: the truncations that removed it, if any are known.
+    - cut_epoch: the leader epoch that now covers its offset.
     - marker, marker_at: the marker that ends its transaction on disk.
     - lost_by: the first truncation known to be below it, or else the earliest possible cause.
     - cause_id: that cause's id in `loss_causes` of verdict.json.

@@ -152,6 +152,7 @@ _declare(
     "from `since_ns`, invoked by `until_ns`, and at or above `cut_to` if that is known. Partition "
     "-1 means the whole topic.\n"
     "\n- cut_end: the log end offset before a fault truncated the log."
+    "\n- cut_by, cut_at_utc: the broker and the time of a truncation; null for other events."
     "\n- words, cause_id: the text and id of its `LossCause`; null if the leaders are unknown."
     "\n- producer: it applies only to the records of this process; null for all."
     "\n- takes_a_copy: a fault destroyed data of one replica."

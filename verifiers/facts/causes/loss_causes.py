@@ -221,7 +221,7 @@ def _of_cut(events: RunEvents, at_ns: int, cut: Truncation) -> dict[str, Any]:
     return _row(
         cut.topic, cut.partition, cause,
         at_ns=at_ns, until_ns=at_ns, cut_to=cut.to, cut_end=cut.end, takes_a_copy=bool(cut.cause),
-        is_reset=cut.is_reset,
+        is_reset=cut.is_reset, cut_by=cut.who, cut_at_utc=cut.at_utc,
     )  # fmt: skip
 
 
@@ -350,7 +350,7 @@ def _is_full_between(
 ) -> bool:
     return any(
         len(state.isr) >= replicas and from_ns < state.after_ns and state.from_ns <= to_ns
-        for state in states
+        for state in states_during(states, from_ns, to_ns)
     )
 
 

@@ -18,17 +18,25 @@ def losses(values: DataFrame, located: DataFrame, loss_causes: DataFrame) -> Dat
         lost_by: describes the first truncation known to be below the record, or else the earliest
             possible cause.
         cause_id: the id of that cause in `loss_causes` of verdict.json.
+        cut_by, cut_to, cut_at_utc: the truncations that removed the record, or null. Only if the
+            causes are unknown, they are the nearest ones by offset, as in `located`.
     """
     where = located.drop("partition")
     explained = with_causes(lost(values).join(where, _RECORD, "left"), loss_causes)
-    # `located` has the nearest truncation by offset, which may precede the send.
-    truncation = {name: F.when(F.col("may_be_truncated"), F.col(name)) for name in _TRUNCATION}
-    return explained.withColumns(truncation).drop("may_be_truncated")
+    truncation = {
+        name: F.when(F.col("has_unknown_cause"), F.col(name)).when(
+            F.size("truncations") > 0,
+            F.array_join(F.col("truncations")[name].cast("array<string>"), ","),
+        )
+        for name in _TRUNCATION
+    }
+    return explained.withColumns(truncation).drop("has_unknown_cause", "truncations")
 
 
 def with_causes(absent: DataFrame, loss_causes: DataFrame) -> DataFrame:
-    """Add `kind`, `lost_by`, `cause_id` (see `losses`) and `may_be_truncated` to missing records.
+    """Add `kind`, `lost_by`, `cause_id` (see `losses`) to missing records.
 
+    It also adds `has_unknown_cause` and `truncations` (see `_explained`).
     `absent` needs topic, partition, offset, value, invoke_ns, complete_ns and reused_ns from
     `values`, and held_by, lacking, replaced_on, marker and marker_at from `located`.
     """
@@ -71,7 +79,8 @@ def _explained(absent: DataFrame, loss_causes: DataFrame) -> DataFrame:
     """Return each lost record that has a possible cause, with the likeliest one.
 
     - causes: the number of possible causes.
-    - may_be_truncated: a cause is a truncation, or the causes are unknown.
+    - has_unknown_cause: the run does not show the causes.
+    - truncations: the truncations that removed it, in order.
     - destroyed: a cause destroyed every copy.
     - last_known: a cause is the election of a last known leader.
     - divergent: every cause is the election of a leader whose log continued above the record and
@@ -104,7 +113,13 @@ def _explained(absent: DataFrame, loss_causes: DataFrame) -> DataFrame:
     destroyed_copy = cause["takes_a_copy"] & F.coalesce(
         absent["offset"] < cause["cut_end"], F.lit(True)
     )
-    is_truncation = cause["cut_to"].isNotNull() & ~cause["is_lead"]
+    may_remove = (
+        cause["cut_by"].isNotNull()
+        & ~cause["destroys"]
+        & (absent["offset"] >= cause["cut_to"])
+        & F.coalesce(absent["offset"] < cause["cut_end"], F.lit(True))
+    )
+    truncation = F.struct("at_ns", *(cause[name] for name in _TRUNCATION))
     rank = holds_another, ~cause["is_last_known"], cause["leads_no_more"], is_vague
     return (
         absent.join(cause, matches)
@@ -115,7 +130,8 @@ def _explained(absent: DataFrame, loss_causes: DataFrame) -> DataFrame:
                 F.struct(F.col("words").alias("lost_by"), "cause_id"),
                 F.struct(*rank, cause["producer"].isNotNull(), "at_ns"),
             ).alias("likeliest"),
-            F.bool_or(is_truncation | cause["words"].isNull()).alias("may_be_truncated"),
+            F.bool_or(cause["words"].isNull()).alias("has_unknown_cause"),
+            F.array_sort(F.collect_list(F.when(may_remove, truncation))).alias("truncations"),
             F.bool_or("destroys").alias("destroyed"),
             F.bool_or("is_last_known").alias("last_known"),
             F.bool_and(holds_another).alias("divergent"),
@@ -126,7 +142,20 @@ def _explained(absent: DataFrame, loss_causes: DataFrame) -> DataFrame:
         )
         .select("*", "likeliest.*")
         .drop("likeliest")
+        .withColumn("truncations", _first_of_each_broker(F.col("truncations")))
+        .withColumn("truncations", _nearest(F.col("truncations")))
     )
+
+
+def _first_of_each_broker(truncations: Column) -> Column:
+    """A broker's later truncations find the record already gone."""
+    brokers = F.transform(truncations, lambda cut: F.substring_index(cut["cut_by"], " ", 1))
+    return F.filter(truncations, lambda _, n: F.array_position(brokers, F.get(brokers, n)) == n + 1)
+
+
+def _nearest(truncations: Column) -> Column:
+    """A broker that truncates to a lower offset was further behind, and may not have had it."""
+    return F.filter(truncations, lambda cut: cut["cut_to"] == F.array_max(truncations["cut_to"]))
 
 
 def _matches_partition(absent: DataFrame, cause: DataFrame) -> Column:

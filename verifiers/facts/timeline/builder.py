@@ -95,7 +95,7 @@ SCHEMAS = {
         topic=TEXT, partition=INT, at_ns=LONG, since_ns=LONG, until_ns=LONG, cut_to=LONG,
         cut_end=LONG, words=TEXT, takes_a_copy=BOOL, leads_no_more=BOOL, destroys=BOOL,
         is_reset=BOOL, is_last_known=BOOL, is_lead=BOOL, is_cut_later=BOOL, is_of_coordinator=BOOL,
-        cause_id=INT, producer=INT,
+        cause_id=INT, producer=INT, cut_by=TEXT, cut_at_utc=TEXT,
     ),
     "taken_commits": struct(topic=TEXT, taken_ns=ArrayType(LONG)),
     "group_ends": struct(
