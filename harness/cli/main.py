@@ -373,7 +373,7 @@ def bench(
         str,
         typer.Argument(
             help="verify, verify-small, verify-runs, verify-ops, verify-logs, op-cycles, segments, "
-            "recording, checklist, scaling, verify-app, verify-results, "
+            "recording, checklist, scaling, verify-app, verify-results, verify-long, "
             "throughput, start-up, faults, reactions or power."
         ),
     ],

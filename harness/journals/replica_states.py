@@ -9,9 +9,10 @@ of the Docker host. The file is empty if the node had no sampler.
     E the error of a reading
 """
 
+from array import array
 from collections import defaultdict
 from dataclasses import dataclass, field
-from functools import cache
+from functools import cache, partial
 from pathlib import Path
 from typing import NamedTuple
 
@@ -75,79 +76,93 @@ class DerivedState(NamedTuple):
 
 
 @dataclass(slots=True)
-class NodeStates:
-    """One file by partition name, in the order of time. `clock` has the C lines."""
+class PartitionStates:
+    """What one node recorded of one partition, in the order of time."""
 
-    replicas: dict[str, list[ReplicaState]] = field(default_factory=lambda: defaultdict(list))
-    derived: dict[str, list[DerivedState]] = field(default_factory=lambda: defaultdict(list))
-    clock: list[tuple[int, int]] = field(default_factory=list)
+    readings: list[ReplicaState] = field(default_factory=list)
+    derived: list[DerivedState] = field(default_factory=list)
 
     def convert(self, clock: EngineClock) -> None:
         """Replace each time by the earliest that it can be on the harness's clock."""
-        for own in self.replicas.values():
-            # The bounds must stay in order, and the order of the file narrows them.
-            last_ns = latest_ns = -FOR_EVER_NS
-            for number, state in enumerate(own):
-                first, last = clock.span_ns(state.first_ns), clock.span_ns(state.last_ns)
-                first_ns, latest_ns = max(first[0], last_ns), max(first[1], latest_ns)
-                last_ns = max(last[0], first_ns)
-                error_ns = max(latest_ns - first_ns, last[1] - last_ns, 0)
-                latest_ns = first_ns + error_ns
-                own[number] = state._replace(first_ns=first_ns, last_ns=last_ns, error_ns=error_ns)
-        for derived in self.derived.values():
-            for number, each in enumerate(derived):
-                first_ns, last_ns = clock.span_ns(each.time_ns)
-                expiry_ns = each.expiry_ns
-                if expiry_ns < FOR_EVER_NS:
-                    expiry_ns = clock.span_ns(expiry_ns)[0]
-                derived[number] = each._replace(
-                    time_ns=first_ns, error_ns=last_ns - first_ns, expiry_ns=expiry_ns
-                )
-
-
-def read_replica_states(file: Path, broker: int) -> NodeStates:
-    """Read the complete lines, or raise HistoryUnreadable."""
-    states = NodeStates()
-    with file.open(encoding="utf-8", errors="replace") as lines:
-        for number, line in enumerate(lines, 1):
-            try:
-                if line.endswith(" .\n"):
-                    _add(line.split()[:-1], broker, states)
-            except ValueError as error:
-                raise HistoryUnreadable(
-                    f"Line {number} of {file} is not a replica's state."
-                ) from error
-    return states
-
-
-def _add(fields: list[str], broker: int, states: NodeStates) -> None:
-    match fields:
-        case ["R", partition, *numbers, isr]:
-            first_ns, last_ns, start, end, watermark, epoch, version, min_isr = map(int, numbers)
-            own = states.replicas[partition]
-            if own and own[-1].first_ns == first_ns:
-                own.pop()
-            own.append(
-                ReplicaState(
-                    broker,
-                    first_ns,
-                    last_ns,
-                    start,
-                    end,
-                    watermark,
-                    epoch,
-                    version,
-                    min_isr,
-                    _members(isr),
-                )
+        # The bounds must stay in order, and the order of the file narrows them.
+        own, last_ns, latest_ns = self.readings, -FOR_EVER_NS, -FOR_EVER_NS
+        for number, state in enumerate(own):
+            first, last = clock.span_ns(state.first_ns), clock.span_ns(state.last_ns)
+            first_ns, latest_ns = max(first[0], last_ns), max(first[1], latest_ns)
+            last_ns = max(last[0], first_ns)
+            error_ns = max(latest_ns - first_ns, last[1] - last_ns, 0)
+            latest_ns = first_ns + error_ns
+            own[number] = state._replace(first_ns=first_ns, last_ns=last_ns, error_ns=error_ns)
+        for number, each in enumerate(self.derived):
+            first_ns, last_ns = clock.span_ns(each.time_ns)
+            expiry_ns = each.expiry_ns
+            if expiry_ns < FOR_EVER_NS:
+                expiry_ns = clock.span_ns(expiry_ns)[0]
+            self.derived[number] = each._replace(
+                time_ns=first_ns, error_ns=last_ns - first_ns, expiry_ns=expiry_ns
             )
-        case ["D", partition, time_ns, end_offset, last_epoch, *parts]:
-            count, log = len(DERIVED_PARTS), (int(time_ns), int(end_offset), int(last_epoch))
-            expiry_ns = int(parts[count]) if parts[count:] else FOR_EVER_NS
-            state = DerivedState(broker, *log, tuple(parts[:count]), expiry_ns)
-            states.derived[partition].append(state)
-        case ["C", time_ns, wall_ms]:
-            states.clock.append((int(time_ns), int(wall_ms)))
+
+
+class ReplicaStatesFile:
+    """An index of a file's complete lines. A long run has too many to hold them all at once.
+
+    A line that cannot be parsed raises HistoryUnreadable. `clock` has the C lines.
+    """
+
+    def __init__(self, file: Path, broker: int) -> None:
+        self._file, self._broker = file, broker
+        self._positions: dict[bytes, array[int]] = defaultdict(partial(array, "q"))
+        self.clock: list[tuple[int, int]] = []
+        position = 0
+        with file.open("rb") as lines:
+            for line in lines:
+                if line.endswith(b" .\n"):
+                    if line.startswith((b"R ", b"D ")):
+                        self._positions[line.split(b" ", 2)[1]].append(position)
+                    elif line.startswith(b"C "):
+                        self._parse(line, position, PartitionStates())
+                position += len(line)
+
+    def states_of(self, partition: str) -> PartitionStates:
+        states = PartitionStates()
+        with self._file.open("rb") as lines:
+            for position in self._positions.get(partition.encode(), ()):
+                lines.seek(position)
+                self._parse(lines.readline(), position, states)
+        return states
+
+    def _parse(self, line: bytes, position: int, states: PartitionStates) -> None:
+        try:
+            self._add(line.decode(errors="replace").split()[:-1], states)
+        except ValueError as error:
+            with self._file.open("rb") as content:
+                number = content.read(position).count(b"\n") + 1
+            raise HistoryUnreadable(
+                f"Line {number} of {self._file} is not a replica's state."
+            ) from error
+
+    def _add(self, fields: list[str], states: PartitionStates) -> None:
+        match fields:
+            case ["R", _, *numbers, isr]:
+                first_ns, last_ns, start, end, watermark, epoch, version, min_isr = map(
+                    int, numbers
+                )
+                own = states.readings
+                if own and own[-1].first_ns == first_ns:
+                    own.pop()
+                own.append(
+                    ReplicaState(
+                        self._broker, first_ns, last_ns, start, end, watermark, epoch, version,
+                        min_isr, _members(isr),
+                    )
+                )  # fmt: skip
+            case ["D", _, time_ns, end_offset, last_epoch, *parts]:
+                count, log = len(DERIVED_PARTS), (int(time_ns), int(end_offset), int(last_epoch))
+                expiry_ns = int(parts[count]) if parts[count:] else FOR_EVER_NS
+                state = DerivedState(self._broker, *log, tuple(parts[:count]), expiry_ns)
+                states.derived.append(state)
+            case ["C", time_ns, wall_ms]:
+                self.clock.append((int(time_ns), int(wall_ms)))
 
 
 @cache

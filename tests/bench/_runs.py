@@ -36,6 +36,7 @@ class Shape:
         unanswered: one send in so many got no answer, though its record is there; 0 is none.
         polled: whether consumers read everything once, before the final read does.
         seed: of the damage.
+        send_ns: the time from one send to the next.
     """
 
     sends: int
@@ -43,6 +44,7 @@ class Shape:
     unanswered: int = 0
     polled: bool = False
     seed: int = 0
+    send_ns: int = SEND_NS
 
     @property
     def each(self) -> int:
@@ -89,7 +91,7 @@ def write_run(path: Path, shape: Shape) -> None:
 def _sent(producer: int, shape: Shape) -> pa.Table:
     rows = shape.each * PARTITIONS
     op = pa.arange(0, rows)
-    complete = pc.multiply(pc.add(pc.multiply(op, PRODUCERS), producer), SEND_NS)
+    complete = pc.multiply(pc.add(pc.multiply(op, PRODUCERS), producer), shape.send_ns)
     offset = pc.add(pc.multiply(pc.divide(op, PARTITIONS), PRODUCERS), producer)
     kind = pa.repeat("ok", rows)
     if shape.unanswered:
@@ -140,7 +142,7 @@ def _finally(partition: int, shape: Shape, harm: list[int]) -> pa.Table:
     offset = pa.concat_arrays([offset.filter(kept), pa.arange(shape.high, shape.high + len(twice))])
     value = pa.concat_arrays([value.filter(kept), _values(again, partition)])
     partitions = pa.repeat(pa.scalar(partition, pa.int32()), len(offset))
-    begin = shape.sends * SEND_NS * (partition + 2)
+    begin = shape.sends * shape.send_ns * (partition + 2)
     return _read(200, partitions, offset, value, begin)
 
 
@@ -205,7 +207,7 @@ def _describe(path: Path, shape: Shape) -> None:
         "seed": shape.seed,
         "kafka": "4.3.1",
         "origin_ns": 0,
-        "ended_ns": shape.sends * SEND_NS,
+        "ended_ns": shape.sends * shape.send_ns,
         "contract": {"acks": "all", "min_isr": 2, "replication_factor": 3},
         "topics": [{"name": TOPIC, "partitions": PARTITIONS, "replication_factor": 3}],
         "clients": [],

@@ -4,7 +4,7 @@ import subprocess
 
 import pytest
 
-from harness.journals.replica_states import read_replica_states
+from harness.journals.replica_states import ReplicaStatesFile
 from tests.documented import ROOT
 from tests.suites.hadoop import _jars
 
@@ -40,7 +40,7 @@ def test_only_producers_that_kafka_may_have_expired_are_left_out(
     ]
     (file := tmp_path / "states").write_bytes(subprocess.check_output(command))
 
-    running, restarted = read_replica_states(file, 1).derived["orders-0"]
+    running, restarted = ReplicaStatesFile(file, 1).states_of("orders-0").derived
 
     assert running.parts == restarted.parts
     assert running.parts[0] == producers

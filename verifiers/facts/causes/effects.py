@@ -5,6 +5,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from itertools import pairwise
 from operator import attrgetter, itemgetter
+from statistics import median_high
 from typing import Any, Literal, TypeVar
 
 from harness.core.hit import HIT_COUNT
@@ -14,7 +15,6 @@ from verifiers.facts.timeline.metadata_log import CONTROLLER_REGISTERED
 
 Felt = Literal["felt", "unfelt", "unproven"]
 _Event = TypeVar("_Event")
-_Sends = Sequence[Mapping[str, Any]]
 _COMPLETION = itemgetter("complete_ns")
 
 AFTERMATH_S = 10.0
@@ -44,6 +44,26 @@ class Latency:
     p99_s: float
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class _Clients:
+    """The failed sends and the latencies in order, and the latency before any fault."""
+
+    failed: Sequence[Mapping[str, Any]]
+    latencies: Sequence[Latency]
+    usual_s: float | None
+
+    @classmethod
+    def of(cls, events: RunEvents, latencies: Sequence[Latency]) -> "_Clients":
+        first_ns = min((fault.decided_ns for fault in events.faults), default=0)
+        quiet = [each.p99_s for each in latencies if events.run.origin_ns < each.at_ns < first_ns]
+        return cls(
+            failed=sorted(events.sends.failed, key=_COMPLETION),
+            latencies=sorted(latencies, key=attrgetter("at_ns")),
+            # Use the median, because the first sends wait for metadata and connections.
+            usual_s=median_high(quiet) if quiet else None,
+        )
+
+
 def effects(
     events: RunEvents, latencies: Sequence[Latency], proven: Mapping[str, bool]
 ) -> dict[str, Effect]:
@@ -51,20 +71,20 @@ def effects(
     by_id = {
         fault_id: Effect(felt="unproven") for fault_id, is_proven in proven.items() if not is_proven
     }
-    failed = sorted(events.sends.failed, key=_COMPLETION)
-    for number, fault in enumerate(events.faults):
+    clients = _Clients.of(events, latencies)
+    for fault in events.faults:
         if not proven.get(fault.id):
             continue
+        until_ns = fault.end_ns + round(AFTERMATH_S * 1e9)
         later = [
             other.decided_ns
-            for other in events.faults[number + 1 :]
+            for other in events.fault_spans.during(fault.end_ns, until_ns)
             if fault.traits.hits_requests or not other.traits.hits_requests
         ]
-        until_ns = fault.end_ns + round(AFTERMATH_S * 1e9)
         # Anything after the next fault starts is attributed to that fault. A request fault does not
         # end the aftermath of another kind.
         until_ns = min([until_ns, *(at_ns for at_ns in later if at_ns > fault.end_ns)])
-        signs = tuple(_signs(events, replace(fault, end_ns=until_ns), latencies, failed))
+        signs = tuple(_signs(events, replace(fault, end_ns=until_ns), clients))
         by_id[fault.id] = Effect(felt="felt" if signs else "unfelt", signs=signs)
     for operation in events.run.operations:
         if proven.get(operation.id):
@@ -81,14 +101,12 @@ def effects(
     return {fault_id: by_id.get(fault_id, Effect(felt="unfelt")) for fault_id in proven}
 
 
-def _signs(
-    events: RunEvents, fault: RecordedFault, latencies: Sequence[Latency], failed: _Sends
-) -> Iterator[str]:
+def _signs(events: RunEvents, fault: RecordedFault, clients: _Clients) -> Iterator[str]:
     """Yield the signs of a fault whose span has been extended by the aftermath."""
     if not fault.traits.hits_requests or _may_change_cluster(events, fault):
         yield from _of_partitions(events, fault)
         yield from _of_nodes(events, fault)
-    yield from _of_clients(events, fault, latencies, failed)
+    yield from _of_clients(events, fault, clients)
     # A retry takes milliseconds and leaves no trace in the history. The fault was confirmed only
     # if a sender or a broker reacted to a hit.
     if fault.traits.hits_requests and (count := fault.details("heal").get("hit_count")):
@@ -97,12 +115,9 @@ def _signs(
 
 def _may_change_cluster(events: RunEvents, request_fault: RecordedFault) -> bool:
     """Return whether it hits traffic between nodes while no other kind of fault has an effect."""
-    return request_fault.traits.takes_roles and not any(
-        other.decided_ns <= request_fault.end_ns
-        and request_fault.decided_ns <= other.end_ns + round(AFTERMATH_S * 1e9)
-        for other in events.faults
-        if not other.traits.hits_requests
-    )
+    since_ns = request_fault.decided_ns - round(AFTERMATH_S * 1e9)
+    near = events.fault_spans.during(since_ns, request_fault.end_ns)
+    return request_fault.traits.takes_roles and all(other.traits.hits_requests for other in near)
 
 
 def _of_nodes(events: RunEvents, fault: RecordedFault) -> Iterator[str]:
@@ -110,8 +125,8 @@ def _of_nodes(events: RunEvents, fault: RecordedFault) -> Iterator[str]:
         if fault.covers(at_ns) and old.node_id in fault.victims and new.node_id != old.node_id:
             yield f"node {new.node_id} became the controller {_after(fault, at_ns)}"
             break
-    for at_ns, event in events.registrations:
-        if fault.covers(at_ns) and event.node_id in fault.victims:
+    for at_ns, event in events.registration_times.during(fault.decided_ns, fault.end_ns):
+        if event.node_id in fault.victims:
             role = "node" if event.state == CONTROLLER_REGISTERED else "broker"
             yield f"{role} {event.node_id} was {event.state} {_after(fault, at_ns)}"
             break
@@ -153,22 +168,14 @@ def _of_partitions(events: RunEvents, fault: RecordedFault) -> Iterator[str]:
         yield f"broker {broker} left the ISR of {partitions} {_after(fault, at_ns)}"
 
 
-def _of_clients(
-    events: RunEvents, fault: RecordedFault, latencies: Sequence[Latency], failed: _Sends
-) -> Iterator[str]:
-    errors = [send["error"] for send in _during(fault, failed, _COMPLETION) if send["error"]]
-    if errors:
+def _of_clients(events: RunEvents, fault: RecordedFault, clients: _Clients) -> Iterator[str]:
+    failed = _during(fault, clients.failed, _COMPLETION)
+    if errors := [send["error"] for send in failed if send["error"]]:
         yield f"{len(errors):,} sends ended in {errors[0]}"
-    first_ns = min(other.decided_ns for other in events.faults)
-    quiet = [
-        latency.p99_s for latency in latencies if events.run.origin_ns < latency.at_ns < first_ns
-    ]
-    during = [latency.p99_s for latency in latencies if fault.covers(latency.at_ns)]
-    if quiet and during:
-        # Use the median, because the first sends wait for metadata and connections.
-        usual_s = sorted(quiet)[len(quiet) // 2]
-        if max(during) > max(SLOW_S, SLOW_FACTOR * usual_s):
-            yield f"sends took up to {max(during):.1f} s, against {usual_s:.3f} s before any fault"
+    during = [each.p99_s for each in _during(fault, clients.latencies, attrgetter("at_ns"))]
+    usual_s = clients.usual_s
+    if usual_s is not None and max(during, default=0) > max(SLOW_S, SLOW_FACTOR * usual_s):
+        yield f"sends took up to {max(during):.1f} s, against {usual_s:.3f} s before any fault"
     for event in events.lost_partitions:
         if fault.covers(event["time_ns"]):
             yield f"the session of consumer {event['process']} expired"

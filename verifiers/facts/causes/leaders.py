@@ -174,7 +174,7 @@ def _is_dead(events: RunEvents, node: int, from_ns: int, to_ns: int) -> bool:
         (died_ns := _died_ns(fault, node)) is not None
         and died_ns <= from_ns
         and to_ns <= fault.end_ns
-        for fault in events.faults
+        for fault in events.fault_spans.at(from_ns)
     )
 
 
@@ -191,9 +191,10 @@ def _informed_ns(events: RunEvents, old: int, from_ns: int, elected_ns: int) -> 
     """Return when a deposed leader must know of an election, or was killed."""
     until_ns = elected_ns + METADATA_NS
     controllers = _controllers_around(events, from_ns, until_ns)
-    for fault in events.run.decided_faults:
-        over_ns = later(fault.end_ns, RECONNECT_NS)
-        if fault.decided_ns > until_ns or over_ns < from_ns or fault.traits.cuts_clients:
+    for fault in events.decided_spans.since(from_ns - RECONNECT_NS):
+        if fault.decided_ns > until_ns:
+            break
+        if fault.traits.cuts_clients:
             continue
         if (died_ns := _died_ns(fault, old)) is not None and died_ns >= elected_ns:
             return min(until_ns, died_ns)
@@ -205,7 +206,7 @@ def _informed_ns(events: RunEvents, old: int, from_ns: int, elected_ns: int) -> 
             is_on_controller = controllers is None or not controllers.isdisjoint(fault.victims)
             hides = old in fault.victims or (is_at_election and is_on_controller)
         if hides and fault.victims:
-            until_ns = max(until_ns, over_ns)
+            until_ns = max(until_ns, later(fault.end_ns, RECONNECT_NS))
     return until_ns
 
 

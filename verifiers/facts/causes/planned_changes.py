@@ -2,6 +2,7 @@
 
 from harness.journals.faults import FOR_EVER_NS, RecordedFault
 from verifiers.facts.causes.run_events import LeaderChange, RunEvents
+from verifiers.facts.causes.window import states_during
 
 _VISIBLE_NS = 2_000_000_000
 """The metadata log, ZooKeeper and the brokers' metadata show one change this far apart, at most."""
@@ -38,11 +39,13 @@ def acknowledges_until_ns(events: RunEvents, change: LeaderChange) -> int:
     reassigned before it has learned of the change deletes its log instead.
     """
     old = change.before.leader
-    faults = (f for f in events.faults if old in f.victims and f.covers(change.at_ns))
+    faults = (fault for fault in events.fault_spans.at(change.at_ns) if old in fault.victims)
     learned_ns = max((fault.end_ns for fault in faults), default=change.at_ns) + _DEPOSED_NS
     is_removed = any(
         state.replicas and old not in state.replicas
-        for state in events.timeline.states[change.partition]
+        for state in states_during(
+            events.timeline.states[change.partition], change.at_ns, learned_ns
+        )
         if change.at_ns <= state.from_ns <= learned_ns
     )
     return min(learned_ns, FOR_EVER_NS) if is_removed else change.at_ns

@@ -22,6 +22,7 @@ from harness.journals.faults import RecordedFault
 from harness.journals.members import MEMBERS, GroupEvent
 from harness.journals.run_dir import RunDir
 from harness.journals.samples import WatermarkSample, samples_of
+from verifiers.facts.causes.intervals import Intervals
 from verifiers.facts.replicas.truncations import Truncation
 from verifiers.facts.scanning.sends import Sends, SendsWanted
 from verifiers.facts.timeline.metadata_log import MetadataLog, NodeChange
@@ -99,6 +100,16 @@ class RunEvents:
             if fault.injected_ns is not None and fault.victims
         )
 
+    @cached_property
+    def fault_spans(self) -> Intervals[RecordedFault]:
+        """`faults`, each from its decision to its end."""
+        return Intervals(self.faults, attrgetter("decided_ns", "end_ns"))
+
+    @cached_property
+    def decided_spans(self) -> Intervals[RecordedFault]:
+        """The same for all decided faults. One that was never healed has no end."""
+        return Intervals(self.run.decided_faults, attrgetter("decided_ns", "end_ns"))
+
     def fault_on(
         self, node_id: int | None, at_ns: int, *, aftermath_ns: int = 0
     ) -> RecordedFault | None:
@@ -106,11 +117,8 @@ class RunEvents:
 
         A request fault usually has every node as a victim, so any other fault takes precedence.
         """
-        hits = [
-            fault
-            for fault in self.faults
-            if fault.decided_ns <= at_ns <= fault.end_ns + aftermath_ns and node_id in fault.victims
-        ]
+        near = self.fault_spans.during(at_ns - aftermath_ns, at_ns)
+        hits = [fault for fault in near if node_id in fault.victims]
         return max(reversed(hits), key=lambda fault: not fault.traits.hits_requests, default=None)
 
     # -- partitions --------------------------------------------------------------------------------
@@ -126,6 +134,12 @@ class RunEvents:
         for partition, states in self.timeline.states.items():
             if partition[0] in topics:
                 yield partition, [state for state in states if state.to_ns >= self.run.origin_ns]
+
+    @cached_property
+    def state_spans(self) -> Mapping[TopicPartition, Intervals[CommittedState]]:
+        """`states` of the topics under test, each for as long as it certainly held."""
+        span_of = attrgetter("from_ns", "to_ns")
+        return {partition: Intervals(states, span_of) for partition, states in self.states()}
 
     @cached_property
     def leader_changes(self) -> tuple[LeaderChange, ...]:
@@ -207,6 +221,10 @@ class RunEvents:
     def registrations(self) -> Sequence[tuple[int, NodeChange]]:
         """Changes of broker registrations, with their latest possible times; KRaft only."""
         return self._timed(self.timeline.log.registrations if self.timeline.log else ())
+
+    @cached_property
+    def registration_times(self) -> Intervals[tuple[int, NodeChange]]:
+        return Intervals(self.registrations, itemgetter(0, 0))
 
     @cached_property
     def elected_controllers(self) -> Sequence[tuple[int, NodeChange]]:

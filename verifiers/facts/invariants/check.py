@@ -1,9 +1,10 @@
 """Applies each invariant to a run, as far as its version and settings promise it."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 from itertools import zip_longest
+from operator import itemgetter
 
 from harness.core.grouping import by_key
 from harness.core.version import FIRST_PRODUCER_EXPIRY, FIRST_STRICT_MIN_ISR, numbers
@@ -11,13 +12,15 @@ from harness.journals.clock import Span
 from harness.journals.faults import FOR_EVER_NS, RecordedFault
 from harness.journals.internal_topics import INTERNAL_TOPICS
 from harness.journals.log_starts import read_log_starts
-from harness.journals.replica_states import DERIVED_PARTS
+from harness.journals.replica_states import DERIVED_PARTS, PartitionStates
+from verifiers.facts.causes.intervals import Intervals
 from verifiers.facts.causes.run_events import RunEvents
 from verifiers.facts.invariants import derived_state, membership, offsets, quorum, removals
 from verifiers.facts.invariants.electorate import Electorate
-from verifiers.facts.invariants.evidence import Evidence
+from verifiers.facts.invariants.evidence import Evidence, Logged
 from verifiers.facts.invariants.findings import Findings
 from verifiers.facts.invariants.partition import Damage, PartitionHistory
+from verifiers.facts.timeline.metadata_log import NodeChange
 from verifiers.run_folder.folder import TopicPartition, partition_name
 from verifiers.run_folder.internal_topics import internal_settings
 
@@ -31,50 +34,64 @@ def check_invariants(events: RunEvents) -> Findings:
     confirmed = (line for line in read_log_starts(run.path) if line.event == "delete-confirmed")
     deletions = by_key(confirmed, lambda line: (line.topic, line.partition))
     damage = list(damage_of(events))
-    metadata = _history_of(METADATA_LOG, events, evidence, damage)
+    states = evidence.states_of(partition_name(METADATA_LOG))
+    metadata = _history_of(METADATA_LOG, events, states, damage)
+    stayed_alive = partial(_stayed_alive, _absences(events))
     for tp in (tp for tp in timeline.states if tp[0] in (*events.tested, *INTERNAL_TOPICS)):
-        history, name = _history_of(tp, events, evidence, damage), partition_name(tp)
+        name = partition_name(tp)
+        states = evidence.states_of(name)
+        history = _history_of(tp, events, states, damage)
         history = with_append_times(history, [c.late_offset for c in changes.get(tp, ())], metadata)
-        offsets.check_members(history, findings)
-        if numbers(run.info.kafka) >= FIRST_STRICT_MIN_ISR:
-            offsets.check_min_isr(history, findings)
-        offsets.check_truncations(history, evidence.truncations[name], findings)
-        for until_ns, earlier in history.before_damage():
-            uncounted = Findings(violations=findings.violations)
-            offsets.check_members(earlier, uncounted)
-            cuts = [cut for cut in evidence.truncations[name] if cut.by_ns < until_ns]
-            offsets.check_truncations(earlier, cuts, uncounted)
+        _check_offsets(history, evidence.truncations[name], run.info.kafka, findings)
         membership.check_changes(
             history, [change.fenced for change in changes.get(tp, ())], findings,
             since_ns=run.origin_ns, may_be_unclean=_may_be_unclean(tp[0], events),
         )  # fmt: skip
         removals.check_cleaner(history, evidence.cleanings[name], findings)
-        removals.check_deletions(
-            history, deletions.get(tp, ()), partial(_stayed_alive, events), findings
-        )
+        removals.check_deletions(history, deletions.get(tp, ()), stayed_alive, findings)
         shifted_ns = _first_shift_ns(events, history)
         derived = [
             s._replace(expiry_ns=min(s.expiry_ns, shifted_ns))
-            for own in evidence.nodes.values()
-            for s in own.derived[name]
+            for own in states.values()
+            for s in own.derived
             if s.time_ns > run.origin_ns
         ]
         derived_state.check_derived(history, derived, _varying_parts(events), findings)
+        # Only one partition's readings are in memory at a time.
+        del states, history
     _check_quorum(metadata, events, evidence, findings)
     findings.why_no_readings = evidence.why_no_readings
     return findings
 
 
+def _check_offsets(
+    history: PartitionHistory, cuts: list[Logged], kafka: str, findings: Findings
+) -> None:
+    offsets.check_members(history, findings)
+    if numbers(kafka) >= FIRST_STRICT_MIN_ISR:
+        offsets.check_min_isr(history, findings)
+    offsets.check_truncations(history, cuts, findings)
+    for until_ns, earlier in history.before_damage():
+        uncounted = Findings(violations=findings.violations)
+        offsets.check_members(earlier, uncounted)
+        since_ns = earlier.states[0].after_ns if earlier.states else 0
+        during = [cut for cut in cuts if since_ns <= cut.by_ns < until_ns]
+        offsets.check_truncations(earlier, during, uncounted)
+
+
 def _history_of(
-    tp: TopicPartition, events: RunEvents, evidence: Evidence, damage: Sequence[Damage]
+    tp: TopicPartition,
+    events: RunEvents,
+    states: Mapping[int, PartitionStates],
+    damage: Sequence[Damage],
 ) -> PartitionHistory:
-    name, since_ns = partition_name(tp), events.run.origin_ns
+    since_ns = events.run.origin_ns
     return PartitionHistory(
         tp=tp,
         states=events.timeline.states.get(tp, ()),
         readings={
-            node: [each for each in own.replicas[name] if each.last_ns >= since_ns]
-            for node, own in evidence.nodes.items()
+            node: [each for each in own.readings if each.last_ns >= since_ns]
+            for node, own in states.items()
         },
         damage=damage,
     )
@@ -97,6 +114,8 @@ def with_append_times(
 
 def damage_of(events: RunEvents) -> Iterator[Damage]:
     """A failed disk loses its unflushed writes when it is mounted again."""
+    changes = _registration_changes(events)
+    registered = by_key((each for each in changes if each[0].state == "registered"), _node_of)
     for fault in events.run.decided_faults:
         traits = fault.traits
         if traits.destroys_data or traits.damages_data or traits.ends_lead_by == "disk failure":
@@ -105,31 +124,31 @@ def damage_of(events: RunEvents) -> Iterator[Damage]:
                     broker=broker,
                     at_ns=fault.decided_ns,
                     back_ns=fault.started_ns(broker) or fault.injected_ns or fault.decided_ns,
-                    registered_ns=_registered_ns(events, broker, fault),
+                    registered_ns=_registered_ns(registered.get(broker, ()), fault),
                 )
 
 
-def _registered_ns(events: RunEvents, broker: int, fault: RecordedFault) -> int:
+def _registered_ns(registrations: Sequence[tuple[NodeChange, Span]], fault: RecordedFault) -> int:
     """Return the time by which a victim had certainly registered again; 0 if it kept running.
 
     A heal is confirmed when the broker responds, which it does only after it has registered.
     """
     if not fault.traits.stops_process:
         return 0
-    logged = (
-        last
-        for state, (first, last) in _registration_changes(events, broker)
-        if state == "registered" and first > fault.decided_ns
-    )
+    logged = (last for _, (first, last) in registrations if first > fault.decided_ns)
     healed_ns = fault.end_ns if fault.was_observed("heal") else FOR_EVER_NS
     return min(next(logged, FOR_EVER_NS), healed_ns)
 
 
-def _registration_changes(events: RunEvents, broker: int) -> Iterator[tuple[str, Span]]:
+def _registration_changes(events: RunEvents) -> Iterator[tuple[NodeChange, Span]]:
     log = events.timeline.log
     for change in log.registrations if log else ():
-        if change.node_id == broker and (span := events.timeline.clock.span_ns(change.at_ms)):
-            yield change.state, span
+        if span := events.timeline.clock.span_ns(change.at_ms):
+            yield change, span
+
+
+def _node_of(timed: tuple[NodeChange, Span]) -> int:
+    return timed[0].node_id
 
 
 def _check_quorum(
@@ -157,19 +176,26 @@ def _may_be_unclean(topic: str, events: RunEvents) -> bool:
     return settings is None or settings.unclean_election or run.info.claim is not None
 
 
-def _stayed_alive(events: RunEvents, broker: int, from_ns: int, to_ns: int) -> bool:
-    """ZooKeeper's registrations are not recorded."""
+def _absences(events: RunEvents) -> Intervals[tuple[int, Span]] | None:
+    """Return when each broker was stopped or changed its registration; None under ZooKeeper."""
     if events.timeline.log is None:
-        return False
-    spans = (span for _, span in _registration_changes(events, broker))
-    is_hit = any(
-        broker in fault.victims
-        and fault.traits.stops_process
-        and fault.decided_ns <= to_ns
-        and from_ns <= fault.end_ns
+        return None
+    changed = ((change.node_id, span) for change, span in _registration_changes(events))
+    stopped = (
+        (broker, (fault.decided_ns, fault.end_ns))
         for fault in events.run.decided_faults
+        if fault.traits.stops_process
+        for broker in fault.victims
     )
-    return not is_hit and not any(first <= to_ns and from_ns <= last for first, last in spans)
+    return Intervals([*changed, *stopped], itemgetter(1))
+
+
+def _stayed_alive(
+    absences: Intervals[tuple[int, Span]] | None, broker: int, from_ns: int, to_ns: int
+) -> bool:
+    return absences is not None and all(
+        node != broker for node, _ in absences.during(from_ns, to_ns)
+    )
 
 
 def _first_shift_ns(events: RunEvents, history: PartitionHistory) -> int:

@@ -7,7 +7,7 @@ from operator import attrgetter
 from pathlib import Path
 
 from harness.journals.clock import EngineClock
-from harness.journals.replica_states import REPLICA_STATES, NodeStates, read_replica_states
+from harness.journals.replica_states import REPLICA_STATES, PartitionStates, ReplicaStatesFile
 from harness.journals.run_dir import RunDir
 from verifiers.facts.causes.run_events import RunEvents
 from verifiers.facts.invariants.findings import Step
@@ -55,22 +55,21 @@ class Evidence:
     """The records of one run since the start of its load.
 
     Attributes:
-        nodes: by node id, on the harness's clock.
-        why_no_readings: why `nodes` has none; empty if it has some.
+        why_no_readings: why `states_of` returns none; empty if it returns some.
         truncations, cleanings: by partition name, in order.
     """
 
     def __init__(self, events: RunEvents) -> None:
         self._events = events
-        self.nodes: dict[int, NodeStates] = {}
+        self._files: dict[int, ReplicaStatesFile] = {}
         self.truncations: dict[str, list[Logged]] = defaultdict(list)
         self.cleanings: dict[str, list[Logged]] = defaultdict(list)
         self.votes: list[Vote] = []
         for node, log in broker_logs(RunDir(events.run.path)):
             self._read_log(node, log)
             if (file := log.with_name(REPLICA_STATES)).is_file():
-                self.nodes[node] = read_replica_states(file, node)
-        self.why_no_readings = self._convert_times(events.timeline.clock.monotonic)
+                self._files[node] = ReplicaStatesFile(file, node)
+        self.why_no_readings = self._why_untimed(events.timeline.clock.monotonic)
         for cut in (cut for cut in events.truncations if not (cut.cause or cut.is_emptied)):
             if event := self.timed(cut.broker, cut.at_ms, cut.to):
                 self.truncations[partition_name(cut.topic_partition)].append(event)
@@ -86,20 +85,26 @@ class Evidence:
             return None
         return Logged(broker=node, after_ns=span[0], by_ns=span[1], offset=offset)
 
-    def _convert_times(self, clock: EngineClock) -> str:
-        """Convert the nodes' times, or drop their readings and return the reason."""
-        lines = [(node, *line) for node, own in self.nodes.items() for line in own.clock]
-        if not any(
+    def states_of(self, partition: str) -> dict[int, PartitionStates]:
+        """Read a partition's states, by node id and on the harness's clock."""
+        if self.why_no_readings:
+            return {}
+        states = {node: file.states_of(partition) for node, file in self._files.items()}
+        if not (clock := self._events.timeline.clock.monotonic).is_ours:
+            for own in states.values():
+                own.convert(clock)
+        return states
+
+    def _why_untimed(self, clock: EngineClock) -> str:
+        """Return why the nodes' times cannot be converted; empty if they can."""
+        lines = [(node, *line) for node, own in self._files.items() for line in own.clock]
+        if any(
             (line := self.timed(node, wall_ms))
             and abs(line.by_ns - clock.span_ns(time_ns)[1]) < _SAME_CLOCK_NS
             for node, time_ns, wall_ms in lines
         ):
-            self.nodes = {}
-            return _UNKNOWN_CLOCK if lines else _NO_SAMPLER
-        if not clock.is_ours:
-            for own in self.nodes.values():
-                own.convert(clock)
-        return ""
+            return ""
+        return _UNKNOWN_CLOCK if lines else _NO_SAMPLER
 
     def _read_log(self, node: int, log: Path) -> None:
         utc_offset_ms, started_ns = utc_offset_of(log), 0

@@ -6,6 +6,7 @@ records. It begins a new *lineage*, which owes nothing to the earlier ones.
 """
 
 from bisect import bisect_left, bisect_right
+from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
@@ -14,6 +15,7 @@ from operator import attrgetter, itemgetter
 
 from harness.journals.faults import FOR_EVER_NS
 from harness.journals.replica_states import ReplicaState
+from verifiers.facts.causes.intervals import Intervals
 from verifiers.facts.causes.run_events import is_unclean
 from verifiers.facts.invariants.findings import Step, reading_step
 from verifiers.facts.timeline.partition_states import CommittedState
@@ -86,7 +88,7 @@ class PartitionHistory:
         """Yield the time of each damage that discards an epoch under way, and the history until it.
 
         What that epoch had committed was owed until then. Each history's readings begin where those
-        of the previous one end.
+        of the previous one end, and its states when the partition had last recovered before that.
         """
         times_ns = {each.at_ns for each, state in self._damaged_leads if state.from_ns < each.at_ns}
         for from_ns, to_ns in pairwise([0, *sorted(times_ns)]):
@@ -96,9 +98,23 @@ class PartitionHistory:
                 ]
                 for node, own in self.readings.items()
             }
-            states = [replace(s, to_ns=min(s.to_ns, to_ns)) for s in self.states_before(to_ns)]
-            damage = [each for each in self.damage if each.at_ns < to_ns]
+            states, since_ns = list[CommittedState](), -FOR_EVER_NS
+            for state in self.states_before(to_ns):
+                states.append(replace(state, to_ns=min(state.to_ns, to_ns)))
+                if state.to_ns < from_ns and self._is_recovered(state):
+                    since_ns = state.from_ns
+                    break
+            damage = [each for each in self.damage if since_ns <= each.at_ns < to_ns]
             yield to_ns, replace(self, readings=readings, states=states[::-1], damage=damage)
+
+    def _is_recovered(self, state: CommittedState) -> bool:
+        """Return whether every replica is in sync and repaired when a state begins."""
+        return all(
+            broker in state.isr
+            and not self.is_damaged(broker, state.from_ns)
+            and not self.is_unregistered(broker, state.from_ns)
+            for broker in {*state.replicas, *state.isr}
+        )
 
     def lineage(self, epoch: int) -> int:
         return bisect_right(self._first_epochs, epoch)
@@ -111,10 +127,11 @@ class PartitionHistory:
 
     def is_unregistered(self, broker: int, time_ns: int) -> bool:
         """Return whether a broker may not have registered since a fault hit its data."""
-        return any(
-            each.broker == broker and each.at_ns <= time_ns < each.registered_ns
-            for each in self.damage
-        )
+        return any(each.broker == broker for each in self._unregistered.at(time_ns))
+
+    @cached_property
+    def _unregistered(self) -> Intervals[Damage]:
+        return Intervals(self.damage, lambda each: (each.at_ns, each.registered_ns - 1))
 
     @cached_property
     def _damaged_spans(self) -> dict[int, list[tuple[int, int]]]:
@@ -127,15 +144,15 @@ class PartitionHistory:
 
     @cached_property
     def _damaged(self) -> list[tuple[Damage, int]]:
+        joins: dict[int, list[CommittedState]] = defaultdict(list)
+        for before, after in pairwise(self.states if self.damage else ()):
+            for broker in set(after.isr).difference((*before.isr, after.leader)):
+                joins[broker].append(after)
+
         def repaired_ns(damage: Damage) -> int:
-            joins = (
-                after.from_ns
-                for before, after in pairwise(self.states)
-                if after.after_ns >= damage.back_ns
-                and damage.broker in after.isr
-                and damage.broker not in (*before.isr, after.leader)
-            )
-            return next(joins, FOR_EVER_NS)
+            own = joins[damage.broker]
+            place = bisect_left(own, damage.back_ns, key=attrgetter("after_ns"))
+            return own[place].from_ns if place < len(own) else FOR_EVER_NS
 
         return [(each, repaired_ns(each)) for each in self.damage]
 
@@ -143,17 +160,15 @@ class PartitionHistory:
     def _damaged_leads(self) -> list[tuple[Damage, CommittedState]]:
         """The first state in which each damaged replica can have led without a repair."""
         ends_ns = [*(state.from_ns for state in self.states[1:]), FOR_EVER_NS]
+        states = Intervals(
+            zip(self.states, ends_ns, strict=False), lambda each: (each[0].after_ns, each[1])
+        )
         leads = []
         for damage, repaired_ns in self._damaged:
-            own = [
-                s
-                for s, end_ns in zip(self.states, ends_ns, strict=False)
-                if s.leader == damage.broker
-                and end_ns > damage.back_ns
-                and s.after_ns < repaired_ns
-            ]
-            # It may lose the leadership again before it has finished starting.
-            leads += [(damage, state) for state in self._until_seen_leading(own, damage)]
+            unrepaired = states.during(damage.back_ns + 1, repaired_ns - 1)
+            if own := [state for state, _ in unrepaired if state.leader == damage.broker]:
+                # It may lose the leadership again before it has finished starting.
+                leads += [(damage, state) for state in self._until_seen_leading(own, damage)]
         return leads
 
     def _until_seen_leading(

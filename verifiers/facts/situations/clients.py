@@ -1,9 +1,11 @@
 """Situations of producers, consumers, groups and transactions."""
 
 from collections.abc import Iterator
+from operator import itemgetter
 
 from harness.core.coordinators import OFFSETS_TOPIC, TRANSACTIONS_TOPIC
 from harness.journals.members import MoveMade
+from verifiers.facts.causes.intervals import Intervals
 from verifiers.facts.causes.run_events import RunEvents, after_silence
 from verifiers.facts.situations.situation import Occurrence, situation
 
@@ -51,10 +53,12 @@ def group_coordinator_lost(events: RunEvents) -> Iterator[Occurrence]:
 @situation("transaction-coordinator-lost")
 def transaction_coordinator_lost(events: RunEvents) -> Iterator[Occurrence]:
     """The broker that coordinates transactions is lost while a transaction is being committed."""
-    for change in events.losses_of([TRANSACTIONS_TOPIC]):
-        if any(
-            txn["invoke_ns"] <= change.after_ns <= txn["complete_ns"] for txn in events.transactions
-        ):
+    losses = events.losses_of([TRANSACTIONS_TOPIC])
+    commits = Intervals(
+        events.transactions if losses else (), itemgetter("invoke_ns", "complete_ns")
+    )
+    for change in losses:
+        if commits.at(change.after_ns):
             yield Occurrence(at_ns=change.at_ns, where=change.where)
 
 
@@ -86,7 +90,7 @@ def rebalance_under_fault(events: RunEvents) -> Iterator[Occurrence]:
     """A consumer group rebalances while a fault is active."""
     for event in events.client_events:
         at_ns = event["time_ns"]
-        if event["f"] == "rebalance" and any(fault.covers(at_ns) for fault in events.faults):
+        if event["f"] == "rebalance" and events.fault_spans.at(at_ns):
             yield Occurrence(at_ns=at_ns, where=f"process {event['process']}")
 
 

@@ -3,7 +3,9 @@
 from collections.abc import Iterator
 from itertools import pairwise
 
+from harness.journals.faults import FOR_EVER_NS
 from verifiers.facts.causes.run_events import RunEvents, after_silence
+from verifiers.facts.causes.window import states_during
 from verifiers.facts.situations.situation import Occurrence, situation
 from verifiers.run_folder.folder import partition_name
 
@@ -33,12 +35,8 @@ def leader_kept_on_slow_disk(events: RunEvents) -> Iterator[Occurrence]:
     for fault in events.faults:
         if not fault.traits.slows_disk:
             continue
-        for partition, states in events.states():
-            leaders = {
-                state.leader
-                for state in states
-                if state.from_ns <= fault.end_ns and fault.decided_ns <= state.to_ns
-            }
+        for partition, states in events.state_spans.items():
+            leaders = {state.leader for state in states.during(fault.decided_ns, fault.end_ns)}
             if len(leaders) == 1 and leaders <= fault.victims:
                 yield Occurrence(at_ns=fault.decided_ns, where=partition_name(partition))
 
@@ -50,7 +48,8 @@ def emptied_replica_back_in_isr(events: RunEvents) -> Iterator[Occurrence]:
     for at_ns, cut in events.cuts:
         if not cut.cause or cut.to > 0:
             continue
-        for before, after in pairwise(states_by_partition.get(cut.topic_partition, ())):
+        states = states_by_partition.get(cut.topic_partition, ())
+        for before, after in pairwise(states_during(states, at_ns, FOR_EVER_NS)):
             if after.from_ns > at_ns and cut.broker in set(after.isr) - set(before.isr):
                 where = f"{partition_name(cut.topic_partition)} on broker {cut.broker}"
                 yield Occurrence(at_ns=after.from_ns, where=where)

@@ -46,7 +46,6 @@ def isr_of_one(events: RunEvents) -> Iterator[Occurrence]:
 @situation("last-isr-member-lost")
 def last_isr_member_lost(events: RunEvents) -> Iterator[Occurrence]:
     """The last in-sync replica is lost, and the partition has no leader."""
-    crashes = [f for f in events.faults if f.traits.is_crash and not f.traits.hits_code]
     for partition, states in events.states():
         where = partition_name(partition)
         for before, after in zip_longest(states, states[1:]):
@@ -55,10 +54,11 @@ def last_isr_member_lost(events: RunEvents) -> Iterator[Occurrence]:
             elif len(before.isr) == 1:
                 # If the controller is down as well, nothing records that there is no leader.
                 until_ns = after.from_ns if after else FOR_EVER_NS
-                for crash in crashes:
-                    is_alone = before.from_ns <= crash.decided_ns < until_ns
-                    if is_alone and before.leader in crash.victims:
-                        yield Occurrence(at_ns=crash.decided_ns, where=where)
+                for fault in events.fault_spans.during(before.from_ns, until_ns):
+                    is_crash = fault.traits.is_crash and not fault.traits.hits_code
+                    is_alone = before.from_ns <= fault.decided_ns < until_ns
+                    if is_crash and is_alone and before.leader in fault.victims:
+                        yield Occurrence(at_ns=fault.decided_ns, where=where)
 
 
 @situation("log-truncated")
@@ -82,12 +82,12 @@ def unclean_shutdown_recovered(events: RunEvents) -> Iterator[Occurrence]:
 def fault_during_recovery(events: RunEvents) -> Iterator[Occurrence]:
     """A fault begins before every ISR has recovered from an earlier, healed fault."""
     copies = events.run.contract.replication_factor
+    first_healed_ns = min((fault.end_ns for fault in events.faults), default=FOR_EVER_NS)
     for fault in events.faults:
-        healed = [other for other in events.faults if other.end_ns <= fault.decided_ns]
-        if healed and any(
-            len(state.isr) < copies and state.from_ns <= fault.decided_ns <= state.to_ns
-            for _, states in events.states()
-            for state in states
+        if first_healed_ns <= fault.decided_ns and any(
+            len(state.isr) < copies
+            for states in events.state_spans.values()
+            for state in states.at(fault.decided_ns)
         ):
             yield Occurrence(at_ns=fault.decided_ns, where=f"fault {fault.id}")
 

@@ -3,12 +3,12 @@
 from collections.abc import Iterator
 from itertools import pairwise
 
+from harness.journals.faults import FOR_EVER_NS
 from verifiers.facts.causes.run_events import LeaderChange, RunEvents
-from verifiers.facts.replicas.truncations import Truncation
 from verifiers.facts.situations.situation import Occurrence, situation
-from verifiers.run_folder.folder import partition_name
+from verifiers.run_folder.folder import TopicPartition, partition_name
 
-_RECENT_RESTART_S = 10
+_RECENT_RESTART_NS = 10_000_000_000
 
 
 def _leaders_lost_in_flight(events: RunEvents, by: str) -> Iterator[Occurrence]:
@@ -78,13 +78,15 @@ def two_leader_changes_before_catch_up(events: RunEvents) -> Iterator[Occurrence
 @situation("follower-back-when-leader-goes")
 def follower_back_when_leader_goes(events: RunEvents) -> Iterator[Occurrence]:
     """A leader is lost within 10 s after one of its followers restarted."""
-    restarts = [fault for fault in events.faults if fault.traits.ends_lead_by != "session end"]
     for change in events.losses:
         followers = set(change.before.replicas) - {change.before.leader}
         if any(
-            fault.victims & followers
-            and 0 <= change.after_ns - fault.end_ns <= _RECENT_RESTART_S * 1e9
-            for fault in restarts
+            fault.traits.ends_lead_by != "session end"
+            and fault.victims & followers
+            and fault.end_ns <= change.after_ns
+            for fault in events.fault_spans.during(
+                change.after_ns - _RECENT_RESTART_NS, change.after_ns
+            )
         ):
             yield Occurrence(at_ns=change.at_ns, where=change.where)
 
@@ -121,13 +123,16 @@ def unclean_election(events: RunEvents) -> Iterator[Occurrence]:
             yield Occurrence(at_ns=change.at_ns, where=change.where)
 
 
-def _old_leader_truncations(events: RunEvents, change: LeaderChange) -> list[Truncation]:
-    return [
-        cut
+def _truncated_later(events: RunEvents, *, by_faults_too: bool) -> Iterator[LeaderChange]:
+    """Yield the lost leaderships after which the old leader's log was truncated."""
+    last_ns: dict[tuple[int | None, TopicPartition], int] = {
+        (cut.broker, cut.topic_partition): at_ns
         for at_ns, cut in events.cuts
-        if (cut.broker, cut.topic, cut.partition) == (change.before.leader, *change.partition)
-        and at_ns >= change.after_ns
-    ]
+        if by_faults_too or not cut.cause
+    }
+    for change in events.losses:
+        if last_ns.get((change.before.leader, change.partition), -FOR_EVER_NS) >= change.after_ns:
+            yield change
 
 
 @situation("epoch-bumped-over-unreplicated-records")
@@ -136,17 +141,14 @@ def epoch_bumped_over_unreplicated_records(events: RunEvents) -> Iterator[Occurr
 
     Detected when the old leader truncates its log to follow the new one.
     """
-    for change in events.losses:
-        if not all(cut.cause for cut in _old_leader_truncations(events, change)):
-            yield Occurrence(at_ns=change.at_ns, where=change.where)
+    for change in _truncated_later(events, by_faults_too=False):
+        yield Occurrence(at_ns=change.at_ns, where=change.where)
 
 
 @situation("deposed-leader-writes")
 def deposed_leader_writes(events: RunEvents) -> Iterator[Occurrence]:
     """A deposed leader that is still running appends records, which it later truncates."""
-    for change in events.losses:
+    for change in _truncated_later(events, by_faults_too=True):
         cause = events.cause_of(change)
-        if cause is None or cause.traits.ends_lead_by != "session end":
-            continue
-        if _old_leader_truncations(events, change):
+        if cause is not None and cause.traits.ends_lead_by == "session end":
             yield Occurrence(at_ns=change.at_ns, where=change.where)

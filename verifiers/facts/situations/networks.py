@@ -1,7 +1,9 @@
 """Situations of slow networks and hosts, new addresses, shifted clocks and racks."""
 
+from bisect import bisect_right
 from collections.abc import Iterator
 from itertools import pairwise
+from operator import attrgetter, itemgetter
 
 from verifiers.facts.causes.run_events import RunEvents
 from verifiers.facts.situations.situation import Occurrence, situation
@@ -11,12 +13,12 @@ from verifiers.run_folder.folder import partition_name
 @situation("slow-follower-left-isr")
 def slow_follower_left_isr(events: RunEvents) -> Iterator[Occurrence]:
     """A follower with a slow network or too little CPU leaves the ISR of its leader."""
-    slowing = [f for f in events.faults if f.traits.slows_links or f.traits.slows_cpu]
     for partition, states in events.states():
         for before, after in pairwise(states):
             left = set(before.isr) - set(after.isr)
             if before.leader == after.leader and any(
-                fault.victims & left and fault.covers(after.from_ns) for fault in slowing
+                (fault.traits.slows_links or fault.traits.slows_cpu) and fault.victims & left
+                for fault in events.fault_spans.at(after.from_ns)
             ):
                 yield Occurrence(at_ns=after.from_ns, where=partition_name(partition))
 
@@ -24,28 +26,29 @@ def slow_follower_left_isr(events: RunEvents) -> Iterator[Occurrence]:
 @situation("leader-at-new-address")
 def leader_at_new_address(events: RunEvents) -> Iterator[Occurrence]:
     """A broker leads a partition with a follower in the ISR after its address has changed."""
+    leading = sorted(
+        (state.from_ns, state.leader)
+        for _, states in events.states()
+        for state in states
+        if state.leader is not None and len(state.isr) > 1
+    )
     for fault in events.faults:
         if fault.traits.changes_address:
-            leading = [
-                (state.from_ns, state.leader)
-                for _, states in events.states()
-                for state in states
-                if state.from_ns > fault.end_ns
-                and state.leader in fault.victims
-                and len(state.isr) > 1
-            ]
-            for at_ns, broker in sorted(leading)[:1]:
-                yield Occurrence(at_ns=at_ns, where=f"broker {broker}")
+            for at_ns, broker in leading[bisect_right(leading, fault.end_ns, key=itemgetter(0)) :]:
+                if broker in fault.victims:
+                    yield Occurrence(at_ns=at_ns, where=f"broker {broker}")
+                    break
 
 
 @situation("leader-clock-jumped")
 def leader_clock_jumped(events: RunEvents) -> Iterator[Occurrence]:
     """The wall clock of a broker jumps while it leads a partition."""
+    states_by_partition = dict(events.states())
     for fault in events.faults:
         if fault.traits.clock_shift_s:
-            for partition, states in events.states():
-                begun = [state for state in states if state.from_ns <= fault.decided_ns]
-                if begun and begun[-1].leader in fault.victims:
+            for partition, states in states_by_partition.items():
+                begun = bisect_right(states, fault.decided_ns, key=attrgetter("from_ns"))
+                if begun and states[begun - 1].leader in fault.victims:
                     yield Occurrence(at_ns=fault.decided_ns, where=partition_name(partition))
 
 

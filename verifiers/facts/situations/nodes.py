@@ -2,7 +2,9 @@
 
 from collections.abc import Iterator
 from itertools import pairwise
+from operator import attrgetter
 
+from verifiers.facts.causes.intervals import Intervals
 from verifiers.facts.causes.run_events import RunEvents
 from verifiers.facts.situations.situation import Occurrence, situation
 
@@ -27,8 +29,9 @@ def controller_lost(events: RunEvents) -> Iterator[Occurrence]:
 @situation("controller-and-leader-lost")
 def controller_and_leader_lost(events: RunEvents) -> Iterator[Occurrence]:
     """The active controller and a partition's leader are lost within 5 s of each other."""
+    losses = Intervals(events.losses, attrgetter("at_ns", "at_ns"))
     for lost in _lost_controllers(events):
-        if any(abs(change.at_ns - lost.at_ns) <= _TOGETHER_NS for change in events.losses):
+        if losses.during(lost.at_ns - _TOGETHER_NS, lost.at_ns + _TOGETHER_NS):
             yield lost
 
 
@@ -41,7 +44,8 @@ def quorum_without_majority(events: RunEvents) -> Iterator[Occurrence]:
     outages = [fault for fault in events.faults if fault.traits.causes_elections]
     for fault in outages:
         at_ns = fault.decided_ns
-        others = (f.victims for f in outages if f.decided_ns <= at_ns < f.end_ns)
+        active = events.fault_spans.at(at_ns)
+        others = (f.victims for f in active if f.traits.causes_elections and at_ns < f.end_ns)
         hit = frozenset[int]().union(*others)
         if fault.victims & voters and 2 * len(voters - hit) <= len(voters):
             yield Occurrence(at_ns=at_ns)

@@ -2,7 +2,9 @@
 
 from collections.abc import Iterator
 from itertools import pairwise
+from operator import attrgetter
 
+from verifiers.facts.causes.intervals import Intervals
 from verifiers.facts.causes.planned_changes import planned_by
 from verifiers.facts.causes.run_events import RunEvents
 from verifiers.facts.situations.situation import Occurrence, situation
@@ -51,11 +53,11 @@ def reassignment_cancelled(events: RunEvents) -> Iterator[Occurrence]:
 @situation("fault-during-operation")
 def fault_during_operation(events: RunEvents) -> Iterator[Occurrence]:
     """A planned fault is active while an operation is in progress."""
+    operations = Intervals(events.run.operations, attrgetter("decided_ns", "end_ns"))
     for fault in events.faults:
         begins_ns = [
             max(fault.decided_ns, operation.decided_ns)
-            for operation in events.run.operations
-            if fault.decided_ns <= operation.end_ns and operation.decided_ns <= fault.end_ns
+            for operation in operations.during(fault.decided_ns, fault.end_ns)
         ]
         if begins_ns and fault.parent is None:
             yield Occurrence(at_ns=min(begins_ns), where=f"fault {fault.id}")

@@ -59,12 +59,10 @@ def _faults_around(occurrences: Iterable[Occurrence], events: RunEvents) -> list
     """Return the faults active at each occurrence, or else the one healed just before it."""
     ids: set[str] = set()
     for occurrence in occurrences:
-        before = [fault for fault in events.faults if fault.decided_ns <= occurrence.at_ns]
-        active = {fault.id for fault in before if occurrence.at_ns <= fault.end_ns}
-        if not active and before:
-            latest = max(before, key=lambda fault: fault.end_ns)
-            if occurrence.at_ns <= latest.end_ns + AFTERMATH_NS:
-                active = {latest.id}
+        near = events.fault_spans.during(occurrence.at_ns - AFTERMATH_NS, occurrence.at_ns)
+        active = {fault.id for fault in near if occurrence.at_ns <= fault.end_ns}
+        if not active and near:
+            active = {max(near, key=lambda fault: fault.end_ns).id}
         ids |= active
     return [fault.id for fault in events.faults if fault.id in ids]
 

@@ -1,7 +1,6 @@
 """The intervals in which a fault explains an unexpected error response."""
 
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import asdict
 from pathlib import Path
 from typing import Any
 
@@ -40,9 +39,10 @@ def _explains(fault: RecordedFault, family: ErrorFamily, holders: frozenset[int]
     needs_replica = ANY_FAULT not in family.explained_by and not may_be_in_transit
     if needs_replica and holders is not None and fault.victims and not fault.victims & holders:
         return False
-    traits = asdict(fault.traits)
-    traits[ANY_FAULT] = not fault.traits.is_harmless
-    return any(traits[name] for name in family.explained_by)
+    return any(
+        not fault.traits.is_harmless if name == ANY_FAULT else getattr(fault.traits, name)
+        for name in family.explained_by
+    )
 
 
 def _until_ns(family: ErrorFamily, fault: RecordedFault) -> int:

@@ -85,10 +85,12 @@ def ceilings(timeline: Timeline, starts: EpochStarts) -> list[_Row]:
     An epoch that is missing from `starts` has no records or is unknown, and bounds nothing.
     """
     sampled = by_key(high_watermarks(timeline), attrgetter("topic", "partition", "leader_epoch"))
+    intervals = {tp: _epoch_intervals(states) for tp, states in timeline.states.items()}
+    first_offsets = {tp: dict(own) for tp, own in starts.items()}
     rows: list[_Row] = []
     for (topic, partition, epoch), samples in sampled.items():
-        interval = _epoch_interval(timeline.states.get((topic, partition), ()), epoch)
-        start = dict(starts.get((topic, partition), ())).get(epoch)
+        interval = intervals.get((topic, partition), {}).get(epoch)
+        start = first_offsets.get((topic, partition), {}).get(epoch)
         if interval is None or start is None:
             continue
         ordered = sorted(samples, key=lambda sample: sample.asked_ns)
@@ -111,14 +113,15 @@ def ceilings(timeline: Timeline, starts: EpochStarts) -> list[_Row]:
     return rows
 
 
-def _epoch_interval(states: Sequence[CommittedState], epoch: int) -> tuple[int, int] | None:
-    """Return the interval in which an epoch was certainly the latest, if any."""
-    own_states = [state for state in states if state.leader_epoch == epoch]
-    if not own_states:
-        return None
-    newer = [state.after_ns for state in states if state.leader_epoch > epoch]
-    until_ns = min(newer) if newer else states[-1].to_ns
-    return own_states[0].from_ns, until_ns
+def _epoch_intervals(states: Sequence[CommittedState]) -> dict[int, tuple[int, int]]:
+    """Return the interval in which each epoch was certainly the latest."""
+    intervals: dict[int, tuple[int, int]] = {}
+    newer_ns: int | None = None
+    for epoch, own in sorted(by_key(states, attrgetter("leader_epoch")).items(), reverse=True):
+        intervals[epoch] = own[0].from_ns, states[-1].to_ns if newer_ns is None else newer_ns
+        begun_ns = min(state.after_ns for state in own)
+        newer_ns = begun_ns if newer_ns is None else min(newer_ns, begun_ns)
+    return intervals
 
 
 def demands(

@@ -6,7 +6,7 @@ Each replaces the recorded states of the replicas by a few readings, so that it 
 import struct
 from dataclasses import dataclass
 
-from harness.journals.replica_states import REPLICA_STATES, ReplicaState, read_replica_states
+from harness.journals.replica_states import REPLICA_STATES, ReplicaState, ReplicaStatesFile
 from harness.journals.run_dir import RunDir
 from verifiers.facts.features.invariants import INVARIANTS
 from verifiers.facts.invariants.check import METADATA_LOG
@@ -84,7 +84,7 @@ def _setting(copy: RunCopy) -> _Setting:
         "no partition began the load with an in-sync follower",
     )
     at_ns = max(at_ns, state.from_ns)
-    clock = read_replica_states(logs[follower].with_name(REPLICA_STATES), follower).clock
+    clock = ReplicaStatesFile(logs[follower].with_name(REPLICA_STATES), follower).clock
     time_ns, wall_ms = first_of(clock, "the replicas were not sampled")
     ahead_ns = time_ns - sum(contents.timeline.clock.monotonic.span_ns(time_ns)) // 2
     setting = _Setting(

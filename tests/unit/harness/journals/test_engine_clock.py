@@ -6,7 +6,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from harness.journals.clock import EngineClock
-from harness.journals.replica_states import READING_NS, NodeStates, ReplicaState
+from harness.journals.replica_states import READING_NS, PartitionStates, ReplicaState
 
 S, MS = 10**9, 10**6
 DAY = 86_400 * S
@@ -56,7 +56,7 @@ def test_converted_readings_keep_their_order_and_claim_no_more_than_was_true(rou
     true = list(zip(times[::2], times[1::2], strict=False))
     own = [ReplicaState(1, DAY + first, DAY + last, 0, 0, 0, 0) for first, last in true]
 
-    NodeStates(replicas={"t-0": own}).convert(sampled(lambda t: t + DAY, round_trips))
+    PartitionStates(readings=own).convert(sampled(lambda t: t + DAY, round_trips))
 
     for state, (first_ns, last_ns) in zip(own, true, strict=True):
         assert state.first_ns <= first_ns <= state.reached_ns - READING_NS

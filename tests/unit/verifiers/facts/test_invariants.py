@@ -6,7 +6,7 @@ import pytest
 
 from harness.core.errors import HistoryUnreadable
 from harness.journals.log_starts import LogStart
-from harness.journals.replica_states import DerivedState, ReplicaState, read_replica_states
+from harness.journals.replica_states import DerivedState, ReplicaState, ReplicaStatesFile
 from tests.unit.event_story import Story
 from verifiers.facts.invariants import derived_state, membership, offsets, quorum, removals
 from verifiers.facts.invariants.check import damage_of, with_append_times
@@ -283,7 +283,7 @@ def test_a_producer_may_expire_between_two_readings(tmp_path, facts, expected):
         f"D orders-0 {ns(10)} 5 0 7:0:4:-1 none 0:0 5 {facts['expiry']} .\n"
         f"D orders-0 {ns(20)} 5 0 none none 0:0 {facts.get('stable', 5)} {ns(900)} .\n"
     )
-    states = read_replica_states(file, 1).derived["orders-0"]
+    states = ReplicaStatesFile(file, 1).states_of("orders-0").derived
 
     for order in (states, states[::-1]):
         assert kinds(derived_state.check_derived, [], order, ()) == expected
@@ -294,11 +294,11 @@ def test_a_line_that_a_kill_has_cut_is_ignored_and_a_damaged_one_is_an_error(tmp
     line = reading.line("orders-0")
 
     file.write_text(f"{line}{line[:-5]}\n")
-    assert read_replica_states(file, 1).replicas == {"orders-0": [reading]}
+    assert ReplicaStatesFile(file, 1).states_of("orders-0").readings == [reading]
 
-    file.write_text(line.replace(" 5 ", " x "))
-    with pytest.raises(HistoryUnreadable, match="Line 1"):
-        read_replica_states(file, 1)
+    file.write_text(reading.line("orders-1") + line.replace(" 5 ", " x "))
+    with pytest.raises(HistoryUnreadable, match="Line 2"):
+        ReplicaStatesFile(file, 1).states_of("orders-0")
 
 
 @pytest.mark.parametrize(
