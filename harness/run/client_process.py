@@ -66,9 +66,11 @@ class ClientProcess:
         adapter = ["workloads.clients.foreign_client"] if self._runtime.command else []
         self.log_file.unlink(missing_ok=True)
         self._log = MaskedLog(self.log_file)
+        # A crash in a client library otherwise leaves nothing in the log.
+        python = [sys.executable, "-X", "faulthandler"]
         with self._log.stream as errors:
             self._process = subprocess.Popen(  # noqa: S603 (our own interpreter and module)
-                [sys.executable, "-m", *adapter, module, str(settings_file)],
+                [*python, "-m", *adapter, module, str(settings_file)],
                 cwd=_ROOT,
                 env=_environment(self._runtime),
                 stdin=subprocess.PIPE,

@@ -38,7 +38,8 @@ def test_a_group_with_latest_skips_only_before_its_first_commit(run_scenario):
         duration_s=40,
     )
 
-    assert_nothing_new(result.run_dir.path, defects=(*AFTER_LEADER_CHANGE, "finding-40"))
+    defects = (*AFTER_LEADER_CHANGE, "finding-40", "finding-41")
+    assert_nothing_new(result.run_dir.path, defects=defects)
     assert proven_faults(result) >= {"add_partitions", "age_coordinators"}
     assert "latest" in result.report.anomalies["consume-skip"].permits
     logs = "".join(log.read_text() for log in result.run_dir.path.glob("cluster/*/*.log"))

@@ -282,6 +282,13 @@ REPLICA_CASES = [
      Case("unsafe-high-watermark(past-isr)", one(10, at_s=56, broker=3),
           logged=(*APPLIED_TWICE, *line(57, ISR_APPLIED.format(20, "1,2,3")))),
      [{"violations": one(10, at_s=58, broker=3)}]),
+    ("librdkafka-5280",
+     Case("client-gave-up(crashed)", one(at_s=55), states=(*HEALTHY, (50, 2, (2, 3))),
+          last_words="Fatal Python error: Segmentation fault\n\nThread 0x7f (most recent …"),
+     [{"states": HEALTHY}, {"violations": one(at_s=70)}, {"client": "java:4.4.0"},
+      {"kafka": "3.6.2"}, {"last_words": ""},
+      {"last_words": "Fatal Python error: Aborted\n\nThread 0x7f"},
+      {"last_words": "Fatal Python error: Segmentation fault\n\nThread 0x7\nCurrent thread 0x8"}]),
     ("finding-33",
      Case("client-gave-up(fatal)", one(at_s=51, error="GROUP_ID_NOT_FOUND"),
           logged=line(50, "[GroupId g] Converted the consumer group to a classic group.")),
@@ -329,6 +336,11 @@ REPLICA_CASES = [
      Case("derived-state-divergence(leader-epochs)", one(broker=2, steps='[[1, "node 1", ""]]'),
           logged=line(50, OLD_EPOCH), faults=NEW_METADATA),
      [{"violations": one(broker=2, steps='[[1, "node 3", ""]]')}]),
+    ("finding-39",
+     Case("committed-truncation(truncated)", one(at_s=52, broker=1, steps='[[1, "node 2", ""]]'),
+          logged=line(50, OLD_EPOCH), faults=NEW_METADATA),
+     [{"violations": one(at_s=52, broker=2, steps='[[1, "node 1", ""]]')}, {"faults": ()},
+      {"violations": one(at_s=47, broker=1)}]),
     ("finding-7",
      Case("replica-divergence(in-sync)", DIVERGED, kafka="2.8.2", faults=(power_loss(50, 1),),
           others={"epoch-disorder(ambiguous)": DIVERGED}),
@@ -436,7 +448,16 @@ def killed(process, at_s, assignor="consumer"):
     )  # fmt: skip
 
 
+MORE_PARTITIONS = "PARTCNT|member-2#consumer-1| [thrd:main]: partition count changed from 4 to 5"
+ASSIGNED = (70, 2, "rebalance", "assigned", None)
 GROUP_CASES = [
+    ("finding-41",
+     Case("double-owner(in-session)", one(process=3, after_process=2), group=killed(4, 9, "range"),
+          events=(ASSIGNED,), client_logged=((77, MORE_PARTITIONS),)),
+     [{"client_logged": ()}, {"client_logged": ((69, MORE_PARTITIONS),)},
+      {"client_logged": ((85, MORE_PARTITIONS),)}, {"group": killed(4, 9, "cooperative-sticky")},
+      {"events": (ASSIGNED, (78, 2, "rebalance", "assigned", None))},
+      {"violations": one(process=2, after_process=3)}]),
     ("finding-38", Case("consume-skip(auto-polled)", client="java:4.2.0", group=killed(2, 81)),
      [{"client": "java:4.1.2"}, {"group": killed(2, 81, "range")}, {"group": killed(3, 81)},
       {"group": killed(2, 79)}, {"group": killed(2, 150)},

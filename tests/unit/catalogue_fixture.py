@@ -62,7 +62,7 @@ class Case:
     Attributes:
         violations: of `anomaly`, which is `name` or `name(kind)`. `others` has those of others.
         logged: (seconds, broker, text).
-        client_logged: (seconds, text), by client 2.
+        client_logged: (seconds, text), by client 2. `last_words` follow them in its log.
         held: (API, client, held at, delivered at), in seconds.
         states: of orders-1, as (seconds, leader, ISR). `internal` has those of other partitions.
         transactions: of clients 2 and 3, as (from, to, type).
@@ -79,6 +79,7 @@ class Case:
     client: str | None = None
     logged: tuple = ()
     client_logged: tuple = ()
+    last_words: str = ""
     held: tuple = ()
     faults: tuple = ()
     states: tuple = HEALTHY
@@ -120,7 +121,7 @@ def build(case, folder):
         (log / f"{0:020}.log").write_bytes(content)
     (folder / "clients").mkdir()
     lines = (f"%4|{at_s:.3f}|{text}\n" for at_s, text in case.client_logged)
-    (folder / "clients/process-2.log").write_text("".join(lines))
+    (folder / "clients/process-2.log").write_text("".join(lines) + case.last_words)
     report = Report(
         verdict=Verdict.INVALID,
         anomalies=findings,

@@ -4,6 +4,7 @@ from harness.core.version import Versions
 from verifiers.catalogue.defect import JIRA, KIPS, LIBRDKAFKA, Defect
 from verifiers.catalogue.signs import (
     absences,
+    crashes,
     destroyed_data,
     groups,
     producers,
@@ -77,10 +78,11 @@ CURRENT_DEFECTS = (
         finding=39,
         title="A broker without its metadata log leads in an old epoch",
         advice="When you replace a broker's metadata directory, empty its log directories too.",
-        signs=dict.fromkeys(
-            ("epoch-disorder(checkpoint)", "derived-state-divergence(leader-epochs)"),
-            replication.led_in_an_old_epoch,
-        ),
+        signs={
+            "epoch-disorder(checkpoint)": replication.led_in_an_old_epoch,
+            "derived-state-divergence(leader-epochs)": replication.led_in_an_old_epoch,
+            "committed-truncation": replication.truncated_erased_epochs,
+        },
     ),
     Defect(
         id="finding-6",
@@ -304,8 +306,10 @@ CURRENT_DEFECTS = (
         id="librdkafka-5280",
         finding=36,
         title="A consumer crashes on a leader change",
-        link="https://github.com/confluentinc/librdkafka/issues/5280",
+        versions=Versions(since="3.7"),
+        link=f"{LIBRDKAFKA}5280",
         advice="Run consumers under a supervisor that restarts them.",
+        signs={"client-gave-up(crashed)": crashes.crashed_on_new_leader},
     ),
     Defect(
         id="kafka-pr-23074",
@@ -335,5 +339,12 @@ CURRENT_DEFECTS = (
         title="A consumer fetches a revoked partition, and later returns those records",
         advice="Commit an offset for each partition before the group reads it.",
         signs={"consume-repeat(committed)": groups.fetched_while_revoked},
+    ),
+    Defect(
+        id="finding-41",
+        finding=41,
+        title="A consumer rejoins its group before it has released its partitions",
+        advice="Poll often, and make processing idempotent, when partitions are added.",
+        signs={"double-owner(in-session)": groups.rejoined_while_revoking},
     ),
 )

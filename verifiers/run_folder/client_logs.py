@@ -1,10 +1,11 @@
-"""The lines that librdkafka wrote to the clients' logs."""
+"""What librdkafka and Python wrote to the clients' logs."""
 
 import re
 from collections.abc import Iterator
 from pathlib import Path
 
 _TIME = re.compile(r"%\d\|(\d+\.\d+)\|")
+_SEGFAULT = b"Fatal Python error: Segmentation fault"
 
 
 def client_lines(run: Path, text: str, process: int | None) -> Iterator[tuple[int, str]]:
@@ -14,3 +15,13 @@ def client_lines(run: Path, text: str, process: int | None) -> Iterator[tuple[in
             for line in content:
                 if text in line and (stamp := _TIME.match(line)):
                     yield round(1000 * float(stamp[1])), line
+
+
+def crashed_in_library_thread(run: Path, process: int) -> bool:
+    """Return whether a client had a segmentation fault in a thread that Python did not start.
+
+    Python's fault handler lists its own threads, and marks the one that crashed.
+    """
+    log = run / "clients" / f"process-{process}.log"
+    _, crash, stacks = (log.read_bytes() if log.is_file() else b"").rpartition(_SEGFAULT)
+    return bool(crash) and b"Thread 0x" in stacks and b"Current thread" not in stacks

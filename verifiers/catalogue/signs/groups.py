@@ -2,6 +2,7 @@
 
 import math
 import re
+from bisect import bisect_right
 from itertools import pairwise
 from operator import itemgetter
 from typing import NamedTuple
@@ -30,6 +31,7 @@ from verifiers.catalogue.evidence import (
 from verifiers.catalogue.logs import clients_logged, logged
 
 _FIRST_EARLY_COMMIT = (4, 2)
+_EAGER = ("range", "roundrobin")
 _STEP_DOWN_NS = 10 * SECOND_NS
 """How long after a heal a broker may still take itself for the leader."""
 _FIRST_POLL_NS = 3 * SECOND_NS
@@ -152,6 +154,23 @@ def _early_moves(evidence: RunEvidence, place: Place) -> list[_EarlyMove]:
         if lost["detail"] != "assigned" == again["detail"]
         if commits and lost["time_ns"] < commits[0]["time_ns"]
     ]
+
+
+def rejoined_while_revoking(evidence: RunEvidence, violation: ViolationExample) -> Event | None:
+    """The earlier owner saw the partition count change, and had no callback until the overlap."""
+    owner, group = number(violation, "after_process"), evidence.run.group
+    if owner is None or violation.time_ns is None or group is None or group.assignor not in _EAGER:
+        return None
+    callbacks_ns = _callbacks_ns(evidence, owner)
+    earlier = bisect_right(callbacks_ns, violation.time_ns)
+    changes = shortly_before(clients_logged(evidence, "|PARTCNT|", owner), violation)
+    return first(each for each in changes if earlier and each.at_ns > callbacks_ns[earlier - 1])
+
+
+@once
+def _callbacks_ns(evidence: RunEvidence, process: int) -> list[int]:
+    events = evidence.events.client_events
+    return [e["time_ns"] for e in events if (e["f"], e["process"]) == ("rebalance", process)]
 
 
 def conversion_failed(evidence: RunEvidence, violation: ViolationExample) -> Event | None:

@@ -48,19 +48,28 @@ def led_in_an_old_epoch(evidence: RunEvidence, violation: ViolationExample) -> E
     """A broker of this violation lost later epochs after its metadata directory was replaced."""
     named = re.findall(r'"node (\d+)"', violation.detail.get("steps", ""))
     nodes = {number(violation, "broker"), *map(int, named)}
+    return first(line for line in _old_leads(evidence, place_of(violation)) if line.node in nodes)
+
+
+def truncated_erased_epochs(evidence: RunEvidence, violation: ViolationExample) -> Event | None:
+    """The broker truncated its log just after it had lost its later epochs in that way."""
+    lines = shortly_before(_old_leads(evidence, place_of(violation)), violation)
+    return first(line for line in lines if line.node == number(violation, "broker"))
+
+
+@once
+def _old_leads(evidence: RunEvidence, place: Place) -> list[Event]:
     replaced = [f for f in evidence.run.decided_faults if f.traits.replaces_metadata]
-    lines = logged_about(evidence, _ERASED, place_of(violation))
 
     def erases_later_epoch(line: Event) -> bool:
         new, *erased = map(int, re.findall(r"epoch=(\d+)", line.text))
         return max(erased, default=0) > new
 
-    return first(
+    return [
         line
-        for line in lines
-        if line.node in nodes and erases_later_epoch(line)
+        for line in filter(erases_later_epoch, logged_about(evidence, _ERASED, place))
         if any(line.node in fault.victims and fault.covers(line.at_ns) for fault in replaced)
-    )
+    ]
 
 
 @once
