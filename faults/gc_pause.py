@@ -36,20 +36,23 @@ def _format_pauses(key: str, value: object) -> str | None:
 class GcPause:
     """Make the brokers' JVMs run full garbage collections back to back.
 
-    Models an undersized heap. An attached Java agent causes real stop-the-world pauses, a few
-    microseconds apart, for the whole hold.
+    Models an undersized heap. An attached Java agent causes real stop-the-world pauses for the
+    whole hold. It times a short one, and then aims at one as long as the hold, or at several of
+    6 s. It lengthens them with a deep stack, which the collector must scan.
 
     Evidence: the broker's own GC log shows a first pause, and by the end of the hold the logged
     pauses total at least `share` of it.
 
-    Limits: the JVM must write a GC log. Threads run between pauses, so an occasional request
-    succeeds. Use `broker_pause` for a frozen machine.
+    Limits: the JVM must write a GC log. Threads run between pauses, long enough for a heartbeat,
+    so only a single pause above a timeout makes it expire. On a busy machine, a pause can be
+    several times shorter or longer than intended. Use `broker_pause` for a frozen machine.
 
     Attributes:
         share: the fraction of the hold that the logged pauses must total.
-        nodes: the length of a linked list that each collection traverses, at 16 bytes per node and
-            at most three quarters of the free heap. 0 means 2 million, for pauses of tenths of a
-            second. 50 to 60 million gives 1 s on an idle machine and up to 12 s on a busy one.
+        nodes: instead of the deep stack, the length of a linked list that each collection
+            traverses, at 16 bytes per node and at most three quarters of the free heap. 2 million
+            give pauses of tenths of a second. 50 to 60 million give 1 s on an idle machine, and up
+            to 12 s on a busy one.
     """
 
     traits: ClassVar[FaultTraits] = FaultTraits(
@@ -83,6 +86,7 @@ class GcPause:
                 duration_s=_duration_s(hold_s),
                 nodes=self.nodes,
                 pauses_s=_COLLECTION_TIME_FACTOR * self.share * hold_s,
+                long_s=0 if self.nodes else hold_s,
             )
         try:
             wait_until(
@@ -129,12 +133,18 @@ class GcPause:
 
 
 def start_collections(
-    cluster: Nodes, broker: Broker, *, duration_s: float, nodes: int = 0, pauses_s: float = 0.0
+    cluster: Nodes,
+    broker: Broker,
+    *,
+    duration_s: float,
+    nodes: int = 0,
+    pauses_s: float = 0.0,
+    long_s: float = 0.0,
 ) -> None:
     """Start back-to-back collections and return at once.
 
     They continue past `duration_s` until they total `pauses_s`, for at most three times the
-    duration and at most 18 s extra.
+    duration and at most 18 s extra. `long_s` of that time is spent in long pauses.
 
     Raises:
         ClusterBroken: the JVM has no known GC log.
@@ -154,6 +164,7 @@ def start_collections(
         duration_ms=int(duration_s * 1000),
         nodes=nodes or _DEFAULT_NODES,
         collecting_ms=int(pauses_s * 1000),
+        long_ms=int(long_s * 1000),
     )
 
 

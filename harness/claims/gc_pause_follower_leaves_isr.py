@@ -18,6 +18,7 @@ from harness.lab.recorded import RecordedRun
 LIMIT_S = 1.2
 SHORT_S, LONG_S = 0.3, 12.0
 LIST_NODES = 80_000_000
+_SHORT_NODES = 2_000_000
 _RATE_PER_S = 50
 
 
@@ -28,7 +29,7 @@ def script(lab: Lab) -> None:
     flow.flow("flow", _RATE_PER_S)
     lab.await_isr(lab.brokers)
     with measured_lateness() as lateness:
-        lab.observe("short", _measure_gc_pause(lab, probe, GcPause(), SHORT_S))
+        lab.observe("short", _measure_gc_pause(lab, probe, GcPause(nodes=_SHORT_NODES), SHORT_S))
         lab.observe("late_s", round(lateness.longest_s, 2))
     lab.await_isr(lab.brokers)
     lab.observe("long", _measure_gc_pause(lab, probe, GcPause(nodes=LIST_NODES, share=0.4), LONG_S))

@@ -269,7 +269,7 @@ class FakeCluster(FaultMethodAliases):
         is_marker = path.endswith(".kafka_cleanshutdown")
         return {"exists": not is_marker or self.has_marker(broker), "size": 0}
 
-    def _gc_storm(self, broker, *, duration_ms, nodes, collecting_ms):
+    def _gc_storm(self, broker, *, duration_ms, nodes, collecting_ms, long_ms):
         self.log.append(f"collect {broker.node_id} {duration_ms / 1000:g}")
         self.pauses_wanted_s[broker.node_id] = collecting_ms / 1000
         share = 0.0 if self.ignores_damage else 0.95

@@ -20,10 +20,11 @@ def gc_storm(
     duration_ms: int,
     nodes: int = 0,
     collecting_ms: int = 0,
+    long_ms: int = 0,
     lease: object = None,
 ) -> Response:
     """Start back-to-back collections; GcStorm.java explains the parameters."""
-    if duration_ms <= 0 or min(nodes, collecting_ms) < 0:
+    if duration_ms <= 0 or min(nodes, collecting_ms, long_ms) < 0:
         raise AgentError(
             f"A storm cannot last {duration_ms} ms with {nodes} nodes and {collecting_ms} ms of "
             "collections."
@@ -32,7 +33,7 @@ def gc_storm(
     # First, because the undo could not attach either.
     attach.prepare(target, _JAR)
     actions.record(lease, "gc_stop", container_pid, jvm=target)
-    output = attach.load(target, _JAR, f"{duration_ms}:{nodes}:{collecting_ms}")
+    output = attach.load(target, _JAR, f"{duration_ms}:{nodes}:{collecting_ms}:{long_ms}")
     return {"process": process_fields(target), "said": output}
 
 
