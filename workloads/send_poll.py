@@ -34,6 +34,8 @@ _RECORD_HEADER_BYTES = 24
 _FIRST_SAMPLED_JAVA = (2, 7)
 """Earlier Java clients cannot take the certificates of a cluster with TLS."""
 _MAX_BURST = 10_000
+_MAX_TICK_S = 0.5
+"""A producer does not make up for more than a second."""
 _FITTING_SHARE = 2 / 3
 """With split batches, the part of the largest burst that fits into one batch per partition."""
 _SPLIT_KEYS = ("compression.type", "max.message.bytes")
@@ -85,6 +87,8 @@ class SendPoll(Load):
         partitioning: "turn" is round-robin. "hash" and "sticky" use the client's partitioner, with
             and without a key.
         headers: number of headers per record.
+        tick_s: each producer sends the records that are due this often, which gives fewer and
+            larger batches; 0 spreads them evenly.
         quiet_s: each partition in turn receives nothing for this long; 0 disables it. An idle
             follower keeps a stale high watermark, which the next record exposes.
         producer_life_s: replace each producer, and so its session, this often; 0 disables it.
@@ -157,6 +161,7 @@ class SendPoll(Load):
     split_batches: bool = False
     isolation: Isolation = "read_committed"
     read_stall_s: float = 60.0
+    tick_s: float = 0.0
 
     def __post_init__(self) -> None:
         self.reject_beyond(
@@ -180,6 +185,8 @@ class SendPoll(Load):
             )
         if self.keyed and self.partitioning == "sticky":
             raise UsageError("Keyed records are partitioned by hash: choose keyed or sticky.")
+        if not 0 <= self.tick_s <= _MAX_TICK_S:
+            raise UsageError(f"tick_s cannot be {self.tick_s:g}: choose 0 to {_MAX_TICK_S:g}.")
         if self.quiet_s < 0:
             raise UsageError(
                 f"--idle-partitions cannot be {self.quiet_s:g} s: choose 0 (never) or more."
@@ -258,6 +265,7 @@ class SendPoll(Load):
             "follows_partitions": True,
             "headers": self.headers,
             "quiet_s": self.quiet_s,
+            "tick_s": self.tick_s,
             "life_s": self.producer_life_s,
             "rate_per_s": self.rate_per_s / self.producers,
             "record_size_bytes": self.record_size_bytes,
@@ -302,20 +310,23 @@ class SendPoll(Load):
 
     def watchers(self, *, first: int = FIRST_CONSUMER) -> list[ClientSpec]:
         """Return the consumers, numbered from `first`, and then the subscribers."""
+        assigned = consumer_config(self.isolation)
+        # A fetch then returns with the records of the next tick, and not empty before it.
+        waits = {"fetch.wait.max.ms": round(2000 * self.tick_s)} if self.tick_s else {}
         assign = {
             "mode": "assign",
             "topic": self.topic,
             "partitions": list(range(self.partitions)),
             "seek_s": self.seek_s,
             "follows_partitions": True,
-            "config": overridden(consumer_config(self.isolation), "consumer", self.consumer_config),
+            "config": overridden(assigned | waits, "consumer", self.consumer_config),
             **({"resets_to_end": True} if self.offset_reset == "latest" else {}),
         }
         in_group = subscriber_config(self.isolation, group=f"{self.topic}-subscribers")
         subscribe = {
             "mode": "subscribe",
             "topic": self.topic,
-            "config": overridden(in_group, "consumer", self.consumer_config),
+            "config": overridden(in_group | waits, "consumer", self.consumer_config),
         }
         kinds = (
             (first, self.consumers, assign),

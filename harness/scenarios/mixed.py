@@ -25,13 +25,14 @@ def mixed() -> Scenario:
 
     With min.insync.replicas=2 and one fault at a time, a fault may cost availability but never an
     acknowledged record. There are five brokers and each producer has its own partitions, so some
-    writes continue during every fault. Broker timeouts are shortened to suit a one-minute run.
+    writes continue during every fault. Broker timeouts are shortened to suit a one-minute run. The
+    producers send four times a second, so that two cores can serve their requests.
     """
     return Scenario(
         name="mixed",
         cluster=ClusterSpec(brokers=5),
         contract=Contract(),
-        workload=SendPoll(partitions=9, producers=3, own_partitions=True),
+        workload=SendPoll(partitions=9, producers=3, own_partitions=True, tick_s=0.25),
         broker_config=short_limits,
         schedule=Mix(
             faults=(BrokerKill(), Partition(), GcPause(), BrokerPause()),

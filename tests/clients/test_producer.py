@@ -130,6 +130,17 @@ def test_a_producer_is_never_ahead_of_its_rate(run: Run) -> None:
     assert len(times) <= 400 * (seconds + CATCH_UP_S) + 1
 
 
+def test_records_become_due_only_at_each_tick(instant_time):
+    pace, bursts = Pace(400, tick_s=0.25), []
+    while len(bursts) < 4:
+        count, wait_s = pace.due()
+        pace.sent(count)
+        bursts += [(round(instant_time[0] - 1000, 2), count)] * (count > 0)
+        instant_time[0] += wait_s
+
+    assert bursts == [(0, 1), (0.25, 100), (0.5, 100), (0.75, 100)]
+
+
 def test_a_rate_is_kept_and_a_short_stall_made_up_for(instant_time: list[float]) -> None:
     pace, total = Pace(400), 0
 

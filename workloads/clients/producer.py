@@ -60,6 +60,7 @@ class ProducerProcessSettings(SendingSettings):
         first_partition: the lowest partition that this producer sends to.
         keyed: use the value as the key, and let the partitioner hash it.
         sticky: send no key, and let the sticky partitioner choose.
+        tick_s: see `Pace`.
         quiet_s: with a single partition, every other interval is quiet.
         life_s: replace the producer this often; 0 disables it.
         single_attempt: see `workloads.clients.outcome`.
@@ -71,6 +72,7 @@ class ProducerProcessSettings(SendingSettings):
     keyed: bool = False
     sticky: bool = False
     headers: int = 0
+    tick_s: float = 0.0
     quiet_s: float = 0.0
     life_s: float = 0.0
     flush_every: int = 0
@@ -79,10 +81,15 @@ class ProducerProcessSettings(SendingSettings):
 
 
 class Pace:
-    """A rate limiter. A rate of 0 is unthrottled, and with None nothing is due."""
+    """A rate limiter. A rate of 0 is unthrottled, and with None nothing is due.
 
-    def __init__(self, rate_per_s: float | None, limit: float = math.inf) -> None:
-        self._rate, self._left = rate_per_s, limit
+    With `tick_s`, records become due only that often.
+    """
+
+    def __init__(
+        self, rate_per_s: float | None, limit: float = math.inf, *, tick_s: float = 0.0
+    ) -> None:
+        self._rate, self._left, self._tick_s = rate_per_s, limit, tick_s
         self._origin = time.monotonic()
         self._sent = 0
 
@@ -102,13 +109,15 @@ class Pace:
         if not self._rate:
             return _BATCH, 0.0
         now = time.monotonic()
-        due = int((now - self._origin) * self._rate) + 1 - self._sent
+        since_tick_s = (now - self._origin) % self._tick_s if self._tick_s else 0.0
+        due = int((now - self._origin - since_tick_s) * self._rate) + 1 - self._sent
         if due > self._rate * _CATCH_UP_S + 1:
             self._origin, self._sent, due = now, 0, 1
         if due > 0:
             return int(min(due, _BATCH, self._left)), 0.0
         # librdkafka rounds a wait below 1 ms down to 0, which would be a busy loop.
-        return 0, max(0.001, self._origin + self._sent / self._rate - now)
+        next_s = self._origin + self._sent / self._rate - now
+        return 0, max(0.001, next_s, self._tick_s - since_tick_s)
 
     def sent(self, count: int) -> None:
         """Count records that were sent."""
@@ -380,7 +389,7 @@ class SendingProducer:
 def run(settings: ProducerProcessSettings, control: Control) -> None:
     """Send until stopped, then drain and close the history."""
     producer = SendingProducer(settings)
-    pace = Pace(settings.first_rate_per_s or settings.rate_per_s)
+    pace = Pace(settings.first_rate_per_s or settings.rate_per_s, tick_s=settings.tick_s)
 
     def obey(order: Mapping[str, Any]) -> None:
         nonlocal pace

@@ -2,6 +2,7 @@
 
 import inspect
 import logging
+import os
 import tempfile
 import threading
 from dataclasses import replace
@@ -23,6 +24,8 @@ _DELAY_S = 3.0
 _REHEARSAL_S = 45.0
 """A shorter run would end before the verification of a synthetic run does."""
 _CASE_S = 10.0
+_BROKERS_PER_CORE = 2
+"""With more, Spark would take the CPU time that they need, so it starts at the final read."""
 
 
 class EarlySpark:
@@ -36,7 +39,9 @@ class EarlySpark:
         length_s = scenario.duration_s
         if isinstance(scenario.schedule, Checklist) and not scenario.schedule.rest:
             length_s = min(length_s, _CASE_S * len(scenario.schedule.cases))
-        self._rehearses = length_s >= _REHEARSAL_S
+        has_room = scenario.cluster.brokers <= _BROKERS_PER_CORE * (os.cpu_count() or 1)
+        self._rehearses = has_room and length_s >= _REHEARSAL_S
+        self._first_phase = "faults" if has_room else "final"
         self._has_program = workload_hooks(scenario.workload).application is not None
         self._is_open, self._has_load = threading.Event(), threading.Event()
         self._is_cancelled = threading.Event()
@@ -48,7 +53,7 @@ class EarlySpark:
         def phase(name: str) -> None:
             if self._thread.ident is None:
                 self._thread.start()
-            if name == "faults":
+            if name == self._first_phase:
                 self._has_load.set()
             progress.phase(name)
 
