@@ -11,7 +11,7 @@ SPARK_WORKERS ?= 2
 LOCK ?= constraints.txt
 OLD_KAFKA := 0.10.2.2
 SCREENSHOT := chromium --headless --no-sandbox --hide-scrollbars --window-size=1280,1000 --screenshot
-BENCHES ?= segments verify verify-ops op-cycles verify-runs verify-compacted verify-app verify-results recording throughput faults start-up scaling
+BENCHES ?= segments verify verify-ops op-cycles verify-runs verify-compacted verify-app verify-results verify-long recording throughput faults start-up scaling
 
 VENV := .venv
 BIN := $(VENV)/bin
@@ -133,7 +133,7 @@ gallery: ready
 	@$(call sample_report,application,run --app '$(BIN)/python examples/billing/billing.py --auto-commit' --app-input orders --app-output invoices --seed 1)
 	@$(call sample_report,green,run --seed 7)
 	@$(call sample_report,unknown,run --faults partition --hold 1s-2s --rate 1 --producers 1 --duration 30s --seed 3)
-	@$(SCREENSHOT)=docs/report.png "file://$(CURDIR)/docs/results/gallery/loss-with-acks-1.html"
+	@$(SCREENSHOT)=docs/report.png "file://$(CURDIR)/docs/results/gallery/application.html"
 
 # Copies the report of the store's only run, whatever its verdict.
 define sample_report
