@@ -9,7 +9,7 @@ from harness.cli.main import app
 from harness.cli.verify import verify_paths
 from harness.configuration.overrides import repeated
 from harness.journals.run_dir import RunDir
-from tests.stored_runs import DUAL_WRITE, FINGERPRINTS, NAMES, unpack
+from tests.stored_runs import CHECKLIST, DUAL_WRITE, FINGERPRINTS, INVARIANT, NAMES, unpack
 
 pytestmark = [pytest.mark.spark, pytest.mark.usefixtures("spark")]
 
@@ -109,3 +109,24 @@ def test_a_stored_dual_write_opens_and_is_now_invalid(tmp_path):
     console = " ".join(CliRunner().invoke(app, ["report", str(folder)]).output.split())
     assert "orders never reached 'invoices'." in console
     assert "Each input must reach 'invoices' and the dump" in console
+
+
+def test_a_stored_checklist_and_a_stored_invariant_violation_keep_their_results(tmp_path):
+    folders = [unpack(name, tmp_path) for name in (CHECKLIST, INVARIANT)]
+    stored = [json.loads((folder / "verdict.json").read_text()) for folder in folders]
+
+    results = verify_paths(folders, subscribe=False, ww_deps=False, master=None)
+
+    verdicts = [json.loads(json.dumps(result.document)) for result in results]
+    assert [*map(_outcome, verdicts)] == [*map(_outcome, stored)]
+    assert [*map(_outcome, stored)] == [
+        ("INVALID", {"app-missing": 11, "app-duplicate": 114}),
+        ("INVALID", {"incomplete-replica": 1, "unsafe-high-watermark": 1}),
+    ]
+    for old, new in zip(stored, verdicts, strict=True):
+        # A checker that one run of a job needs is not skipped for the other.
+        assert {key for key in _keys(old) if ".skipped." not in key} <= _keys(new)
+        assert set(old["fingerprints"]) == set(new["fingerprints"])
+    console = " ".join(CliRunner().invoke(app, ["report", str(folders[0])]).output.split())
+    assert "Case kill-before-produce failed: 11 inputs lost" in console
+    assert repeated(RunDir(folders[0]))[0].workload.app_input

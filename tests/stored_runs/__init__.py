@@ -9,6 +9,10 @@ from pathlib import Path
 NAMES = ("e9631b5-valid", "85ad0a0-valid", "85ad0a0-invalid", "fc66309e-valid")
 DUAL_WRITE = "30888646-dual-write"
 """A run with --app. Its program lost events, which that release did not notice."""
+CHECKLIST = "2effbf0d-checklist"
+"""Two cases of the billing example with auto-commit, of which one failed."""
+INVARIANT = "2effbf0d-invariant"
+"""A run with the seeded bug `commits-below-min-isr`, which broke two invariants."""
 FINGERPRINTS = {
     "e9631b5-valid": set(),
     "85ad0a0-valid": set(),
