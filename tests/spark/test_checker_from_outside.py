@@ -137,6 +137,7 @@ def test_a_checker_of_another_package_is_run_verified_and_reported(
     assert f'name="{installed}"' in (path / "junit.xml").read_text(encoding="utf-8")
 
 
+@pytest.mark.nightly
 def test_an_op_checker_of_the_first_release_finds_its_anomaly(
     installed: str, tmp_path: Path
 ) -> None:

@@ -133,6 +133,7 @@ def test_the_scan_equals_sparks_aggregation(spark: SparkSession) -> None:
     assert len(scanned) > 3 * LENGTH // 64
 
 
+@pytest.mark.nightly
 def test_an_excerpt_holds_all_places_that_may_have_two_values(spark: SparkSession) -> None:
     chance = random.Random(3)
     damaged = [op for damage in DAMAGES for op in damage(chance.randrange(LENGTH - 8))]

@@ -194,6 +194,7 @@ def test_cycles_agree_with_brute_force(drawn: list[Past], without: list[list[Row
     assert set(kinds) == {*TOO_EARLY, "G1c", "PL-2-cycle-exists", "empty-transaction-graph"}
 
 
+@pytest.mark.nightly
 def test_cycles_with_ww_deps_agree_with_brute_force(
     drawn: list[Past], with_ww_deps: list[list[Row]]
 ) -> None:

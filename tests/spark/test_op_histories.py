@@ -66,6 +66,7 @@ def test_other_formats_are_reported_with_the_users_lines(verdicts):
     assert "line 4, completes an op of process 7" in verdicts["bad edn"].reasons[0]
 
 
+@pytest.mark.nightly
 def test_tasks_match_large_tool_logs_by_partition(spark, tmp_path, monkeypatch):
     monkeypatch.setattr(reading, "DRIVER_BYTES", 0)
     monkeypatch.setattr(tool_job, "PART_LINES", 1)

@@ -24,6 +24,8 @@ from verifiers.op_history.plots.series import Series, series_of
 from verifiers.op_history.plots.unseen import Layer, Unseen
 from verifiers.op_history.reading import read_histories
 
+pytestmark = pytest.mark.nightly
+
 STORED = Path(__file__).parent / "histories"
 NAMES = (
     "unseen", "duplicate", "inconsistent-offsets-polls", "lost-write", "G1a",
@@ -212,7 +214,6 @@ def counts_of(events: Sequence[Mapping[str, Any]]) -> Iterator[tuple[int, int, d
         )  # fmt: skip
 
 
-@pytest.mark.nightly
 def test_downsampled_unseen_counts_are_correct_and_keep_the_extremes(
     spark: SparkSession, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -274,7 +275,6 @@ def test_keys_without_a_layer_of_their_own_share_one(
     assert series.unseen.keys == 3
 
 
-@pytest.mark.nightly
 def test_plotted_lags_match_the_reference_and_include_the_worst(
     spark: SparkSession, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -313,7 +313,6 @@ def true(stretch: LagInterval, lags: Sequence[Lag]) -> bool:
     )
 
 
-@pytest.mark.nightly
 def test_the_first_violations_of_each_anomaly_are_plotted(
     spark: SparkSession, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -348,7 +347,6 @@ def test_the_first_violations_of_each_anomaly_are_plotted(
 # -- with the verdicts ---------------------------------------------------------------------------
 
 
-@pytest.mark.nightly
 def test_plots_are_drawn_beside_the_verdicts(spark: SparkSession, tmp_path: Path) -> None:
     paths = [STORED / f"{name}.jsonl" for name in ("duplicate", "malformed-torn", "clean")]
     told: list[str] = []

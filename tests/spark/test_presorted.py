@@ -88,6 +88,7 @@ def polled(chance: random.Random, length: int) -> list[Row]:
     return rows
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize("size", [1, 2, 7, 40, 1000])
 def test_every_turn_of_a_consumer_is_skimmed(size: int) -> None:
     for seed in range(40):
@@ -159,6 +160,7 @@ def sent(chance: random.Random, length: int) -> tuple[list[Row], dict[int, Told]
     return rows + late, told
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize("size", [1, 3, 16, 1000])
 def test_every_reversal_of_sends_is_skimmed(size: int) -> None:
     for seed in range(60):

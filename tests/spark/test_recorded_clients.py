@@ -45,6 +45,7 @@ def _records(kafka: MockKafka) -> int:
     return sum(ends)
 
 
+@pytest.mark.nightly
 def test_a_record_that_is_missing_from_the_reads_of_a_history_is_lost(
     recorded: Path, tmp_path: Path
 ) -> None:
@@ -97,6 +98,7 @@ def test_records_are_verified_by_the_contract(spark: SparkSession) -> None:
     assert leader.reasons == leader.adequacy["losses-explained"].reasons
 
 
+@pytest.mark.nightly
 def test_the_reads_of_two_consumers_decide_the_kind_of_a_lost_offset(spark: SparkSession) -> None:
     """B was not only acknowledged but read, and then gone: acks=1 does not permit that."""
     sent = [Sent(topic="t", partition=0, offset=n, value=v) for n, v in ((0, "a"), (1, "b"))]
@@ -112,6 +114,7 @@ def test_the_reads_of_two_consumers_decide_the_kind_of_a_lost_offset(spark: Spar
     assert not verdict.anomalies["inconsistent-offsets"].permitted
 
 
+@pytest.mark.nightly
 def test_a_reversed_pair_of_which_one_was_lost_is_of_its_own_kind(spark: SparkSession) -> None:
     """An unclean election cut off b, and c got a lower offset than b had."""
     sent = [

@@ -71,6 +71,7 @@ def test_every_injected_anomaly_is_found_in_a_run_with_all_features(tmp_path: Pa
     assert contents(path) == before
 
 
+@pytest.mark.nightly
 def test_inapplicable_injections_are_named_and_existing_anomalies_are_not_counted(
     tmp_path: Path,
 ) -> None:

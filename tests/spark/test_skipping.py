@@ -34,6 +34,7 @@ def _spy_on_plans(module, monkeypatch):
     return calls
 
 
+@pytest.mark.nightly
 def test_custom_checkers_are_executed_although_a_frame_is_empty(tmp_path, monkeypatch):
     def first_sends_except(sends, rows):
         first = sends.where((F.col("type") == "ok") & (F.col("offset") == 0))

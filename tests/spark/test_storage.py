@@ -43,6 +43,7 @@ def test_a_run_folder_is_verified_whatever_the_default_file_system_is(tmp_path: 
     assert not [*tmp_path.rglob("*.draft"), *tmp_path.glob("*/.verify-*")]
 
 
+@pytest.mark.nightly
 @pytest.mark.usefixtures("elsewhere")
 def test_an_op_history_is_verified_whatever_the_default_file_system_is() -> None:
     paths: list[Path | str] = [

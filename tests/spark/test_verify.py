@@ -242,6 +242,7 @@ def crash_on_data(sends: DataFrame) -> DataFrame:
     )  # fmt: skip
 
 
+@pytest.mark.nightly
 def test_a_checker_that_crashes_leaves_its_trace_and_stops_no_other(
     tmp_path: Path, broken_checker: Any
 ) -> None:

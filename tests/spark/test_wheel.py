@@ -100,6 +100,7 @@ def test_the_command_prints_its_version_and_where_the_benchmarks_are(
     assert "Benchmarks are in a checkout" in bench.stderr
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize("kind", ["faults", "claims"])
 def test_the_same_things_are_listed_as_in_the_checkout(
     site: Path, tmp_path: Path, kind: str

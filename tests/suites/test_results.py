@@ -36,6 +36,7 @@ def console(done):
     return " ".join(done.stderr.split())
 
 
+@pytest.mark.nightly
 def test_a_filter_that_commits_early_fails_its_case(tmp_path):
     done = execute(
         *CLI, "run", "--app", f"{FILTER} --lossy", *SETTINGS, "--app-where", "cents > 300",

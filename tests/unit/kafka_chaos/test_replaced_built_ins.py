@@ -73,6 +73,7 @@ def test_a_custom_name_or_number_wins_with_a_warning():
     assert "have the number 70, which selects mine" in warnings
 
 
+@pytest.mark.nightly
 def test_a_search_uses_a_custom_fault_with_a_built_in_name_only_if_asked():
     (checks, chosen, asked), _ = run(SEARCH)
 

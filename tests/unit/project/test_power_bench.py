@@ -281,6 +281,7 @@ SIDES: list[tuple[Bug, Any]] = [
 ]
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize(("bug", "side"), SIDES, ids=[f"{bug.id}-{side}" for bug, side in SIDES])
 def test_a_search_takes_the_flags_of_a_bug_and_draws_the_rest(bug: Bug, side: Any) -> None:
     looked = searched_by(bug.arguments(side))

@@ -181,6 +181,7 @@ def test_index_merges_the_shards_of_a_night_into_one(run_shard, invoke):
     assert Path("shard1/nights.jsonl").read_bytes() == before
 
 
+@pytest.mark.nightly
 def test_index_lists_a_search_with_the_findings_of_all_shards(run_shard, invoke, machine):
     run_shard(1, "search")
     machine.report = lambda runner: report(runner, Verdict.INVALID, duplicate=(3, False))

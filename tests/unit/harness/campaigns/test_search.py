@@ -71,6 +71,7 @@ def _deals(looked: Search, number: int, fault: str) -> bool:
     return any(fault in kind for kind in looked._chosen[number].kinds)
 
 
+@pytest.mark.nightly
 def test_choices_that_reached_rare_situations_are_preferred() -> None:
     rare, plain = search(seed=8, draws=False), search(seed=8, draws=False)
 
@@ -83,6 +84,7 @@ def test_choices_that_reached_rare_situations_are_preferred() -> None:
     assert 2 * rare_without < plain_without < 13
 
 
+@pytest.mark.nightly
 def test_a_plan_that_reached_something_new_comes_once_more_with_other_settings() -> None:
     looked = search()
 

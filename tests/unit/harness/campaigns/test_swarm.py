@@ -165,6 +165,7 @@ def test_a_recipe_keeps_the_users_broker_property():
     assert flags["broker_config"] == ["log.segment.bytes=2000000", "a=b=c"]
 
 
+@pytest.mark.nightly
 def test_a_search_aims_at_the_situation_that_it_has_not_reached():
     campaign = search(workload="transactional")
     reached = dict.fromkeys(set(SITUATIONS) - {"transaction-timed-out"}, 1)
@@ -182,6 +183,7 @@ def test_a_search_aims_at_the_situation_that_it_has_not_reached():
     assert aims == {"transaction-timed-out"}
 
 
+@pytest.mark.nightly
 @pytest.mark.usefixtures("any_version")
 @pytest.mark.parametrize(
     ("kafka", "missing"), [("4.4.0", set()), ("0.10.2.2", {"transactional", "share_group"})]
@@ -252,6 +254,7 @@ def test_a_feature_is_sampled_only_on_built_in_clusters_that_have_it(workload, n
     assert values(too_old) == values("4.4.0", compose=["compose.yaml"]) == {None}
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize("builtin", [True, False])
 def test_the_fault_that_provoked_a_known_defect_is_not_used_again(builtin):
     campaign = replace(search(workload="transactional"), known=AcceptedFindings(builtin=builtin))
@@ -281,6 +284,7 @@ def test_the_openings_do_not_provoke_a_known_defect(builtin):
     assert ("request_hold(api=EndTxn)" in flags) is not builtin
 
 
+@pytest.mark.nightly
 def test_no_family_is_starved_by_those_with_more_steps():
     plans = [
         names(step.fault for step in plan(c.run.scenario, c.seed))
@@ -339,6 +343,7 @@ def test_each_opening_gets_one_of_the_first_runs_to_itself():
         assert patterns == set(OPENINGS[name].patterns)
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize(
     ("workload", "first", "last"),
     [
@@ -359,6 +364,7 @@ def test_every_workload_has_openings(workload, first, last):
     assert openings_of(cells) == expected
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize(
     ("flags", "versions"),
     [

@@ -3,6 +3,9 @@
 import json
 import re
 import shutil
+import signal
+import subprocess
+import sys
 from dataclasses import asdict, replace
 from itertools import count
 from pathlib import Path
@@ -23,6 +26,7 @@ from tests.unit.catalogue_fixture import build, violation
 from verifiers.catalogue.datasets import read_violations
 from verifiers.catalogue.matching import DEFECTS, match_defects
 from verifiers.checks.execution import _summary
+from verifiers.run_folder.client_logs import crashed_in_library_thread
 from verifiers.run_folder.large_files import LargeFiles
 from verifiers.spark import storage
 from verifiers.verdict.fingerprint import Fingerprint, _cause_keys
@@ -184,3 +188,22 @@ def test_examples_beyond_the_first_32_do_not_change_a_fingerprint():
         return _cause_keys(replace(report(RUNNER), faults=faults), found, "rare", 0)
 
     assert causes(*["common"] * 32, "rare") == causes(*["common"] * 32) != causes("rare")
+
+
+@pytest.mark.parametrize(
+    ("crash", "expected"),
+    [
+        ("libc.pthread_create(ctypes.byref(ctypes.c_ulong()), None, 8, None); libc.pause()", True),
+        ("ctypes.string_at(0)", False),
+    ],
+)
+def test_a_real_crash_shows_whether_python_had_started_the_thread(tmp_path, crash, expected):
+    (tmp_path / "clients").mkdir()
+    program = f"import ctypes; libc = ctypes.CDLL(None); {crash}"
+
+    with (tmp_path / "clients/process-2.log").open("w") as log:
+        command = [sys.executable, "-X", "faulthandler", "-c", program]
+        done = subprocess.run(command, stderr=log, cwd=tmp_path, timeout=60, check=False)
+
+    assert done.returncode == -signal.SIGSEGV
+    assert crashed_in_library_thread(tmp_path, 2) is expected

@@ -314,3 +314,20 @@ def test_a_join_late_in_its_batch_counts_once_the_batch_is_written(
     offsets.check_members(with_append_times(joined, [None, late_offset], metadata), findings)
 
     assert " ".join(each.kind for each in findings.violations.values()) == expected
+
+
+def test_the_history_before_a_damage_begins_when_the_partition_had_last_recovered():
+    whole = (1, 2, 3)
+    earlier = (
+        state(1, 1, whole), wiped(1, 5), state(7, 2, (2, 3), 1), state(9, 2, whole, 1),
+        state(12, 2, whole, 1), state(20, 2, whole, 1), wiped(2, 30), state(32, 3, (1, 3), 2),
+    )  # fmt: skip
+    last = (read(3, 50, 5, isr=(1, 3), epoch=2), read(1, 51, 4), wiped(3, 60))
+    findings = Findings()
+
+    *_, (until_ns, before) = history(*earlier, *last).before_damage()
+    offsets.check_members(before, findings)
+
+    assert (before.states[0].from_ns, until_ns) == (ns(12), ns(60))
+    assert [each.broker for each in before.damage] == [2]
+    assert [each.kind for each in findings.violations.values()] == ["past-isr"]

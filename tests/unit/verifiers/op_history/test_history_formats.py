@@ -61,6 +61,7 @@ def test_swapped_logs_are_rejected(tmp_path):
         convert(ToolLogs(produced=(path,), consumed=()), tmp_path / "output")
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize("name", SAMPLES)
 def test_damaged_input_gives_a_history_or_a_printable_error(tmp_path, name):
     random = Random(name)
