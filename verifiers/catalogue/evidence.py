@@ -11,7 +11,7 @@ from harness.core.client_library import ClientLibrary
 from harness.core.op import producer_of
 from harness.journals.verdict import Report, ViolationExample
 from verifiers.catalogue.datasets import read_violations
-from verifiers.facts.causes.run_events import RunEvents
+from verifiers.facts.causes.run_events import LeaderChange, RunEvents
 from verifiers.run_folder.folder import RunInput
 from verifiers.run_folder.versions import VersionHistory, version_history
 
@@ -95,6 +95,14 @@ def once(lookup: _Lookup) -> _Lookup:
 
 def in_order(events: Iterable[Event]) -> list[Event]:
     return sorted(events, key=_AT)
+
+
+def as_events(changes: Iterable[LeaderChange]) -> list[Event]:
+    """Return leader changes `in_order`, each with the interval in which it happened."""
+    return in_order(
+        Event(at_ns=change.at_ns, margin_ns=max(0, change.at_ns - change.after_ns))
+        for change in changes
+    )
 
 
 def between(events: Sequence[Event], from_ns: int, to_ns: int) -> Iterator[Event]:

@@ -5,9 +5,8 @@ from verifiers.catalogue.evidence import (
     SECOND_NS,
     Event,
     RunEvidence,
+    as_events,
     first,
-    in_order,
-    once,
     shortly_before,
 )
 from verifiers.run_folder.client_logs import crashed_in_library_thread
@@ -22,12 +21,5 @@ def crashed_on_new_leader(evidence: RunEvidence, violation: ViolationExample) ->
         return None
     if not crashed_in_library_thread(evidence.run.path, violation.process):
         return None
-    return first(shortly_before(_leader_changes(evidence), violation, _HINT_NS))
-
-
-@once
-def _leader_changes(evidence: RunEvidence) -> list[Event]:
-    return in_order(
-        Event(at_ns=change.at_ns, margin_ns=max(0, change.at_ns - change.after_ns))
-        for change in evidence.events.tested_leader_changes
-    )
+    changes = as_events(evidence.events.tested_leader_changes)
+    return first(shortly_before(changes, violation, _HINT_NS))

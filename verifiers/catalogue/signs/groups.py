@@ -20,9 +20,9 @@ from verifiers.catalogue.evidence import (
     Event,
     Place,
     RunEvidence,
+    as_events,
     between,
     first,
-    in_order,
     number,
     once,
     place_of,
@@ -70,11 +70,7 @@ def offsets_were_reloaded(evidence: RunEvidence, violation: ViolationExample) ->
 
 @once
 def _coordinator_changes(evidence: RunEvidence, place: Place) -> list[Event]:
-    return in_order(
-        Event(at_ns=change.at_ns, margin_ns=max(0, change.at_ns - change.after_ns))
-        for change in evidence.events.leader_changes
-        if change.partition == place
-    )
+    return as_events(each for each in evidence.events.leader_changes if each.partition == place)
 
 
 def reset_without_epoch(evidence: RunEvidence, violation: ViolationExample) -> Event | None:
