@@ -10,11 +10,13 @@ from harness.core.cluster import ClusterSpec
 from harness.core.evidence import EvidenceLabel, EvidenceLabels
 from harness.core.fault import FaultTraits, Target, fault
 from harness.core.version import FIRST_DELETIONS
+from harness.core.wait import occurs
 from harness.operations.operation import Operation, OperationRun
 
 _RECORDS = 50
 _POLL_S = 0.1
 _MAX_DELAY_S = 1.5
+_FAULT_S = 60.0
 
 
 @fault("topic_recreate")
@@ -26,8 +28,9 @@ class TopicRecreate(Operation):
     second time. The deletion comes when another fault is active, or else at the end of the hold. A
     broker that is down then returns with logs of the old topic. The topic is deleted at the end.
 
-    Evidence: Kafka acknowledges each request. Every replica of the second topic joins the ISR, and
-    the topic is empty. Otherwise the run reports `operation-stuck`.
+    Evidence: Kafka acknowledges each request. After that fault and before the next, every replica
+    of the second topic joins the ISR, and the topic is empty. Otherwise the run reports
+    `operation-stuck`.
 
     Limits: a built-in cluster of Kafka 1.0 or later. The workload's clients do not use the topic.
     It need not be empty if a write to the first topic had no response, and so may arrive late.
@@ -69,6 +72,13 @@ class TopicRecreate(Operation):
             during_fault = not run.host.is_quiet()
             run.pause(run.random.uniform(0, _MAX_DELAY_S) if during_fault else 0)
             run.require(with_size(), completed=False)
-            run.require(with_size(second, 0) if is_settled else with_size(second))
+            recreated = with_size(second, 0) if is_settled else with_size(second)
+            run.require(recreated, completed=False)
+            # A broker that has just died is still in the ISR of a new partition.
+            occurs(
+                run.host.is_quiet, timeout_s=_FAULT_S if during_fault else 0, stop=run.host.stop,
+                what="the other fault to end",
+            )  # fmt: skip
+            run.require_completion(recreated)
             run.require(with_size())
         run.finished(partitions=second, during_fault=during_fault)

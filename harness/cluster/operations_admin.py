@@ -81,11 +81,17 @@ class OperationsAdmin(ChangeAdmin):
         if not self.broker_ids() >= self._state.broker_ids():
             return False
         created, states = dict(self._state.created), self.partitions()
+        # An election would repair a replica that its broker has failed to create.
+        added = {
+            each.change.topic for each in self.journal.current() if each.change.kind == "topic"
+        }
         return bool(states) and all(
-            state.leader is not None and len(state.isr) >= created[topic].replication_factor
+            state.leader is not None
+            and len(state.isr)
+            >= (created[topic].replication_factor if topic in created else len(state.replicas))
             for view in chain([states], self._state.broker_views())
             for (topic, _), state in view.items()
-            if topic in created
+            if topic in created or topic in added
         )
 
     def fill(self, topic: str, *, records: int) -> bool:

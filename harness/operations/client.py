@@ -40,7 +40,8 @@ class OperationsClient(Protocol):
     def is_replicated(self) -> bool:
         """Return whether all brokers are registered and no partition is short of replicas.
 
-        Unlike a full ISR, this does not wait for the extra replicas of a reassignment.
+        It includes the topics that operations have created. Unlike a full ISR, it does not wait
+        for the extra replicas of a reassignment.
         """
 
     def reassigning(self) -> frozenset[Partition]:

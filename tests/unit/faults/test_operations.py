@@ -244,6 +244,19 @@ def test_a_recreated_topic_must_be_empty_unless_a_write_may_arrive_late(cluster,
     assert first[0] != second[0]
 
 
+def test_a_recreated_topic_is_kept_until_the_other_fault_is_over(cluster):
+    applied, when_asked = cluster.operations.applied, []
+
+    def is_quiet():
+        when_asked.append(len(applied))
+        return when_asked.count(3) > 20
+
+    cluster.fault_state[HOST] = OperationHost(is_quiet=is_quiet)
+
+    assert perform(TopicRecreate(), cluster)
+    assert when_asked.count(3) > 20
+
+
 def test_a_replica_moves_to_a_directory_that_it_is_not_in(cluster):
     assert perform(LogDirMove(), cluster)
 
