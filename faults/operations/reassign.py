@@ -63,12 +63,6 @@ class Reassign(Operation):
             built-in cluster.
     """
 
-    traits: ClassVar[FaultTraits] = FaultTraits(
-        is_operation=True,
-        moves_partitions=True,
-        needs_container=False,
-        proof="Kafka must acknowledge the reassignment, and its metadata must show the result",
-    )
     evidence_labels: ClassVar[EvidenceLabels] = {
         **LABELS,
         "throttle_bytes_per_s": EvidenceLabel("broker configuration", "throttled to {} bytes/s"),
@@ -85,6 +79,16 @@ class Reassign(Operation):
             raise UsageError(f"throttle_kib={self.throttle_kib} is invalid: choose 0 or more.")
         if self.partitions < 1:
             raise UsageError(f"partitions={self.partitions} is invalid: choose 1 or more.")
+
+    @property
+    def traits(self) -> FaultTraits:
+        return FaultTraits(
+            is_operation=True,
+            moves_partitions=True,
+            moves_coordinators=self.internal,
+            needs_container=False,
+            proof="Kafka must acknowledge the reassignment, and its metadata must show the result",
+        )
 
     @property
     def _bytes_per_s(self) -> int:

@@ -65,6 +65,7 @@ class FaultTraits:
             overlap. Its victims stay healthy.
         once_per_run: a mix plans this operation once, with a hold of most of the run.
         moves_partitions: brokers gain or lose partitions, so a client may ask the wrong one.
+        moves_coordinators: this operation moves coordinators, which excuses as much as a fault.
         proof: what confirms the fault, as a clause that follows "To count,".
     """
 
@@ -96,6 +97,7 @@ class FaultTraits:
     moves_partitions: bool = False
     stops_twice: bool = False
     replaces_metadata: bool = False
+    moves_coordinators: bool = False
     proof: str = "independent checks must observe the effect and its end"
 
     @property

@@ -7,7 +7,16 @@ from itertools import count, takewhile
 from random import Random
 
 from harness.core.errors import UsageError
-from harness.core.fault import Fault, Lane, Target, describe, lane_of, phrase, target_traits
+from harness.core.fault import (
+    Fault,
+    Lane,
+    Target,
+    describe,
+    fault_traits,
+    lane_of,
+    phrase,
+    target_traits,
+)
 from harness.core.input_limits import MAX_STEPS
 from harness.core.pattern import FAR_ENOUGH, Alone, Deck, Pattern, fitting, lot
 from harness.core.rotation import cycled
@@ -104,8 +113,8 @@ class Mix:
         dense_faults: request faults that follow each other every 3 s throughout the run, beside
             the other faults.
         calm_share: the part of the run without faults, so that checkers whose findings a fault
-            would excuse can fail. It comes first, in each five minutes. Operations continue. A run
-            that is too short for both has a fault instead.
+            would excuse can fail. It comes first, in each five minutes. Operations continue,
+            unless one moves coordinators. A run that is too short for both has a fault instead.
         prefers_short_holds: choose a timeout in inverse proportion to its length, so that each gets
             the same share of the run, instead of the same number of holds. Most faults that have to
             cause an election then last just long enough for it.
@@ -163,7 +172,9 @@ class Mix:
             steps += self._spread(str(seed), pairs, duration_s, self.calm_share)
         if operations := self._lane("operations"):
             alone: list[tuple[Pattern, Fault]] = [(Alone(), each) for each in operations]
-            steps += self._spread(f"{seed}/operations", alone, duration_s)
+            is_excusing = any(fault_traits(each).moves_coordinators for each in operations)
+            calm = self.calm_share if is_excusing else 0.0
+            steps += self._spread(f"{seed}/operations", alone, duration_s, calm)
         if self._lane("faults") == self.faults and not self.dense_faults:
             return tuple(steps)
         steps += self._dense_steps(seed, duration_s)

@@ -163,6 +163,7 @@ def test_the_traits_are_journalled_with_the_decision(tmp_path: Path) -> None:
         "is_operation": False,
         "once_per_run": False,
         "moves_partitions": False,
+        "moves_coordinators": False,
         "stops_twice": False,
         "replaces_metadata": False,
         "slows_links": False,

@@ -45,6 +45,15 @@ def test_a_long_run_has_a_calm_period_every_five_minutes(duration_s):
     assert max(step.at_s + step.hold_s for step in steps) <= duration_s
 
 
+@pytest.mark.parametrize(
+    ("operation", "is_calm"), [("reassign(internal=on)", True), ("reassign", False)]
+)
+def test_only_an_operation_that_moves_coordinators_waits_for_the_calm_period(operation, is_calm):
+    scenario = configure("mixed", Overrides(workload_name="consumer_group", faults=(operation,)))
+
+    assert (steps_of(scenario, 1)[0].at_s >= scenario.duration_s / 4) is is_calm
+
+
 def test_other_workloads_use_the_whole_run():
     scenario = configure("search", Overrides(**DENSE))
 
