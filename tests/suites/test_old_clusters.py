@@ -1,5 +1,7 @@
 """Whole runs in which a young cluster acts like an old one, and brokers are killed meanwhile."""
 
+import re
+
 import pytest
 
 from tests.suites.verdicts import AFTER_LEADER_CHANGE, assert_nothing_new
@@ -44,3 +46,21 @@ def test_a_group_with_latest_skips_only_before_its_first_commit(run_scenario):
     assert "latest" in result.report.anomalies["consume-skip"].permits
     logs = "".join(log.read_text() for log in result.run_dir.path.glob("cluster/*/*.log"))
     assert "Beginning cleaning of log __consumer_offsets" in logs
+
+
+def test_a_new_coordinator_completes_the_transaction_of_the_last_epoch(run_scenario):
+    result = run_scenario(
+        "mixed",
+        seed=1,
+        workload_name="transactional",
+        client="java",
+        workload={"epochs_left": 60, "rate_per_s": 10, "producers": 1},
+        faults=("crash_at(last_epoch_prepared)",),
+        hold_s=(35, 35),
+        duration_s=39,
+    )
+
+    assert_nothing_new(result.run_dir.path, defects=AFTER_LEADER_CHANGE)
+    assert proven_faults(result) == {"crash_at"}
+    logs = "".join(log.read_text() for log in result.run_dir.path.glob("cluster/*/*.log"))
+    assert re.search(r"Sending txn markers .*nextProducerId=\d+, producerEpoch=32767", logs)

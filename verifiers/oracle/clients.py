@@ -111,7 +111,7 @@ CLIENTS = (
         ),
         forbidden(
             "A leader that has every acknowledged batch of an idempotent producer must accept the "
-            "next one.",
+            "next one, and a coordinator must know the producer id that it has granted.",
             "sequence",
             source="KIP-98, KIP-360; librdkafka, INTRODUCTION.md, idempotent producer",
         ),
