@@ -82,13 +82,20 @@ class Search:
         return self.draws and self.flags.get("scenario") == SCENARIO and not has_own
 
     def cells(self) -> Iterator[Cell[ScenarioResult]]:
-        """Yield runs, with repetitions after each run that found something new."""
+        """Yield runs, with repetitions of each run that found something new."""
         for cell in with_repetitions(
-            map(self._cell, count(1)), results=lambda: self.results, is_wanted=self._is_repeated
+            map(self._cell, count(1)),
+            results=lambda: self.results,
+            is_wanted=self._is_repeated,
+            postpones=self._postpones_repetitions,
         ):
             yield cell
             if self.stop_at_first and cell.settings.get(AGAIN) == REPEATS:
                 return
+
+    def _postpones_repetitions(self, cell: Cell[ScenarioResult]) -> bool:
+        # The repetitions of one finding would take the place of three openings in a short search.
+        return not self.stop_at_first and self._chosen[cell.settings["number"]].is_opening
 
     def _is_repeated(self, run: ScenarioResult) -> bool:
         # With --stop-at, spend no time on repeating the version's other defects.

@@ -50,6 +50,10 @@ class Choice:
     seed: int
     kinds: frozenset[str]
 
+    @property
+    def is_opening(self) -> bool:
+        return any(_opening_key(name, self.flags) in self.kinds for name in OPENINGS)
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SearchSpace:
@@ -294,7 +298,7 @@ class NextRun:
             patterns = swarm.patterns(faults, required=patterns)
         # The brokers of a program are not under test, and full speed needs all the CPU.
         if recipe not in (APP, FULL_SPEED):
-            faults += swarm.delays()
+            faults += swarm.delays(recipe.delayed)
         texts = {"faults": faults, "patterns": patterns}
         if self._turn != _TURN_WITHOUT_DENSE:
             texts["dense_faults"] = swarm.dense_faults(required=recipe.dense_faults)

@@ -45,6 +45,12 @@ FETCH_BYTES = Sample(
     why="a follower catches up in one fetch, or in many",
 )
 
+OFFSETS_CODEC = Sample(
+    "offsets.topic.compression.codec",
+    ("0", "1"),
+    why="a coordinator's write may exceed a batch until it is compressed",
+)
+
 BROKER_SAMPLES = (
     _SEGMENT_BYTES,
     FETCH_BYTES,
@@ -64,6 +70,7 @@ BROKER_SAMPLES = (
         ("16384", "5242880"),
         why="a new coordinator loads offsets in many chunks",
     ),
+    OFFSETS_CODEC,
     Sample(
         "transaction.state.log.num.partitions",
         ("1", "50"),
@@ -129,7 +136,7 @@ def sample_flags(
     for sample in _run_samples_for(flags, version):
         random = Random(f"{stream}/{sample.name}")  # noqa: S311 (seeded on purpose, not a secret)
         value = sampled.get(sample.name, preferred.get(sample.name, random.choice(sample.values)))
-        sampled |= _with_dependents(sample, value, flags, random)
+        sampled |= _with_dependents(sample, value, flags, random, preferred)
     if flags.get("min_isr") is None:
         sampled["min_isr"] = min(sampled["min_isr"], max(1, sampled["replication_factor"] - 1))
     # The settings of a user's cluster cannot be changed.
@@ -150,14 +157,21 @@ def sample_flags(
     return {**sampled, "broker_config": properties} if properties else sampled
 
 
-def _with_dependents(sample: Sample, value: object, flags: Flags, random: Random) -> Flags:
+def _with_dependents(
+    sample: Sample, value: object, flags: Flags, random: Random, preferred: Flags
+) -> Flags:
     """Return a sample's value and those of its `then`; nothing if these conflict with `flags`."""
     if value is None or value not in sample.values:
         return {sample.name: value}
     if any(flags.get(each.name) not in (None, *each.values) for each in sample.then):
         return {}
-    unset = (each for each in sample.then if flags.get(each.name) is None)
-    return {sample.name: value, **{each.name: random.choice(each.values) for each in unset}}
+    chosen = {sample.name: value}
+    for each in sample.then:
+        if flags.get(each.name) is None:
+            chosen[each.name] = random.choice(each.values)
+            if each.name in preferred and preferred[each.name] in each.values:
+                chosen[each.name] = preferred[each.name]
+    return chosen
 
 
 def pair_probabilities(flags: Flags, user_flags: Flags, *, kafka: str) -> dict[str, float]:

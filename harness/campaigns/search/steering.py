@@ -4,10 +4,11 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-from harness.campaigns.search.sampled_settings import FETCH_BYTES, Flags
+from harness.campaigns.search.sampled_settings import FETCH_BYTES, OFFSETS_CODEC, Flags
 from harness.campaigns.search.swarm import DESTRUCTIVE, ON_REQUEST
 from harness.campaigns.search.tour import (
     DISKS_AND_OPERATIONS,
+    LAST_EPOCH,
     NETWORK_AND_QUORUM,
     STALLED_REPLICATION,
     Tour,
@@ -22,6 +23,7 @@ class Recipe:
 
     Attributes:
         optional_faults: added to `faults` where the cluster supports them.
+        delayed: the area of its thread delays. By default the areas take turns.
         upgrades: the cluster starts on the previous release, and is upgraded to the search's.
         workloads: those that it applies to; empty for all.
         settings: by flag name. The user's flags take precedence.
@@ -33,6 +35,7 @@ class Recipe:
 
     faults: tuple[str, ...] = ()
     optional_faults: tuple[str, ...] = ()
+    delayed: str = ""
     upgrades: bool = False
     dense_faults: tuple[str, ...] = ()
     patterns: tuple[str, ...] = ()
@@ -125,19 +128,14 @@ _UNCLEAN_ELECTIONS = Recipe(
     preferred={"replication_factor": 2, "controllers": 1, "topic_partitions": 6, "quiet": "3s"},
 )  # fmt: skip
 
+# A longer jump of the clock would be refused where ids expire within seconds.
 _OLD_COORDINATORS = Recipe(
-    faults=(*_KILL, "age_coordinators"), optional_faults=("clock_jump", "reassign(internal=on)"),
-    patterns=("alone",), preferred=_ONE_DOWN, is_complete=True,
+    faults=(*_KILL, "age_coordinators"),
+    optional_faults=("clock_jump(by_s=2)", "reassign(internal=on)"), delayed="group_coordinator",
+    patterns=("alone",), preferred={**_ONE_DOWN, OFFSETS_CODEC.name: OFFSETS_CODEC.values[-1]},
+    is_complete=True,
 )  # fmt: skip
 _QUICK_FAILOVERS = {"hold": "1s-3s", "gap": "8s", "max_at_once": 1}
-_LAST_EPOCHS = Recipe(
-    faults=_KILL, patterns=("alone",), workloads=("transactional",), is_complete=True,
-    settings={
-        **_QUICK_FAILOVERS, **_aimed_at("transaction_coordinator_of"), "gap": "10s",
-        "epochs_left": 40, "takeover_share": 0.3, "duration": "45s",
-    },
-    preferred={**_ONE_DOWN, "rate": "300", "producers": 1, "client": None},
-)  # fmt: skip
 _EXPIRING_IDS = [
     "transactional.id.expiration.ms=5000",
     "transaction.remove.expired.transaction.cleanup.interval.ms=2000",
@@ -156,7 +154,7 @@ OPENINGS: Mapping[str, Recipe] = {
     ),
     "disks and operations": Recipe(
         tour=DISKS_AND_OPERATIONS, workloads=("send_poll",),
-        settings=_SPARE_BROKER,
+        settings={**_SPARE_BROKER, "log_dirs": 2},
         preferred={**_TOURED, "controllers": 1},
     ),
     # With acks=1, a leader's log keeps growing while its high watermark must stay. Sends expire
@@ -172,15 +170,17 @@ OPENINGS: Mapping[str, Recipe] = {
     "old logs": Recipe(
         faults=("interrupted_restart", "topic_recreate"),
         optional_faults=("log_dir_move", "config_change(min.insync.replicas)"),
-        patterns=("alone",), workloads=("send_poll", "compacted"), is_complete=True,
+        delayed="storage", patterns=("alone",), workloads=("send_poll", "compacted"),
+        is_complete=True,
         settings={**_QUICK_FAILOVERS, "topic_config": ["segment.ms=300"]}, preferred=_ONE_DOWN,
     ),
-    # A fourth broker observes the quorum without a vote.
+    # A fourth broker observes the quorum without a vote. The quorum does not depend on the client,
+    # so this run also has the Java producer.
     "changing quorum": Recipe(
         faults=(*_KILL_OR_ISOLATE, "broker_pause", "voter_change", "voter_change(how=replace)"),
         patterns=("alone", "successor"), workloads=("send_poll",), is_complete=True,
         settings={**_SPARE_BROKER, **_aimed_at("controller,standby_controller,random")},
-        preferred=_ONE_DOWN,
+        delayed="quorum", preferred={**_ONE_DOWN, "client": "java", "split_batches": "on"},
     ),
     # No broker is killed, because it would miss tombstones that are kept so briefly (finding 16).
     "idle compaction": Recipe(
@@ -202,14 +202,26 @@ OPENINGS: Mapping[str, Recipe] = {
         settings={**_QUICK_FAILOVERS, **_aimed_at("transaction_coordinator_of,random")},
     ),
     "old share coordinator": replace(
-        _OLD_COORDINATORS, workloads=("share_group",),
+        _OLD_COORDINATORS, workloads=("share_group",), delayed="share_coordinator",
         # With a shorter gap, the faults excuse too much of the load for a VALID verdict.
         settings={
             **_QUICK_FAILOVERS, **_aimed_at("coordinator_of,share_coordinator_of"), "gap": "15s",
         },
     ),
+    # From 4.0 on, each transaction of the Java client has its own epoch (KIP-890). At this rate,
+    # an id runs out of epochs while the failpoint is armed.
+    "last epochs of Java": Recipe(
+        tour=LAST_EPOCH, workloads=("transactional",),
+        settings={"client": "java", "epochs_left": 60, "rate": "10", "feature": None},
+        preferred=_ONE_DOWN,
+    ),
     "failovers": Recipe(
         faults=_KILL_OR_ISOLATE, patterns=("each_role",), preferred=_ONE_DOWN, is_complete=True
+    ),
+    "upgrade": Recipe(
+        faults=_KILL, upgrades=True, patterns=("alone",), is_complete=True,
+        settings={"gap": "15s", "max_at_once": 1},
+        preferred={**_ONE_DOWN, "log.segment.bytes": str(SMALLEST_SEGMENT)},
     ),
     "lost ISRs": Recipe(
         faults=("broker_pause", "power_loss"), patterns=("stale_replica", "last_in_sync"),
@@ -239,22 +251,19 @@ OPENINGS: Mapping[str, Recipe] = {
         settings={"group_reset": "latest", "commits": "after-processing", "max_at_once": 1},
         preferred={**_ONE_DOWN, "topic_partitions": 2, "client": None},
     ),
-    "upgrade": Recipe(
-        faults=_KILL, upgrades=True, patterns=("alone",), is_complete=True,
-        settings={"gap": "15s", "max_at_once": 1},
-        preferred={**_ONE_DOWN, "log.segment.bytes": str(SMALLEST_SEGMENT)},
+    "last epochs": Recipe(
+        faults=_KILL, patterns=("alone",), workloads=("transactional",), is_complete=True,
+        settings={
+            **_QUICK_FAILOVERS, **_aimed_at("transaction_coordinator_of"), "gap": "10s",
+            "epochs_left": 40, "takeover_share": 0.3, "duration": "45s",
+        },
+        preferred={**_ONE_DOWN, "rate": "300", "producers": 1, "client": None},
     ),
-    # From 4.0 on, each transaction of the Java client has its own epoch (KIP-890).
-    "last epochs of Java": replace(
-        _LAST_EPOCHS, patterns=("alone", "recovering"),
-        settings={**_LAST_EPOCHS.settings, "client": "java", "takeover_share": 0.03},
-    ),
-    "last epochs": _LAST_EPOCHS,
 }  # fmt: skip
 """The first runs of each workload, in this order.
 
-After the tours, each repeats one kind of failover under a steady load. A swarm would take an hour
-to try them all.
+A swarm would take an hour to try them all. Those that execute code which a young cluster does not
+come before the plain failovers, because most of Kafka's recent bugs were in such code.
 """
 
 RECIPES: Mapping[str, Recipe] = {

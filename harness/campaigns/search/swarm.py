@@ -118,8 +118,10 @@ class Swarm:
             chosen += self._one_of(cycled(families, f"{self.stream}/second family", self.index))
         return list(dict.fromkeys(chosen))
 
-    def delays(self) -> list[str]:
-        """Return thread delays for three runs of four, mostly in the workload's own area."""
+    def delays(self, area: str = "") -> list[str]:
+        """Return thread delays in `area`, or else for three runs of four in changing areas."""
+        if area:
+            return self._possible([f"{DELAYS}({area})"])
         areas = _DELAYED_AREAS.get(WORKLOADS.name_of(self.scenario.workload), _DELAYED_BY_DEFAULT)
         text = f"{DELAYS}({cycled(areas, f'{self.stream}/area', self.index)})"
         has_turn = cycled((True, True, True, False), f"{self.stream}/delays", self.index)

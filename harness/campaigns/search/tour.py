@@ -9,6 +9,7 @@ from dataclasses import KW_ONLY, dataclass
 from typing import Any
 
 from harness.campaigns.search.swarm import Swarm
+from harness.core.errors import UsageError
 
 _EVENT_S = 20.0
 """How long a step waits for its event."""
@@ -79,15 +80,25 @@ DISKS_AND_OPERATIONS: Tour = {
     "corrupt_log": (TourStep("corrupt_batch", "follower_of", 1),),
 }
 
+LAST_EPOCH: Tour = {
+    "last_epoch": (TourStep("crash_at(last_epoch_prepared)", "transaction_coordinator_of", 35),),
+}
+
 
 def tour_flags(tour: Tour, swarm: Swarm) -> dict[str, Any]:
-    """Return the flags `steps` and `duration` for the stops whose steps are all possible."""
+    """Return the flags `steps` and `duration` for the stops whose steps are all possible.
+
+    Raises:
+        UsageError: there is no such stop.
+    """
     steps: list[dict[str, Any]] = []
     at_s = 0.0
     for name, stop in tour.items():
         if all(_is_possible(step, swarm) for step in stop):
             steps += [_planned(step, name, at_s) for step in stop]
             at_s += max(step.delay_s + step.hold_s for step in stop)
+    if not steps:
+        raise UsageError("This cluster or machine lacks the faults of the tour.")
     return {"steps": steps, "duration": f"{at_s:g}s"}
 
 

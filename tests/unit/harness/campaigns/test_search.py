@@ -36,6 +36,11 @@ def search(workload: str = "send_poll", **more: Any) -> Search:
     )
 
 
+def without_openings() -> Search:
+    plain = search()
+    return replace(plain, flags={**plain.flags, "faults": "broker_kill"})
+
+
 def result(settings: Mapping[str, Any], verdict: Verdict = Verdict.VALID) -> ScenarioResult:
     anomalies = LOST if verdict is Verdict.INVALID else {}
     return ScenarioResult(
@@ -191,7 +196,7 @@ def test_a_search_for_named_anomalies_ends_at_these_and_repeats_nothing(
 
 def test_the_summary_says_how_often_it_was_found_again(tmp_path: Path) -> None:
     verdicts = (Verdict.VALID, Verdict.INVALID, Verdict.VALID, Verdict.INVALID, Verdict.VALID)
-    results = _run(search(), verdicts)
+    results = _run(without_openings(), verdicts)
 
     summary = SearchSummary(seed=7, kafka="3.9.1", elapsed_s=600, results=results)
 
@@ -411,13 +416,19 @@ def test_a_controller_without_a_log_gets_no_data_faults(controllers: int, there:
 
 
 def test_only_the_first_run_with_a_kind_of_violation_is_repeated():
-    results = _run(search(), [Verdict.INVALID] * 6)
+    results = _run(without_openings(), [Verdict.INVALID] * 6)
 
     assert [each.settings["number"] for each in results] == [1, 1, 1, 1, 2, 3]
 
 
+def test_repetitions_wait_for_the_first_run_that_is_not_an_opening():
+    results = _run(search("retention"), [Verdict.INVALID] * 9)
+
+    assert [each.settings["number"] for each in results] == [1, 2, 3, 4, 5, 1, 1, 1, 6]
+
+
 def test_a_repetition_with_another_violation_does_not_reproduce_a_finding():
-    first, same, other = _run(search(), [Verdict.INVALID] * 3)
+    first, same, other = _run(without_openings(), [Verdict.INVALID] * 3)
     other = replace(other, anomalies={"duplicate": AnomalyCount(count=1, permitted=False)})
 
     (found,) = SearchSummary(seed=7, kafka="3.9.1", elapsed_s=1, results=[first, same, other]).found

@@ -22,7 +22,7 @@ from harness.cli.settings import scenario_of
 from harness.configuration.descriptions import parse_fault
 from harness.core.cluster import voters
 from harness.core.cluster_needs import cluster_to_start
-from harness.core.fault import FAULTS, describe, fault_traits
+from harness.core.fault import FAULTS, describe, fault_traits, unmet_requirement
 from harness.core.schedule import scheduled_faults
 from harness.core.upgrade_paths import protocol_of
 from harness.core.verdict import Verdict
@@ -36,7 +36,7 @@ __all__ = ["any_version", "machine"]
 DEFAULT_OPENINGS = [name for name, recipe in OPENINGS.items() if recipe.fits({})]
 OPENING_RUNS = len(DEFAULT_OPENINGS) + 1
 """The twelfth run is the second with unclean election, for which no opening is left."""
-TOURS = [name for name, recipe in OPENINGS.items() if recipe.tour]
+TOURS = [name for name in DEFAULT_OPENINGS if OPENINGS[name].tour]
 
 
 def search(kafka="4.4.0", failed_checks=(), **flags):
@@ -224,7 +224,7 @@ def test_a_fault_that_causes_no_election_starts_no_pattern_that_waits_for_one():
 
 
 def test_the_faults_on_a_workloads_own_apis_are_all_used_within_three_runs():
-    runs = scenarios(search(workload="transactional"), 3)
+    runs = scenarios(search(workload="transactional", duration="90s"), 3)
 
     used = {
         (describe(f)["name"], getattr(f, "api", "")) for r in runs for f in r.schedule.dense_faults
@@ -343,21 +343,37 @@ def test_each_opening_gets_one_of_the_first_runs_to_itself():
         assert patterns == set(OPENINGS[name].patterns)
 
 
+@pytest.mark.parametrize("name", [name for name, each in OPENINGS.items() if each.optional_faults])
+def test_the_settings_of_an_opening_exclude_none_of_its_optional_faults(name):
+    recipe = OPENINGS[name]
+    flags = recipe.added_to({"scenario": "search", "workload": recipe.workloads[0]})
+
+    cluster = scenario_of({**flags, "faults": ",".join(recipe.faults)}).cluster
+
+    unmet = [unmet_requirement(parse_fault(text), cluster) for text in recipe.optional_faults]
+    assert not any(unmet), unmet
+
+
+def test_an_opening_chooses_its_delays_and_the_settings_that_come_with_its_client():
+    cells = first_cells()[:OPENING_RUNS]
+
+    flags = cells[openings_of(cells).index("changing quorum")].settings["flags"]
+
+    assert (flags["client"], flags["split_batches"]) == ("java", "on")
+    assert "thread_delay(quorum)" in flags["faults"].split(",")
+
+
 @pytest.mark.nightly
 @pytest.mark.parametrize(
     ("workload", "first", "last"),
     [
-        (
-            "transactional",
-            ["old transaction coordinator"],
-            ["upgrade", "last epochs of Java", "last epochs"],
-        ),
-        ("compacted", ["stalled replication", "old logs", "idle compaction"], ["upgrade"]),
-        ("share_group", ["old share coordinator"], ["added partitions", "upgrade"]),
+        ("transactional", ["old transaction coordinator", "last epochs of Java"], ["last epochs"]),
+        ("compacted", ["stalled replication", "old logs", "idle compaction"], []),
+        ("share_group", ["old share coordinator"], ["added partitions"]),
     ],
 )
 def test_every_workload_has_openings(workload, first, last):
-    expected = [*first, "failovers", "failpoints", "requests", *last, None]
+    expected = [*first, "failovers", "upgrade", "failpoints", "requests", *last, None]
 
     cells = islice(search(workload=workload, unclean_election="off").cells(), len(expected))
 
