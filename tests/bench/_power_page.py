@@ -169,7 +169,11 @@ def _real_results(results: Sequence[RealResult]) -> str:
         return ""
     tried = [each for each in results if each.affected]
     found, executed = sum(r.is_found for r in tried), sum(r.is_executed for r in tried)
-    headline = f"**The search found {found} of {len(tried)}, and executed the code of {executed}.**"
+    reported = sum(each.affected.outcome == "reported" for each in results if each.affected)
+    headline = (
+        f"**The search found {found} of {len(tried)} as violations, reported {reported} more as "
+        f"exceptions, and executed the code of {executed}.**"
+    )
     rest = f" Not measured yet: {len(results) - len(tried)}." * (len(tried) < len(results))
     lines = [
         "## Results on the real bugs",

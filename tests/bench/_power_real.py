@@ -193,19 +193,22 @@ def sighting(
     """`forbidden` has the forbidden anomalies by the name of a run."""
     signed = [run for run in runs if _matches(bug.sign, _texts(run, _TEXTS))]
     for run in signed:
-        anomalies = set(forbidden.get(run.name, ()))
-        if anomalies and (not bug.anomalies or anomalies.intersection(bug.anomalies)):
+        if set(forbidden.get(run.name, ())).intersection(bug.anomalies):
             minutes = ((run / "verdict.json").stat().st_mtime - since_s) / 60
             return Sighting(outcome="found", run=run.name, minutes=round(minutes, 1))
-    # Without its anomaly, the sign of such a bug is an ordinary event.
-    if signed and not bug.anomalies:
+    if signed and not bug.is_sign_ordinary:
         shown = [run for run in signed if _matches(bug.sign, _texts(run, ["verdict.json"]))]
         return Sighting(outcome="reported" if shown else "happened", run=(shown or signed)[0].name)
-    entered = {f"{re.split(r'[.$]', m.owner)[-1]}.{m.name}" for m in methods if m.executed}
+    entered = {_name_of(method) for method in methods if method.executed}
     had_input = not bug.needs or any(_matches(bug.needs, _texts(run, _TEXTS)) for run in runs)
     return Sighting(
         outcome="executed" if had_input and entered >= {*bug.methods} else "not executed"
     )
+
+
+def _name_of(method: Method) -> str:
+    """Return `Class.method`, without Scala's prefix on private methods."""
+    return f"{re.split(r'[.$]', method.owner.rstrip('$'))[-1]}.{method.name.rpartition('$$')[2]}"
 
 
 def _texts(run: Path, patterns: Iterable[str]) -> Iterator[str]:

@@ -12,7 +12,8 @@ class RealBug:
         methods: the brokers' faulty code, as `Class.method`. Empty for a bug of a client.
         needs: a pattern that the faults, settings or logs of one run must match for that code to
             have had its input. A method can be entered without it.
-        anomalies: one of these must be forbidden in a run that finds it; empty for any.
+        anomalies: one of these must be forbidden in a run that finds it.
+        is_sign_ordinary: without such an anomaly, the sign does not show that the bug happened.
         sign: a pattern for what only this bug leaves in that run's logs or verdict.
     """
 
@@ -24,8 +25,9 @@ class RealBug:
     workload: str = "send_poll"
     methods: tuple[str, ...] = ()
     needs: str = ""
-    anomalies: tuple[str, ...] = ()
+    anomalies: tuple[str, ...]
     sign: str
+    is_sign_ordinary: bool = True
 
 
 _ALL = (
@@ -40,12 +42,14 @@ _ALL = (
         id="KAFKA-19407", area="replication", affected="4.0.0", fixed="4.0.1",
         meaning="two threads initialise a segment's newest timestamp, and an append fails halfway",
         methods=("LogSegment.readMaxTimestampAndOffsetSoFar",),
+        anomalies=("replica-gap", "isr-not-whole"), is_sign_ordinary=False,
         sign=r"Attempt to append (a timestamp|an offset) .* (smaller|no larger) than the last",
     ),
     RealBug(
         id="KAFKA-15375", area="storage", affected="3.5.1", fixed="3.5.2",
         meaning="a start-up that is aborted before the logs are loaded marks them as clean",
         methods=("LogManager.shutdown",), needs=r"Fatal error during broker startup",
+        anomalies=("corrupt-batch", "replica-divergence"), is_sign_ordinary=False,
         sign=r"(?s)Fatal error during broker startup.{0,20000}?Skipping recovery",
     ),
     RealBug(
@@ -64,12 +68,14 @@ _ALL = (
         id="KAFKA-16234", area="JBOD", affected="3.7.0", fixed="3.7.1",
         meaning="the partitions of a failed directory are created again, empty, in another",
         methods=("LogManager.handleLogDirFailure",), needs=r'"log_dirs": 2',
+        anomalies=("broker-ended",), is_sign_ordinary=False,
         sign=r"Duplicate log directories for",
     ),
     RealBug(
         id="KAFKA-19571", area="JBOD", affected="4.0.0", fixed="4.0.2",
         meaning="a move between directories ends during a flush, and the directory goes offline",
         methods=("LogManager.replaceCurrentWithFutureLog",),
+        anomalies=("log-dir-offline",), is_sign_ordinary=False,
         sign=r"Error while flushing log for .*\n.*ClosedChannelException",
     ),
     RealBug(
@@ -77,10 +83,11 @@ _ALL = (
         workload="retention",
         meaning="overlapping remote segments leave the log start offset below what exists",
         methods=("RemoteLogRetentionHandler.isSegmentBreachedByRetentionTime",),
+        anomalies=("lost-write", "wrong-offset-reset"), is_sign_ordinary=False,
         sign=r"OffsetOutOfRangeException: Received request for offset \d+ for leader epoch",
     ),
     RealBug(
-        id="KAFKA-18345", area="quorum", affected="4.0.0", fixed="4.0.1",
+        id="KAFKA-18345", area="quorum", affected="3.7.0", fixed="4.0.1",
         meaning="after many failed elections the voters retry in step and elect nobody",
         methods=("KafkaRaftClient.binaryExponentialElectionBackoffMs",),
         anomalies=("quorum-leaderless",), sign=r"retries=[1-9]\d",
@@ -88,7 +95,7 @@ _ALL = (
     RealBug(
         id="KAFKA-19354", area="quorum", affected="4.0.0", fixed="4.2.0",
         meaning="after a fetch timeout an observer keeps asking its bootstrap servers",
-        methods=("KafkaRaftClient.maybeSendAnyVoterFetch",), needs=r"voter_change",
+        methods=("KafkaRaftClient.maybeSendFetchToAnyBootstrap",), needs=r"voter_change",
         anomalies=("isr-not-whole",), sign=r"controller\.quorum\.bootstrap\.servers = \[\w",
     ),
     RealBug(
@@ -96,6 +103,7 @@ _ALL = (
         workload="transactional",
         meaning="markers are acknowledged before the group coordinator has applied them",
         methods=("GroupMetadataManager.scheduleHandleTxnCompletion",),
+        anomalies=("consume-skip", "consume-repeat"), is_sign_ordinary=False,
         sign=r"IllegalStateException: Trying to complete a transactional offset commit",
     ),
     RealBug(
@@ -103,19 +111,22 @@ _ALL = (
         workload="transactional",
         meaning="during an upgrade, markers are sent in a version that the old brokers lack",
         methods=("TransactionMarkerChannelManager.addTxnMarkersToSend",), needs=r"node_upgrade",
-        sign=r"WRITE_TXN_MARKERS with version 2|apiKey: 27, apiVersion: 2|api key 27.* version 2",
+        anomalies=("hanging-transaction", "client-gave-up"), is_sign_ordinary=False,
+        sign=r"key 27 \(WriteTxnMarkers\) and unsupported version 2",
     ),
     RealBug(
         id="KAFKA-20310", area="transactions", affected="4.2.0", fixed="4.3.0",
         workload="transactional",
         meaning="the next producer id is forgotten when a producer's last epoch is fenced",
         methods=("TransactionMetadata.isProducerEpochExhausted",), needs=r'"epochs_left": [1-9]',
-        sign=r"Illegal new producer epoch|Cannot (fence|allocate).*epoch|producerEpoch=32767",
+        anomalies=("hanging-transaction", "client-gave-up"), is_sign_ordinary=False,
+        sign=r"Sending txn markers for .*nextProducerId=-1, producerEpoch=32767",
     ),
     RealBug(
         id="KAFKA-19888", area="groups", affected="4.1.1", fixed="4.1.2", workload="consumer_group",
         meaning="a coordinator fails requests or its loading when the clock steps back",
         methods=("HdrHistogram.record",), needs=r"clock_jump",
+        anomalies=("coordinator-load-failed", "group-stuck"), is_sign_ordinary=False,
         sign=r"Histogram recorded value cannot be negative",
     ),
     RealBug(
@@ -123,13 +134,16 @@ _ALL = (
         meaning="a KIP-848 group cannot be loaded from a log that is being compacted",
         methods=("ConsumerGroup.removePartitionEpochs",),
         needs=r"Beginning cleaning of log __consumer_offsets",
+        anomalies=("coordinator-load-failed", "group-stuck"), is_sign_ordinary=False,
         sign=r"IllegalStateException: Cannot (remove|set) the epoch",
     ),
     RealBug(
         id="KAFKA-20845", area="groups", affected="4.1.1", fixed="4.4.0", workload="consumer_group",
         meaning="a write that exceeds a batch is rolled back in memory, but not in the log",
-        methods=("CoordinatorContext.failCurrentBatch",), needs=r"RecordTooLargeException",
-        sign=r"(?s)RecordTooLargeException.*Failed to load metadata from",
+        methods=("CoordinatorContext.failCurrentBatch",),
+        needs=r"offsets\.topic\.compression\.codec = [1-4]",
+        anomalies=("coordinator-load-failed", "group-stuck"), is_sign_ordinary=False,
+        sign=r"Failed to load metadata from .*(is not a (consumer|classic) group|tombstone)",
     ),
     RealBug(
         id="KAFKA-20505", area="share groups", affected="4.2.0", fixed="4.2.1",

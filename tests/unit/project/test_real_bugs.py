@@ -15,7 +15,7 @@ from verifiers.checks.checker import CHECKERS
 
 BUG = RealBug(
     id="BUG", area="", meaning="", affected="1", fixed="2", methods=("Inner.work",),
-    needs="the input", sign="the sign",
+    needs="the input", anomalies=("lost-write",), sign="the sign", is_sign_ordinary=False,
 )  # fmt: skip
 ENTERED = Method(owner="kafka.Outer$Inner", name="work", line=1, size=20, executed=5)
 
@@ -36,6 +36,7 @@ def test_a_real_bug_names_what_exists(bug):
         ("the input", "", ["lost-write"], [ENTERED], "executed"),
         ("the sign", "the sign", [], [], "reported"),
         ("the sign", "", [], [], "happened"),
+        ("the sign", "", ["early-flush"], [], "happened"),
         ("", "", [], [ENTERED], "not executed"),
         ("the input", "", [], [], "not executed"),
     ],
