@@ -77,21 +77,20 @@ class OperationsAdmin(ChangeAdmin):
         except ClusterBroken:
             return None
 
-    def is_replicated(self) -> bool:
+    def is_replicated(self, *, with_added_topics: bool = False) -> bool:
         if not self.broker_ids() >= self._state.broker_ids():
             return False
         created, states = dict(self._state.created), self.partitions()
-        # An election would repair a replica that its broker has failed to create.
-        added = {
-            each.change.topic for each in self.journal.current() if each.change.kind == "topic"
-        }
+        wanted = {topic: spec.replication_factor for topic, spec in created.items()}
+        if with_added_topics:
+            changes = (each.change for each in self.journal.current())
+            added = {change.topic for change in changes if change.kind == "topic"}
+            wanted |= {topic: len(s.replicas) for (topic, _), s in states.items() if topic in added}
         return bool(states) and all(
-            state.leader is not None
-            and len(state.isr)
-            >= (created[topic].replication_factor if topic in created else len(state.replicas))
+            state.leader is not None and len(state.isr) >= wanted[topic]
             for view in chain([states], self._state.broker_views())
             for (topic, _), state in view.items()
-            if topic in created or topic in added
+            if topic in wanted
         )
 
     def fill(self, topic: str, *, records: int) -> bool:

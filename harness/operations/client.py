@@ -37,11 +37,11 @@ class OperationsClient(Protocol):
     def min_isr(self, topic: str) -> int | None:
         """Return a topic's effective min.insync.replicas; None if no broker responds."""
 
-    def is_replicated(self) -> bool:
+    def is_replicated(self, *, with_added_topics: bool = False) -> bool:
         """Return whether all brokers are registered and no partition is short of replicas.
 
-        It includes the topics that operations have created. Unlike a full ISR, it does not wait
-        for the extra replicas of a reassignment.
+        Unlike a full ISR, this does not wait for the extra replicas of a reassignment. The topics
+        that operations have created count only if `with_added_topics` is set.
         """
 
     def reassigning(self) -> frozenset[Partition]:

@@ -4,6 +4,7 @@ import time
 from collections import deque
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
+from functools import partial
 from random import Random
 
 from harness.core.cluster import Broker
@@ -87,7 +88,8 @@ def host_operations(nemesis: Nemesis, steps: Sequence[Step], context: RunContext
     if not any(fault_traits(step.fault).is_operation for step in steps):
         return
     # A full ISR would include the replicas that a reassignment adds, so no fault could overlap it.
-    nemesis.has_full_isr = context.cluster.operations.is_replicated
+    # A new topic counts, because an election would repair a replica that was never created.
+    nemesis.has_full_isr = partial(context.cluster.operations.is_replicated, with_added_topics=True)
     nemesis.injector.host_of = OperationHosting(
         injector=nemesis.injector,
         seed=nemesis.seed,

@@ -51,7 +51,7 @@ class FakeOperations:
     def min_isr(self, topic: str) -> int:
         return 2
 
-    def is_replicated(self) -> bool:
+    def is_replicated(self, *, with_added_topics: bool = False) -> bool:
         return True
 
     def reassigning(self) -> frozenset[Partition]:

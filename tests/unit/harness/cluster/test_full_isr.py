@@ -6,6 +6,7 @@ import pytest
 
 from harness.cluster.admin import Admin
 from harness.cluster.outside_cluster import OutsideCluster
+from harness.core.changes import Change
 from harness.core.cluster import ClusterSpec, TopicSpec
 from harness.core.view import PartitionState
 
@@ -49,6 +50,17 @@ def test_a_stale_full_isr_does_not_hide_another_brokers_view(cluster_with, other
 
     assert cluster.has_full_isr(["orders"]) is is_full
     assert cluster.operations.is_replicated() is is_full
+
+
+def test_an_operations_topic_counts_only_on_request(cluster_with, monkeypatch):
+    views = view(1, 2) | view(1, topic="added")
+    monkeypatch.setattr(Admin, "partitions", lambda *_, **__: views)
+    client = cluster_with({1: views, 2: views}).operations
+    added = SimpleNamespace(change=Change(kind="topic", topic="added", value=(1,)))
+    monkeypatch.setattr(client.journal, "current", lambda: [added])
+
+    assert client.is_replicated()
+    assert not client.is_replicated(with_added_topics=True)
 
 
 def test_a_broker_that_is_left_down_is_not_asked(cluster_with):
