@@ -14,6 +14,7 @@ from harness.core.version import (
     FIRST_DYNAMIC_QUORUM,
     FIRST_IDEMPOTENCE,
     FIRST_KRAFT,
+    FIRST_LOG_DIRS_IN_KRAFT,
     FIRST_WITH_LARGE_SEGMENTS,
     SMALLEST_SEGMENT,
     numbers,
@@ -29,6 +30,12 @@ CLUSTER_SAMPLES = (
         (0, 1, 3),
         why="three voters elect a new controller, and isolated ones outlive the brokers",
         since=FIRST_KRAFT,
+    ),
+    Sample(
+        "log_dirs",
+        (None,),
+        why="only a recipe prefers more, because some releases refuse them with tiered storage",
+        since=FIRST_LOG_DIRS_IN_KRAFT,
     ),
 )
 """Sampled once per built-in KRaft cluster. Several runs share a cluster."""

@@ -154,8 +154,8 @@ OPENINGS: Mapping[str, Recipe] = {
     ),
     "disks and operations": Recipe(
         tour=DISKS_AND_OPERATIONS, workloads=("send_poll",),
-        settings={**_SPARE_BROKER, "log_dirs": 2},
-        preferred={**_TOURED, "controllers": 1},
+        settings=_SPARE_BROKER,
+        preferred={**_TOURED, "controllers": 1, "log_dirs": 2},
     ),
     # With acks=1, a leader's log keeps growing while its high watermark must stay. Sends expire
     # only here, because an idempotent librdkafka producer can then write duplicates.
@@ -218,10 +218,14 @@ OPENINGS: Mapping[str, Recipe] = {
     "failovers": Recipe(
         faults=_KILL_OR_ISOLATE, patterns=("each_role",), preferred=_ONE_DOWN, is_complete=True
     ),
+    # With many partitions of their topics, there are coordinators of both versions.
     "upgrade": Recipe(
         faults=_KILL, upgrades=True, patterns=("alone",), is_complete=True,
         settings={"gap": "15s", "max_at_once": 1},
-        preferred={**_ONE_DOWN, "log.segment.bytes": str(SMALLEST_SEGMENT)},
+        preferred={
+            **_ONE_DOWN, "log.segment.bytes": str(SMALLEST_SEGMENT),
+            "offsets.topic.num.partitions": "50", "transaction.state.log.num.partitions": "50",
+        },
     ),
     "lost ISRs": Recipe(
         faults=("broker_pause", "power_loss"), patterns=("stale_replica", "last_in_sync"),

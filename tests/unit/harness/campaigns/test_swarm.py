@@ -425,6 +425,14 @@ def test_a_tour_leaves_out_the_stops_that_are_impossible(given, left_out):
     assert OPENINGS[TOURS[0]].tour.keys() - {step.pattern for step in plan(scenario, 1)} == left_out
 
 
+@pytest.mark.parametrize(("kafka", "log_dirs"), [("3.5.2", 1), ("3.7.2", 2)])
+def test_the_tour_of_disks_has_two_log_directories_if_the_version_allows_it(kafka, log_dirs):
+    cells = list(islice(search(kafka).cells(), 2))
+
+    assert openings_of(cells)[1] == "disks and operations"
+    assert cells[1].run.scenario.cluster.log_dirs == log_dirs
+
+
 @pytest.mark.parametrize("flags", [{"duration": "20s"}, {"hold": "2s-3s"}])
 def test_the_users_timing_turns_the_tours_off(flags):
     assert openings_of(islice(search(**flags).cells(), 1))[0] not in (None, *TOURS)

@@ -13,6 +13,7 @@ from harness.campaigns.search.sampled_settings import (
     BROKER_SAMPLES,
     CLUSTER_SAMPLES,
     FETCH_BYTES,
+    OFFSETS_CODEC,
     RUN_SAMPLES,
     pair_probabilities,
     run_samples,
@@ -156,11 +157,11 @@ def test_a_seed_keeps_sampling_the_same_settings(workload, digest):
     for kafka in ("0.10.2.2", "3.9.1", "4.3.1"):
         for n in range(30):
             flags = sample_flags(user_flags, f"7/{n}", clusters="7", cluster=n, kafka=kafka)
-            # The digests are older than these two samples, which must not shift the others.
+            # The digests are older than these samples, which must not shift the others.
             flags.pop("feature", None)
-            flags["broker_config"] = [
-                text for text in flags["broker_config"] if not text.startswith(FETCH_BYTES.name)
-            ]
+            flags.pop("log_dirs", None)
+            later = (FETCH_BYTES.name, OFFSETS_CODEC.name)
+            flags["broker_config"] = [t for t in flags["broker_config"] if not t.startswith(later)]
             sampled.append((flags, pair_probabilities(flags, user_flags, kafka=kafka)))
 
     assert hashlib.sha256(json.dumps(sampled).encode()).hexdigest()[:16] == digest

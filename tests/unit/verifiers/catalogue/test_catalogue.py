@@ -125,8 +125,9 @@ def test_known_builtin_keeps_a_match_from_deciding_the_exit_code(
     machine.report = late_end_txn
     fits = "harness.campaigns.shared.budget.Budget.fits_another_run"
     monkeypatch.setattr(fits, lambda *_, **__: len(machine.runners) < 5)
+    without_openings = ("--faults", "broker_kill") if command == "search" else ()
 
-    status, out, err = invoke(command, "--seed", "7", "--json", *flags)
+    status, out, err = invoke(command, "--seed", "7", "--json", *flags, *without_openings)
 
     runs = json.loads(out)["runs"]
     assert status == code, err
@@ -137,7 +138,9 @@ def test_known_builtin_keeps_a_match_from_deciding_the_exit_code(
 
 @pytest.mark.usefixtures("any_version")
 def test_a_finding_without_a_match_stays_new(invoke, machine):
-    out, _ = run_until_interrupted(invoke, machine, "search", "--known", "builtin", "--json")
+    flags = ("--known", "builtin", "--faults", "broker_kill", "--json")
+
+    out, _ = run_until_interrupted(invoke, machine, "search", *flags)
 
     assert json.loads(out)["verdict"] == "INVALID"
     assert json.loads(out)["outcomes"] == {"valid": 0, "known": 0, "new": 2, "unknown": 0}
