@@ -347,4 +347,11 @@ CURRENT_DEFECTS = (
         advice="Poll often, and make processing idempotent, when partitions are added.",
         signs={"double-owner(in-session)": groups.rejoined_while_revoking},
     ),
+    Defect(
+        id="finding-42",
+        finding=42,
+        title="A new producer's first records are acknowledged and lost",
+        link="https://github.com/confluentinc/confluent-kafka-go/issues/921",
+        advice="Treat a successful delivery report without an offset as an unknown outcome.",
+    ),
 )
