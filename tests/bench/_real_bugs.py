@@ -162,7 +162,7 @@ _ALL = (
     RealBug(
         id="KAFKA-19479", area="Java producer", affected="4.0.0", fixed="4.0.2",
         meaning="flush returns before the parts of a split batch are written",
-        needs=r"splitting and retrying", anomalies=("early-flush",), sign=r"splitting and retrying",
+        needs=r'"splits": [1-9]', anomalies=("early-flush",), sign=r'"splits": [1-9]',
     ),
 )  # fmt: skip
 
