@@ -56,6 +56,7 @@ def test_a_new_coordinator_completes_the_transaction_of_the_last_epoch(run_scena
         client="java",
         workload={"epochs_left": 60, "rate_per_s": 10, "producers": 1},
         faults=("crash_at(last_epoch_prepared)",),
+        targets=("all",),
         hold_s=(35, 35),
         duration_s=39,
     )
