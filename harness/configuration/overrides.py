@@ -1,7 +1,7 @@
 """Apply a caller's overrides to a scenario, and check that the result can run."""
 
-from collections.abc import Callable, Iterable, Mapping
-from dataclasses import dataclass, field, fields, is_dataclass, replace
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
@@ -43,7 +43,7 @@ from harness.core.errors import UsageError
 from harness.core.fault import Fault, Target, describe, fault_traits, target_traits
 from harness.core.kafka_patch import read_patch
 from harness.core.scenario import SCENARIOS, Scenario, Schedule
-from harness.core.schedule import Checklist, Mix, Script, schedule_of, scheduled_faults
+from harness.core.schedule import Checklist, Mix, Script, map_fields, schedule_of, scheduled_faults
 from harness.core.time_limits import detection_timeouts_s
 from harness.core.version import numbers
 from harness.core.workload import (
@@ -388,7 +388,7 @@ def with_topic(scenario: Scenario, topic: str) -> Scenario:
 
 
 def _on_topic(schedule: Schedule, old: str | None, new: str | None) -> Schedule:
-    changed: Schedule = _map_fields(
+    changed: Schedule = map_fields(
         schedule, lambda name, value: new if name == "topic" and value == old else value
     )
     return changed
@@ -407,7 +407,7 @@ def _with_workload_ids(
         ids["group"] = workload.group
     if transactional_ids := transactional_ids_of(workload):
         ids["transactional_id"] = transactional_ids[0]
-    named: Schedule = _map_fields(
+    named: Schedule = map_fields(
         schedule, lambda name, value: ids.get(name) if value is None else value
     )
     requested: list[tuple[str, Any]] = []
@@ -441,18 +441,6 @@ def _with_workload_ids(
 
 _WORKLOAD_ID_FIELDS = ("group", "transactional_id")
 """Fields of targets and events that default to the workload's value."""
-
-
-def _map_fields(part: Any, change: Callable[[str, Any], Any]) -> Any:  # noqa: ANN401 (any part)
-    """Apply `change(field_name, value)` to every dataclass field in a schedule, recursively."""
-    if isinstance(part, tuple):
-        return tuple(_map_fields(each, change) for each in part)
-    if not is_dataclass(part) or isinstance(part, type):
-        return part
-    values = {entry.name: getattr(part, entry.name) for entry in fields(part)}
-    new = {name: _map_fields(change(name, value), change) for name, value in values.items()}
-    changes = {name: value for name, value in new.items() if value != values[name]}
-    return replace(part, **changes) if changes else part
 
 
 def _client(overrides: Overrides, cluster: ClusterSpec) -> ClientLibrary | None:

@@ -19,6 +19,11 @@ def coordinating_partition(name: str, partitions: int) -> int:
     return (0 if signed == -(1 << 31) else abs(signed)) % partitions
 
 
+def transactional_id_in_run(name: str, run_id: str) -> str:
+    """Return the `transactional.id` that brokers see. The prefix keeps runs on a cluster apart."""
+    return f"{run_id}-{name}"
+
+
 def share_partition_key(group: str, topic_id: str, partition: int) -> str:
     """Return the name that decides a share partition's coordinator.
 

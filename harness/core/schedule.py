@@ -1,10 +1,11 @@
 """Schedules, which place the steps of a scenario in time."""
 
 import math
-from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass, fields, is_dataclass, replace
 from itertools import count, takewhile
 from random import Random
+from typing import Any
 
 from harness.core.errors import UsageError
 from harness.core.fault import (
@@ -390,3 +391,15 @@ def scheduled_faults(schedule: Schedule) -> tuple[Fault, ...]:
     if isinstance(schedule, Script):
         return tuple(step.fault for step in schedule.script)
     return (*schedule.faults, *schedule.dense_faults) if isinstance(schedule, Mix) else ()
+
+
+def map_fields(part: Any, change: Callable[[str, Any], Any]) -> Any:  # noqa: ANN401 (any part)
+    """Apply `change(field_name, value)` to every dataclass field in a schedule, recursively."""
+    if isinstance(part, tuple):
+        return tuple(map_fields(each, change) for each in part)
+    if not is_dataclass(part) or isinstance(part, type):
+        return part
+    values = {entry.name: getattr(part, entry.name) for entry in fields(part)}
+    new = {name: map_fields(change(name, value), change) for name, value in values.items()}
+    changes = {name: value for name, value in new.items() if value != values[name]}
+    return replace(part, **changes) if changes else part

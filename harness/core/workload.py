@@ -86,7 +86,7 @@ class Transacting(Protocol):
 
     @property
     def transactional_ids(self) -> tuple[str, ...]:
-        """The `transactional.id` of each producer, unique within a run; empty if none has one."""
+        """Each producer's id without the run's prefix; empty if none has one."""
 
 
 def transactional_ids_of(workload: object) -> tuple[str, ...]:

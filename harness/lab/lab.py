@@ -11,6 +11,7 @@ from typing import Any
 
 from harness.core.client_library import ClientLibrary
 from harness.core.contract import Contract
+from harness.core.coordinators import transactional_id_in_run
 from harness.deprecated.members import lab_aliases
 from harness.journals.run_info import ClientInfo, add_client
 from harness.lab.clients import (
@@ -146,7 +147,7 @@ class Lab(FaultActions):
             "config": producer_config(replace(self._contract, **self._always)),
         }
         return LabTransactor(
-            transactional_id=f"{context.run_id}-{name}",
+            transactional_id=transactional_id_in_run(name, context.run_id),
             client=start_client(
                 context, FIRST_PRODUCER, "workloads.clients.scripted_transactor", settings
             ),

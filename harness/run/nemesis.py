@@ -11,13 +11,16 @@ from random import Random
 from typing import Any
 
 from harness.core.cluster import Broker
+from harness.core.coordinators import transactional_id_in_run
 from harness.core.errors import HealFailed, KafkaChaosError, WaitTimeout
 from harness.core.event import Awaited, Event
 from harness.core.fault import Evidence, Fault, Lane, describe, fault_traits, phrase, target_traits
 from harness.core.fault_hooks import fault_hooks
 from harness.core.hit import HIT_COUNT
 from harness.core.scenario import Scenario, Step
+from harness.core.schedule import map_fields
 from harness.core.wait import pause, wait_until
+from harness.core.workload import transactional_ids_of
 from harness.core.workload_hooks import workload_hooks
 from harness.journals.plan import Plan
 from harness.journals.records import as_json
@@ -48,6 +51,21 @@ def plan(scenario: Scenario, seed: int) -> tuple[Step, ...]:
         _resolved(step, scenario, f"{seed}/{number}/parameters")
         for number, step in enumerate(steps, start=1)
     )
+
+
+def with_run_ids(steps: tuple[Step, ...], scenario: Scenario, run_id: str) -> tuple[Step, ...]:
+    """Return the steps with the workload's transactional ids as the brokers of one run see them.
+
+    The whole id determines the coordinator. A plan omits the prefix, which differs in each run.
+    """
+    own = transactional_ids_of(scenario.workload)
+
+    def in_run(name: str, value: object) -> object:
+        is_own = name == "transactional_id" and value in own
+        return transactional_id_in_run(str(value), run_id) if is_own else value
+
+    changed: tuple[Step, ...] = map_fields(steps, in_run)
+    return changed
 
 
 def _resolved(step: Step, scenario: Scenario, stream: str) -> Step:

@@ -7,7 +7,11 @@ from dataclasses import replace
 
 from harness.cluster.producer_epochs import LAST_EPOCH, raise_epoch
 from harness.core.changes import Change
-from harness.core.coordinators import TRANSACTIONS_TOPIC, coordinating_partition
+from harness.core.coordinators import (
+    TRANSACTIONS_TOPIC,
+    coordinating_partition,
+    transactional_id_in_run,
+)
 from harness.core.errors import ClusterBroken, WaitTimeout
 from harness.core.version import FIRST_ELECTIONS, numbers
 from harness.core.wait import wait_until
@@ -29,7 +33,7 @@ def use_up_epochs(workload: Workload, context: RunContext) -> None:
         return
     context.progress.say(f"Raising the epoch of each transactional id to {LAST_EPOCH - left:,}.")
     epochs = {
-        f"{context.run_id}-{name}": LAST_EPOCH - left * place // len(names)
+        transactional_id_in_run(name, context.run_id): LAST_EPOCH - left * place // len(names)
         for place, name in enumerate(names, 1)
     }
     spec = context.cluster.spec

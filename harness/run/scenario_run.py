@@ -42,7 +42,7 @@ from harness.run.cluster_watch import ClusterWatch
 from harness.run.context import RunContext
 from harness.run.group_watch import GroupWatch
 from harness.run.injector import Injector
-from harness.run.nemesis import Nemesis, never_heard, plan, plan_json, step_json
+from harness.run.nemesis import Nemesis, never_heard, plan, plan_json, step_json, with_run_ids
 from harness.run.old_epochs import use_up_epochs
 from harness.run.operation_hosting import host_operations
 from harness.run.preparation import prepare_faults
@@ -266,7 +266,7 @@ class ScenarioRun:
         An interrupt, a failed thread or a client failure heals all faults and ends the run.
         `from_s` is the part of the duration that is over. Its steps are left out.
         """
-        steps = plan(self.scenario, context.seed)
+        steps = with_run_ids(plan(self.scenario, context.seed), self.scenario, context.run_id)
         past = {str(n) for n, step in enumerate(steps, 1) if step.at_s < from_s}
         if from_s:
             steps = tuple(replace(step, at_s=round(step.at_s - from_s, 2)) for step in steps)

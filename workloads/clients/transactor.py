@@ -13,6 +13,7 @@ from typing import Any, Literal
 
 from confluent_kafka import KafkaError, KafkaException, Message
 
+from harness.core.coordinators import transactional_id_in_run
 from harness.core.op import OpType, sequence_of
 from harness.history.transactions import Delivery, TxnRecorder
 from workloads.clients.client_config import PRODUCER_NICENESS
@@ -63,8 +64,8 @@ class TransactorSettings(SendingSettings):
 
     @property
     def name(self) -> str:
-        """The transactional id and group id. The run id keeps runs on a shared cluster apart."""
-        return f"{self.run_id}-{self.transactional_id}"
+        """The transactional id and group id."""
+        return transactional_id_in_run(self.transactional_id, self.run_id)
 
 
 @dataclass(slots=True, kw_only=True)

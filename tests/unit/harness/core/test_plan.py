@@ -40,7 +40,7 @@ from harness.core.scenario import SCENARIOS, Step
 from harness.core.schedule import Mix, Script
 from harness.core.time_limits import detection_timeouts_s
 from harness.core.workload import TimeLimited
-from harness.run.nemesis import plan, plan_json
+from harness.run.nemesis import plan, plan_json, with_run_ids
 from harness.run.scenario_run import ScenarioRun, settings_of
 from workloads.consumer_group import ConsumerGroup
 from workloads.send_poll import SendPoll
@@ -267,6 +267,21 @@ def test_steps_that_name_no_transactional_id_have_the_first_of_the_workload() ->
     (step,) = plan(scenario, 7)
     assert step.after is not None
     assert step.after.event == TransactionCoordinatorElected("transactor-0")
+
+
+def test_a_run_aims_at_the_id_that_its_producer_uses_and_leaves_a_users_id_alone() -> None:
+    own = {"fault": "broker_kill", "target": "transaction_coordinator_of", "hold_s": 5}
+    steps = (
+        {**own, "after": {"event": "transaction_coordinator_elected"}},
+        {**own, "target": "transaction_coordinator_of(transactional_id=billing)"},
+    )
+    scenario = configure("mixed", Overrides(workload_name="transactional", steps=steps))
+
+    first, second = with_run_ids(plan(scenario, 7), scenario, "a1b2")
+
+    assert first.target == TransactionCoordinatorOf("a1b2-transactor-0")
+    assert first.after.event == TransactionCoordinatorElected("a1b2-transactor-0")
+    assert second.target == TransactionCoordinatorOf("billing")
 
 
 @pytest.mark.parametrize("step", STEPS)
