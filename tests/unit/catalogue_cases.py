@@ -140,6 +140,12 @@ NOT_RETRIED = "Could not execute transactional request for unknown reasons: "
 TIMED_OUT = "[Error 7] RequestTimedOutError: Request timed out after 5000 ms"
 
 PRODUCER_CASES = [
+    ("finding-42",
+     Case("lost-write(explained)", one(None, **SENT), batches=(batch(10, at_s=79.7, sequence=51),)),
+     [{"violations": one(**SENT)}, {"client": "java:4.3.1"}, {"batches": ()},
+      {"batches": (batch(10, at_s=79.7),)}, {"batches": (batch(10, at_s=70, sequence=51),)},
+      {"batches": (batch(10, at_s=85, sequence=51),)},
+      {"batches": (batch(9, at_s=70), batch(10, at_s=79.7, sequence=51))}]),
     ("finding-31", Case("client-gave-up(client-side)", one(words=NOT_RETRIED + TIMED_OUT)),
      [{"violations": one(words=NOT_RETRIED + "None")}, {"violations": one(words=TIMED_OUT)}]),
     ("finding-3", replace(FATAL, logged=rejection(STALE)),

@@ -39,10 +39,11 @@ def violation(offset=10, at_s=80, process=2, **detail):
     )  # fmt: skip
 
 
-def batch(offset, producer=5, epoch=0, at_s=79.5, *, is_control=False):
+def batch(offset, producer=5, epoch=0, at_s=79.5, *, is_control=False, sequence=0):
     return {
         "base_offset": offset, "last_offset": offset, "producer_id": producer,
         "producer_epoch": epoch, "max_timestamp_ms": round(at_s * 1000), "is_control": is_control,
+        "base_sequence": sequence,
     }  # fmt: skip
 
 

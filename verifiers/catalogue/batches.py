@@ -12,8 +12,6 @@ import pyarrow.compute as pc
 from verifiers.catalogue.datasets import read_rows
 from verifiers.catalogue.evidence import Place, RunEvidence, once
 
-_NUMBERS = ("base_offset", "last_offset", "producer_id", "producer_epoch", "max_timestamp_ms")
-
 
 class Batch(NamedTuple):
     """A batch's header. The timestamp is the producer's, or the leader's for a marker."""
@@ -23,6 +21,7 @@ class Batch(NamedTuple):
     producer_id: int
     producer_epoch: int
     max_timestamp_ms: int
+    base_sequence: int
 
 
 @dataclass(frozen=True)
@@ -42,7 +41,7 @@ class ReplicaLog:
 
     def last_data_batch(self, producer_id: int, *, before: int) -> Batch | None:
         """Return a producer's last batch of records that begins below an offset."""
-        offsets, _, producer_ids, _, _ = self.columns
+        offsets, _, producer_ids, *_ = self.columns
         markers = set(self.controls.get(producer_id, []))
         for row in reversed(range(bisect_left(offsets, before))):
             if producer_ids[row] == producer_id and offsets[row] not in markers:
@@ -61,7 +60,7 @@ class ReplicaLog:
     @cached_property
     def epoch_starts(self) -> dict[tuple[int, int], int]:
         """The first offset of each producer id and epoch."""
-        offsets, _, producer_ids, epochs, _ = map(reversed, self.columns)
+        offsets, _, producer_ids, epochs, *_ = map(reversed, self.columns)
         return dict(zip(zip(producer_ids, epochs, strict=True), offsets, strict=True))
 
 
@@ -76,9 +75,9 @@ def replica_log(evidence: RunEvidence, place: Place, broker: int | None) -> Repl
         & (pc.field("broker") == broker)
         & pc.field("problem").is_null()
     )
-    columns = ("topic", "partition", "broker", "problem", "is_control", *_NUMBERS)
+    columns = ("topic", "partition", "broker", "problem", "is_control", *Batch._fields)
     parts = [
-        pa.record_batch({name: rows[name] for name in ("is_control", *_NUMBERS)})
+        pa.record_batch({name: rows[name] for name in ("is_control", *Batch._fields)})
         for rows in read_rows(evidence.run.path, "replicas/batches", columns, wanted)
     ]
     if not parts:
@@ -89,7 +88,7 @@ def replica_log(evidence: RunEvidence, place: Place, broker: int | None) -> Repl
         markers["producer_id"].to_pylist(), markers["base_offset"].to_pylist(), strict=True
     ):
         controls.setdefault(producer_id, []).append(offset)
-    numbers = (table[name].cast("int64").fill_null(-1).to_numpy() for name in _NUMBERS)
+    numbers = (table[name].cast("int64").fill_null(-1).to_numpy() for name in Batch._fields)
     return ReplicaLog([memoryview(column) for column in numbers], controls)
 
 

@@ -353,5 +353,6 @@ CURRENT_DEFECTS = (
         title="A new producer's first records are acknowledged and lost",
         link="https://github.com/confluentinc/confluent-kafka-go/issues/921",
         advice="Treat a successful delivery report without an offset as an unknown outcome.",
+        signs={"lost-write": producers.later_batch_was_taken_as_proof},
     ),
 )

@@ -17,6 +17,7 @@ from verifiers.catalogue.evidence import (
     RunEvidence,
     between,
     first,
+    in_order,
     number,
     once,
     place_of,
@@ -285,6 +286,25 @@ def _reused_offsets(evidence: RunEvidence, place: Place) -> tuple[list[int], lis
         if (cause := sequence_was_reused(evidence, lost))
     }
     return sorted(causes), [causes[offset] for offset in sorted(causes)]
+
+
+def later_batch_was_taken_as_proof(
+    evidence: RunEvidence, violation: ViolationExample
+) -> Event | None:
+    """The acknowledgement had no offset, and meanwhile a producer began after its sequence 0."""
+    sent_ns = number(violation, "invoke_ns")
+    if evidence.client != "librdkafka" or violation.offset is not None or sent_ns is None:
+        return None
+    starts = _starts_after_gap(evidence, place_of(violation))
+    return first(between(starts, sent_ns - _CLOCK_MARGIN_NS, violation.time_ns or 0))
+
+
+@once
+def _starts_after_gap(evidence: RunEvidence, place: Place) -> list[Event]:
+    log = leader_log(evidence, place)
+    batches = map(log.batch_at, log.epoch_starts.values()) if log else ()
+    times = (written_ns(evidence, batch) for batch in batches if batch and batch.base_sequence > 0)
+    return in_order(Event(at_ns) for at_ns in times if at_ns is not None)
 
 
 def timeout_was_fatal(_: RunEvidence, violation: ViolationExample) -> Event | None:
