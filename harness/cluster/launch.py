@@ -42,7 +42,7 @@ from harness.cluster.topology import (
 from harness.cluster.zookeeper import ZooKeeper
 from harness.core.cluster import Broker, ClusterSpec, TopicSpec
 from harness.core.coordinators import OFFSETS_TOPIC, TRANSACTIONS_TOPIC
-from harness.core.errors import ClusterBroken, EnvironmentBroken, UsageError
+from harness.core.errors import ClusterBroken, EnvironmentBroken, UsageError, WaitTimeout
 from harness.core.masking import MASKS
 from harness.core.progress import Say
 from harness.core.version import FIRST_IDEMPOTENCE, numbers
@@ -134,7 +134,10 @@ def _launch(spec: ClusterSpec, run: str, folder: Path, say: Say) -> DockerCluste
         if cluster.zookeeper:
             cluster.zookeeper.start()
             undo.callback(cluster.zookeeper.close)
-        _await_ready(cluster, started_at, say)
+        try:
+            _await_ready(cluster, started_at, say)
+        except WaitTimeout as error:
+            raise WaitTimeout(f"{error} The nodes' logs are in {folder / 'cluster'}.") from error
         project.start_stage(JOBS)
         undo.pop_all()
     return cluster

@@ -7,13 +7,14 @@ from contextlib import closing, suppress
 from harness.cluster.broker_socket import Address
 from harness.cluster.coordinator_socket import TRANSACTION, coordinator_socket
 from harness.cluster.kafka_messages import InitProducerIdRequest
-from harness.core.wait import wait_until
+from harness.core.wait import wait_until, waiting_for
 
 LAST_EPOCH = 2**15 - 2
 """After this one, the coordinator gives the id a new producer id (KIP-98, KIP-890)."""
 
 _REQUEST_S = 5.0
 _STALLED_S = 60.0
+_EPOCHS_PER_WAIT = 1000
 
 
 def raise_epoch(
@@ -39,13 +40,13 @@ def raise_epoch(
                 timeout_s=_REQUEST_S,
             )  # fmt: skip
             with closing(coordinator):
-                while reached < epoch and not stop.is_set():
+                while reached < min(epoch, before + _EPOCHS_PER_WAIT) and not stop.is_set():
                     if (response := coordinator.send(request)).error_code:
                         break
                     reached = response.producer_epoch
         return reached > before
 
-    while reached < epoch:
-        wait_until(
-            has_advanced, timeout_s=_STALLED_S, stop=stop, what=f"a new epoch of {transactional_id}"
-        )
+    what = f"a new epoch of {transactional_id}"
+    with waiting_for(f"epoch {epoch:,} of {transactional_id}"):
+        while reached < epoch:
+            wait_until(has_advanced, timeout_s=_STALLED_S, stop=stop, what=what)
