@@ -6,7 +6,7 @@ from pathlib import Path
 from harness.journals.run_dir import write_atomically
 from tests.bench._bugs import SET_NAMES
 from tests.bench._power_figures import GOAL_MIN, Contribution, Figures
-from tests.bench._power_real import RealResult
+from tests.bench._power_real import MISSES, RealResult
 from verifiers.report.units import counted
 
 NOTES_BEGIN = "<!-- Notes begin: the command keeps the text between these two markers. -->"
@@ -183,6 +183,9 @@ def _real_results(results: Sequence[RealResult]) -> str:
         *_head("bug", "area", "defect", "release", "workload", "result", "fixed release"),
         *map(_real_row, results),
     ]
+    missed = {why: [r.bug.id for r in results if r.why_missed == why] for why in MISSES.values()}
+    if rows := [_row(why, ", ".join(bugs)) for why, bugs in missed.items() if bugs]:
+        lines += ["", *_head("why it was not found", "bugs"), *rows]
     return "\n".join(lines) + "\n\n" + _REAL_METHOD
 
 

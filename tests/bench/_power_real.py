@@ -35,6 +35,14 @@ _TEXTS = (
 Outcome = Literal["found", "reported", "happened", "executed", "not executed"]
 """Best first. `reported`: a verdict shows its sign, but no violation of its kind. `happened`: only
 a log shows it."""
+MISSES = {
+    "not executed": "No run reached the faulty code with the input that it needs",
+    "executed": "The code was executed, but no run had the whole sequence of events",
+    "race": "The code was executed, but two threads did not meet in the wrong order",
+    "happened": "The bug happened, and only a log shows it",
+    "reported": "The verdict shows the bug's exception, but no guarantee was broken",
+    "found": "The fixed release showed the same",
+}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -72,6 +80,14 @@ class RealResult:
     def is_found(self) -> bool:
         is_false_alarm = self.fixed is not None and self.fixed.outcome == "found"
         return self.affected is not None and self.affected.outcome == "found" and not is_false_alarm
+
+    @property
+    def why_missed(self) -> str:
+        """The cause of a miss; empty if the bug was found or not measured."""
+        if self.affected is None or self.is_found:
+            return ""
+        is_race = self.affected.outcome == "executed" and self.bug.is_race
+        return MISSES["race" if is_race else self.affected.outcome]
 
     @property
     def is_executed(self) -> bool:
@@ -172,7 +188,9 @@ def _search(
         for name, bug in REAL_BUGS.items()
         if bug.workload == workload and kafka in (bug.affected, bug.fixed)
     }
-    remove_runs(folder, keep={*forbidden, *(each.run for each in bugs.values())})
+    valid = {each.get("run") for each in document["runs"] if each["verdict"] == "VALID"}
+    to_trace = {path.name for path in folder.iterdir()} - valid
+    remove_runs(folder, keep={*to_trace, *(each.run for each in bugs.values())})
     for name, seen in bugs.items():
         say(f"  {name}: {seen.outcome} {seen.run}")
     return RealSearch(

@@ -15,6 +15,7 @@ class RealBug:
         anomalies: one of these must be forbidden in a run that finds it.
         is_sign_ordinary: without such an anomaly, the sign does not show that the bug happened.
         sign: a pattern for what only this bug leaves in that run's logs or verdict.
+        is_race: it needs two threads to meet within milliseconds.
     """
 
     id: str
@@ -28,12 +29,14 @@ class RealBug:
     anomalies: tuple[str, ...]
     sign: str
     is_sign_ordinary: bool = True
+    is_race: bool = False
 
 
 _ALL = (
     RealBug(
         id="KAFKA-18991", area="replication", affected="4.0.0", fixed="4.0.1",
         meaning="a follower applies a fetch response from an earlier leader epoch",
+        is_race=True,
         methods=("AbstractFetcherThread.truncateOnFetchResponse",),
         anomalies=("committed-truncation",),
         sign=r"Truncating \S+ to offset \d+ below high watermark",
@@ -41,6 +44,7 @@ _ALL = (
     RealBug(
         id="KAFKA-19407", area="replication", affected="4.0.0", fixed="4.0.1",
         meaning="two threads initialise a segment's newest timestamp, and an append fails halfway",
+        is_race=True,
         methods=("LogSegment.readMaxTimestampAndOffsetSoFar",),
         anomalies=("replica-gap", "isr-not-whole"), is_sign_ordinary=False,
         sign=r"Attempt to append (a timestamp|an offset) .* (smaller|no larger) than the last",
@@ -74,6 +78,7 @@ _ALL = (
     RealBug(
         id="KAFKA-19571", area="JBOD", affected="4.0.0", fixed="4.0.2",
         meaning="a move between directories ends during a flush, and the directory goes offline",
+        is_race=True,
         methods=("LogManager.replaceCurrentWithFutureLog",),
         anomalies=("log-dir-offline",), is_sign_ordinary=False,
         sign=r"Error while flushing log for .*\n.*ClosedChannelException",
@@ -102,6 +107,7 @@ _ALL = (
         id="KAFKA-17507", area="transactions", affected="3.7.0", fixed="3.9.1",
         workload="transactional",
         meaning="markers are acknowledged before the group coordinator has applied them",
+        is_race=True,
         methods=("GroupMetadataManager.scheduleHandleTxnCompletion",),
         anomalies=("consume-skip", "consume-repeat"), is_sign_ordinary=False,
         sign=r"IllegalStateException: Trying to complete a transactional offset commit",
@@ -149,6 +155,7 @@ _ALL = (
         id="KAFKA-20505", area="share groups", affected="4.2.0", fixed="4.2.1",
         workload="share_group",
         meaning="an acknowledgement completes under a lock that a waiting fetch needs",
+        is_race=True,
         methods=("SharePartition.rollbackOrProcessStateUpdates",), anomalies=("deadlock",),
         sign=r"DelayedShareFetch",
     ),
@@ -156,6 +163,7 @@ _ALL = (
         id="KAFKA-20332", area="Java consumer", affected="4.2.0", fixed="4.2.1",
         workload="consumer_group",
         meaning="poll returns records of a partition that was revoked in the background",
+        is_race=True,
         needs=r"auto-polled", anomalies=("revoked-delivery", "double-owner"),
         sign=r"auto-polled",
     ),

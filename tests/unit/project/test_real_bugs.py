@@ -1,6 +1,7 @@
 """What `bench power --set real` counts as a find."""
 
 import re
+from dataclasses import replace
 
 import pytest
 
@@ -9,7 +10,7 @@ from harness.core.version import numbers
 from harness.core.workload import WORKLOADS
 from harness.machine.jacoco import Method
 from tests.bench import power
-from tests.bench._power_real import RealSearch, Sighting, results_of, sighting
+from tests.bench._power_real import RealResult, RealSearch, Sighting, results_of, sighting
 from tests.bench._real_bugs import REAL_BUGS, RealBug
 from verifiers.checks.checker import CHECKERS
 
@@ -65,6 +66,20 @@ def test_a_find_does_not_count_if_the_fixed_release_shows_the_same(on_fixed, is_
     ]  # fmt: skip
 
     assert results_of(searches)[0].is_found is is_found
+
+
+@pytest.mark.parametrize(
+    ("outcome", "is_race", "words"),
+    [
+        ("executed", True, "two threads"),
+        ("executed", False, "sequence of events"),
+        ("not executed", True, "No run reached"),
+    ],
+)
+def test_a_miss_is_blamed_on_a_race_only_if_its_code_was_executed(outcome, is_race, words):
+    bug = replace(BUG, is_race=is_race)
+
+    assert words in RealResult(bug=bug, affected=Sighting(outcome=outcome), fixed=None).why_missed
 
 
 def test_an_unknown_real_bug_is_rejected(tmp_path):
