@@ -197,6 +197,14 @@ OPENINGS: Mapping[str, Recipe] = {
             **_QUICK_FAILOVERS, **_aimed_at("coordinator_of"), "broker_config": _EXPIRING_IDS,
         },
     ),
+    # With small polls, a member has fetched records left when it loses a partition.
+    "Java members": Recipe(
+        faults=("leader_election",), patterns=("alone",), workloads=("consumer_group",),
+        settings={
+            "client": "java", "assignor": "consumer", "commits": "auto-polled", "poll_records": 2,
+        },
+        delayed="group_coordinator", preferred=_ONE_DOWN, is_complete=True,
+    ),
     "old transaction coordinator": replace(
         _OLD_COORDINATORS, workloads=("transactional",),
         settings={**_QUICK_FAILOVERS, **_aimed_at("transaction_coordinator_of,random")},

@@ -370,6 +370,11 @@ def test_an_opening_chooses_its_delays_and_the_settings_that_come_with_its_clien
         ("transactional", ["old transaction coordinator", "last epochs of Java"], ["last epochs"]),
         ("compacted", ["stalled replication", "old logs", "idle compaction"], []),
         ("share_group", ["old share coordinator"], ["added partitions"]),
+        (
+            "consumer_group",
+            ["old group coordinator", "Java members"],
+            ["added partitions", "added partitions with latest"],
+        ),
     ],
 )
 def test_every_workload_has_openings(workload, first, last):
