@@ -14,6 +14,7 @@ from typing import Any, Literal
 from harness.campaigns.shared.coverage import methods_by_build
 from harness.cli.console import say
 from harness.core.cluster import ClusterSpec
+from harness.core.upgrade_paths import previous_release
 from harness.journals.run_dir import Journal, read_lines
 from harness.machine.derived_images import ensure_cluster_image
 from harness.machine.jacoco import Method
@@ -27,6 +28,8 @@ _GOAL_EXECUTED, _GOAL_FOUND = 15, 9
 _FIXED_S = 300.0
 """A fixed release is searched for this long, or for one run more than its bug took to find."""
 _ONE_RUN_S = 150.0
+_UPGRADE_AFTER_S = 3 * _ONE_RUN_S
+"""A shorter search ends before its run with an upgrade."""
 _TEXTS = (
     "run.json", "faults.jsonl", "verdict.json", "cluster/threads.jsonl", "cluster/*/*.log",
     "clients/*.log",
@@ -166,7 +169,10 @@ def measure(
 def _search(
     kafka: str, workload: str, store: Path, stop: threading.Event, *, seed: int, budget_s: float
 ) -> RealSearch:
+    # The search would spend its budget on building them.
     ensure_cluster_image(ClusterSpec(kafka=kafka, coverage=True), say=say)
+    if budget_s > _UPGRADE_AFTER_S and (previous := previous_release(kafka)):
+        ensure_cluster_image(ClusterSpec(kafka=previous, upgrade_to=kafka, coverage=True), say=say)
     now = datetime.now(UTC)
     folder = store / f"{now:%Y%m%dT%H%M%S}-{kafka}-{workload}-{seed}"
     folder.mkdir()

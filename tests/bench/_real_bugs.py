@@ -131,6 +131,7 @@ _ALL = (
     RealBug(
         id="KAFKA-19888", area="groups", affected="4.1.1", fixed="4.1.2", workload="consumer_group",
         meaning="a coordinator fails requests or its loading when the clock steps back",
+        is_race=True,
         methods=("HdrHistogram.record",), needs=r"clock_jump",
         anomalies=("coordinator-load-failed", "group-stuck"), is_sign_ordinary=False,
         sign=r"Histogram recorded value cannot be negative",
