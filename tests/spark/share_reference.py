@@ -26,6 +26,7 @@ class Delivery:
     result: str | None = "ok"
     waited_s: float = 0.125
     held_s: float = 0.25
+    producer: int = 1
 
     @property
     def since_s(self) -> float:
@@ -36,7 +37,7 @@ class Delivery:
         return self.at_s + self.held_s + 0.125
 
     def ops(self, op: int) -> Iterator[Op]:
-        yield poll(self.process, op, Rec(1, self.offset, self.offset))
+        yield poll(self.process, op, Rec(self.producer, self.offset, self.offset))
         yield at(self.at_s, self.process, "share-fetch", ns(self.since_s), op=op)
         yield at(self.at_s, self.process, "acquired", self.count, op=op, offset=self.offset)
         if self.ack:

@@ -353,6 +353,15 @@ def share_groups():
             f"a released record never comes back, and {name}", 1, released, finds=None,
             files=journals(fault), rulings={"share-undelivered": ruling},
         )  # fmt: skip
+    # A second election brings the first leader's log back.
+    ops = [*sent(0, from_s=100), at(206, info(2, 0)), read(0)]
+    other = sharing.Delivery(0, 201, 208, producer=2)
+    for name, ruling, leaders in ELECTIONS:
+        yield sharing.share_story(
+            f"another record took the offset of a released one for a while, and {name}", 1,
+            replace(released, at_s=150), other, ops=ops, finds=None, meta=UNCLEAN_ON,
+            files=journals(KILL, **leaders), rulings={"share-undelivered": ruling},
+        )  # fmt: skip
 
 
 # -- compaction and retention ----------------------------------------------------------------------

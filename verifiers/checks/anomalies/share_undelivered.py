@@ -58,6 +58,8 @@ def share_undelivered(
         )
     )
     truncated = deliveries.where("gone").groupBy(*_PARTITION).agg(F.max("offset").alias("lost_to"))
+    # A later election can bring a record back, after the group has finished another at its offset.
+    replaced = deliveries.where("gone").groupBy(*_PLACE).agg(F.max("time_ns").alias("replaced_ns"))
     later = Window.partitionBy(*_PARTITION).orderBy(F.desc("offset"))
     is_finished = F.col("is_acknowledged") | (F.col("count") >= F.col("delivery_limit"))
     unfinished = (
@@ -70,6 +72,7 @@ def share_undelivered(
         .join(F.broadcast(share_partitions), _PARTITION)
         .where(~F.coalesce(is_finished | (F.col("offset") >= F.col("end")), F.lit(False)))
         .join(F.broadcast(truncated), _PARTITION, "left")
+        .join(replaced, _PLACE, "left")
         .join(
             sends.groupBy("topic", "value").agg(F.min("invoke_ns").alias("invoke_ns")),
             ["topic", "value"],
@@ -78,6 +81,7 @@ def share_undelivered(
     )
     rows = with_windows(unfinished, cause_windows).withColumn("event", _lost_attempts())
     is_lost = F.col("offset") <= F.col("lost_to")
+    lost_by_ns = F.when(is_lost, F.greatest("invoke_ns", "replaced_ns"))
     return offences(
         rows,
         kind=F.when(is_lost, "lost").otherwise(_kind()),
@@ -85,7 +89,7 @@ def share_undelivered(
             until_ns=F.col("awaited_ns"),
             waited_s=F.col("still_s"),
             limit_s=F.col("bound_s"),
-            span=written(F.coalesce("time_ns", "invoke_ns"), F.when(is_lost, F.col("invoke_ns"))),
+            span=written(F.coalesce("time_ns", "invoke_ns"), lost_by_ns),
         ),
         detail=columns("group", delivery_count="count")
         | cause_details(F.when(~F.coalesce(is_lost, F.lit(False)), F.col("event"))),
