@@ -44,7 +44,7 @@ from harness.core.fault import Fault, Target, describe, fault_traits, target_tra
 from harness.core.kafka_patch import read_patch
 from harness.core.scenario import SCENARIOS, Scenario, Schedule
 from harness.core.schedule import Checklist, Mix, Script, map_fields, schedule_of, scheduled_faults
-from harness.core.time_limits import detection_timeouts_s
+from harness.core.time_limits import AUTO_REBALANCE, detection_timeouts_s
 from harness.core.version import numbers
 from harness.core.workload import (
     WORKLOADS,
@@ -169,10 +169,7 @@ def _configure(name: str, overrides: Overrides) -> Scenario:
         schedule, workload, has_user_targets=overrides.targets is not None
     )
     if cluster.is_ours:
-        defaults = dict(scenario.broker_config(cluster))
-        if isinstance(workload, Grouped):
-            defaults |= workload.cluster_config(cluster.kafka)
-        cluster = with_broker_defaults(cluster, defaults)
+        cluster = _with_broker_config(cluster, scenario, workload, schedule)
     if cluster.bootstrap is not None:
         _reject_container_only(schedule, has_user_targets=overrides.targets is not None)
     schedule = with_supported_faults(schedule, cluster, is_requested=overrides.faults is not None)
@@ -201,6 +198,18 @@ def _configure(name: str, overrides: Overrides) -> Scenario:
     check_app(scenario)
     cluster_to_start(scenario)  # Fails if faults need clusters that exclude each other.
     return scenario
+
+
+def _with_broker_config(
+    cluster: ClusterSpec, scenario: Scenario, workload: Workload, schedule: Schedule
+) -> ClusterSpec:
+    defaults = dict(scenario.broker_config(cluster))
+    if isinstance(workload, Grouped):
+        defaults |= workload.cluster_config(cluster.kafka)
+    if isinstance(schedule, Mix) and any(fault_traits(each).hits_code for each in schedule.faults):
+        # Kafka would move leaders back after each restart, and away from an armed failpoint.
+        defaults.pop(AUTO_REBALANCE, None)
+    return with_broker_defaults(cluster, defaults)
 
 
 def _completed(

@@ -6,6 +6,7 @@ from harness.core.cluster import ClusterSpec
 from harness.core.version import numbers
 
 _SESSION = {"kraft": "broker.session.timeout.ms", "zookeeper": "zookeeper.session.timeout.ms"}
+AUTO_REBALANCE = "auto.leader.rebalance.enable"
 _LAG = "replica.lag.time.max.ms"
 _KRAFT_SESSION_MS = 9_000
 _ZOOKEEPER_SESSIONS_MS = (((2, 5), 18_000), ((0,), 6_000))
@@ -58,7 +59,7 @@ def short_limits(spec: ClusterSpec) -> Mapping[str, str]:
     return {
         **session,
         _LAG: "3000",
-        "auto.leader.rebalance.enable": "true",
+        AUTO_REBALANCE: "true",
         "leader.imbalance.check.interval.seconds": "10",
     }
 

@@ -46,6 +46,20 @@ def points_of(*faults, **overrides):
     return {step.fault.point for step in steps_of(*faults, **overrides)}
 
 
+@pytest.mark.parametrize(
+    ("fault", "own", "expected"),
+    [
+        ("crash_at", (), None),
+        ("crash_at", (("auto.leader.rebalance.enable", "true"),), "true"),
+        ("broker_kill", (), "true"),
+    ],
+)
+def test_kafka_moves_no_leader_away_from_the_failpoints_of_a_mix(fault, own, expected):
+    scenario = configure("search", Overrides(faults=(fault,), cluster={"config": own}))
+
+    assert dict(scenario.cluster.config).get("auto.leader.rebalance.enable") == expected
+
+
 def test_the_page_is_up_to_date():
     assert PAGE.read_text() == updated_page(PAGE.read_text()), "Run `make pages`."
 
