@@ -37,8 +37,12 @@ def jumps(turns: DataFrame, values: DataFrame, events: DataFrame) -> DataFrame:
 
 
 def may_be_reset(jumps: DataFrame, history: History) -> DataFrame:
-    """Add `may_be_reset`: the jump went forward from an offset that was deleted during the run."""
-    is_deleted = in_topics(history.removals.expiring) & (F.col("due") < F.col("low"))
+    """Add `may_be_reset`: the jump went forward from an offset that was deleted during the run.
+
+    Without a final read of the partition, any offset may have been.
+    """
+    is_below = F.col("low").isNull() | (F.col("due") < F.col("low"))
+    is_deleted = in_topics(history.removals.expiring) & is_below
     is_reset = F.coalesce(is_deleted & (F.col("offset") > F.col("due")), F.lit(False))
     placed = with_ends(jumps, history.ends, jumps["partition"])
     return placed.select(*jumps.columns, is_reset.alias("may_be_reset"))

@@ -117,6 +117,13 @@ STORIES = (
     case("a consumer resets although its position exists", 4, why=RESET, ops=jump(0, 3, 4),
          files=policy(9, "latest"),
          finds=[row("wrong-offset-reset", "in-range", offset=3, process=9, at_s=4, position="1")]),
+    *(
+        Story(title=f"without a final read, a consumer jumps over {what} records", why=RESET,
+              topic=expiring(5), ends=[], files=policy(9, "earliest"), finds=None,
+              ops=[*(ok(1, n, n) for n in range(HIGH)), *jump(0, 4, at_s)],
+              rulings={"poll-skip": [], "wrong-offset-reset": ruling})
+        for what, at_s, ruling in (("expired", 9, []), ("young", 5, [("forbidden", "")]))
+    ),
     case("latest continues at the log end", 4, log_start("leader", 0, 6), why=RESET,
          ops=[LATE_JUMP[0], at(20, poll(9, 1, Rec(1, 9, 9)))], files=policy(9, "latest"),
          timeline=WATERMARK),
