@@ -139,7 +139,12 @@ REUSED = Case(
 NOT_RETRIED = "Could not execute transactional request for unknown reasons: "
 TIMED_OUT = "[Error 7] RequestTimedOutError: Request timed out after 5000 ms"
 
+DEPOSED = ((0, 1, (1, 2, 3)), (60, 2, (2, 3)))
+
 PRODUCER_CASES = [
+    ("finding-43", replace(FATAL, logged=rejection(AHEAD), states=DEPOSED),
+     [*other_rejections(AHEAD), {"states": HEALTHY}, {"logged": rejection(AHEAD, broker=2)},
+      {"states": (*HEALTHY, (85, 2, (2, 3)))}, {"client": "java:4.3.1"}]),
     ("finding-42",
      Case("lost-write(explained)", one(None, **SENT), batches=(batch(10, at_s=79.7, sequence=51),)),
      [{"violations": one(**SENT)}, {"client": "java:4.3.1"}, {"batches": ()},

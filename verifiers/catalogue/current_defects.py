@@ -355,4 +355,11 @@ CURRENT_DEFECTS = (
         advice="Treat a successful delivery report without an offset as an unknown outcome.",
         signs={"lost-write": producers.later_batch_was_taken_as_proof},
     ),
+    Defect(
+        id="finding-43",
+        finding=43,
+        title="A producer returns to a deposed leader, and fails",
+        advice=f"{_NEW_PRODUCER} during a network partition.",
+        signs={"client-gave-up": producers.deposed_leader_saw_a_gap},
+    ),
 )

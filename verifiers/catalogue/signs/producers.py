@@ -27,6 +27,7 @@ from verifiers.catalogue.evidence import (
 from verifiers.catalogue.history import failed_sends, transaction_of
 from verifiers.catalogue.logs import logged, logged_about
 from verifiers.catalogue.signs.destroyed_data import destroyed_copies
+from verifiers.facts.causes.window import states_during
 
 _OUT_OF_ORDER = "OutOfOrderSequenceException"
 _FATAL_BATCH = re.compile(
@@ -50,7 +51,7 @@ def _by_producer(evidence: RunEvidence, text: str, place: Place | None) -> dict[
 
 def _fatal_rejections(
     evidence: RunEvidence, violation: ViolationExample, exception: str = _OUT_OF_ORDER
-) -> Iterator[tuple[Place, Event]]:
+) -> Iterator[tuple[tuple[str, int], Event]]:
     """Yield the leader's rejections of the very batch that made a producer fail."""
     batch = _FATAL_BATCH.search(violation.detail.get("words", ""))
     if batch is None:
@@ -97,6 +98,23 @@ def retry_was_forgotten(evidence: RunEvidence, violation: ViolationExample) -> E
         for fault in restarts
         if line.node in fault.victims
         and fault.decided_ns <= line.at_ns <= fault.end_ns + in_flight_ns
+    )
+
+
+def deposed_leader_saw_a_gap(evidence: RunEvidence, violation: ViolationExample) -> Event | None:
+    """A broker that no longer led the partition rejected a batch beyond its last sequence."""
+    if evidence.client != "librdkafka":
+        return None
+
+    def was_deposed(place: tuple[str, int], line: Event) -> bool:
+        states = evidence.events.timeline.states.get(place, ())
+        then = states_during(states, line.at_ns - line.margin_ns, line.at_ns)
+        return bool(then) and all(state.leader != line.node for state in then)
+
+    return first(
+        line
+        for place, line in _fatal_rejections(evidence, violation)
+        if _END_SEQUENCE.search(line.text) and not _is_retry(line) and was_deposed(place, line)
     )
 
 
