@@ -33,7 +33,7 @@ from kafka_chaos import launch
 
 pytestmark = [pytest.mark.docker, pytest.mark.nightly]
 
-VERSIONS = ["0.10.2.2", "2.8.2", "3.9.1", "4.4.0"]
+VERSIONS = ["0.10.2.2", "2.8.2", "3.7.0", "3.9.1", "4.4.0"]
 TWO_LOG_DIRS = "2.8.2"
 TOPIC, COMPACTED = "orders", "table"
 TARGETS = {
