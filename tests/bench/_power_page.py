@@ -34,7 +34,8 @@ _REAL_METHOD = """\
 A language model chose the bugs from Kafka's history by severity, and read their triggers from the
 fixes. Each release and workload gets one search of 20 minutes with
 `--known builtin --coverage`, which counts for all of its bugs. The fixed release is searched with
-the same seed for five minutes, or for one run more than the bug took to find.
+the same seed for five minutes, or for one run more than the bug took to find. One without a
+result in the table has not been searched.
 
 - *found*: a run is INVALID, and its logs or its verdict have the bug's own sign. The fixed release
   must not show the same.
