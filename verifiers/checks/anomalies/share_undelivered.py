@@ -57,9 +57,9 @@ def share_undelivered(
             F.max_by("process", "time_ns").alias("process"),
         )
     )
-    truncated = deliveries.where("gone").groupBy(*_PARTITION).agg(F.max("offset").alias("lost_to"))
     # A later election can bring a record back, after the group has finished another at its offset.
     replaced = deliveries.where("gone").groupBy(*_PLACE).agg(F.max("time_ns").alias("replaced_ns"))
+    truncated = replaced.groupBy(*_PARTITION).agg(F.max("offset").alias("lost_to"))
     later = Window.partitionBy(*_PARTITION).orderBy(F.desc("offset"))
     is_finished = F.col("is_acknowledged") | (F.col("count") >= F.col("delivery_limit"))
     unfinished = (
