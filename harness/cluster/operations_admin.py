@@ -102,7 +102,8 @@ class OperationsAdmin(ChangeAdmin):
             producer.produce(topic, key, key, on_delivery=lambda error, _: errors.append(error))
         producer.flush(_FILL_S)
         producer.purge(blocking=False)
-        return errors == [None] * records
+        # Comparing a KafkaError to None with == raises TypeError.
+        return sum(error is None for error in errors) == records
 
     def act_as_tenant(
         self, name: str, random: Random, *, for_s: float, pause_s: float

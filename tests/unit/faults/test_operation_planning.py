@@ -14,6 +14,7 @@ from faults.operations.add_partitions import AddPartitions
 from faults.operations.broker_replace import BrokerReplace
 from faults.operations.reassign import Reassign
 from faults.scheduling.targets import AllBrokers, BrokerOfId, LeaderOf
+from harness.cluster.admin import CLIENT_CONFIG
 from harness.cluster.kafka_python import client_config, conflicting
 from harness.cluster.operation_undo import BrokerProcess, UndoRequest, undo
 from harness.cluster.operations_admin import ClusterState, OperationsAdmin
@@ -140,6 +141,15 @@ def test_on_an_external_cluster_only_the_topics_of_the_run_may_change(tmp_path, 
     for request in (admin.apply, admin.undo_command):
         with pytest.raises(UsageError, match="the run did not create it"):
             request([change])
+
+
+def test_filling_a_topic_reports_that_every_send_failed(tmp_path, monkeypatch):
+    monkeypatch.setitem(CLIENT_CONFIG, "message.timeout.ms", "10")
+    monkeypatch.setattr("harness.cluster.operations_admin._FILL_S", 60.0)
+    state = ClusterState(created={}, broker_ids=set, process_of=None)
+    admin = OperationsAdmin(Access(""), ClusterSpec(**OUTSIDE), tmp_path, state)
+
+    assert admin.fill("ours", records=3) is False
 
 
 UNDO = UndoRequest(
