@@ -70,6 +70,10 @@ def change(
     return frame(5, struct.pack(">i", number) + TOPIC_ID + tagged(fields))
 
 
+def clear_elr(name: str) -> bytes:
+    return frame(28, varint(len(name) + 1) + name.encode() + tagged({}))
+
+
 def no_op() -> bytes:
     return frame(20, tagged({}))
 

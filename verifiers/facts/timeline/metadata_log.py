@@ -1,9 +1,9 @@
 """Parses the KRaft metadata log for changes of leaders, ISRs, registrations and the controller.
 
 A record starts with its frame version, type and type version as unsigned varints. The types read
-here are topics (2), partitions (3), partition changes (5), broker (0) and controller (27)
-registrations, and fencing (7, 8, 17). A new active controller is a control record of type 2, and a
-new set of voters one of type 6.
+here are topics (2), partitions (3), partition changes (5), cleared ELRs (28), broker (0) and
+controller (27) registrations, and fencing (7, 8, 17). A new active controller is a control record
+of type 2, and a new set of voters one of type 6.
 
 Source: metadata/src/main/resources/common/metadata/*.json of Kafka 2.8 to 4.3; KIP-500, KIP-595,
 KIP-853, KIP-966. In PartitionRegistration.merge, any change that names a leader starts a new leader
@@ -21,7 +21,7 @@ from verifiers.facts.replicas.records import PARSE_ERRORS, Fields, LogRecord, re
 CONTROLLER_REGISTERED = "registered as a controller"
 """The state of a `NodeChange` for a controller's registration (KIP-919)."""
 
-_TOPIC, _PARTITION, _CHANGE = 2, 3, 5
+_TOPIC, _PARTITION, _CHANGE, _CLEAR_ELR = 2, 3, 5, 28
 _REGISTER_BROKER, _FENCE, _UNFENCE, _REGISTRATION_CHANGE = 0, 7, 8, 17
 _REGISTER_CONTROLLER = 27
 _NO_LEADER = -1
@@ -191,6 +191,12 @@ def _add(
 ) -> None:
     fields = Fields(record.value or b"")
     _, kind, version = fields.varint(), fields.varint(), fields.varint()
+
+    def change(key: tuple[bytes, int], state: PartitionChange) -> None:
+        states[key] = state
+        late_offset = record.offset if log.times_ms[-2:-1] == [record.timestamp_ms] else None
+        log.changes.append(replace(state, fenced=log.fenced, late_offset=late_offset))
+
     if kind == _TOPIC:
         name = fields.text()
         if name in log.topic_ids:
@@ -205,9 +211,13 @@ def _add(
             if kind == _PARTITION
             else _changed(states[topic, number], fields.tagged(), record.timestamp_ms)
         )
-        states[topic, number] = state
-        late_offset = record.offset if log.times_ms[-2:-1] == [record.timestamp_ms] else None
-        log.changes.append(replace(state, fenced=log.fenced, late_offset=late_offset))
+        change((topic, number), state)
+    elif kind == _CLEAR_ELR:
+        # It follows a change of min.insync.replicas. An empty name stands for all topics.
+        name = fields.text()
+        for key, state in states.items():
+            if state.elr and name in ("", state.topic) and log.topic_ids[state.topic] == key[0]:
+                change(key, replace(state, elr=(), at_ms=record.timestamp_ms))
     elif kind in (*_STATES, _REGISTRATION_CHANGE):
         node_id = fields.integer()
         for new in _states_of_broker(kind, fields):

@@ -3,9 +3,12 @@
 import struct
 from pathlib import Path
 
+import pytest
+
 from tests.metadata import (
     batch,
     change,
+    clear_elr,
     frame,
     leader_change,
     no_op,
@@ -76,6 +79,17 @@ def test_eligible_leader_replicas_are_read(tmp_path: Path) -> None:
     log = read(tmp_path, begin + batch(2, 2000, [change(0, isr=[1, 2], elr=[])]))
 
     assert [one.elr for one in log.changes] == [(2,), ()]
+
+
+@pytest.mark.parametrize(("name", "elr"), [("orders", ()), ("", ()), ("payments", (2,))])
+def test_the_elr_is_cleared_for_one_topic_or_for_all(tmp_path: Path, name, elr) -> None:
+    begin = batch(0, 1000, [topic("orders"), partition(0, [1], leader=1, elr=[2])])
+    cleared = batch(2, 2000, [clear_elr(name)])
+
+    log = read(tmp_path, begin + cleared + batch(3, 3000, [change(0, isr=[1, 3])]))
+
+    assert [one.at_ms for one in log.changes] == ([1000, 3000] if elr else [1000, 2000, 3000])
+    assert (log.changes[-1].elr, log.changes[-1].leader_epoch) == (elr, 0)
 
 
 def test_controllers_are_identified_by_their_control_batches(tmp_path: Path) -> None:
