@@ -242,6 +242,8 @@ ISR_APPLIED = (
     "already the leader. Current high watermark 10, ISR [{}], adding replicas []"
 )
 APPLIED_TWICE = (*line(49, ISR_UPDATED.format(19)), *line(50, ISR_APPLIED.format(19, "1,2")))
+MIN_ISR = "Updating topic orders with new configuration : min.insync.replicas -> {},segment.ms -> 9"
+SHRUNK = line(49, ISR_UPDATED.format(19))
 OTHER_LOSSES = [
     {"faults": ()}, {"faults": (power_loss(50, 2),)}, {"states": HEALTHY},
     {"faults": (power_loss(50, 1, log="orders-0"),)}, {"faults": (power_loss(50, 1, to=11),)},
@@ -293,6 +295,13 @@ REPLICA_CASES = [
      Case("unsafe-high-watermark(past-isr)", one(10, at_s=56, broker=3),
           logged=(*APPLIED_TWICE, *line(57, ISR_APPLIED.format(20, "1,2,3")))),
      [{"violations": one(10, at_s=58, broker=3)}]),
+    ("finding-44",
+     Case("incomplete-replica(elr)", one(10, at_s=52, broker=3),
+          logged=(*SHRUNK, *line(50, MIN_ISR.format(3)))),
+     [{"logged": SHRUNK}, {"logged": (*line(48, MIN_ISR.format(3)), *SHRUNK)},
+      {"logged": (*SHRUNK, *line(50, MIN_ISR.format(2)))},
+      {"logged": (*SHRUNK, *line(50, MIN_ISR.format(3), broker=2))},
+      {"violations": one(10, at_s=52, broker=2)}, {"violations": one(10, at_s=45, broker=3)}]),
     ("librdkafka-5280",
      Case("client-gave-up(crashed)", one(at_s=55), states=(*HEALTHY, (50, 2, (2, 3))),
           last_words="Fatal Python error: Segmentation fault\n\nThread 0x7f (most recent …"),

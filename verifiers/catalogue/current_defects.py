@@ -362,4 +362,12 @@ CURRENT_DEFECTS = (
         advice=f"{_NEW_PRODUCER} during a network partition.",
         signs={"client-gave-up": producers.deposed_leader_saw_a_gap},
     ),
+    Defect(
+        id="finding-44",
+        finding=44,
+        title="Raising min.insync.replicas makes an incomplete replica eligible",
+        versions=Versions(since="4.0"),
+        advice="Raise min.insync.replicas only while all brokers are healthy.",
+        signs={"incomplete-replica(elr)": replication.min_isr_was_raised_late},
+    ),
 )

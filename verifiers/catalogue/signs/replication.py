@@ -17,7 +17,7 @@ from verifiers.catalogue.evidence import (
     place_of,
     shortly_before,
 )
-from verifiers.catalogue.logs import logged_about
+from verifiers.catalogue.logs import logged, logged_about
 from verifiers.catalogue.signs.destroyed_data import destroyed_copies
 from verifiers.facts.situations.situation import SITUATIONS
 
@@ -25,6 +25,9 @@ _ISR_UPDATED = re.compile(r"ISR updated to .* version updated to (\d+)")
 _SAME_LEADER = re.compile(
     r"partitionEpoch=(\d+).*already the leader.*high watermark (\d+), ISR \[(.*?)\]"
 )
+_APPLIED_ISR = re.compile(r"ISR (?:updated to |\[)([\d,]+)")
+_MIN_ISR = re.compile(r"min\.insync\.replicas -> (\d+)")
+_CONFIG_LAG_NS = 3 * SECOND_NS
 _EXPANSION_NS = 3 * SECOND_NS
 _ERASED = "caused truncation of conflicting entries"
 _NEW_ENTRY = re.compile(r"New epoch entry EpochEntry[(\[]epoch=(\d+), startOffset=(\d+)")
@@ -191,4 +194,18 @@ def expansion_was_forgotten(evidence: RunEvidence, violation: ViolationExample) 
             and str(number(violation, "broker")) not in re.findall(r"\d+", state[3])
         ):
             return line
+    return None
+
+
+def min_isr_was_raised_late(evidence: RunEvidence, violation: ViolationExample) -> Event | None:
+    """The leader applied an ISR without this replica, and only then a minimum above its size."""
+    changes = logged_about(evidence, "ISR", place_of(violation))
+    configs = logged(evidence, f"Updating topic {violation.topic} with new configuration")
+    for config in shortly_before(configs, violation):
+        minimum = _MIN_ISR.search(config.text)
+        lines = between(changes, config.at_ns - _CONFIG_LAG_NS, config.at_ns)
+        own = (line.text for line in lines if line.node == config.node)
+        for isr in (found.split(",") for text in own for found in _APPLIED_ISR.findall(text)):
+            if minimum and len(isr) < int(minimum[1]) and violation.detail["broker"] not in isr:
+                return config
     return None
