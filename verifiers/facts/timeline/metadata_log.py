@@ -219,16 +219,18 @@ def _add(
             if state.elr and name in ("", state.topic) and log.topic_ids[state.topic] == key[0]:
                 change(key, replace(state, elr=(), at_ms=record.timestamp_ms))
     elif kind in (*_STATES, _REGISTRATION_CHANGE):
-        node_id = fields.integer()
-        for new in _states_of_broker(kind, fields):
-            log.registrations.append(
-                NodeChange(at_ms=record.timestamp_ms, node_id=node_id, state=new, epoch=epoch)
-            )
-            # A broker that repeats its registration stays as it was.
-            if new == "fenced":
-                log.fenced |= {node_id}
-            elif new == "unfenced":
-                log.fenced -= {node_id}
+        _add_registration(kind, fields, record.timestamp_ms, epoch, log)
+
+
+def _add_registration(kind: int, fields: Fields, at_ms: int, epoch: int, log: MetadataLog) -> None:
+    node_id = fields.integer()
+    for new in _states_of_broker(kind, fields):
+        log.registrations.append(NodeChange(at_ms=at_ms, node_id=node_id, state=new, epoch=epoch))
+        # A broker that repeats its registration stays as it was.
+        if new == "fenced":
+            log.fenced |= {node_id}
+        elif new == "unfenced":
+            log.fenced -= {node_id}
 
 
 _STATES = {
