@@ -295,6 +295,8 @@ REPLICA_CASES = [
      Case("unsafe-high-watermark(past-isr)", one(10, at_s=56, broker=3),
           logged=(*APPLIED_TWICE, *line(57, ISR_APPLIED.format(20, "1,2,3")))),
      [{"violations": one(10, at_s=58, broker=3)}]),
+    ("finding-45", Case("client-gave-up(deposed)", one(at_s=51), client="java:4.4.0"),
+     [{"client": None}, {"kafka": "3.9.1"}]),
     ("finding-44",
      Case("incomplete-replica(elr)", one(10, at_s=52, broker=3),
           logged=(*SHRUNK, *line(50, MIN_ISR.format(3)))),

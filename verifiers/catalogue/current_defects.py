@@ -370,4 +370,12 @@ CURRENT_DEFECTS = (
         advice="Raise min.insync.replicas only while all brokers are healthy.",
         signs={"incomplete-replica(elr)": replication.min_isr_was_raised_late},
     ),
+    Defect(
+        id="finding-45",
+        finding=45,
+        title="A deposed transaction coordinator rejects a valid commit",
+        versions=Versions(since="4.0"),
+        advice=f"{_NEW_PRODUCER} when a transaction coordinator moves.",
+        signs={"client-gave-up(deposed)": transactions.coordinator_was_deposed},
+    ),
 )

@@ -8,7 +8,7 @@ from verifiers.oracle.rules import forbidden, permitted, rule_set, undecided
 
 _ENDS = (
     "fenced", "own", "timed-out", "destroyed", "partly-destroyed", "sequence", "refused", "state",
-    "unbegun", "fatal", "crashed", "killed", "ended", "late", "late-end", "client-side",
+    "unbegun", "fatal", "crashed", "killed", "ended", "late", "late-end", "client-side", "deposed",
 )  # fmt: skip
 
 CLIENTS = (
@@ -66,6 +66,12 @@ CLIENTS = (
             "unbegun",
             source="librdkafka issue 4849; KIP-98, EndTxnRequest",
             by="abort_transaction",
+        ),
+        forbidden(
+            "A coordinator that another had replaced rejected a valid commit, because its state "
+            "was outdated. NOT_COORDINATOR would have let the client continue.",
+            "deposed",
+            source="KIP-890, part 2; Kafka protocol, error codes 16 and 48",
         ),
         undecided(
             "After a coordinator change or a retried request, the coordinator and the client "

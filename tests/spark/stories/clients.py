@@ -274,6 +274,25 @@ STORIES = (
                 error="INVALID_TXN_STATE", words="INVALID_TXN_STATE: Broker: odd", open_s="1.0"),
         ],
     ),
+    *(
+        Story(
+            title=f"a commit that a deposed coordinator rejected {case} is {kind}",
+            why="KIP-890: only the current coordinator knows that the transaction has begun",
+            ops=[txn("info", 1, 0), fatal(1, "INVALID_TXN_STATE: Broker: odd", op=0)],
+            timeline={"clients": [ended(1, 0, timeout_s=20.0) | {"deposed_ns": [S // 2]} | facts]},
+            finds=[
+                row("client-gave-up", kind, topic=None, partition=None, process=1, at_s=1,
+                    error="INVALID_TXN_STATE", words="INVALID_TXN_STATE: Broker: odd",
+                    open_s="1.0"),
+            ],
+        )
+        for case, kind, facts in (
+            ("during the transaction", "deposed", {}),
+            ("in a later transaction", "state", {"deposed_ns": [3 * S]}),
+            ("after its timeout", "state", {"txn_timeout_s": 0.5}),
+            ("after its state was destroyed", "state", {"copy_taken_ns": 0}),
+        )
+    ),
     Story(
         title="a commit that the client rejects itself is followed by an abort",
         why="librdkafka sends no EndTxn(commit) after a failed send",

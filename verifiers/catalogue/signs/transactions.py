@@ -102,6 +102,11 @@ def end_txn_failed_after_late_one(
     return end_txn_was_late(evidence, violation) if is_wrong_state else None
 
 
+def coordinator_was_deposed(evidence: RunEvidence, violation: ViolationExample) -> Event | None:
+    """The kind names the cause. A client of transaction version 2 sends no AddPartitionsToTxn."""
+    return Event(at_ns=violation.time_ns or 0) if evidence.run.clients_renew_epochs else None
+
+
 def end_txn_was_late_in_cycle(evidence: RunEvidence, violation: ViolationExample) -> Event | None:
     """One transaction of the cycle was committed before it had read."""
     members = re.findall(r"(\d+)/(\d+)", violation.detail.get("cycle", ""))

@@ -25,6 +25,8 @@ REFUSED = (
 
 _SHIFTS = ("shift_begins_ns", "shift_ends_ns", "shifts_ns")
 _STALLS = ("stall_begins_ns", "stall_ends_ns")
+_LOGGED_NS = 100_000_000
+"""The latest possible time of a broker's log line may be this long after the response."""
 _CRASHES = (-4, -6, -7, -8, -11)
 """SIGILL, SIGABRT, SIGBUS, SIGFPE and SIGSEGV: signals that the process itself causes."""
 
@@ -69,6 +71,7 @@ def client_gave_up(
       earlier transaction arrived during this one.
     - destroyed, partly-destroyed: it was fenced after faults destroyed every copy, or one copy, of
       the transaction state. A coordinator may abort a transaction whose end it has forgotten.
+    - deposed: its commit got INVALID_TXN_STATE from a coordinator that another had replaced.
     - sequence: the broker lost the producer's sequence number.
     - state, unbegun: the coordinator had the transaction in another state, or did not know the
       transaction that the client tried to abort.
@@ -80,7 +83,13 @@ def client_gave_up(
     Source: librdkafka, INTRODUCTION.md, fatal errors; KIP-98.
     """
     client_facts = clients.select(
-        "process", "txn_timeout_s", "copy_taken_ns", "all_taken_ns", *_SHIFTS, *_STALLS
+        "process",
+        "txn_timeout_s",
+        "copy_taken_ns",
+        "all_taken_ns",
+        "deposed_ns",
+        *_SHIFTS,
+        *_STALLS,
     )
     failures = fatal_errors.join(F.broadcast(client_facts), "process", "left")
     held = late_requests.groupBy("process").agg(
@@ -159,6 +168,13 @@ def _clock_skew_ns() -> Column:
     return F.coalesce(total, F.lit(0))
 
 
+def _was_deposed() -> Column:
+    """Return whether a deposed coordinator caused the error, with no state destroyed."""
+    begun_ns, seen_ns = F.col("time_ns") - F.col("open_ns"), F.col("time_ns") + _LOGGED_NS
+    is_intact = F.coalesce(F.col("copy_taken_ns") > F.col("time_ns"), F.lit(True))
+    return is_intact & F.exists("deposed_ns", lambda at_ns: at_ns.between(begun_ns, seen_ns))
+
+
 def _kind() -> Column:
     error = F.col("error")
     is_late = F.col("open_ns") + _clock_skew_ns() >= F.col("txn_timeout_s") * 1e9
@@ -167,6 +183,7 @@ def _kind() -> Column:
         .when(error.isin(*REFUSED), "refused")
         .when((error == "INVALID_TXN_STATE") & ~F.col("committing"), "unbegun")
         .when((error == "INVALID_TXN_STATE") & F.exists("held", _may_end_transaction), "late-end")
+        .when((error == "INVALID_TXN_STATE") & ~is_late & _was_deposed(), "deposed")
         .when(error == "INVALID_TXN_STATE", "state")
         .when(~error.isin(*FENCED), F.when(error.startswith("_"), "client-side").otherwise("fatal"))
         .when(F.coalesce(is_late, F.lit(False)), "timed-out")

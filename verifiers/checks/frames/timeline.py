@@ -197,6 +197,7 @@ _declare(
     "One row per client, with its exit. `copy_taken_ns` and `all_taken_ns` are when faults first "
     "truncated one replica, and all replicas, of the transaction log. The arrays are the "
     "intervals in which a node's clock was shifted, and by how much either way; then those in "
-    "which a broker was silent.",
+    "which a broker was silent. `deposed_ns` is when a coordinator that another had replaced "
+    "rejected the client's EndTxn request.",
     why_empty=absences.of_clients,
 )

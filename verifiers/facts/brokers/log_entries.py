@@ -15,7 +15,12 @@ TRANSITION = "Completed transition to "
 """QuorumState logs this for each change of a node's role in the KRaft quorum."""
 OFFLINE_DIRECTORY = "Stopping serving replicas in dir "
 """ReplicaManager logs this for a failed log directory (KIP-112)."""
+TXN_COORDINATOR = " as the txn coordinator for partition "
+"""TransactionCoordinator logs this when it is elected and when it resigns."""
+INVALID_END_TXN = ", but received transaction marker result"
+"""It logs this when it responds to EndTxn with INVALID_TXN_STATE."""
 
+_KEPT = (TRANSITION, OFFLINE_DIRECTORY, TXN_COORDINATOR, INVALID_END_TXN)
 _HEAD = re.compile(r"\[\d{4}-[^\]]+\] ([A-Z]+) +")
 _TO_THE_SECOND = slice(len("["), len("[2000-01-01 00:00:00"))
 _RUNNING, _STOPPING, _SIGNALLED = range(3)
@@ -76,7 +81,7 @@ def _entries(node: int, log: Path, clock: BrokerClock, origin_ns: int) -> list[L
             trace = parse_trace(following) if following else ()
             trace = trace or (named_in(line) if head[1] == "ERROR" else ())
             is_kept = bool(trace) or head[1] == "ERROR" or is_stopping > was_stopping
-            is_kept = is_kept or TRANSITION in line or OFFLINE_DIRECTORY in line
+            is_kept = is_kept or any(text in line for text in _KEPT)
             goes_back, previous = line[_TO_THE_SECOND] < previous, line[_TO_THE_SECOND]
             at_ms = logged_ms(line, utc_offset_ms) if is_kept or goes_back else None
             if at_ms is None or (span_ns := clock.span_ns(at_ms)) is None:

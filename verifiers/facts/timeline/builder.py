@@ -17,6 +17,7 @@ from harness.journals.run_dir import RunDir
 from harness.journals.topic_settings import TOPIC_SETTINGS
 from harness.journals.verdict_sections import TimelineSection
 from verifiers.facts.brokers.deadlocks import read_deadlocks
+from verifiers.facts.brokers.deposed_coordinators import deposed_rejections
 from verifiers.facts.brokers.failures import broker_failures
 from verifiers.facts.brokers.leaderless import leaderless_quorums
 from verifiers.facts.brokers.log_entries import NodeLogs, read_node_logs
@@ -113,7 +114,7 @@ SCHEMAS = {
         process=INT, role=TEXT, txn_timeout_s=DOUBLE, exit_code=INT, asked_to_stop=BOOL,
         killed=BOOL, ended_ns=LONG, copy_taken_ns=LONG, all_taken_ns=LONG,
         shift_begins_ns=ArrayType(LONG), shift_ends_ns=ArrayType(LONG), shifts_ns=ArrayType(LONG),
-        stall_begins_ns=ArrayType(LONG), stall_ends_ns=ArrayType(LONG),
+        stall_begins_ns=ArrayType(LONG), stall_ends_ns=ArrayType(LONG), deposed_ns=ArrayType(LONG),
     ),
 }  # fmt: skip
 
@@ -136,7 +137,7 @@ def read_rows(run: RunInput, replicas: Sequence[Replica]) -> TimelineRows:
     timeline = read_timeline(run.path)
     write_states(timeline, run.info.topic_names, run.path)
     logs = read_node_logs(run, timeline.clock)
-    rows = _rows(timeline, run, epoch_starts(replicas)) | {
+    rows = _rows(timeline, run, epoch_starts(replicas), logs) | {
         "broker_failures": broker_failures(logs, run.origin_ns),
         "deadlocks": read_deadlocks(run),
         "leaderless_quorums": leaderless_quorums(run, logs, timeline),
@@ -177,13 +178,14 @@ def _in_shared_job(row: Mapping[str, Any], member: JobRun) -> dict[str, Any]:
 
 
 def _rows(
-    timeline: Timeline, run: RunInput, starts: EpochStarts
+    timeline: Timeline, run: RunInput, starts: EpochStarts, logs: NodeLogs
 ) -> dict[str, Sequence[Mapping[str, Any]]]:
     version = numbers(run.kafka)
     is_monotone = not version or version >= MONOTONE_SINCE
     producers, processes = acks_all_processes(run.path), clients_of(run.path)
     bound_s, load_ns, faults = run.info.available_within_s, run.info.load_ns, run.decided_faults
     spans = demands(faults, run.info.cluster, run.contract, load_ns) if bound_s and load_ns else []
+    deposed_ns = deposed_rejections(run, logs)
     return {
         "watermarks": list(map(asdict, high_watermarks(timeline))) if is_monotone else [],
         "ceilings": ceilings(timeline, starts) if is_monotone else [],
@@ -203,7 +205,11 @@ def _rows(
         ],
         "group_ends": list(_group_ends(run.group)) if run.group else [],
         "clients": [
-            asdict(client) | _shifts(timeline) | stalls(faults) for client in read_clients(run.path)
+            asdict(client)
+            | _shifts(timeline)
+            | stalls(faults)
+            | {"deposed_ns": deposed_ns.get(client.process, [])}
+            for client in read_clients(run.path)
         ],
         "explanations": list(explanations(faults, processes, _holders(timeline, run))),
         "late_requests": list(late_requests(faults, processes, run.origin_ns)),

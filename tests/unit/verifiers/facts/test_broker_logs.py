@@ -28,6 +28,7 @@ from tests.node_logs import (
 )
 from tests.parsed import parse_faults
 from tests.spark.run_events import Fault, ns
+from verifiers.facts.brokers.deposed_coordinators import deposed_rejections
 from verifiers.facts.brokers.exceptions import broker_exceptions
 from verifiers.facts.brokers.failures import broker_failures
 from verifiers.facts.brokers.leaderless import leaderless_quorums
@@ -258,3 +259,24 @@ WIPE = Fault("wipe", 11, 12, (3,), {"destroys_data": True})
 )
 def test_a_quorum_is_leaderless_only_while_it_could_elect(tmp_path, case, expected):
     assert leaderless(tmp_path, **case) == expected
+
+
+ELECTED = "INFO Elected as the txn coordinator for partition {} at epoch 2"
+RESIGNED = "INFO Resigned as the txn coordinator for partition {} at epoch Some(2)"
+REJECTED = "WARN TransactionalId: r-{}'s state is EMPTY, but received transaction marker result"
+
+
+@pytest.mark.parametrize(
+    ("at_s", "name", "partition", "count"),
+    [(21, "a", 0, 1), (19, "a", 0, 0), (23, "a", 0, 0), (21, "c", 0, 0), (21, "a", 1, 0)],
+    ids=["deposed", "before the election", "after resigning", "another id", "another partition"],
+)
+def test_a_rejection_between_an_election_and_the_resignation_is_that_of_a_deposed_coordinator(
+    tmp_path, at_s, name, partition, count
+):
+    (tmp_path / "clients").mkdir()
+    (tmp_path / "clients/process-7.json").write_text('{"transactional_id": "a", "run_id": "r"}')
+    own = sorted([(at_s, REJECTED.format(name)), (22, RESIGNED.format(partition))])
+    run, logs = read(tmp_path, {1: [(20, ELECTED.format(0)), (20, ELECTED.format(1))], 2: own})
+
+    assert len(deposed_rejections(run, logs).get(7, ())) == count
