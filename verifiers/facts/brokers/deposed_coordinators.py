@@ -26,9 +26,9 @@ def deposed_rejections(run: RunInput, logs: NodeLogs) -> dict[int, list[int]]:
         times_ns[name].append(entry.to_ns)
     clients = client_settings(RunDir(run.path)) if times_ns else {}
     return {
-        process: times_ns[transactional_id_in_run(name, settings.get("run_id", ""))]
+        process: times_ns[transactional_id_in_run(own_id, settings.get("run_id", ""))]
         for process, settings in clients.items()
-        if (name := settings.get("transactional_id"))
+        if (own_id := settings.get("transactional_id"))
     }
 
 
