@@ -9,6 +9,7 @@ from verifiers.oracle.rules import forbidden, permitted, rule_set, undecided
 _ENDS = (
     "fenced", "own", "timed-out", "destroyed", "partly-destroyed", "sequence", "refused", "state",
     "unbegun", "fatal", "crashed", "killed", "ended", "late", "late-end", "client-side", "deposed",
+    "timed-out-commit",
 )  # fmt: skip
 
 CLIENTS = (
@@ -66,6 +67,20 @@ CLIENTS = (
             "unbegun",
             source="librdkafka issue 4849; KIP-98, EndTxnRequest",
             by="abort_transaction",
+        ),
+        undecided(
+            "The transaction had timed out, but its commit failed with INVALID_TXN_STATE instead "
+            "of being fenced. Its records show the actual outcome.",
+            "timed-out-commit",
+            source="KIP-98, EndTxnRequest; Kafka protocol, error code 48",
+            given=SHARES_TXN_EPOCHS,
+        ),
+        permitted(
+            "The coordinator aborted a transaction that had timed out. With transaction version 2, "
+            "it takes the commit for a retry, and responds with INVALID_TXN_STATE.",
+            "timed-out-commit",
+            source="KIP-890, part 2; KAFKA-20785",
+            by="transaction.timeout.ms",
         ),
         forbidden(
             "A coordinator that another had replaced rejected a valid commit, because its state "

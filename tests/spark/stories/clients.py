@@ -289,7 +289,7 @@ STORIES = (
         for case, kind, facts in (
             ("during the transaction", "deposed", {}),
             ("in a later transaction", "state", {"deposed_ns": [3 * S]}),
-            ("after its timeout", "state", {"txn_timeout_s": 0.5}),
+            ("after its timeout", "timed-out-commit", {"txn_timeout_s": 0.5}),
             ("after its state was destroyed", "state", {"copy_taken_ns": 0}),
         )
     ),

@@ -71,7 +71,8 @@ def client_gave_up(
       earlier transaction arrived during this one.
     - destroyed, partly-destroyed: it was fenced after faults destroyed every copy, or one copy, of
       the transaction state. A coordinator may abort a transaction whose end it has forgotten.
-    - deposed: its commit got INVALID_TXN_STATE from a coordinator that another had replaced.
+    - timed-out-commit, deposed: its commit got INVALID_TXN_STATE after the transaction timeout, or
+      from a coordinator that another had replaced.
     - sequence: the broker lost the producer's sequence number.
     - state, unbegun: the coordinator had the transaction in another state, or did not know the
       transaction that the client tried to abort.
@@ -183,7 +184,8 @@ def _kind() -> Column:
         .when(error.isin(*REFUSED), "refused")
         .when((error == "INVALID_TXN_STATE") & ~F.col("committing"), "unbegun")
         .when((error == "INVALID_TXN_STATE") & F.exists("held", _may_end_transaction), "late-end")
-        .when((error == "INVALID_TXN_STATE") & ~is_late & _was_deposed(), "deposed")
+        .when((error == "INVALID_TXN_STATE") & is_late, "timed-out-commit")
+        .when((error == "INVALID_TXN_STATE") & _was_deposed(), "deposed")
         .when(error == "INVALID_TXN_STATE", "state")
         .when(~error.isin(*FENCED), F.when(error.startswith("_"), "client-side").otherwise("fatal"))
         .when(F.coalesce(is_late, F.lit(False)), "timed-out")
