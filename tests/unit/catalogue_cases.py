@@ -243,6 +243,7 @@ ISR_APPLIED = (
 )
 APPLIED_TWICE = (*line(49, ISR_UPDATED.format(19)), *line(50, ISR_APPLIED.format(19, "1,2")))
 MIN_ISR = "Updating topic orders with new configuration : min.insync.replicas -> {},segment.ms -> 9"
+NO_POSITION = "IllegalStateException: Cannot set a new position without a valid current position"
 SHRUNK = line(49, ISR_UPDATED.format(19))
 OTHER_LOSSES = [
     {"faults": ()}, {"faults": (power_loss(50, 2),)}, {"states": HEALTHY},
@@ -484,6 +485,17 @@ GROUP_CASES = [
      [{"client": "java:4.1.2"}, {"group": killed(2, 81, "range")}, {"group": killed(3, 81)},
       {"group": killed(2, 79)}, {"group": killed(2, 150)},
       {"anomaly": "consume-skip(after-processing)"}]),
+    # The member was killed before it had recorded the poll.
+    ("finding-38",
+     Case("consume-skip(auto-polled)", one(10, at_s=None), client="java:4.2.0",
+          group=killed(2, 81), events=((80, 2, "processed", None, 9),)),
+     [{"events": ()}, {"events": ((80, 2, "processed", None, 10),)}, {"group": killed(3, 81)},
+      {"violations": one(510, at_s=None)}, {"group": killed(2, 150)}]),
+    ("finding-46",
+     Case("client-gave-up(client-side)", one(at_s=51, words=NO_POSITION), client="java:4.4.0",
+          states=(*HEALTHY, (50, 2, (2, 3)))),
+     [{"states": HEALTHY}, {"violations": one(at_s=70, words=NO_POSITION)},
+      {"violations": one(at_s=51, words="_FAIL: IllegalStateException: No current assignment")}]),
     ("finding-13",
      Case("consume-repeat(committed)", one(after_ns=ns(40)), states=DEPOSED,
           client_logged=((70, RESET.format(1, 50, -1)),),

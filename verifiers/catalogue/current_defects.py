@@ -378,4 +378,11 @@ CURRENT_DEFECTS = (
         advice=f"{_NEW_PRODUCER} when a transaction coordinator moves.",
         signs={"client-gave-up(deposed)": transactions.coordinator_was_deposed},
     ),
+    Defect(
+        id="finding-46",
+        finding=46,
+        title="Java's KIP-848 consumer throws IllegalStateException after a leader change",
+        advice="Be ready to create a new consumer when poll throws it.",
+        signs={"client-gave-up(client-side)": groups.position_was_invalidated},
+    ),
 )

@@ -12,6 +12,8 @@ import pyarrow.compute as pc
 from harness.core.coordinators import OFFSETS_TOPIC, coordinating_partition
 from harness.core.grouping import by_key
 from harness.core.version import numbers
+from harness.journals.clients import client_settings
+from harness.journals.run_dir import RunDir
 from harness.journals.verdict import ViolationExample
 from verifiers.catalogue.datasets import read_rows
 from verifiers.catalogue.evidence import (
@@ -31,6 +33,11 @@ from verifiers.catalogue.evidence import (
 from verifiers.catalogue.logs import clients_logged, logged
 
 _FIRST_EARLY_COMMIT = (4, 2)
+_MAX_POLL_RECORDS = 500
+"""The Java consumer's default."""
+_INVALID_POSITION = "IllegalStateException: Cannot set a new position without a valid current"
+_NEW_LEADER_NS = 10 * SECOND_NS
+"""A member knows a partition's new leader this long after the change."""
 _EAGER = ("range", "roundrobin")
 _STEP_DOWN_NS = 10 * SECOND_NS
 """How long after a heal a broker may still take itself for the leader."""
@@ -201,16 +208,57 @@ def group_was_downgraded(evidence: RunEvidence, violation: ViolationExample) -> 
 
 
 def killed_with_records(evidence: RunEvidence, violation: ViolationExample) -> Event | None:
-    """A Java member of a KIP-848 group was killed after its poll had returned the record."""
+    """A Java member of a KIP-848 group was killed during or after the poll of the record."""
     run, group = evidence.run, evidence.run.group
     version = numbers((run.info.client or "").removeprefix("java:"))
-    if evidence.client != "java" or version < _FIRST_EARLY_COMMIT or violation.time_ns is None:
+    if evidence.client != "java" or version < _FIRST_EARLY_COMMIT:
         return None
     if group is None or not (group.assignor == "consumer" or group.was_mixed):
         return None
-    kills = [
-        Event(at_ns=run.origin_ns + round(move.made_at_s * SECOND_NS))
+    if violation.time_ns is not None:
+        polled_ns = {violation.process: violation.time_ns}
+    else:
+        polls = _next_polls(evidence, place_of(violation)).items()
+        polled_ns = {member: p.at_ns for member, p in polls if violation.offset in p.offsets}
+    kills_ns = {
+        move.process: run.origin_ns + round(move.made_at_s * SECOND_NS)
         for move in group.moves
-        if move.kind == "crash" and move.process == violation.process and move.made_at_s is not None
-    ]
-    return first(between(kills, violation.time_ns, violation.time_ns + RESPONSE_NS))
+        if move.kind == "crash" and move.made_at_s is not None
+    }
+    return first(
+        Event(at_ns=killed_ns)
+        for member, killed_ns in kills_ns.items()
+        if member in polled_ns and 0 <= killed_ns - polled_ns[member] <= RESPONSE_NS
+    )
+
+
+class _NextPoll(NamedTuple):
+    """When a member last processed a record of a partition, and what one more poll can return."""
+
+    at_ns: int
+    offsets: range
+
+
+@once
+def _next_polls(evidence: RunEvidence, place: Place) -> dict[int | None, _NextPoll]:
+    is_own = (pc.field("topic") == place[0]) & (pc.field("partition") == place[1])
+    columns = ("process", "f", "topic", "partition", "offset", "time_ns")
+    is_processed = is_own & (pc.field("f") == "processed")
+    batches = read_rows(evidence.run.path, "history/event", columns, is_processed)
+    rows = sorted((row for each in batches for row in each.to_pylist()), key=itemgetter("time_ns"))
+    settings = client_settings(RunDir(evidence.run.path))
+    polls: dict[int | None, _NextPoll] = {}
+    for process, row in {row["process"]: row for row in rows}.items():
+        size = settings.get(process, {}).get("poll_records", _MAX_POLL_RECORDS)
+        polls[process] = _NextPoll(
+            row["time_ns"], range(row["offset"] + 1, row["offset"] + 1 + size)
+        )
+    return polls
+
+
+def position_was_invalidated(evidence: RunEvidence, violation: ViolationExample) -> Event | None:
+    """A Java member's poll threw this exception just after a leader change."""
+    if _INVALID_POSITION not in violation.detail.get("words", ""):
+        return None
+    changes = as_events(evidence.events.tested_leader_changes)
+    return first(shortly_before(changes, violation, _NEW_LEADER_NS))
