@@ -68,13 +68,6 @@ CLIENTS = (
             source="librdkafka issue 4849; KIP-98, EndTxnRequest",
             by="abort_transaction",
         ),
-        undecided(
-            "The transaction had timed out, but its commit failed with INVALID_TXN_STATE instead "
-            "of being fenced. Its records show the actual outcome.",
-            "timed-out-commit",
-            source="KIP-98, EndTxnRequest; Kafka protocol, error code 48",
-            given=SHARES_TXN_EPOCHS,
-        ),
         permitted(
             "The coordinator aborted a transaction that had timed out. With transaction version 2, "
             "it takes the commit for a retry, and responds with INVALID_TXN_STATE.",

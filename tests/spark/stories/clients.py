@@ -276,7 +276,7 @@ STORIES = (
     ),
     *(
         Story(
-            title=f"a commit that a deposed coordinator rejected {case} is {kind}",
+            title=f"a commit that a coordinator, deposed or not, rejected {case} is {kind}",
             why="KIP-890: only the current coordinator knows that the transaction has begun",
             ops=[txn("info", 1, 0), fatal(1, "INVALID_TXN_STATE: Broker: odd", op=0)],
             timeline={"clients": [ended(1, 0, timeout_s=20.0) | {"deposed_ns": [S // 2]} | facts]},
@@ -289,7 +289,9 @@ STORIES = (
         for case, kind, facts in (
             ("during the transaction", "deposed", {}),
             ("in a later transaction", "state", {"deposed_ns": [3 * S]}),
-            ("after its timeout", "timed-out-commit", {"txn_timeout_s": 0.5}),
+            ("as aborted in time", "state", {"deposed_ns": [], "aborted_ns": [S // 2]}),
+            ("as aborted late", "timed-out-commit", {"txn_timeout_s": 0.5, "aborted_ns": [S]}),
+            ("late without a log line", "state", {"txn_timeout_s": 0.5, "deposed_ns": []}),
             ("after its state was destroyed", "state", {"copy_taken_ns": 0}),
         )
     ),

@@ -88,6 +88,7 @@ def client_gave_up(
         "txn_timeout_s",
         "copy_taken_ns",
         "all_taken_ns",
+        "aborted_ns",
         "deposed_ns",
         *_SHIFTS,
         *_STALLS,
@@ -169,24 +170,25 @@ def _clock_skew_ns() -> Column:
     return F.coalesce(total, F.lit(0))
 
 
-def _was_deposed() -> Column:
-    """Return whether a deposed coordinator caused the error, with no state destroyed."""
+def _was_rejected(times_ns: str) -> Column:
+    """Return whether a coordinator logged such a rejection during the failed transaction."""
     begun_ns, seen_ns = F.col("time_ns") - F.col("open_ns"), F.col("time_ns") + _LOGGED_NS
-    is_intact = F.coalesce(F.col("copy_taken_ns") > F.col("time_ns"), F.lit(True))
-    return is_intact & F.exists("deposed_ns", lambda at_ns: at_ns.between(begun_ns, seen_ns))
+    return F.exists(times_ns, lambda at_ns: at_ns.between(begun_ns, seen_ns))
 
 
 def _kind() -> Column:
     error = F.col("error")
+    is_wrong_state = error == "INVALID_TXN_STATE"
+    is_intact = F.coalesce(F.col("copy_taken_ns") > F.col("time_ns"), F.lit(True))
     is_late = F.col("open_ns") + _clock_skew_ns() >= F.col("txn_timeout_s") * 1e9
     return (
         F.when(error.isin(*SEQUENCE), "sequence")
         .when(error.isin(*REFUSED), "refused")
-        .when((error == "INVALID_TXN_STATE") & ~F.col("committing"), "unbegun")
-        .when((error == "INVALID_TXN_STATE") & F.exists("held", _may_end_transaction), "late-end")
-        .when((error == "INVALID_TXN_STATE") & is_late, "timed-out-commit")
-        .when((error == "INVALID_TXN_STATE") & _was_deposed(), "deposed")
-        .when(error == "INVALID_TXN_STATE", "state")
+        .when(is_wrong_state & ~F.col("committing"), "unbegun")
+        .when(is_wrong_state & F.exists("held", _may_end_transaction), "late-end")
+        .when(is_wrong_state & is_late & _was_rejected("aborted_ns"), "timed-out-commit")
+        .when(is_wrong_state & is_intact & _was_rejected("deposed_ns"), "deposed")
+        .when(is_wrong_state, "state")
         .when(~error.isin(*FENCED), F.when(error.startswith("_"), "client-side").otherwise("fatal"))
         .when(F.coalesce(is_late, F.lit(False)), "timed-out")
         .when(F.exists("held", _may_fence), "late")

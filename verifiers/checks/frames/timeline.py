@@ -198,6 +198,7 @@ _declare(
     "truncated one replica, and all replicas, of the transaction log. The arrays are the "
     "intervals in which a node's clock was shifted, and by how much either way; then those in "
     "which a broker was silent. `deposed_ns` is when a coordinator that another had replaced "
-    "rejected the client's EndTxn request.",
+    "rejected the client's EndTxn request, and `aborted_ns` when one that had aborted the "
+    "transaction did.",
     why_empty=absences.of_clients,
 )

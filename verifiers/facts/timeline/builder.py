@@ -17,10 +17,10 @@ from harness.journals.run_dir import RunDir
 from harness.journals.topic_settings import TOPIC_SETTINGS
 from harness.journals.verdict_sections import TimelineSection
 from verifiers.facts.brokers.deadlocks import read_deadlocks
-from verifiers.facts.brokers.deposed_coordinators import deposed_rejections
 from verifiers.facts.brokers.failures import broker_failures
 from verifiers.facts.brokers.leaderless import leaderless_quorums
 from verifiers.facts.brokers.log_entries import NodeLogs, read_node_logs
+from verifiers.facts.brokers.rejected_commits import rejected_commits
 from verifiers.facts.replicas.copied import Replica, epoch_starts
 from verifiers.facts.timeline.elections import read_elections
 from verifiers.facts.timeline.explanations import clients_of, explanations
@@ -115,6 +115,7 @@ SCHEMAS = {
         killed=BOOL, ended_ns=LONG, copy_taken_ns=LONG, all_taken_ns=LONG,
         shift_begins_ns=ArrayType(LONG), shift_ends_ns=ArrayType(LONG), shifts_ns=ArrayType(LONG),
         stall_begins_ns=ArrayType(LONG), stall_ends_ns=ArrayType(LONG), deposed_ns=ArrayType(LONG),
+        aborted_ns=ArrayType(LONG),
     ),
 }  # fmt: skip
 
@@ -185,7 +186,7 @@ def _rows(
     producers, processes = acks_all_processes(run.path), clients_of(run.path)
     bound_s, load_ns, faults = run.info.available_within_s, run.info.load_ns, run.decided_faults
     spans = demands(faults, run.info.cluster, run.contract, load_ns) if bound_s and load_ns else []
-    deposed_ns = deposed_rejections(run, logs)
+    rejected = rejected_commits(run, logs)
     return {
         "watermarks": list(map(asdict, high_watermarks(timeline))) if is_monotone else [],
         "ceilings": ceilings(timeline, starts) if is_monotone else [],
@@ -205,10 +206,7 @@ def _rows(
         ],
         "group_ends": list(_group_ends(run.group)) if run.group else [],
         "clients": [
-            asdict(client)
-            | _shifts(timeline)
-            | stalls(faults)
-            | {"deposed_ns": deposed_ns.get(client.process, [])}
+            asdict(client) | _shifts(timeline) | stalls(faults) | rejected.get(client.process, {})
             for client in read_clients(run.path)
         ],
         "explanations": list(explanations(faults, processes, _holders(timeline, run))),

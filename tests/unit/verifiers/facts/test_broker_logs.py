@@ -28,11 +28,11 @@ from tests.node_logs import (
 )
 from tests.parsed import parse_faults
 from tests.spark.run_events import Fault, ns
-from verifiers.facts.brokers.deposed_coordinators import deposed_rejections
 from verifiers.facts.brokers.exceptions import broker_exceptions
 from verifiers.facts.brokers.failures import broker_failures
 from verifiers.facts.brokers.leaderless import leaderless_quorums
 from verifiers.facts.brokers.log_entries import read_node_logs
+from verifiers.facts.brokers.rejected_commits import rejected_commits
 from verifiers.facts.causes.window import CauseWindow
 from verifiers.facts.timeline.clock import BrokerClock
 from verifiers.facts.timeline.metadata_log import MetadataLog, VoterSet
@@ -279,4 +279,4 @@ def test_a_rejection_between_an_election_and_the_resignation_is_that_of_a_depose
     own = sorted([(at_s, REJECTED.format(name)), (22, RESIGNED.format(partition))])
     run, logs = read(tmp_path, {1: [(20, ELECTED.format(0)), (20, ELECTED.format(1))], 2: own})
 
-    assert len(deposed_rejections(run, logs).get(7, ())) == count
+    assert len(rejected_commits(run, logs).get(7, {}).get("deposed_ns", ())) == count

@@ -81,16 +81,3 @@ def test_a_late_end_txn_must_be_fenced_once_the_feature_is_raised(
     findings = evaluate_findings(run, one_violation("client-gave-up", "late-end", at_ns=at_ns))
 
     assert findings["client-gave-up"].permitted is is_permitted
-
-
-@pytest.mark.parametrize(("at_ns", "is_version_2"), [(350, False), (510, True)])
-def test_only_transaction_version_2_explains_a_wrong_state_after_the_timeout(
-    tmp_path, at_ns, is_version_2
-):
-    run = upgraded_run(tmp_path, "3.9.1", "4.4.0", power_losses=[50], finalized=True)
-    run = replace(run, info=replace(run.info, client="java:4.3.1"))
-    violation = one_violation("client-gave-up", "timed-out-commit", at_ns=at_ns)
-
-    finding = evaluate_findings(run, violation)["client-gave-up"]
-
-    assert (finding.permitted, finding.undecided) == (is_version_2, not is_version_2)

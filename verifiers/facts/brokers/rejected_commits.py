@@ -1,4 +1,4 @@
-"""The EndTxn requests that a transaction coordinator rejected after another had replaced it."""
+"""The EndTxn requests that a transaction coordinator rejected with INVALID_TXN_STATE."""
 
 import re
 from collections import defaultdict
@@ -16,23 +16,34 @@ from verifiers.facts.brokers.log_entries import (
 from verifiers.run_folder.folder import RunInput
 
 _ROLE = re.compile(rf"(Elected|Resigned){TXN_COORDINATOR}(\d+) at epoch (?:Some\()?(\d+)")
-_REJECTION = re.compile(rf"TransactionalId: (\S+)'s state is \w+{INVALID_END_TXN}")
+_REJECTION = re.compile(rf"TransactionalId: (\S+)'s state is (\w+){INVALID_END_TXN}")
 
 
-def deposed_rejections(run: RunInput, logs: NodeLogs) -> dict[int, list[int]]:
-    """Return, by client process, the latest possible time of each such rejection."""
-    times_ns = defaultdict[str, list[int]](list)
-    for name, entry in _rejections(logs):
-        times_ns[name].append(entry.to_ns)
-    clients = client_settings(RunDir(run.path)) if times_ns else {}
+def rejected_commits(run: RunInput, logs: NodeLogs) -> dict[int, dict[str, list[int]]]:
+    """Return two columns of the `clients` frame by process, with the latest possible times."""
+    aborted = [
+        (rejection[1], entry)
+        for entry in logs.entries
+        if (rejection := _REJECTION.search(entry.message)) and "ABORT" in rejection[2].upper()
+    ]
+    columns = {"aborted_ns": aborted, "deposed_ns": list(_by_deposed(logs))}
+    clients = client_settings(RunDir(run.path)) if any(columns.values()) else {}
     return {
-        process: times_ns[transactional_id_in_run(own_id, settings.get("run_id", ""))]
+        process: {
+            column: [entry.to_ns for name, entry in rejections if name == own_id]
+            for column, rejections in columns.items()
+        }
         for process, settings in clients.items()
-        if (own_id := settings.get("transactional_id"))
+        if "transactional_id" in settings
+        if (
+            own_id := transactional_id_in_run(
+                settings["transactional_id"], settings.get("run_id", "")
+            )
+        )
     }
 
 
-def _rejections(logs: NodeLogs) -> Iterator[tuple[str, LogEntry]]:
+def _by_deposed(logs: NodeLogs) -> Iterator[tuple[str, LogEntry]]:
     roles = [(entry, role) for entry in logs.entries if (role := _ROLE.search(entry.message))]
     elected = {role.group(2, 3): entry for entry, role in roles if role[1] == "Elected"}
     partitions = 1 + max((int(partition) for partition, _ in elected), default=0)
