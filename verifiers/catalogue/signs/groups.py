@@ -5,7 +5,7 @@ import re
 from bisect import bisect_right
 from itertools import pairwise
 from operator import itemgetter
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 import pyarrow.compute as pc
 
@@ -127,6 +127,15 @@ def fetched_while_revoked(evidence: RunEvidence, violation: ViolationExample) ->
     )
 
 
+def _events_in(evidence: RunEvidence, place: Place, *kinds: str) -> list[dict[str, Any]]:
+    """Return the clients' events of these kinds in a partition, in time order."""
+    is_own = (pc.field("topic") == place[0]) & (pc.field("partition") == place[1])
+    columns = ("process", "f", "topic", "partition", "offset", "time_ns", "detail")
+    is_wanted = is_own & pc.field("f").isin(kinds)
+    batches = read_rows(evidence.run.path, "history/event", columns, is_wanted)
+    return sorted((row for each in batches for row in each.to_pylist()), key=itemgetter("time_ns"))
+
+
 class _EarlyMove(NamedTuple):
     """`committed` is the lowest offset that the member committed after its first poll."""
 
@@ -138,10 +147,7 @@ class _EarlyMove(NamedTuple):
 
 @once
 def _early_moves(evidence: RunEvidence, place: Place) -> list[_EarlyMove]:
-    is_own = (pc.field("topic") == place[0]) & (pc.field("partition") == place[1])
-    columns = ("process", "f", "topic", "partition", "offset", "time_ns", "detail")
-    batches = read_rows(evidence.run.path, "history/event", columns, is_own)
-    rows = sorted((row for each in batches for row in each.to_pylist()), key=itemgetter("time_ns"))
+    rows = _events_in(evidence, place, "committed", "rebalance")
     commits = [row for row in rows if row["f"] == "committed"]
     rebalances = by_key((row for row in rows if row["f"] == "rebalance"), itemgetter("process"))
 
@@ -241,11 +247,7 @@ class _NextPoll(NamedTuple):
 
 @once
 def _next_polls(evidence: RunEvidence, place: Place) -> dict[int | None, _NextPoll]:
-    is_own = (pc.field("topic") == place[0]) & (pc.field("partition") == place[1])
-    columns = ("process", "f", "topic", "partition", "offset", "time_ns")
-    is_processed = is_own & (pc.field("f") == "processed")
-    batches = read_rows(evidence.run.path, "history/event", columns, is_processed)
-    rows = sorted((row for each in batches for row in each.to_pylist()), key=itemgetter("time_ns"))
+    rows = _events_in(evidence, place, "processed")
     settings = client_settings(RunDir(evidence.run.path))
     polls: dict[int | None, _NextPoll] = {}
     for process, row in {row["process"]: row for row in rows}.items():

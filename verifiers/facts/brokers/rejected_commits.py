@@ -28,18 +28,17 @@ def rejected_commits(run: RunInput, logs: NodeLogs) -> dict[int, dict[str, list[
     ]
     columns = {"aborted_ns": aborted, "deposed_ns": list(_by_deposed(logs))}
     clients = client_settings(RunDir(run.path)) if any(columns.values()) else {}
+    ids = {
+        process: transactional_id_in_run(name, settings.get("run_id", ""))
+        for process, settings in clients.items()
+        if (name := settings.get("transactional_id"))
+    }
     return {
         process: {
             column: [entry.to_ns for name, entry in rejections if name == own_id]
             for column, rejections in columns.items()
         }
-        for process, settings in clients.items()
-        if "transactional_id" in settings
-        if (
-            own_id := transactional_id_in_run(
-                settings["transactional_id"], settings.get("run_id", "")
-            )
-        )
+        for process, own_id in ids.items()
     }
 
 
