@@ -4,7 +4,7 @@ from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
 from verifiers.checks.details import columns
-from verifiers.facts.causes.matching import seen
+from verifiers.facts.causes.matching import seen, written
 from verifiers.facts.history.recorded import History, with_ends
 from verifiers.facts.history.removals import in_topics
 from verifiers.facts.scanning.block_digests import BLOCK_BITS
@@ -140,8 +140,16 @@ def _skipping_records(turns: DataFrame, log: DataFrame) -> DataFrame:
 
 
 def jump_span() -> Column:
-    """Return the span of a `turns` row. A consumer can come across a lost record at any time."""
-    return seen(F.when(F.col("kind").isNull(), F.col("prev_ns")))
+    """Return the span of a `turns` row.
+
+    A consumer can come across a lost record at any time. A gap next to one may even have been read
+    before the loss: it held a marker, whose offset a record has reused since.
+    """
+    return (
+        F.when(F.col("kind").isNull(), seen("prev_ns"))
+        .when(F.col("skipped") > 0, written(None, "time_ns"))
+        .otherwise(seen(None))
+    )
 
 
 def poll_details() -> dict[str, Column]:

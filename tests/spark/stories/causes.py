@@ -124,6 +124,21 @@ def other_losses():
         "a skip before an unclean election is not due to it", "poll-skip", FORBIDDEN, skip,
         journals(leaders=unclean(190, 230)), UNCLEAN_ON,
     )  # fmt: skip
+    # Offset 1 held a marker. The record at offset 2 is lost, and a new one takes offset 1.
+    before = [*sent(0, 2), at(203, given(9, 0, 0))]
+    after = [at(240, ok(2, 0, 1)), at(900, final(Rec(1, 0, 0), Rec(2, 0, 1)))]
+    for anomaly, polls in (
+        ("poll-skip", [at(205, given(9, 1, 2))]),
+        ("int-poll-skip", [at(205, given(8, 0, 0, 2))]),
+    ):
+        for name, ruling, left_s in (
+            ("in the log that it truncated", permitted("unclean-election"), 190),
+            ("while its leader was in sync", FORBIDDEN, 220),
+        ):
+            yield case(
+                f"{anomaly} before an unclean election, {name}", anomaly, ruling,
+                [*before, *polls, *after], journals(leaders=unclean(left_s, 230)), UNCLEAN_ON,
+            )  # fmt: skip
     yield case(
         "without the leaders, a skip may be due to an unclean election", "poll-skip",
         LEADERS_UNKNOWN, skip, {}, UNCLEAN_ON,

@@ -118,6 +118,14 @@ STORIES = (
          files=policy(9, "latest"),
          finds=[row("wrong-offset-reset", "in-range", offset=3, process=9, at_s=4, position="1")]),
     *(
+        Story(title=f"a consumer passes an offset whose record is sent {when}", why=RESET,
+              topic=expiring(5), ends=read_from(3, 3), files=policy(9, "error"), finds=None,
+              ops=[ok(1, 0, 0), ok(1, 2, 2), at(sent_s, ok(2, 0, 1)),
+                   at(3, poll(9, 0, Rec(1, 0, 0))), at(4, poll(9, 1, Rec(1, 2, 2)))],
+              rulings={"poll-skip": [], "wrong-offset-reset": ruling})
+        for when, sent_s, ruling in (("later", 20, []), ("before", 1, [("forbidden", "")]))
+    ),
+    *(
         Story(title=f"without a final read, a consumer jumps over {what} records", why=RESET,
               topic=expiring(5), ends=[], files=policy(9, "earliest"), finds=None,
               ops=[*(ok(1, n, n) for n in range(HIGH)), *jump(0, 4, at_s)],

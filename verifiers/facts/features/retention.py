@@ -222,8 +222,10 @@ def _resets(
     origins = justified.where(F.col("source") == "origin").select(
         *jump, F.col("is_justified").alias("fell_off")
     )
+    # A record that was sent after the jump has reused the offset of a truncated marker.
+    is_skipped = (F.col("offset") >= F.col("due")) & (F.coalesce("age_ns", F.lit(0)) >= 0)
     resets = (
-        justified.where((F.col("source") == "landing") & (F.col("offset") >= F.col("due")))
+        justified.where((F.col("source") == "landing") & is_skipped)
         .join(origins, jump)
         .join(
             F.broadcast(frame_of(spark, policies, _POLICY_SCHEMA)),
