@@ -22,7 +22,8 @@ def isr_not_whole(recoveries: DataFrame) -> DataFrame:
     One row per replica outside the ISR, leaderless partition and unregistered broker. time_ns is
     the end of the wait, `bound_s` its limit, and `missing` the broker. A replica's kind is
     `caught-up` if the files on both disks show that it had matched its leader for more than 30 s
-    (`caught_up_s`), `truncating` if its broker's log shows a truncation loop, otherwise `behind`.
+    since it was last in the ISR (`caught_up_s`), `truncating` if its broker's log shows a
+    truncation loop, otherwise `behind`.
 
     Source: Kafka documentation, replication design.
     """

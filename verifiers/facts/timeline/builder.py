@@ -238,7 +238,7 @@ def _rows_of_cluster(timeline: Timeline, run: RunInput) -> dict[str, Sequence[Ma
         coordinators, transactional_ids = read_transactions(run, timeline.clock)
         looping = looping_replicas(broker_logs(RunDir(run.path)), timeline.clock, run.info.recovery)
         return {
-            "recoveries": recoveries(run.info.recovery, timeline.samples, looping),
+            "recoveries": recoveries(run.info.recovery, timeline.samples, looping, timeline.states),
             "processes": read_processes(run, timeline.clock),
             "refusals": read_refusals(run),
             "elections": read_elections(run.path / "cluster", timeline),

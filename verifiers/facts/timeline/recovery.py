@@ -1,6 +1,6 @@
 """Whether the cluster recovered within its bound after the last fault was healed."""
 
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from operator import attrgetter
 from typing import Any
 
@@ -8,10 +8,12 @@ from harness.core.grouping import by_key
 from harness.journals.run_info import RecoveryInfo
 from harness.journals.samples import ReplicaSample, Sample, samples_of
 from harness.journals.verdict_sections import RecoveryEntry
+from verifiers.facts.timeline.partition_states import CommittedState
 from verifiers.facts.timeline.truncation_loops import Replica
 from verifiers.run_folder.folder import TopicPartition
 
 _Row = dict[str, Any]
+_States = Mapping[TopicPartition, Sequence[CommittedState]]
 CAUGHT_UP_S = 30.0
 """How long a replica outside the ISR must keep up with its leader to count as caught up: the
 default of replica.lag.time.max.ms."""
@@ -21,6 +23,7 @@ def recoveries(
     recovery: RecoveryInfo | None,
     samples: Sequence[Sample],
     looping: Collection[Replica] = (),
+    states: _States | None = None,
 ) -> list[_Row]:
     """Return the rows of the `recoveries` frame."""
     if recovery is None:
@@ -35,7 +38,8 @@ def recoveries(
     rows: list[_Row] = [{"topic": "", "kind": None, **times}]
     if not recovery.whole:
         span = (times["from_ns"], times["to_ns"])
-        rows += [{**row, **times} for row in _missing(recovery, samples, span, looping)]
+        missing = _missing(recovery, samples, span, looping, states or {})
+        rows += [{**row, **times} for row in missing]
     return rows
 
 
@@ -56,6 +60,7 @@ def _missing(
     samples: Sequence[Sample],
     span: tuple[int, int],
     looping: Collection[Replica],
+    states: _States,
 ) -> Iterator[_Row]:
     unregistered, left_down = recovery.unregistered, recovery.left_down
     listed: set[int] = set()
@@ -67,20 +72,31 @@ def _missing(
             continue
         for node in sorted(set(state.replicas) - set(state.isr) - left_down):
             listed.add(node)
-            since_ns = _caught_up_since(
-                samples, (state.topic, state.partition), state.leader, node, span
-            )
+            tp = state.topic, state.partition
+            outside = _outside_isr(states.get(tp, ()), node, span)
+            since_ns = _caught_up_since(samples, tp, state.leader, node, outside)
             caught_up_ns = None if since_ns is None else span[1] - since_ns
             kind = "behind"
             if node in unregistered:
                 kind = "unregistered"
             elif caught_up_ns is not None and caught_up_ns >= CAUGHT_UP_S * 1e9:
                 kind = "caught-up"
-            elif (state.topic, state.partition, node) in looping:
+            elif (*tp, node) in looping:
                 kind = "truncating"
             yield {**place, **known, "missing": node, "kind": kind, "caught_up_ns": caught_up_ns}
     for node in sorted(unregistered - listed):
         yield {"topic": "", "missing": node, "kind": "unregistered"}
+
+
+def _outside_isr(
+    states: Sequence[CommittedState], node: int, span: tuple[int, int]
+) -> tuple[int, int]:
+    """Return the part of a span since the replica was last in the ISR.
+
+    A follower that trails its leader can rejoin the ISR, and be removed again, many times.
+    """
+    in_sync_ns = (each.to_ns for each in states if node in each.isr and each.from_ns <= span[1])
+    return max([span[0], *in_sync_ns]), span[1]
 
 
 def _caught_up_since(

@@ -77,6 +77,24 @@ def test_a_replica_has_caught_up_if_it_holds_all_for_30_s(first_s: float, kind: 
     assert row["caught_up_ns"] == (120 - first_s) * S
 
 
+@pytest.mark.parametrize(
+    ("isr", "at_s", "kind"),
+    [
+        pytest.param((1, 2, 3), 100, "behind", id="rejoined 20 s ago"),
+        pytest.param((1, 2, 3), 70, "caught-up", id="rejoined 50 s ago"),
+        pytest.param((1, 2, 3), 125, "caught-up", id="rejoined after the wait"),
+        pytest.param((1, 2), 100, "caught-up", id="another replica rejoined"),
+    ],
+)
+def test_only_the_time_since_a_replica_was_last_in_the_isr_counts(isr, at_s, kind):
+    samples = [line for second in range(5, 120, 5) for line in told(second, b1=100, b3=100)]
+    states = {("orders", 0): [Mock(isr=isr, from_ns=at_s * S, to_ns=(at_s + 1) * S)]}
+
+    rows = recoveries(meta(SHORT), SAMPLES.parse(samples), states=states)
+
+    assert found(rows) == [("orders", 0, kind, 3)]
+
+
 def test_a_replica_that_falls_behind_again_has_not_caught_up() -> None:
     samples = [*told(10, b1=100, b3=100), *told(20, b1=100, b3=100), *told(110, b1=200, b3=99)]
 
