@@ -24,7 +24,10 @@ CURRENT_DEFECTS = (
         of_protocol=True,
         link=KIPS,
         advice="Do not rely on eligible leader replicas (KIP-966) if all replicas stop uncleanly.",
-        signs=destroyed_data.spread_loss(destroyed_data.of_last_known_leader, "last-known"),
+        signs={
+            **destroyed_data.spread_loss(destroyed_data.of_last_known_leader, "last-known"),
+            "client-gave-up(sequence)": producers.last_known_leader_saw_a_gap,
+        },
     ),
     Defect(
         id="KAFKA-20734",
@@ -278,7 +281,11 @@ CURRENT_DEFECTS = (
         versions=Versions(since="3.3"),
         advice="No workaround is known. It needs a leader whose metadata lags, so avoid overload.",
         signs=dict.fromkeys(
-            ("unsafe-high-watermark(past-isr)", "incomplete-replica(joined)"),
+            (
+                "unsafe-high-watermark(past-isr)",
+                "incomplete-replica(joined)",
+                "incomplete-replica(elr)",
+            ),
             replication.expansion_was_forgotten,
         ),
     ),

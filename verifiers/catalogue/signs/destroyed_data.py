@@ -105,6 +105,18 @@ def spread_loss(cuts_of: Cuts, kind: str) -> dict[str, Sign]:
             if at_ns <= seen_ns and cut.to <= (violation.offset or 0) < was <= (cut.end or was)
         )
 
+    def earlier_offset_was_removed(
+        evidence: RunEvidence, violation: ViolationExample
+    ) -> Event | None:
+        """It is the offset of a record's first copy, or that from which a consumer went back."""
+        offset = number(violation, "after_offset") or violation.offset or 0
+        sent_ns = number(violation, "invoke_ns") or 0
+        return first(
+            Event(at_ns=at_ns)
+            for at_ns, cut in cuts_of(evidence, place_of(violation))
+            if sent_ns <= at_ns <= (violation.time_ns or 0) and cut.to <= offset < (cut.end or 0)
+        )
+
     def outcome_was_removed(evidence: RunEvidence, violation: ViolationExample) -> Event | None:
         return first(_removed_outcomes(evidence, violation, cuts_of))
 
@@ -122,6 +134,7 @@ def spread_loss(cuts_of: Cuts, kind: str) -> dict[str, Sign]:
     return {
         **dict.fromkeys((f"lost-write({kind})", f"torn-transaction({kind})"), either_was_removed),
         **dict.fromkeys((*traces, "replica-divergence(partly-destroyed)"), record_was_removed),
+        **dict.fromkeys(("duplicate(moved)", "nonmonotonic-poll"), earlier_offset_was_removed),
         "hw-regression": watermark_fell,
         **dict.fromkeys(outcomes, outcome_was_removed),
         **dict.fromkeys(commits, commit_was_removed),

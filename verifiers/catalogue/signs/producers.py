@@ -26,7 +26,7 @@ from verifiers.catalogue.evidence import (
 )
 from verifiers.catalogue.history import failed_sends, transaction_of
 from verifiers.catalogue.logs import logged, logged_about
-from verifiers.catalogue.signs.destroyed_data import destroyed_copies
+from verifiers.catalogue.signs.destroyed_data import destroyed_copies, of_last_known_leader
 from verifiers.facts.causes.window import states_during
 
 _OUT_OF_ORDER = "OutOfOrderSequenceException"
@@ -68,6 +68,11 @@ def _is_retry(rejection: Event) -> bool:
     """Return whether the log already had the rejected batch."""
     sequences = _END_SEQUENCE.search(rejection.text)
     return sequences is not None and int(sequences[1]) <= int(sequences[2])
+
+
+def _is_gap(rejection: Event) -> bool:
+    """Return whether the log lacked batches before the rejected one."""
+    return _END_SEQUENCE.search(rejection.text) is not None and not _is_retry(rejection)
 
 
 def _is_intact(evidence: RunEvidence, place: Place, until_ns: int) -> bool:
@@ -114,7 +119,19 @@ def deposed_leader_saw_a_gap(evidence: RunEvidence, violation: ViolationExample)
     return first(
         line
         for place, line in _fatal_rejections(evidence, violation)
-        if _END_SEQUENCE.search(line.text) and not _is_retry(line) and was_deposed(place, line)
+        if _is_gap(line) and was_deposed(place, line)
+    )
+
+
+def last_known_leader_saw_a_gap(evidence: RunEvidence, violation: ViolationExample) -> Event | None:
+    """The last known leader rejected a batch while its log ended within what a fault removed."""
+    return first(
+        line
+        for place, line in _fatal_rejections(evidence, violation)
+        if _is_gap(line) and (end := _LOG_END.search(line.text))
+        for at_ns, cut in of_last_known_leader(evidence, place)
+        if at_ns <= line.at_ns and line.node == cut.broker
+        if cut.to <= int(end[1]) < (cut.end or 0)
     )
 
 
