@@ -36,7 +36,7 @@ from harness.configuration.stated_contract import (
 from harness.core.app import APP_WORKLOAD
 from harness.core.client_library import ClientLibrary
 from harness.core.cluster import ClusterSpec
-from harness.core.cluster_needs import cluster_to_start, with_broker_defaults
+from harness.core.cluster_needs import cluster_for_workload, cluster_to_start, with_broker_defaults
 from harness.core.contract import Contract
 from harness.core.distribution import read_distribution
 from harness.core.errors import UsageError
@@ -172,7 +172,9 @@ def _configure(name: str, overrides: Overrides) -> Scenario:
         cluster = _with_broker_config(cluster, scenario, workload, schedule)
     if cluster.bootstrap is not None:
         _reject_container_only(schedule, has_user_targets=overrides.targets is not None)
-    schedule = with_supported_faults(schedule, cluster, is_requested=overrides.faults is not None)
+    schedule = with_supported_faults(
+        schedule, cluster_for_workload(cluster, workload), is_requested=overrides.faults is not None
+    )
     contract = contract.kept_by(cluster.kafka)
     contract.check_producer()
     if isinstance(workload, Demanding):

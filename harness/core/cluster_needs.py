@@ -10,6 +10,7 @@ from harness.core.fault import fault_traits
 from harness.core.fault_hooks import fault_hooks
 from harness.core.scenario import Scenario
 from harness.core.schedule import scheduled_faults
+from harness.core.workload import Workload
 from harness.core.workload_hooks import workload_hooks
 
 
@@ -27,11 +28,17 @@ def cluster_to_start(scenario: Scenario) -> ClusterSpec:
         cluster = replace(cluster, app_hosts=tuple(filter(None, hosts)))
     if not cluster.is_ours:
         return cluster
-    of_faults = (fault_hooks(fault).adapt_cluster for fault in scheduled_faults(scenario.schedule))
-    for adapt in (workload_hooks(scenario.workload).adapt_cluster, *of_faults):
-        if adapt is not None:
+    cluster = cluster_for_workload(cluster, scenario.workload)
+    for fault in scheduled_faults(scenario.schedule):
+        if adapt := fault_hooks(fault).adapt_cluster:
             cluster = adapt(cluster)
     return cluster
+
+
+def cluster_for_workload(cluster: ClusterSpec, workload: Workload) -> ClusterSpec:
+    """Return the cluster after the workload's `adapt_cluster`: the one that faults must support."""
+    adapt = workload_hooks(workload).adapt_cluster
+    return adapt(cluster) if adapt and cluster.is_ours else cluster
 
 
 def with_broker_defaults(cluster: ClusterSpec, defaults: Mapping[str, str]) -> ClusterSpec:

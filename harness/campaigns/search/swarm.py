@@ -15,6 +15,7 @@ from faults.failpoints.catalog import built_in_failpoints
 from faults.gc_pause import GcPause
 from faults.support.request_selection import busy_apis
 from harness.configuration.descriptions import call, parse_fault
+from harness.core.cluster_needs import cluster_for_workload
 from harness.core.fault import FAULTS, Fault, describe, fault_traits, unmet_requirement
 from harness.core.fault_hooks import fault_hooks
 from harness.core.rotation import cycled
@@ -196,7 +197,8 @@ class Swarm:
         """Return whether a fault is built in, and the run's cluster and this machine support it."""
         if not _is_built_in(text) or _name_in(text) in self.impossible:
             return False
-        fault, cluster = parse_fault(text), self.scenario.cluster
+        fault = parse_fault(text)
+        cluster = cluster_for_workload(self.scenario.cluster, self.scenario.workload)
         if fault_traits(fault).reads_requests and has_client_tls(cluster):
             return False
         needs = _checks_for(fault, self.scenario)

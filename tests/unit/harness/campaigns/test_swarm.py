@@ -5,6 +5,7 @@ from collections import Counter
 from dataclasses import replace
 from functools import cache
 from itertools import chain, islice, pairwise, product
+from random import Random
 from types import SimpleNamespace
 
 import pytest
@@ -14,7 +15,7 @@ from harness.campaigns.search.campaign import Search
 from harness.campaigns.search.run_choice import NextRun
 from harness.campaigns.search.sampled_settings import sample_flags
 from harness.campaigns.search.steering import FULL_SPEED, OPENINGS, RECIPES
-from harness.campaigns.search.swarm import DELAYS, DESTRUCTIVE, FAMILIES, ISOLATIONS
+from harness.campaigns.search.swarm import DELAYS, DESTRUCTIVE, FAMILIES, ISOLATIONS, Swarm
 from harness.campaigns.shared.accepted_findings import AcceptedFindings
 from harness.campaigns.shared.scenario_result import ScenarioResult
 from harness.campaigns.shared.shard import WHOLE
@@ -134,6 +135,14 @@ def test_faults_that_the_machine_or_the_cluster_lacks_are_left_out():
         traits = [fault_traits(fault) for fault in scheduled_faults(scenario.schedule)]
         assert not cluster_to_start(scenario).disk_mib
         assert not any(t.hits_code or t.clock_shift_s or t.reads_requests for t in traits)
+
+
+@pytest.mark.parametrize(("tiered", "is_possible"), [("on", False), ("off", True)])
+def test_a_fault_that_the_workloads_cluster_lacks_is_left_out(tiered, is_possible):
+    scenario = scenario_of({"scenario": "search", "workload": "retention", "tiered": tiered})
+    swarm = Swarm(scenario=scenario, random=Random(1), stream="1", index=0, uses={})
+
+    assert swarm.can_inject("log_dir_move") == is_possible
 
 
 def test_all_brokers_are_never_shut_down_at_once():

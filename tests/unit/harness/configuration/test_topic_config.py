@@ -75,6 +75,7 @@ def test_a_retention_that_the_run_cannot_reach_suits_any_workload(workload):
         (["local.retention.ms=9000"], {"workload": "retention", "tiered": "on"}, "must not exceed"),
         ([], {"workload": "retention", "tiered": "on", "kafka": "3.5.2"}, "no tiered storage"),
         ([], {"workload": "retention", "tiered": "on", "image": "mine"}, "leave out --image"),
+        ([], {"workload": "retention", "tiered": "on", "faults": "log_dir_move"}, "leave one out"),
         ([], {"workload": "compacted", "kafka": "0.10.2.2"}, "0.11 or later"),
         ([], {"workload": "compacted", "acks": "0"}, "needs the offset"),
     ],
