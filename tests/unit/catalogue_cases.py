@@ -116,6 +116,12 @@ def other_rejections(ending):
     ]
 
 
+def unanswered(sequence, ago_ms):
+    """Return a fatal error whose text names an earlier request without a response."""
+    earlier = f"MsgPossiblyPersisted, base seq {sequence}..{sequence}, base msgid 8, {ago_ms}ms ago"
+    return one(at_s=82, words=f"{WORDS}, last partition error _TRANSPORT (actions {earlier})")
+
+
 WORDS = "ProduceRequest for orders [1] with 3 message(s) failed (PID{Id:5,Epoch:6}, base seq 7, 0 r"
 FATAL = Case("client-gave-up(sequence)", one(words=WORDS))
 STALE, BEHIND = "3 (earliest seen sequence)", "9 (current end sequence number)"
@@ -208,6 +214,11 @@ PRODUCER_CASES = [
              others={REUSED.anomaly: REUSED.violations}),
      [{"violations": one(12, after_offset=9, skipped=2)}, {"failed": ()},
       {"violations": one(12, after_offset=10, skipped=1)}]),
+    ("finding-10",
+     replace(REUSED, anomaly=FATAL.anomaly, violations=unanswered(7, 2300), batches=(),
+             logged=rejection(BEHIND, at_s=81.9)),
+     [{"violations": unanswered(6, 2300)}, {"violations": unanswered(70, 2300)},
+      {"violations": unanswered(7, 500)}, {"violations": unanswered(7, 9000)}, {"failed": ()}]),
     ("finding-10",
      replace(REUSED, anomaly=FATAL.anomaly, violations=one(at_s=82, words=WORDS),
              batches=(batch(8), batch(9, producer=6, at_s=5), batch(10, at_s=81.6, is_control=True),

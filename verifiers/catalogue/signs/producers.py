@@ -35,6 +35,9 @@ _FATAL_BATCH = re.compile(
     r"PID\{Id:(?P<producer>\d+),Epoch:\d+\}, base seq (?P<sequence>\d+)"
 )
 """How librdkafka describes the batch that caused a fatal error."""
+_UNANSWERED = re.compile(
+    r"base seq (\d+), .*MsgPossiblyPersisted, base seq \1\.\..*? (?P<ago_ms>\d+)ms ago"
+)
 _PRODUCER = re.compile(r"producer(?:Id)?[ =](\d+)")
 _LOG_END = re.compile(r"at offset (\d+) in")
 _END_SEQUENCE = re.compile(
@@ -269,7 +272,8 @@ def sequence_was_reused(evidence: RunEvidence, violation: ViolationExample) -> E
     """The acknowledged offset holds a batch of an earlier transaction, whose send was purged."""
     place = place_of(violation)
     log = leader_log(evidence, place)
-    return _purge_of(evidence, violation, place, log.batch_at(violation.offset)) if log else None
+    batch = log.batch_at(violation.offset) if log else None
+    return _purge_of(evidence, violation, place, written_ns(evidence, batch))
 
 
 def reused_sequence_was_rejected(
@@ -279,26 +283,38 @@ def reused_sequence_was_rejected(
     for place, line in _fatal_rejections(evidence, violation):
         log = leader_log(evidence, place)
         producer, end = _PRODUCER.search(line.text), _LOG_END.search(line.text)
-        if log and producer and end and _is_retry(line):
-            batch = log.last_data_batch(int(producer[1]), before=int(end[1]))
-            if _purge_of(evidence, violation, place, batch):
+        if producer and end and _is_retry(line):
+            batch = log.last_data_batch(int(producer[1]), before=int(end[1])) if log else None
+            sent_ns = written_ns(evidence, batch) if batch else _unanswered_ns(violation)
+            if _purge_of(evidence, violation, place, sent_ns):
                 return line
     return None
 
 
+def _unanswered_ns(violation: ViolationExample) -> int | None:
+    """Return when an earlier request with the fatal sequence number failed, by the error's text.
+
+    That is the only trace of its batch once retention has deleted it.
+    """
+    earlier = _UNANSWERED.search(violation.detail.get("words", ""))
+    if earlier is None or violation.time_ns is None:
+        return None
+    return violation.time_ns - int(earlier["ago_ms"]) * 1_000_000
+
+
 def _purge_of(
-    evidence: RunEvidence, violation: ViolationExample, place: Place, batch: Batch | None
+    evidence: RunEvidence, violation: ViolationExample, place: Place, sent_ns: int | None
 ) -> Event | None:
-    """Return the send of a batch, if it was purged before the violation's transaction began."""
-    txn, created_ns = transaction_of(evidence, violation), written_ns(evidence, batch)
-    if txn is None or created_ns is None or created_ns >= txn.from_ns:
+    """Return a send in flight at a time, if it was purged before the violation's transaction."""
+    txn = transaction_of(evidence, violation)
+    if txn is None or sent_ns is None or sent_ns >= txn.from_ns:
         return None
     purged = failed_sends(evidence, txn.process, "_PURGE_QUEUE")
     return first(
         send
-        for send in between(purged, created_ns - _CLOCK_MARGIN_NS, txn.from_ns)
+        for send in between(purged, sent_ns - _CLOCK_MARGIN_NS, txn.from_ns)
         if send.text in ("", f"{place[0]}-{place[1]}")
-        and send.at_ns - send.margin_ns <= created_ns + _CLOCK_MARGIN_NS
+        and send.at_ns - send.margin_ns <= sent_ns + _CLOCK_MARGIN_NS
     )
 
 
