@@ -35,7 +35,7 @@ A language model chose the bugs from Kafka's history by severity, and read their
 fixes. Each release and workload gets one search of 20 minutes with
 `--known builtin --coverage`, which counts for all of its bugs. The fixed release is searched with
 the same seed for five minutes, or for one run more than the bug took to find. One without a
-result in the table has not been searched.
+result in the table has not been searched. One that is *not executed* is no control for its bug.
 
 - *found*: a run is INVALID, and its logs or its verdict have the bug's own sign. The fixed release
   must not show the same.
@@ -194,13 +194,7 @@ def _real_row(result: RealResult) -> str:
     bug, seen = result.bug, result.affected
     outcome = seen.outcome if seen else _NOT_YET
     minutes = f" after {seen.minutes:g} min" if seen and seen.minutes else ""
-    fixed = (
-        ""
-        if result.fixed is None
-        else ": found"
-        if result.fixed.outcome == "found"
-        else ": not found"
-    )
+    fixed = f": {result.fixed.outcome}" if result.fixed else ""
     return _row(
         bug.id, bug.area, bug.meaning, bug.affected, f"`{bug.workload}`", outcome + minutes,
         bug.fixed + fixed,
