@@ -43,6 +43,7 @@ from harness.run.machine_watch import MachineWatch
 from harness.run.monitor import Monitor
 from harness.run.replica_limit import limit_warning, replica_limit_bytes
 from harness.run.sampler import Sampler
+from harness.run.step_limits import had_no_time_for_faults
 from harness.run.thread_watch import ThreadWatch
 from harness.run.watcher import Watcher
 
@@ -126,8 +127,9 @@ class Runner:
             )
             _seal(run_dir)
             raise
-        stopped = self.stop.is_set()
-        if self._is_overdue:
+        is_overdue = self._is_overdue or had_no_time_for_faults(run_dir)
+        stopped = self.stop.is_set() or is_overdue
+        if is_overdue:
             self._reasons.append("The campaign's budget ended before the run did.")
         elif stopped:
             self._reasons.append("The run was interrupted before its plan was carried out.")

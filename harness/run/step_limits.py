@@ -10,6 +10,9 @@ from typing import Any
 from harness.core.fault import brief
 from harness.core.progress import Say
 from harness.core.scenario import Step
+from harness.journals.faults import read_faults
+from harness.journals.run_dir import RunDir
+from harness.journals.run_info import read_info
 
 WIND_DOWN_S = 35.0
 """The time that a run usually needs after its last fault: restart, recovery and final read."""
@@ -59,3 +62,9 @@ class StepLimits:
             self.skipped.append(entry)
         if not is_repeat:
             self.say(f"fault {fault_id}: {entry['fault']} skipped: {reason}")
+
+
+def had_no_time_for_faults(run_dir: RunDir) -> bool:
+    """Return whether a campaign's budget ended before a run had injected its first fault."""
+    is_cut_short = any(step.reason == OUT_OF_TIME for step in read_info(run_dir).skipped_steps)
+    return is_cut_short and not read_faults(run_dir.path)

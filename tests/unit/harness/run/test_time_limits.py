@@ -90,6 +90,22 @@ def test_a_shutdown_without_a_quorum_is_skipped_with_the_rest_of_its_pattern(run
 
 
 @pytest.mark.usefixtures("execute")
+@pytest.mark.parametrize(
+    ("reason", "faults", "is_stopped"),
+    [(OUT_OF_TIME, 0, True), (OUT_OF_TIME, 1, False), (NO_TARGET, 0, False)],
+)
+def test_a_run_without_time_for_any_fault_counts_as_stopped(tmp_path, reason, faults, is_stopped):
+    def work(context):
+        skipped = {"id": "2", "fault": "broker_kill", "at_s": 5.0, "reason": reason}
+        context.run_dir.update(skipped_steps=[skipped])
+        decided = '{"id": "1", "event": "decided", "time_ns": 1}\n'
+        (context.run_dir.path / "faults.jsonl").write_text(decided * faults)
+
+    meta = Runner(run=ShortRun(work=work), seed=7, store=tmp_path, pool=Pool()).execute().meta()
+
+    assert meta["stopped"] == is_stopped
+
+
 def test_a_run_that_outlasts_its_deadline_is_stopped_and_says_why(tmp_path):
     work = ShortRun(work=lambda context: context.stop.wait(30))
     runner = Runner(
