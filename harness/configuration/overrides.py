@@ -34,7 +34,7 @@ from harness.configuration.stated_contract import (
     split_topic_config,
 )
 from harness.core.app import APP_WORKLOAD
-from harness.core.client_library import ClientLibrary
+from harness.core.client_library import INSTALLED, ClientLibrary
 from harness.core.cluster import ClusterSpec
 from harness.core.cluster_needs import cluster_for_workload, cluster_to_start, with_broker_defaults
 from harness.core.contract import Contract
@@ -90,7 +90,7 @@ class Overrides:
         available_within_s: maximum time without an acknowledgement.
         lease_margin_s: the agent heals a fault itself this long after its planned end.
         client: a client library, in the syntax of `ClientLibrary.parse`; "java" is that of the
-            brokers' version.
+            brokers' version, and "librdkafka" the installed one.
         client_cmd: instead of `client`, a command that implements docs/reference/workloads.md.
     """
 
@@ -149,7 +149,7 @@ def _configure(name: str, overrides: Overrides) -> Scenario:
         of_brokers=broker_statements(changes.get("config", ()), compose_file),
         brokers=cluster.brokers, is_compose=compose_file is not None,
     )  # fmt: skip
-    client = _client(overrides, cluster) or scenario.client
+    client = _client(overrides, cluster, scenario.client)
     workload = _workload(scenario, overrides)
     hooks = workload_hooks(workload)
     contract = contract_for_client(
@@ -454,11 +454,15 @@ _WORKLOAD_ID_FIELDS = ("group", "transactional_id")
 """Fields of targets and events that default to the workload's value."""
 
 
-def _client(overrides: Overrides, cluster: ClusterSpec) -> ClientLibrary | None:
+def _client(
+    overrides: Overrides, cluster: ClusterSpec, of_scenario: ClientLibrary | None
+) -> ClientLibrary | None:
     if overrides.client and overrides.client_cmd:
         raise UsageError("--client and --client-cmd both choose the client: leave one out.")
     if overrides.client_cmd is not None:
         return ClientLibrary(command=overrides.client_cmd, kind="command")
+    if overrides.client == INSTALLED:
+        return None
     if overrides.client == "java":
         if not cluster.is_ours or cluster.image or cluster.kafka_dist:
             raise Unsupported(
@@ -467,7 +471,7 @@ def _client(overrides: Overrides, cluster: ClusterSpec) -> ClientLibrary | None:
                 "--client",
             )
         return ClientLibrary(kind="java", version=cluster.unpatched_kafka)
-    return ClientLibrary.parse(overrides.client) if overrides.client else None
+    return ClientLibrary.parse(overrides.client) if overrides.client else of_scenario
 
 
 _FIXED_BY_USER_CLUSTER = (

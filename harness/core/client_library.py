@@ -16,6 +16,8 @@ from harness.core.version import FIRST_RENEWED_EPOCHS, numbers
 Kind = Literal[
     "librdkafka", "java", "kafka-python", "aiokafka", "sarama", "franz-go", "kafkajs", "command"
 ]
+INSTALLED = "librdkafka"
+"""The value of `--client` for the harness's own confluent-kafka."""
 _EXAMPLES = "librdkafka:2.13.0 or java:3.9.1"
 CLIENT_COMMAND = "KC_CLIENT_CMD"
 """The environment variable that passes the client's command, as a JSON list."""

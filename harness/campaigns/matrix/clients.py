@@ -29,7 +29,7 @@ from harness.campaigns.shared.pages import render
 from harness.campaigns.shared.resume import MakeScenario, Settings, plain
 from harness.campaigns.shared.scenario_result import scenario_cell, tally_of
 from harness.core.client_adapters import ADAPTERS
-from harness.core.client_library import ClientLibrary
+from harness.core.client_library import INSTALLED, ClientLibrary
 from harness.core.errors import UsageError
 from harness.core.scenario import Scenario
 from harness.core.verdict import Verdict
@@ -37,8 +37,6 @@ from harness.core.version import DEFAULT_KAFKA
 from harness.journals.run_dir import SCHEMA, read_lines, write_atomically
 from harness.machine.versions import reject_unknown_versions
 
-INSTALLED = "librdkafka"
-"""The row of the harness's own confluent-kafka."""
 LIBRARIES = (INSTALLED, "java", *ADAPTERS)
 _SIMPLEST = GUARANTEES["durability"]
 

@@ -34,6 +34,13 @@ def test_settings_reach_the_clients_but_not_the_final_read(workload):
     assert scenario.workload.readers(scenario.contract) == plain.workload.readers(plain.contract)
 
 
+@pytest.mark.parametrize(("client", "chosen"), [("librdkafka", "None"), (None, "java:3.9.1")])
+def test_librdkafka_without_a_version_replaces_the_client_of_a_scenario(client, chosen):
+    scenario = scenario_of({"client": "java:3.9.1"})
+
+    assert str(configure(scenario, Overrides(client=client)).client) == chosen
+
+
 def test_keys_that_change_the_guarantees_update_the_contract():
     pairs = ["request.required.acks=1", "retries=0", "max.in.flight=1", "compression.type=lz4"]
     flags = {"acks": "1", "retries": 0, "max_in_flight": 1, "compression": "lz4"}
