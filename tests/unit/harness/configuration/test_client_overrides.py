@@ -35,10 +35,13 @@ def test_settings_reach_the_clients_but_not_the_final_read(workload):
 
 
 @pytest.mark.parametrize(("client", "chosen"), [("librdkafka", "None"), (None, "java:3.9.1")])
-def test_librdkafka_without_a_version_replaces_the_client_of_a_scenario(client, chosen):
+def test_librdkafka_without_a_version_replaces_the_client_of_a_scenario(
+    client, chosen, monkeypatch
+):
     scenario = scenario_of({"client": "java:3.9.1"})
+    monkeypatch.setattr("harness.configuration.overrides.SCENARIOS", {"mine": lambda: scenario})
 
-    assert str(configure(scenario, Overrides(client=client)).client) == chosen
+    assert str(configure("mine", Overrides(client=client)).client) == chosen
 
 
 def test_keys_that_change_the_guarantees_update_the_contract():
