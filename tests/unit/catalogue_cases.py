@@ -581,7 +581,21 @@ TWICE = copied(50, 5) + copied(60, 5)
 DURING_PASS = copied(69.9, 5) + PASS + sized(5, 400)
 OTHER_DELETION = {"violations": one(8, log_start=9, later_bytes=500)}
 
+
+def failed_read(log="orders-1", cause="java.nio.channels.ClosedChannelException", at_s=79.9):
+    return line(
+        at_s,
+        f"Error occurred while reading the remote data for {log}\n"
+        "KafkaException: Failed read position from the transaction index 0_a.txnindex\n"
+        f"Caused by: {cause}",
+    )
+
+
 TIERED_CASES = [
+    ("KAFKA-15931",
+     Case("unexplained-answer(server-at-rest)", one(), kafka="3.8.0", logged=failed_read()),
+     [{"kafka": "4.1.0"}, {"logged": failed_read(log="orders-0")}, {"logged": failed_read(at_s=5)},
+      {"logged": failed_read(cause="java.io.EOFException")}]),
     ("finding-20", replace(DELETION, logged=TWICE + PASS + sized(5, 400)),
      [{"logged": copied(50, 5) + copied(60, 9) + PASS + sized(5, 400)}, OTHER_DELETION,
       {"logged": TWICE + BY_TIME + NEW_START + sized(5, 400)},

@@ -5,7 +5,14 @@ See docs/results/findings.md.
 
 from harness.core.version import Versions
 from verifiers.catalogue.defect import JIRA, KIPS, Defect
-from verifiers.catalogue.signs import destroyed_data, groups, producers, replication, transactions
+from verifiers.catalogue.signs import (
+    destroyed_data,
+    groups,
+    producers,
+    remote_reads,
+    replication,
+    transactions,
+)
 
 _LOST_BY_TRUNCATION = (
     "lost-write(explained)", "lost-write(divergent)", "lost-write(partly-destroyed)",
@@ -114,6 +121,14 @@ FIXED_DEFECTS = (
             f"hanging-transaction({kind})": transactions.produce_was_late
             for kind in ("ended", "not-added", "forgotten")
         },
+    ),
+    Defect(
+        id="KAFKA-15931",
+        title="A cancelled remote fetch closes a cached transaction index",
+        versions=Versions(since="3.6", before="4.1"),
+        link=f"{JIRA}KAFKA-15931",
+        advice="Restart the broker, and upgrade to 4.1 or later.",
+        signs={"unexplained-answer(server-at-rest)": remote_reads.transaction_index_was_closed},
     ),
     Defect(
         id="KIP-966",
