@@ -26,7 +26,8 @@ bugs of recent Kafka releases, [bugs seeded into Kafka 4.4.0](#seeded-bugs) and 
 
 **Release 1.1.0 found 0 of 3 real bugs that it was not tuned on**, in searches of nine minutes.
 Release 1.0.0 found 2 of 5 seeded bugs that the search's author had not seen. Those are the only
-figures for new bugs: all bugs below were known while the search was written.
+figures for new bugs: all bugs below were known while the search was written. A search of 3.8.0 also
+found [KAFKA-15931](findings.md), which was not among them.
 
 """
 
@@ -35,7 +36,9 @@ A language model chose the bugs from Kafka's history by severity, and read their
 fixes. Each release and workload gets one search of 20 minutes with
 `--known builtin --coverage`, which counts for all of its bugs. The fixed release is searched with
 the same seed for five minutes, or for one run more than the bug took to find. One without a
-result in the table has not been searched. One that is *not executed* is no control for its bug.
+result in the table has not been searched. One that is *not executed* is no control for its bug:
+that concerns the finds of KAFKA-14616 and KAFKA-19479. For the latter, 4.0.2 also had one run with
+`--client java --split-batches on --flush-every 100`. It split 16 batches, and was VALID.
 
 - *found*: a run is INVALID, and its logs or its verdict have the bug's own sign. The fixed release
   must not show the same.
