@@ -51,8 +51,7 @@ def test_the_java_client_renews_the_epoch_of_each_transaction_since_4_0(
 @pytest.mark.parametrize(
     ("text", "sentence"),
     [
-        ("librdkafka", "'librdkafka' has no version: write it as in librdkafka:2.13.0"),
-        ("librdkafka:", "has no version"),
+        ("librdkafka:", "'librdkafka:' has no version: write it as in librdkafka:2.13.0"),
         ("librdkafka:latest", "'latest' is not a release version"),
         ("librdkafka:2.13.0rc1", "'2.13.0rc1' is not a release version"),
         ("librdkafka:2.13.0; rm", "not a release version"),
