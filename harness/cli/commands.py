@@ -39,7 +39,7 @@ class Command(TyperCommand):
     def parse_args(self, ctx: Any, args: list[str]) -> list[str]:  # noqa: ANN401 (click's own)
         """Join the values of a list flag that is given several times, then parse the flags."""
         lists = {f for p in self.params if (p.metavar or "").endswith(LIST_MARK) for f in p.opts}
-        arguments = list(self.arguments(list(_with_switches_on(args))))
+        arguments = list(self.arguments(list(_with_switches_on(args, self._flags_with_value()))))
         ctx.meta[HELP_ALL] = any(argument.flag == HELP_ALL for argument in arguments)
         for name in OF_PROGRAM:
             if len({each.value for each in arguments if each.flag == BY_NAME[name].flag}) > 1:
@@ -65,9 +65,7 @@ class Command(TyperCommand):
 
     def arguments(self, args: Sequence[str]) -> Iterator[Argument]:
         """Group the words of a command line as the parser will."""
-        with_value = {
-            flag for p in self.params if not getattr(p, "is_flag", True) for flag in p.opts
-        }
+        with_value = self._flags_with_value()
         words = iter(args)
         for word in words:
             flag, sign, value = word.partition("=")
@@ -79,12 +77,15 @@ class Command(TyperCommand):
             else:
                 yield Argument((word,), flag if word.startswith("-") else None, value)
 
+    def _flags_with_value(self) -> set[str]:
+        return {flag for p in self.params if not getattr(p, "is_flag", True) for flag in p.opts}
 
-def _with_switches_on(args: Sequence[str]) -> Iterator[str]:
+
+def _with_switches_on(args: Sequence[str], with_value: set[str]) -> Iterator[str]:
     """Give the value `on` to each on/off setting that has none, such as `--app-ordered`."""
     for word, following in zip(args, [*args[1:], "-"], strict=False):
         yield word
-        setting = BY_NAME.get(word[2:].replace("-", "_")) if word.startswith("--") else None
+        setting = BY_NAME.get(word[2:].replace("-", "_")) if word in with_value else None
         if setting is not None and setting.type is bool and following.startswith("-"):
             yield "on"
 

@@ -43,8 +43,9 @@ def test_a_patch_is_reported_and_a_killed_jvm_keeps_its_coverage(tmp_path):
 
 def test_a_search_merges_its_runs(tmp_path):
     done = execute(
-        *CLI, "search", "--budget", "3m", "--seed", "1", "--coverage", "--store", tmp_path
-    )
+        *CLI, "search", "--budget", "3m", "--duration", "10s", "--seed", "1", "--coverage",
+        "--store", tmp_path,
+    )  # fmt: skip
 
     (folder,) = tmp_path.glob("*-search-1")
     first = (folder / "coverage.json").read_text()

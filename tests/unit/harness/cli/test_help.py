@@ -54,3 +54,16 @@ def test_help_all_says_which_workload_a_flag_belongs_to():
     _, section = shown("run", "--help-all").split("For --workload share_group:\n")
 
     assert "--lock-duration" in section.partition("\n\n")[0]
+
+
+@pytest.mark.parametrize("name", COMMANDS)
+def test_every_switch_is_turned_on_by_its_name_alone(name):
+    command = COMMANDS[name]
+    switches = [each for each in command.params if getattr(each, "is_flag", False)]
+    for switch in switches:
+        context = command.make_context(
+            name, [switch.opts[0]], parent=typer.Context(ROOT), resilient_parsing=True
+        )
+
+        assert context.args == [], switch.name
+        assert "on" not in context.params.values(), switch.name
