@@ -293,6 +293,8 @@ def ensure_image(
         add_files(context)
         _write_certificates(context / "certificates")
         command = ["docker", "build", "--network", "host", "--tag", tag, "--label", "kafka-chaos=1"]
+        # The classic builder would keep the container of a failed step.
+        command.append("--force-rm")
         for name, value in (bases | arguments).items():
             command += ["--build-arg", f"{name}={value}"]
         for name in ("http_proxy", "https_proxy", "no_proxy"):
