@@ -280,3 +280,18 @@ def test_a_rejection_between_an_election_and_the_resignation_is_that_of_a_depose
     run, logs = read(tmp_path, {1: [(20, ELECTED.format(0)), (20, ELECTED.format(1))], 2: own})
 
     assert len(rejected_commits(run, logs).get(7, {}).get("deposed_ns", ())) == count
+
+
+@pytest.mark.parametrize(
+    ("state", "name", "count"),
+    [("COMPLETE_ABORT", "a", 1), ("PrepareAbort", "a", 1), ("COMPLETE_COMMIT", "a", 0),
+     ("COMPLETE_ABORT", "c", 0)],
+)  # fmt: skip
+def test_only_the_rejection_of_a_clients_own_aborted_transaction_is_recorded_as_an_abort(
+    tmp_path, state, name, count
+):
+    (tmp_path / "clients").mkdir()
+    (tmp_path / "clients/process-7.json").write_text('{"transactional_id": "a", "run_id": "r"}')
+    run, logs = read(tmp_path, {1: [(20, REJECTED.format(name).replace("EMPTY", state))]})
+
+    assert len(rejected_commits(run, logs).get(7, {}).get("aborted_ns", ())) == count
