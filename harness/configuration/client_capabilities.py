@@ -28,6 +28,9 @@ _LOG = logging.getLogger(__name__)
 MakeScenario = Callable[[Mapping[str, Any], str | None], Scenario]
 
 _TUNING = ("linger_ms", "batch_size_bytes", "delivery_timeout_ms")
+_JAVA_BATCH_BYTES = 16_384
+"""Java's default. It reserves `batch.size` of `buffer.memory` for every batch, so only 33 batches
+of librdkafka's default size fit. With more in flight, it sends one record per batch."""
 
 
 class Unsupported(UsageError):
@@ -65,6 +68,9 @@ def contract_for_client(
 ) -> Contract:
     """Return the contract with the settings that the library decides, or raise UsageError."""
     stated = field_values(Contract, requested, owner="The contract")
+    is_default_batch = contract.batch_size_bytes == Contract().batch_size_bytes
+    if client and client.kind == "java" and is_default_batch and "batch_size_bytes" not in stated:
+        contract = replace(contract, batch_size_bytes=_JAVA_BATCH_BYTES)
     if uses_defaults:
         defaults = _defaults_of(client).contract_fields()
         reason = f"With --client-defaults on, {client or 'librdkafka'} has"

@@ -24,6 +24,18 @@ def test_the_java_client_has_the_version_of_the_brokers():
     assert str(scenario_of({"client": "java", "kafka": "3.9.1"}).client) == "java:3.9.1"
 
 
+@pytest.mark.parametrize(
+    ("flags", "size"),
+    [({"client": "java"}, 16_384), ({"client": "java", "client_defaults": "on"}, 16_384),
+     ({"client": "java", "batch_size": 1_000_000}, 1_000_000),
+     ({"client": "java", "producer_config": ["batch.size=1000000"]}, 1_000_000), ({}, 1_000_000)],
+)  # fmt: skip
+def test_the_java_client_has_its_own_batch_size_unless_one_is_given(flags, size):
+    scenario = scenario_of(flags)
+
+    assert scenario.workload.clients(scenario.contract)[0].settings["config"]["batch.size"] == size
+
+
 def test_split_parts_fit_into_the_topic_and_only_compressed_batches_do_not():
     scenario = scenario_of(SPLITTING | {"topic_partitions": 3, "producers": 1})
 
