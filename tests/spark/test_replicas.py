@@ -227,6 +227,7 @@ def test_no_kafka_may_diverge_within_the_isr() -> None:
     assert not ruled("replica-divergence", "in-sync", "0.10.2.2")
     assert not ruled("replica-divergence", "partly-destroyed", "3.9.1")
     assert ruled("replica-divergence", "out-of-sync", "4.3.1")
+    assert ruled("epoch-disorder", "out-of-sync", "4.3.1")
 
 
 @pytest.mark.parametrize("kafka", ["0.11.0.3", "1.1.1", "2.0.1"])

@@ -27,12 +27,13 @@ DISKS = (
     rule_set(
         "epoch-disorder",
         "A batch on disk has an inconsistent leader epoch.",
+        permitted(reasons.OUTSIDE_THE_ISR, "out-of-sync", by="being outside the ISR"),
         forbidden(
             "Leader epochs never decrease along a log and each epoch has one leader, so an epoch "
             "and an offset identify one batch.",
             source="KIP-101",
         ),
-        kinds=("decreases", "checkpoint", "ambiguous", "renamed"),
+        kinds=("decreases", "checkpoint", "ambiguous", "renamed", "out-of-sync"),
     ),
     rule_set(
         "hw-regression",

@@ -11,6 +11,7 @@ from tests.spark.story import Story, of, row
 TEN = [value_of(1, n) for n in range(10)]
 OTHER = [value_of(2, n) for n in range(10)]
 ONE, TWO, THREE = v2(0, TEN[:4]), v2(4, TEN[4:7]), v2(7, TEN[7:])
+LATER = v2(7, TEN[7:], epoch=1)
 
 _EPOCHS = "KIP-101, KIP-279: epochs grow along a log, and the checkpoint says where each begins"
 _NAMES = "KIP-101: leader epoch and offset name one batch"
@@ -190,6 +191,30 @@ EPOCHS = (
                 other_holds="1:0 1:1 1:2 1:3 1:4 1:5 1:6 1:7 and 2 more",
             )
         ],
+    ),
+    *(
+        Story(
+            title=f"a retried batch has its old epoch on a replica {which}",
+            why="KIP-101: a follower truncates to the end of the last epoch that its leader has",
+            disks=but(
+                Disk(content=ONE + v2(4, TEN[4:7], epoch=1) + LATER, epochs=[(0, 0), (1, 4)]),
+                {3: Disk(content=ONE + TWO + rest, epochs=epochs)},
+            ),
+            isr=(1, 2),
+            ends=ten(),
+            finds=[
+                row(
+                    "epoch-disorder", kind, offset=4, value=(1, 4), broker="1", epoch="1",
+                    holds="1:4 1:5 1:6", last_offset="6", other_broker="3", other_epoch="0",
+                    other_holds="1:4 1:5 1:6",
+                )
+            ],
+        )
+        for which, rest, epochs, kind in (
+            ("that has not fetched since", b"", [(0, 0)], "out-of-sync"),
+            ("that has replicated past it", LATER, [(0, 0), (1, 7)], "renamed"),
+            ("without a checkpoint", b"", None, "renamed"),
+        )
     ),
 )
 

@@ -23,6 +23,8 @@ def epoch_disorder(
     - checkpoint: the replica's leader-epoch checkpoint has another epoch for these offsets.
     - ambiguous: two replicas have different batches with the same epoch and offset.
     - renamed: two replicas have the same batch under different epochs.
+    - out-of-sync: the same, but one of them is outside the ISR and has not replicated past the
+      batch. A producer retried it on the next leader, which appended it at the same offset.
 
     Source: KIP-101 (each epoch has one leader, and followers replicate its log).
     """
@@ -52,13 +54,36 @@ def epoch_disorder(
         checkpoint_until=F.col("until"),
     )
     same_epoch = F.col("epoch") == F.col("other_epoch")
+    differing = replica_differences.where(F.col("same_records") != same_epoch)
     across_replicas = offences(
-        replica_differences.where(F.col("same_records") != same_epoch),
+        _with_checkpoints(differing, epochs),
         offset="first",
-        kind=F.when(F.col("same_records"), "renamed").otherwise("ambiguous"),
+        kind=F.when(~F.col("same_records"), "ambiguous")
+        .when(~F.col("in_sync") & _awaits_truncation(), "out-of-sync")
+        .otherwise("renamed"),
         detail=difference_details(),
     )
     return falling.unionByName(contradicting).unionByName(across_replicas)
+
+
+def _with_checkpoints(differences: DataFrame, epochs: DataFrame) -> DataFrame:
+    """Add the epochs in each replica's `checkpoint` and `other_checkpoint`; null without one."""
+    for prefix in ("", "other_"):
+        broker = f"{prefix}broker"
+        checkpoints = epochs.groupBy("topic", "partition", F.col("broker").alias(broker)).agg(
+            F.collect_set("leader_epoch").alias(f"{prefix}checkpoint")
+        )
+        differences = differences.join(checkpoints, ["topic", "partition", broker], "left")
+    return differences
+
+
+def _awaits_truncation() -> Column:
+    """Return whether the replicas share no epoch from that of the retried batch on.
+
+    A follower truncates to the end of the last epoch that it shares with its leader.
+    """
+    shared = F.array_intersect("checkpoint", "other_checkpoint")
+    return F.forall(shared, lambda epoch: epoch < F.greatest("epoch", "other_epoch"))
 
 
 def _of_batch(batches: DataFrame, *, kind: Column, **more: Column) -> DataFrame:
