@@ -8,7 +8,7 @@ from harness.cluster.compose_files.stages import DEPENDENCIES
 from harness.cluster.containers import ComposeProject, NodeContainer
 from harness.cluster.run_container import RunContainer
 from harness.cluster.service_dependency import ServiceDependency
-from harness.machine.routes import Address
+from harness.core.cluster import Address
 
 
 class AppServices:

@@ -7,8 +7,9 @@ follow an election within milliseconds needs a direct connection to each broker.
 from collections.abc import Mapping
 from typing import Any
 
-from harness.cluster.broker_socket import Address, BrokerSocket
+from harness.cluster.broker_socket import BrokerSocket
 from harness.cluster.kafka_messages import MetadataRequest
+from harness.core.cluster import Address
 from harness.core.view import Partition, PartitionState
 
 # Metadata v7 has leader epochs (KIP-320). v1 (KIP-4) is the oldest common to 0.10.2 and 4.x.

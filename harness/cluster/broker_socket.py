@@ -18,12 +18,11 @@ from harness.cluster.kafka_messages import (
     ScramClient,
     response_class,
 )
+from harness.core.cluster import Address
 from harness.security.access import OBSERVER_CIPHERS
 
 _CLIENT_ID = b"kafka-chaos"
 _CORRELATION_ID = 0x6B63
-
-Address = tuple[str, int]
 
 
 class BrokerSocket:

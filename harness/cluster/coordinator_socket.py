@@ -3,8 +3,9 @@
 from collections.abc import Mapping, Sequence
 from contextlib import closing, suppress
 
-from harness.cluster.broker_socket import Address, BrokerSocket
+from harness.cluster.broker_socket import BrokerSocket
 from harness.cluster.kafka_messages import FindCoordinatorRequest
+from harness.core.cluster import Address
 
 GROUP, TRANSACTION = 0, 1
 """The key types of FindCoordinator."""

@@ -12,7 +12,6 @@ from typing import Any
 
 from harness.cluster.agent import Agent
 from harness.cluster.app_services import AppServices
-from harness.cluster.broker_socket import Address
 from harness.cluster.compose_files.properties import data_folders
 from harness.cluster.compose_files.redaction import without_variables
 from harness.cluster.containers import ComposeProject, NodeContainer
@@ -33,6 +32,7 @@ from harness.cluster.topology import Node, Topology
 from harness.cluster.voter_states import voter_states
 from harness.cluster.zookeeper import ZooKeeper
 from harness.core.cluster import (
+    Address,
     Answer,
     Broker,
     ClientDirection,

@@ -4,13 +4,14 @@ from collections.abc import Mapping, Sequence
 from contextlib import closing, suppress
 from uuid import uuid4
 
-from harness.cluster.broker_socket import Address, BrokerSocket
+from harness.cluster.broker_socket import BrokerSocket
 from harness.cluster.coordinator_socket import TRANSACTION, coordinator_socket
 from harness.cluster.kafka_messages import (
     AddPartitionsToTxnRequest,
     EndTxnRequest,
     InitProducerIdRequest,
 )
+from harness.core.cluster import Address
 from harness.core.wait import occurs
 
 _REQUEST_S = 5.0

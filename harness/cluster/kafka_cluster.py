@@ -14,13 +14,12 @@ from typing import Any, Self
 from harness.cluster.admin import Admin
 from harness.cluster.app_services import AppServices
 from harness.cluster.broker_metadata import BrokerMetadata
-from harness.cluster.broker_socket import Address
 from harness.cluster.links import probe_listeners
 from harness.cluster.metadata import MetadataSource, Shortfall, Watermark
 from harness.cluster.operation_undo import BrokerProcess
 from harness.cluster.operations_admin import ClusterState, OperationsAdmin
 from harness.cluster.zookeeper import ZooKeeper
-from harness.core.cluster import Answer, Broker, ClusterSpec, Lease, TopicSpec
+from harness.core.cluster import Address, Answer, Broker, ClusterSpec, Lease, TopicSpec
 from harness.core.errors import ClusterBroken, UsageError, WaitTimeout
 from harness.core.version import numbers
 from harness.core.view import Partition, PartitionState

@@ -5,10 +5,10 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from typing import Any
 
-from harness.cluster.broker_socket import Address, BrokerSocket
+from harness.cluster.broker_socket import BrokerSocket
 from harness.cluster.containers import NodeContainer
 from harness.cluster.topology import Node
-from harness.core.cluster import Answer, ClientDirection, Direction
+from harness.core.cluster import Address, Answer, ClientDirection, Direction
 from harness.core.errors import ClusterBroken
 
 Rule = dict[str, Any]

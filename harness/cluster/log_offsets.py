@@ -9,8 +9,9 @@ from contextlib import closing
 from dataclasses import dataclass
 from typing import Any
 
-from harness.cluster.broker_socket import Address, BrokerSocket
+from harness.cluster.broker_socket import BrokerSocket
 from harness.cluster.kafka_messages import DeleteRecordsRequest, ListOffsetsRequest
+from harness.core.cluster import Address
 
 EARLIEST, LATEST = -2, -1
 

@@ -5,9 +5,8 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from harness.cluster.broker_socket import Address
 from harness.cluster.kafka_cluster import KafkaCluster
-from harness.core.cluster import Answer, Broker, ClusterSpec, TopicSpec
+from harness.core.cluster import Address, Answer, Broker, ClusterSpec, TopicSpec
 from harness.core.errors import ClusterBroken, UsageError
 from harness.core.progress import Say
 from harness.core.wait import wait_until

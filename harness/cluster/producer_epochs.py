@@ -4,9 +4,9 @@ import threading
 from collections.abc import Mapping, Sequence
 from contextlib import closing, suppress
 
-from harness.cluster.broker_socket import Address
 from harness.cluster.coordinator_socket import TRANSACTION, coordinator_socket
 from harness.cluster.kafka_messages import InitProducerIdRequest
+from harness.core.cluster import Address
 from harness.core.wait import wait_until, waiting_for
 
 LAST_EPOCH = 2**15 - 2

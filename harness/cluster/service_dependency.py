@@ -9,10 +9,9 @@ from docker.models.containers import Container
 from harness.cluster.agent import Agent
 from harness.cluster.containers import ComposeProject, NodeContainer
 from harness.core.app_dependencies import ServiceAction
-from harness.core.cluster import Answer, Lease
+from harness.core.cluster import Address, Answer, Lease
 from harness.core.errors import ClusterBroken
 from harness.machine.programs import last_error_line, run
-from harness.machine.routes import Address
 
 _PROBE_S = 2.0
 _DOCKER_S = 60.0

@@ -10,7 +10,8 @@ from dataclasses import dataclass
 from io import BytesIO
 from typing import TypeVar
 
-from harness.cluster.broker_socket import Address, BrokerSocket
+from harness.cluster.broker_socket import BrokerSocket
+from harness.core.cluster import Address
 
 T = TypeVar("T")
 

@@ -16,9 +16,10 @@ from typing import Any
 
 from harness.cluster import flexible_requests
 from harness.cluster import kafka_messages as messages
-from harness.cluster.broker_socket import Address, BrokerSocket
+from harness.cluster.broker_socket import BrokerSocket
 from harness.cluster.coordinator_socket import GROUP, TRANSACTION, coordinator_socket
 from harness.cluster.flexible_requests import GroupMember
+from harness.core.cluster import Address
 from harness.core.grouping import by_key
 from harness.core.version import FIRST_CONSUMER_PROTOCOL, numbers
 from harness.core.view import Partition

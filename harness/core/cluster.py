@@ -35,6 +35,9 @@ from harness.deprecated.fault_methods import (
     ProcessAliases,
 )
 
+Address = tuple[str, int]
+"""A host and a port."""
+
 MAX_BROKERS = 9
 MAX_LOG_DIRS = 8
 MIN_DISK_MIB = 64

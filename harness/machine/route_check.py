@@ -5,13 +5,14 @@ import time
 from contextlib import ExitStack, closing, suppress
 from uuid import uuid4
 
+from harness.core.cluster import Address
 from harness.core.errors import EnvironmentBroken
 from harness.core.wait import wait_until
 from harness.journals.clock import EngineClock
 from harness.machine.agent_check import scratch_labels
 from harness.machine.engine import CALL_S, ENGINE_ERRORS, connect
 from harness.machine.execution import READABLE_LOG
-from harness.machine.routes import LOOPBACK, Address, Routes, free_ports
+from harness.machine.routes import LOOPBACK, Routes, free_ports
 
 _PORT = 7
 _SERVER = f"""

@@ -22,11 +22,10 @@ import docker.errors
 import psutil
 from docker.models.containers import Container
 
+from harness.core.cluster import Address
 from harness.core.errors import ClusterBroken
 from harness.machine import relay_program
 from harness.machine.engine import ENGINE_ERRORS, exec_command
-
-Address = tuple[str, int]
 
 LOOPBACK = "127.0.0.1"
 _START_S = 120.0

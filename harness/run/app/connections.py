@@ -8,7 +8,7 @@ from ipaddress import ip_address
 
 import psutil
 
-Address = tuple[str, int]
+from harness.core.cluster import Address
 
 _KAFKA_PORTS = frozenset({9092, 19092, 29092, 39092})
 _OTHER_CLUSTER_S = 3.0

@@ -5,9 +5,9 @@ from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 
 from harness.core.app import ENDPOINT, FEED, AppSpec
+from harness.core.cluster import Address
 from harness.core.masking import MASKS
 from harness.run.app.commits import CommitWatch
-from harness.run.app.connections import Address
 from harness.run.app.ledger import Ledger
 
 CANNOT_RUN = frozenset({126, 127})
