@@ -10,7 +10,8 @@ SPARK_WORKERS ?= 2
 # The versions of the Python packages. `make lock` updates them, and LOCK= installs the newest.
 LOCK ?= constraints.txt
 OLD_KAFKA := 0.10.2.2
-SCREENSHOT := chromium --headless --no-sandbox --hide-scrollbars --window-size=1280,1000 --screenshot
+# Chromium starts as root only without its sandbox.
+SCREENSHOT = chromium --headless $(if $(filter 0,$(shell id -u)),--no-sandbox) --hide-scrollbars --window-size=1280,1000 --screenshot
 BENCHES ?= segments verify verify-ops op-cycles verify-runs verify-compacted verify-app verify-results verify-long recording throughput faults start-up scaling
 
 VENV := .venv

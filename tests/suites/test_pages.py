@@ -53,7 +53,7 @@ def browser() -> Iterator[Browser]:
     program = shutil.which("chromium")
     assert program is not None, "The pages are to be seen in Chromium: apt-get install chromium."
     with sync_playwright() as playwright:
-        chromium = playwright.chromium.launch(executable_path=program, args=["--no-sandbox"])
+        chromium = playwright.chromium.launch(executable_path=program)
         yield chromium
         chromium.close()
 
