@@ -135,6 +135,9 @@ KILLED = (fault(70, 75, 1, by="crash", stops_process=True),)
 DUPLICATE = Case(
     "duplicate(log)", one(last_offset=11, **SENT), batches=(batch(10), batch(11, epoch=1))
 )
+BOTH_CLEANED = replace(
+    DUPLICATE, batches=(batch(9), batch(14, epoch=1, sequence=3)), acked=((2, 9), (2, 11), (2, 14))
+)
 EXPIRED = ((2, 0, 60, 79.8, "_MSG_TIMED_OUT"),)
 NOT_REBUILT = one(words="Unable to reconstruct MessageSet")
 REUSED = Case(
@@ -199,6 +202,16 @@ PRODUCER_CASES = [
      replace(DUPLICATE, anomaly="altered-record(moved)", violations=one(acked_offset=11, **SENT),
              logged=rejection(AHEAD)),
      [{"batches": (batch(10), batch(11))}, {"logged": ()}, {"violations": one(**SENT)}]),
+    ("finding-8", replace(BOTH_CLEANED, logged=rejection(AHEAD, log="orders-0")),
+     [{"batches": (batch(9), batch(14, sequence=3))},
+      # The epoch began at or before the first copy.
+      {"batches": (batch(14, epoch=1, sequence=4),)},
+      {"batches": (batch(9, epoch=1), batch(14, epoch=1, sequence=3))},
+      # The new epoch, or the rejection, is another client's.
+      {"acked": ((2, 11), (3, 14))}, {"logged": rejection(AHEAD, log="orders-0", producer=50)},
+      {"logged": rejection(AHEAD, log="orders-0", at_s=90)}]),
+    ("librdkafka-4953", replace(BOTH_CLEANED, failed=EXPIRED),
+     [{"batches": (batch(9), batch(14, sequence=3))}, {"acked": ()}, {"failed": ()}]),
     ("librdkafka-4953", replace(DUPLICATE, failed=EXPIRED),
      [{"batches": (batch(10), batch(11))}, {"failed": ()}, {"batches": ()},
       {"failed": ((3, 0, 60, 79.8, "_MSG_TIMED_OUT"),)},

@@ -68,6 +68,7 @@ class Case:
         states: of orders-1, as (seconds, leader, ISR). `internal` has those of other partitions.
         transactions: of clients 2 and 3, as (from, to, type).
         failed: sends as (client, partition, from, to, error).
+        acked: sends to orders-1, as (client, offset).
         events: of clients in orders-1, as (seconds, client, kind, detail, offset).
         share_writes: the arguments of `share_write` after the offset.
         upgrade: the new version, and when the restarts begin; it is finalized 10 s later.
@@ -87,6 +88,7 @@ class Case:
     internal: dict = field(default_factory=dict)
     transactions: tuple = TRANSACTIONS
     failed: tuple = ()
+    acked: tuple = ()
     events: tuple = ()
     batches: tuple = ()
     lost: bool = False
@@ -151,6 +153,10 @@ def _write_history(case, folder):
         {"process": process, "topic": "orders", "partition": partition, "error": error}
         | times(*span)
         for process, partition, *span, error in case.failed
+    ]
+    sends += [
+        {"process": process, "topic": "orders", "partition": 1, "offset": offset}
+        for process, offset in case.acked
     ]
     events = [
         {"process": process, "f": kind, "topic": "orders", "partition": 1, "detail": detail}

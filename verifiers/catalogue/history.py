@@ -1,6 +1,7 @@
-"""The transactions and the unacknowledged sends of a client, from the sealed history."""
+"""The transactions and the sends of a client, from the sealed history."""
 
 from bisect import bisect_left, bisect_right
+from collections.abc import Iterator
 from operator import attrgetter, itemgetter
 from typing import NamedTuple
 
@@ -12,6 +13,7 @@ from verifiers.catalogue.datasets import read_rows
 from verifiers.catalogue.evidence import (
     SECOND_NS,
     Event,
+    Place,
     RunEvidence,
     in_order,
     number,
@@ -81,6 +83,19 @@ def _transactions(evidence: RunEvidence, process: int | None) -> list[Transactio
         if row["type"] == "ok":
             next_commit_ns = to_ns
     return transactions[::-1]
+
+
+def acknowledged_offsets(evidence: RunEvidence, process: int, place: Place) -> Iterator[int]:
+    """Yield the offsets at which a client's sends to a partition were acknowledged."""
+    columns = ("process", "topic", "partition", "offset")
+    wanted = (
+        (pc.field("process") == process)
+        & (pc.field("topic") == place[0])
+        & (pc.field("partition") == place[1])
+        & (pc.field("offset") >= 0)
+    )
+    for batch in read_rows(evidence.run.path, "history/send", columns, wanted):
+        yield from batch["offset"].to_pylist()
 
 
 def failed_sends(evidence: RunEvidence, process: int | None, error: str) -> list[Event]:

@@ -24,7 +24,7 @@ from verifiers.catalogue.evidence import (
     sender,
     shortly_before,
 )
-from verifiers.catalogue.history import failed_sends, transaction_of
+from verifiers.catalogue.history import acknowledged_offsets, failed_sends, transaction_of
 from verifiers.catalogue.logs import logged, logged_about
 from verifiers.catalogue.signs.destroyed_data import destroyed_copies, of_last_known_leader
 from verifiers.facts.causes.window import states_during
@@ -206,9 +206,13 @@ def _rejections_in_flight(
 
 
 def _copy_after_bump(evidence: RunEvidence, violation: ViolationExample) -> Batch | None:
-    """Return a record's second copy if it is from a later epoch of the same producer id."""
+    """Return a record's second copy if it is from a later epoch of the same producer id.
+
+    If the cleaner or retention has removed that copy, the sender's next batch takes its place.
+    """
     log = leader_log(evidence, place_of(violation))
     last = log.batch_at(number(violation, "last_offset")) if log else None
+    last = last or _next_batch_of_sender(evidence, violation)
     if log is None or last is None or violation.offset is None:
         return None
     if earlier := log.batch_at(violation.offset):
@@ -220,6 +224,27 @@ def _copy_after_bump(evidence: RunEvidence, violation: ViolationExample) -> Batc
         begins = log.epoch_starts[last.producer_id, last.producer_epoch]
         is_bumped = last.producer_epoch > 0 and begins >= violation.offset
     return last if is_bumped else None
+
+
+def _next_batch_of_sender(evidence: RunEvidence, violation: ViolationExample) -> Batch | None:
+    """Return it only if its sequence numbers can have restarted after the record's first copy."""
+    process, last = sender(violation), number(violation, "last_offset")
+    if process is None or last is None or violation.offset is None:
+        return None
+    batches = _batches_of_client(evidence, process, place_of(violation))
+    position = bisect_right(batches, last, key=lambda batch: batch.base_offset)
+    if position == len(batches):
+        return None
+    batch = batches[position]
+    return batch if batch.base_offset - batch.base_sequence > violation.offset else None
+
+
+@once
+def _batches_of_client(evidence: RunEvidence, process: int, place: Place) -> list[Batch]:
+    """Return the batches in the final log at which a client's sends were acknowledged."""
+    log = leader_log(evidence, place)
+    batches = map(log.batch_at, acknowledged_offsets(evidence, process, place)) if log else ()
+    return sorted({batch for batch in batches if batch})
 
 
 def written_twice(sign: Sign) -> dict[str, Sign]:
