@@ -94,7 +94,12 @@ class Admin:
         self._version = numbers(kafka) or (999,)
         self._zookeeper = zookeeper
         self._place_on = tuple(place_on)
-        self._config: dict[str, str | int | float | bool] = {**CLIENT_CONFIG, **access.config()}
+        self._config: dict[str, str | int | float | bool] = {
+            **CLIENT_CONFIG,
+            **access.config(),
+            # By default, requesting the metadata of a missing topic lets the broker create it.
+            "allow.auto.create.topics": False,
+        }
         self._client = AdminClient(self._config, logger=log)
         self._consumers: dict[str, Consumer] = {}
         self._retired: list[AdminClient] = []

@@ -70,6 +70,20 @@ def _run(cluster: DockerCluster, store: Path, *flags: str) -> dict[str, Any]:
     return verdict
 
 
+# This test comes first, so that its cluster is gone before the shared one starts.
+def test_brokers_that_create_topics_automatically_can_be_tested(tmp_path):
+    flag = tmp_path / "flag"
+    fault = _fault(tmp_path, f"touch {flag}", f"rm -f {flag}", f"test -e {flag}")
+    flags = ("--faults", fault, "--hold", "1s-2s", "--duration", "10s")
+
+    with launch(ClusterSpec(brokers=3, config=(("auto.create.topics.enable", "true"),))) as cluster:
+        verdict = _run(cluster, tmp_path / "runs", *flags)
+
+        assert verdict["verdict"] == "UNKNOWN", verdict
+        assert verdict["counts"]["acked"] > 1000
+        assert not [topic for topic, _ in cluster.admin.partitions() if "orders" in topic]
+
+
 def test_faults_by_commands_are_proven_and_felt(
     cluster: DockerCluster, commands: str, tmp_path: Path
 ) -> None:
