@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from harness.journals.faults import read_faults
 from harness.journals.run_dir import RunDir
 from harness.journals.verdict import read_verdict
 from tests.bench.checklist import PROGRAMS
@@ -140,7 +141,7 @@ def test_instances_that_each_process_everything_are_rejected_before_any_fault(tm
 
     assert done.returncode == 2, console
     assert "Use --app-instances 1" in console
-    assert "fault 1" not in console
+    assert not read_faults((tmp_path / "latest").resolve(strict=True))
 
 
 def test_a_script_that_only_launches_the_program_is_rejected(tmp_path):
