@@ -179,7 +179,9 @@ def test_a_sink_is_verified_by_its_dump_and_injected_anomalies_are_found(run_sce
     assert result.verdict is Verdict.VALID, result.report.reasons
     names = [name for name in INJECTIONS if name.startswith("app-")]
     outcomes = self_test(result.run_dir.path, only=names).injections
-    assert {each.name: each.outcome for each in outcomes} == dict.fromkeys(names, "found")
+    # A wrong result can be injected only into a run with queries.
+    expected = dict.fromkeys(names, "found") | {"app-result": "not planted"}
+    assert {each.name: each.outcome for each in outcomes} == expected
 
 
 @pytest.mark.nightly
