@@ -30,9 +30,12 @@ EXAMPLES = Path(__file__).resolve().parents[2] / "examples"
 CLI = [sys.executable, "-m", "harness.cli.main"]
 BILLING = shlex.join([sys.executable, str(EXAMPLES / "billing" / "billing.py")])
 SINK = shlex.join([sys.executable, str(Path(__file__).with_name("programs") / "sqlite_sink.py")])
+ZOMBIE = shlex.join([sys.executable, str(Path(__file__).with_name("programs") / "zombie.py")])
 TOPICS = ("--app-input", "orders", "--app-output", "invoices")
 SHORT = ("--faults", "app_kill", "--duration", "12s", "--app-stuck-after", "20s", "--seed", "1")
 SEEDS = ("1", "2", "3")
+# One freeze finds the race of `check_then_insert` only by chance: see docs/reference/checklist.md.
+ALWAYS_FOUND = {name: each for name, each in PROGRAMS.items() if name != "check_then_insert"}
 
 
 def execute(*words, **variables):
@@ -95,7 +98,7 @@ def test_the_checklist_names_the_failed_case_and_its_fix(tmp_path):
 
 @pytest.mark.nightly
 @pytest.mark.usefixtures("maven")
-@pytest.mark.parametrize("program", PROGRAMS.values(), ids=PROGRAMS)
+@pytest.mark.parametrize("program", ALWAYS_FOUND.values(), ids=ALWAYS_FOUND)
 def test_a_bug_fails_its_case_alone(tmp_path, program):
     words = program.arguments("wrong", is_alone=True)
 
@@ -104,6 +107,18 @@ def test_a_bug_fails_its_case_alone(tmp_path, program):
     assert done.returncode == 1, done.stderr
     assert f"Case {program.case} failed" in done.stderr
     assert "usual fix:" in done.stderr
+
+
+@pytest.mark.nightly
+def test_an_instance_that_writes_after_its_freeze_fails_that_case(tmp_path):
+    done = execute(
+        *CLI, "run", "--app", ZOMBIE, *TOPICS, "--guarantee", "exactly-once",
+        "--app-cases", "frozen", "--store", tmp_path,
+    )  # fmt: skip
+
+    report = verdict_of(done, tmp_path, "app-duplicate")
+    assert [(case["name"], case["state"]) for case in report.app["cases"]] == [("frozen", "failed")]
+    assert "The frozen instance and its successor both wrote" in " ".join(done.stderr.split())
 
 
 @pytest.mark.nightly
