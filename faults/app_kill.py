@@ -10,7 +10,8 @@ from faults.support.app_instances import AppFault, app_traits, application_of, o
 from faults.support.program_rule import ProgramRule, needs_requests
 from faults.support.request_selection import MAX_MS
 from harness.core.app import INSTANCES, Application
-from harness.core.cluster import Broker, Cluster, ClusterSpec
+from harness.core.cluster import Broker, Cluster
+from harness.core.cluster_spec import ClusterSpec
 from harness.core.errors import ClusterBroken, UsageError
 from harness.core.fault import Evidence, FaultTraits, fault
 from harness.core.hit import hit_details

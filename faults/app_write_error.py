@@ -7,7 +7,8 @@ from typing import ClassVar, Literal
 from faults.scheduling.targets import TheApp
 from faults.support.app_instances import app_traits
 from faults.support.program_rule import ProgramRule, needs_requests
-from harness.core.cluster import Broker, ClusterSpec, Nodes
+from harness.core.cluster import Broker, Nodes
+from harness.core.cluster_spec import ClusterSpec
 from harness.core.evidence import EvidenceLabels
 from harness.core.fault import Evidence, FaultTraits, Target, fault
 from harness.core.hit import Hit

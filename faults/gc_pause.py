@@ -6,7 +6,8 @@ from dataclasses import dataclass
 from functools import partial
 from typing import ClassVar
 
-from harness.core.cluster import Broker, ClusterSpec, Nodes
+from harness.core.cluster import Broker, Nodes
+from harness.core.cluster_spec import ClusterSpec
 from harness.core.errors import ClusterBroken, UsageError, WaitTimeout
 from harness.core.evidence import EvidenceLabel, EvidenceLabels, format_value
 from harness.core.fault import Evidence, FaultTraits, fault

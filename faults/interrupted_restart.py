@@ -6,7 +6,8 @@ from random import Random
 from typing import ClassVar, Literal, get_args
 
 from faults.support.checks import answers, killed, restarted, why_unseen
-from harness.core.cluster import Answer, Broker, Cluster, ClusterSpec
+from harness.core.cluster import Answer, Broker, Cluster
+from harness.core.cluster_spec import ClusterSpec
 from harness.core.errors import UsageError
 from harness.core.evidence import EvidenceLabel, EvidenceLabels
 from harness.core.fault import Evidence, FaultTraits, fault

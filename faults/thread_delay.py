@@ -10,7 +10,8 @@ from typing import Any, ClassVar, Literal, get_args
 
 from faults.failpoints.armed import armed_in, forget
 from faults.scheduling.targets import Receivers
-from harness.core.cluster import Broker, Cluster, ClusterSpec, Nodes
+from harness.core.cluster import Broker, Cluster, Nodes
+from harness.core.cluster_spec import ClusterSpec
 from harness.core.errors import UsageError, WaitTimeout
 from harness.core.evidence import EvidenceLabel, EvidenceLabels, per_broker
 from harness.core.fault import Evidence, FaultTraits, Target, fault

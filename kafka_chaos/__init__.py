@@ -147,7 +147,6 @@ if TYPE_CHECKING:
     from harness.core.cluster import Broker as Broker
     from harness.core.cluster import Cluster as Cluster
     from harness.core.cluster import ClusterMetadata as ClusterMetadata
-    from harness.core.cluster import ClusterSpec as ClusterSpec
     from harness.core.cluster import Disks as Disks
     from harness.core.cluster import GarbageCollections as GarbageCollections
     from harness.core.cluster import Links as Links
@@ -155,6 +154,7 @@ if TYPE_CHECKING:
     from harness.core.cluster import Nodes as Nodes
     from harness.core.cluster import Processes as Processes
     from harness.core.cluster import TopicSpec as TopicSpec
+    from harness.core.cluster_spec import ClusterSpec as ClusterSpec
     from harness.core.contract import Contract as Contract
     from harness.core.errors import ClusterBroken as ClusterBroken
     from harness.core.errors import EnvironmentBroken as EnvironmentBroken

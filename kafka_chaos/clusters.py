@@ -10,7 +10,8 @@ from random import Random
 
 from harness.cluster.docker_cluster import DockerCluster
 from harness.cluster.launch import launch as start_cluster
-from harness.core.cluster import Broker, Cluster, ClusterSpec, Lease
+from harness.core.cluster import Broker, Cluster, Lease
+from harness.core.cluster_spec import ClusterSpec
 from harness.core.errors import NotInjected, WaitTimeout
 from harness.core.fault import FAULTS, Evidence, Fault, Target
 from harness.core.hit import has_missed, without_hits

@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from harness.campaigns.shared.warm_runs import WarmRuns
     from harness.cluster.docker_cluster import DockerCluster
     from harness.cluster.pool import ClusterPool
-    from harness.core.cluster import ClusterSpec
+    from harness.core.cluster_spec import ClusterSpec
     from harness.journals.claim import ClaimResult
     from kafka_chaos.clusters import Chaos
     from kafka_chaos.shared_clusters import BackgroundRun, Clusters
@@ -331,7 +331,7 @@ def _scope(request: pytest.FixtureRequest) -> str:
 
 def _spec(request: pytest.FixtureRequest) -> ClusterSpec:
     from harness.configuration.field_values import field_values
-    from harness.core.cluster import ClusterSpec
+    from harness.core.cluster_spec import ClusterSpec
     from harness.core.errors import UsageError
 
     marker = request.node.get_closest_marker("chaos")

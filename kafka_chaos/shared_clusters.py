@@ -7,7 +7,7 @@ from pathlib import Path
 from harness.cluster.docker_cluster import PROBE_TOPIC, DockerCluster
 from harness.configuration.descriptions import split_calls
 from harness.configuration.overrides import Overrides, configure
-from harness.core.cluster import ClusterSpec
+from harness.core.cluster_spec import ClusterSpec
 from harness.core.errors import KafkaChaosError
 from harness.core.progress import Progress, Say
 from harness.core.scenario import Scenario

@@ -6,8 +6,9 @@ from typing import Any, ClassVar
 
 from harness.core.app import APP_WORKLOAD, DUMP, ENDPOINT, FEED
 from harness.core.client_library import ClientLibrary
-from harness.core.cluster import ClusterSpec, TopicSpec
+from harness.core.cluster import TopicSpec
 from harness.core.cluster_needs import with_broker_defaults
+from harness.core.cluster_spec import ClusterSpec
 from harness.core.contract import Contract
 from harness.core.errors import UsageError
 from harness.core.workload import ClientSpec, workload

@@ -6,8 +6,8 @@ from random import Random
 from typing import Any, ClassVar
 
 from harness.core.client_library import ClientLibrary
-from harness.core.cluster import ClusterSpec
 from harness.core.cluster_needs import with_broker_defaults
+from harness.core.cluster_spec import ClusterSpec
 from harness.core.contract import Contract
 from harness.core.errors import UsageError
 from harness.core.share import ShareLimits

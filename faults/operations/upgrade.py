@@ -10,7 +10,7 @@ from faults.operations.rolling_restart import ROLL_LABELS, kafka_nodes, nodes_to
 from faults.scheduling.targets import AllBrokers
 from faults.support.node_version import version_of
 from harness.core.changes import Change, FeatureLevels
-from harness.core.cluster import KRAFT_VERSION, ClusterSpec
+from harness.core.cluster_spec import KRAFT_VERSION, ClusterSpec
 from harness.core.distribution import read_distribution
 from harness.core.errors import ClusterBroken, UsageError
 from harness.core.evidence import EvidenceLabel, EvidenceLabels, per_broker

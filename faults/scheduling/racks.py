@@ -3,7 +3,8 @@
 from dataclasses import dataclass
 from random import Random
 
-from harness.core.cluster import Broker, Cluster, ClusterSpec
+from harness.core.cluster import Broker, Cluster
+from harness.core.cluster_spec import ClusterSpec
 from harness.core.errors import UsageError
 from harness.core.fault import target
 

@@ -13,7 +13,8 @@ from faults.scheduling.events import (
     TransactionCoordinatorElected,
 )
 from harness.core.app import THE_APP
-from harness.core.cluster import FIRST_ZOOKEEPER, Broker, Cluster, ClusterMetadata, Nodes, Processes
+from harness.core.cluster import Broker, Cluster, ClusterMetadata, Nodes, Processes
+from harness.core.cluster_spec import FIRST_ZOOKEEPER
 from harness.core.coordinators import (
     OFFSETS_TOPIC,
     SHARE_TOPIC,

@@ -5,7 +5,8 @@ from dataclasses import dataclass, replace
 from typing import Any, ClassVar
 
 from faults.support.checks import restarted
-from harness.core.cluster import Broker, Cluster, ClusterSpec
+from harness.core.cluster import Broker, Cluster
+from harness.core.cluster_spec import ClusterSpec
 from harness.core.errors import UsageError
 from harness.core.evidence import EvidenceLabel, EvidenceLabels, per_broker
 from harness.core.fault import Evidence, FaultTraits

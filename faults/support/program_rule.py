@@ -6,7 +6,8 @@ from typing import Any
 
 from faults.support.app_instances import application_of
 from faults.support.request_proxy import ProxiedListener, ProxyFault
-from harness.core.cluster import Broker, ClusterSpec, Nodes
+from harness.core.cluster import Broker, Nodes
+from harness.core.cluster_spec import ClusterSpec
 from harness.security.access import why_requests_are_unseen
 
 

@@ -6,7 +6,8 @@ from contextlib import suppress
 from typing import Any, ClassVar, Literal, get_args
 from uuid import uuid4
 
-from harness.core.cluster import Broker, ClusterSpec, Nodes
+from harness.core.cluster import Broker, Nodes
+from harness.core.cluster_spec import ClusterSpec
 from harness.core.errors import ClusterBroken, UsageError, WaitTimeout
 from harness.core.evidence import EvidenceLabel, EvidenceLabels, per_broker
 from harness.core.fault import Evidence

@@ -6,7 +6,7 @@ from typing import Any, Self
 
 from faults.support.request_proxy import ProxiedListener, ProxyFault, check_listener
 from harness.core.app import FEED
-from harness.core.cluster import ClusterSpec
+from harness.core.cluster_spec import ClusterSpec
 from harness.core.errors import UsageError
 from harness.core.fault import FaultTraits
 from harness.core.kafka_apis import BETWEEN_BROKERS, TO_CONTROLLERS, api_key

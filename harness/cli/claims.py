@@ -24,7 +24,7 @@ from harness.cli.options import (
 from harness.cli.session import campaign_session, end
 from harness.cli.settings import SETTINGS, option, pair
 from harness.cli.sources import ConfiguredCommand, RunningCommand
-from harness.core.cluster import ClusterSpec
+from harness.core.cluster_spec import ClusterSpec
 from harness.core.errors import UsageError
 
 if TYPE_CHECKING:

@@ -22,7 +22,7 @@ from harness.configuration.descriptions import (
 from harness.configuration.field_values import choices_of, field_values
 from harness.configuration.overrides import DEFAULT_SCENARIO, Overrides, configure
 from harness.configuration.stated_contract import split_topic_config
-from harness.core.cluster import ClusterSpec
+from harness.core.cluster_spec import ClusterSpec
 from harness.core.contract import Contract
 from harness.core.errors import UsageError
 from harness.core.scenario import Scenario

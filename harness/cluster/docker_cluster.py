@@ -36,12 +36,12 @@ from harness.core.cluster import (
     Answer,
     Broker,
     ClientDirection,
-    ClusterSpec,
     Direction,
     Listener,
     NodeLayout,
     ProcessState,
 )
+from harness.core.cluster_spec import ClusterSpec
 from harness.core.errors import ClusterBroken
 from harness.core.hit import ERROR_NS
 from harness.deprecated.members import renamed_methods

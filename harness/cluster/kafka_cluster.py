@@ -19,7 +19,8 @@ from harness.cluster.metadata import MetadataSource, Shortfall, Watermark
 from harness.cluster.operation_undo import BrokerProcess
 from harness.cluster.operations_admin import ClusterState, OperationsAdmin
 from harness.cluster.zookeeper import ZooKeeper
-from harness.core.cluster import Address, Answer, Broker, ClusterSpec, Lease, TopicSpec
+from harness.core.cluster import Address, Answer, Broker, Lease, TopicSpec
+from harness.core.cluster_spec import ClusterSpec
 from harness.core.errors import ClusterBroken, UsageError, WaitTimeout
 from harness.core.version import numbers
 from harness.core.view import Partition, PartitionState

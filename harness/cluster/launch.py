@@ -40,7 +40,8 @@ from harness.cluster.topology import (
     render,
 )
 from harness.cluster.zookeeper import ZooKeeper
-from harness.core.cluster import Broker, ClusterSpec, TopicSpec
+from harness.core.cluster import Broker, TopicSpec
+from harness.core.cluster_spec import ClusterSpec
 from harness.core.coordinators import OFFSETS_TOPIC, TRANSACTIONS_TOPIC
 from harness.core.errors import ClusterBroken, EnvironmentBroken, UsageError, WaitTimeout
 from harness.core.masking import MASKS

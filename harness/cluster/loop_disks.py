@@ -9,7 +9,7 @@ import docker
 
 from harness.cluster.agent import Agent
 from harness.cluster.node_storage import LoopDisk
-from harness.core.cluster import ClusterSpec
+from harness.core.cluster_spec import ClusterSpec
 from harness.core.errors import ClusterBroken, EnvironmentBroken
 from harness.machine.engine import ENGINE_ERRORS
 from harness.machine.execution import run_to_end

@@ -14,7 +14,8 @@ from harness.cluster.change_admin import ChangeAdmin
 from harness.cluster.operation_undo import BrokerProcess, UndoRequest
 from harness.cluster.tenant import Tenant
 from harness.core.changes import Change
-from harness.core.cluster import ClusterSpec, TopicSpec
+from harness.core.cluster import TopicSpec
+from harness.core.cluster_spec import ClusterSpec
 from harness.core.coordinators import SHARE_TOPIC
 from harness.core.errors import ClusterBroken, UsageError
 from harness.core.view import Partition, PartitionState

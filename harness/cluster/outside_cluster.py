@@ -6,7 +6,8 @@ from pathlib import Path
 from typing import Any
 
 from harness.cluster.kafka_cluster import KafkaCluster
-from harness.core.cluster import Address, Answer, Broker, ClusterSpec, TopicSpec
+from harness.core.cluster import Address, Answer, Broker, TopicSpec
+from harness.core.cluster_spec import ClusterSpec
 from harness.core.errors import ClusterBroken, UsageError
 from harness.core.progress import Say
 from harness.core.wait import wait_until

@@ -13,7 +13,7 @@ from harness.cluster.docker_cluster import PROBE_TOPIC, DockerCluster
 from harness.cluster.launch import launch
 from harness.cluster.outside_cluster import OutsideCluster, connect
 from harness.cluster.reset import reset
-from harness.core.cluster import ClusterSpec
+from harness.core.cluster_spec import ClusterSpec
 from harness.core.errors import KafkaChaosError
 from harness.core.progress import Say
 from harness.journals.run_dir import RunDir

@@ -9,14 +9,13 @@ from harness.cluster.agent import Protocol
 from harness.cluster.loop_disks import disk_labels
 from harness.cluster.node_storage import VOLUME, LoopDisk, node_storage
 from harness.cluster.security import Security
-from harness.core.cluster import (
+from harness.core.cluster import Listener, NodeKind
+from harness.core.cluster_spec import (
     FIRST_CONTROLLER,
     FIRST_ZOOKEEPER,
     KRAFT_VERSION,
     ZOOKEEPER_PORT,
     ClusterSpec,
-    Listener,
-    NodeKind,
 )
 from harness.core.errors import ClusterBroken
 from harness.core.kafka_uuid import random_uuid

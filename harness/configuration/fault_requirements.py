@@ -5,7 +5,7 @@ from dataclasses import replace
 
 from faults.scheduling.events import FaultHit
 from faults.scheduling.targets import Receivers
-from harness.core.cluster import ClusterSpec
+from harness.core.cluster_spec import ClusterSpec
 from harness.core.errors import UsageError
 from harness.core.fault import fault_traits, unmet_requirement
 from harness.core.fault_hooks import fault_hooks

@@ -35,8 +35,8 @@ from harness.configuration.stated_contract import (
 )
 from harness.core.app import APP_WORKLOAD
 from harness.core.client_library import INSTALLED, ClientLibrary
-from harness.core.cluster import ClusterSpec
 from harness.core.cluster_needs import cluster_for_workload, cluster_to_start, with_broker_defaults
+from harness.core.cluster_spec import ClusterSpec
 from harness.core.contract import Contract
 from harness.core.distribution import read_distribution
 from harness.core.errors import UsageError

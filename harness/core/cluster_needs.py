@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 from urllib.parse import urlsplit
 
-from harness.core.cluster import ClusterSpec
+from harness.core.cluster_spec import ClusterSpec
 from harness.core.exec_targets import exec_targets
 from harness.core.fault import fault_traits
 from harness.core.fault_hooks import fault_hooks

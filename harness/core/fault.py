@@ -6,7 +6,8 @@ from dataclasses import dataclass, field, fields
 from random import Random
 from typing import Any, Literal, Protocol, runtime_checkable
 
-from harness.core.cluster import Broker, Cluster, ClusterSpec
+from harness.core.cluster import Broker, Cluster
+from harness.core.cluster_spec import ClusterSpec
 from harness.core.evidence import EvidenceLabels
 from harness.core.registry import Registry, registered_name
 

@@ -3,7 +3,8 @@
 from collections.abc import Callable, Sequence
 from random import Random
 
-from harness.core.cluster import Broker, Cluster, ClusterSpec
+from harness.core.cluster import Broker, Cluster
+from harness.core.cluster_spec import ClusterSpec
 from harness.core.evidence import EvidenceLabels
 from harness.core.fault import Fault, FaultTraits, Target
 from harness.core.hit import Hit

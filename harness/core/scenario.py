@@ -8,7 +8,8 @@ from typing import Protocol
 
 from harness.core.app_case import Case
 from harness.core.client_library import ClientLibrary
-from harness.core.cluster import LEASE_MARGIN_S, ClusterSpec
+from harness.core.cluster import LEASE_MARGIN_S
+from harness.core.cluster_spec import ClusterSpec
 from harness.core.contract import Contract, ContractSource
 from harness.core.errors import UsageError
 from harness.core.event import Event

@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping
 
-from harness.core.cluster import ClusterSpec
+from harness.core.cluster_spec import ClusterSpec
 from harness.core.version import numbers
 
 _SESSION = {"kraft": "broker.session.timeout.ms", "zookeeper": "zookeeper.session.timeout.ms"}

@@ -6,7 +6,7 @@ from typing import Protocol
 from harness.core.app import AppSpec
 from harness.core.app_formats import AppSetup
 from harness.core.client_library import ClientLibrary
-from harness.core.cluster import ClusterSpec
+from harness.core.cluster_spec import ClusterSpec
 from harness.core.contract import Contract
 from harness.core.hooks import hooks_of
 from harness.core.membership import Membership

@@ -11,7 +11,7 @@ _LEGACY_CHECKERS = "verifiers.op_history.legacy_checkers"
 
 
 def session_timeout(kafka: str, seconds: float) -> dict[str, str]:
-    spec = importlib.import_module("harness.core.cluster").ClusterSpec(kafka=kafka)
+    spec = importlib.import_module("harness.core.cluster_spec").ClusterSpec(kafka=kafka)
     return dict(importlib.import_module("harness.core.time_limits").session_timeout(spec, seconds))
 
 

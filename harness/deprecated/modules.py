@@ -60,6 +60,11 @@ REMOVED_MODULES: Mapping[str, Mapping[str, str]] = {
 """The current location of each name of a module that no longer exists."""
 
 REMOVED_NAMES: Mapping[str, Mapping[str, str]] = {
+    "harness.core.cluster": _moved(
+        "harness.core.cluster_spec",
+        "FIRST_CONTROLLER FIRST_ZOOKEEPER KRAFT_VERSION MAX_BROKERS MAX_LOG_DIRS MIN_DISK_MIB "
+        "Metadata Sasl Security ZOOKEEPER_PORT voters",
+    ),
     "harness.core.run_dir": _moved(
         "harness.journals.replicas", "REPLICA_EPOCHS REPLICA_LIMIT_BYTES"
     ),

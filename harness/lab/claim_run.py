@@ -7,7 +7,8 @@ from pathlib import Path
 from typing import Any
 
 from harness.cluster.pool import ClusterPool
-from harness.core.cluster import ClusterSpec, TopicSpec
+from harness.core.cluster import TopicSpec
+from harness.core.cluster_spec import ClusterSpec
 from harness.core.contract import Contract
 from harness.core.errors import PreconditionUnmet, WaitTimeout
 from harness.core.workload import ClientSpec

@@ -5,7 +5,8 @@ from collections.abc import Callable
 from typing import Any, cast
 
 from harness.cluster.docker_cluster import DockerCluster
-from harness.core.cluster import FIRST_CONTROLLER, FIRST_ZOOKEEPER, Broker
+from harness.core.cluster import Broker
+from harness.core.cluster_spec import FIRST_CONTROLLER, FIRST_ZOOKEEPER
 from harness.core.errors import PreconditionUnmet
 from harness.core.version import Versions
 from harness.core.wait import pause, waiting_for

@@ -3,7 +3,7 @@
 import hashlib
 from pathlib import Path
 
-from harness.core.cluster import ClusterSpec
+from harness.core.cluster_spec import ClusterSpec
 from harness.core.distribution import Distribution, read_distribution
 from harness.core.errors import UsageError
 from harness.core.kafka_patch import KafkaPatch, read_patch

@@ -1,7 +1,7 @@
 """Check that the requested Kafka and client versions exist."""
 
 from harness.core.client_library import ClientLibrary
-from harness.core.cluster import ClusterSpec
+from harness.core.cluster_spec import ClusterSpec
 from harness.core.progress import Say
 from harness.core.upgrade_paths import is_release
 from harness.machine.client_packages import reject_unknown_client

@@ -11,7 +11,8 @@ from typing import Any, Protocol
 
 from harness.cluster.pool import RunCluster
 from harness.core.client_library import ClientLibrary, ClientRuntime
-from harness.core.cluster import ClusterSpec, TopicSpec
+from harness.core.cluster import TopicSpec
+from harness.core.cluster_spec import ClusterSpec
 from harness.core.contract import Contract
 from harness.core.errors import ClusterBroken
 from harness.core.progress import Progress

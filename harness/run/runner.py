@@ -17,7 +17,8 @@ from typing import Any, Literal
 from harness.cluster.metadata import Shortfall
 from harness.cluster.pool import ClusterPool, RunCluster
 from harness.core.client_library import ClientRuntime
-from harness.core.cluster import ClusterSpec, TopicSpec
+from harness.core.cluster import TopicSpec
+from harness.core.cluster_spec import ClusterSpec
 from harness.core.errors import KafkaChaosError, WaitTimeout
 from harness.core.progress import Progress
 from harness.core.wait import StopOf, occurs, wait_until

@@ -13,8 +13,9 @@ from typing import Any
 
 from harness.core.app import Application
 from harness.core.client_library import ClientLibrary, known_defaults
-from harness.core.cluster import ClusterSpec, TopicSpec
+from harness.core.cluster import TopicSpec
 from harness.core.cluster_needs import cluster_to_start, doctor_checks
+from harness.core.cluster_spec import ClusterSpec
 from harness.core.command_secrets import require_passwords
 from harness.core.contract import Contract
 from harness.core.errors import ClusterBroken, WaitTimeout

@@ -3,7 +3,7 @@
 from faults.broker_kill import BrokerKill
 from faults.partition import Partition
 from faults.scheduling.targets import LeaderOf
-from harness.core.cluster import ClusterSpec
+from harness.core.cluster_spec import ClusterSpec
 from harness.core.contract import Contract
 from harness.core.scenario import Scenario, Step, scenario
 from harness.core.schedule import Script

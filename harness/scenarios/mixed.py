@@ -11,7 +11,7 @@ from faults.scheduling.targets import (
     LeaderOf,
     RandomBroker,
 )
-from harness.core.cluster import ClusterSpec
+from harness.core.cluster_spec import ClusterSpec
 from harness.core.contract import Contract
 from harness.core.scenario import Scenario, scenario
 from harness.core.schedule import Mix

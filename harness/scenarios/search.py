@@ -35,7 +35,7 @@ from faults.scheduling.targets import (
     TransactionCoordinatorOf,
     TwoFollowers,
 )
-from harness.core.cluster import ClusterSpec
+from harness.core.cluster_spec import ClusterSpec
 from harness.core.contract import Contract
 from harness.core.scenario import Scenario, scenario
 from harness.core.schedule import Mix

@@ -13,7 +13,7 @@ from typing import Any, Literal
 
 from harness.campaigns.shared.coverage import methods_by_build
 from harness.cli.console import say
-from harness.core.cluster import ClusterSpec
+from harness.core.cluster_spec import ClusterSpec
 from harness.core.upgrade_paths import previous_release
 from harness.journals.run_dir import Journal, read_lines
 from harness.machine.derived_images import ensure_cluster_image

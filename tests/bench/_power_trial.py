@@ -20,7 +20,7 @@ from harness.cli.console import say
 from harness.cli.process import INTERRUPTED
 from harness.configuration.overrides import Overrides, configure
 from harness.core.client_library import ClientLibrary
-from harness.core.cluster import ClusterSpec
+from harness.core.cluster_spec import ClusterSpec
 from harness.core.errors import (
     EnvironmentBroken,
     HealFailed,

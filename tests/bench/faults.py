@@ -15,7 +15,8 @@ from faults.gc_pause import logged_pauses_s, start_collections
 from faults.support.checks import await_answers
 from harness.cluster.docker_cluster import DockerCluster
 from harness.cluster.launch import launch
-from harness.core.cluster import Broker, ClusterSpec, Lease
+from harness.core.cluster import Broker, Lease
+from harness.core.cluster_spec import ClusterSpec
 from harness.core.wait import wait_until
 from harness.machine.programs import run
 from tests.bench._goals import Goal, against_record, exit_code

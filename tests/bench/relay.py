@@ -16,7 +16,8 @@ from pathlib import Path
 from statistics import median
 
 from harness.cli.console import say
-from harness.core.cluster import ClusterSpec, TopicSpec
+from harness.core.cluster import TopicSpec
+from harness.core.cluster_spec import ClusterSpec
 from harness.machine.agent_check import scratch_labels
 from harness.machine.engine import connect
 from harness.machine.images import agent_image

@@ -13,7 +13,7 @@ import time
 from pathlib import Path
 
 from harness.cluster.launch import launch
-from harness.core.cluster import ClusterSpec
+from harness.core.cluster_spec import ClusterSpec
 from harness.host.cache import cache_folder
 from harness.machine.images import broker_image, ensure_broker_image, image_exists
 from harness.machine.programs import run

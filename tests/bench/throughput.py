@@ -30,7 +30,7 @@ from statistics import median
 from confluent_kafka.admin import AdminClient, NewTopic
 
 from harness.cluster.launch import launch
-from harness.core.cluster import ClusterSpec
+from harness.core.cluster_spec import ClusterSpec
 from harness.core.contract import Contract
 from harness.core.errors import EnvironmentBroken
 from harness.host.niceness import lower_priority

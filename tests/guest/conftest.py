@@ -12,7 +12,7 @@ from harness.cluster.containers import ComposeProject
 from harness.cluster.docker_cluster import DockerCluster
 from harness.cluster.loop_disks import create_disks, disk_labels
 from harness.cluster.topology import labels, render
-from harness.core.cluster import ClusterSpec
+from harness.core.cluster_spec import ClusterSpec
 from harness.core.wait import wait_until
 from harness.host.owner import owner
 from harness.machine import images

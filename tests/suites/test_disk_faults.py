@@ -18,7 +18,8 @@ from faults.disk_stall import DiskStall
 from faults.disk_wipe import DiskWipe
 from faults.power_loss import PowerLoss
 from harness.cluster.launch import launch
-from harness.core.cluster import ClusterSpec, Lease, TopicSpec
+from harness.core.cluster import Lease, TopicSpec
+from harness.core.cluster_spec import ClusterSpec
 from harness.core.wait import wait_until
 from harness.machine.templates import read_yaml
 from tests.suites.disk_checks import loop_images, write_error

@@ -24,7 +24,8 @@ from faults.scheduling.targets import (
     TransactionCoordinatorOf,
 )
 from faults.support.checks import await_answers
-from harness.core.cluster import ClusterSpec, Lease, TopicSpec
+from harness.core.cluster import Lease, TopicSpec
+from harness.core.cluster_spec import ClusterSpec
 from harness.core.errors import ClusterBroken, WaitTimeout
 from harness.core.time_limits import lag_and_session
 from harness.core.version import numbers

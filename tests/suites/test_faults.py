@@ -23,7 +23,8 @@ from faults.power_loss import PowerLoss, truncate_logs
 from faults.response_drop import ResponseDrop
 from harness.cluster.docker_cluster import DockerCluster
 from harness.cluster.launch import launch
-from harness.core.cluster import Broker, ClientDirection, ClusterSpec, Direction, Lease, TopicSpec
+from harness.core.cluster import Broker, ClientDirection, Direction, Lease, TopicSpec
+from harness.core.cluster_spec import ClusterSpec
 from harness.core.errors import ClusterBroken, WaitTimeout
 from harness.core.fault import Fault, fault_traits, registered_name
 from harness.core.wait import wait_until

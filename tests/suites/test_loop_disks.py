@@ -6,7 +6,8 @@ import pytest
 from faults.disk_stall import DiskStall
 from harness.cluster.cleanup import clean
 from harness.cluster.launch import launch
-from harness.core.cluster import ClusterSpec, Lease
+from harness.core.cluster import Lease
+from harness.core.cluster_spec import ClusterSpec
 from harness.core.errors import ClusterBroken, EnvironmentBroken
 from harness.core.wait import wait_until
 from harness.host.owner import owner

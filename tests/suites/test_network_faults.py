@@ -18,7 +18,8 @@ from faults.latency import Latency
 from faults.packet_loss import PacketLoss
 from faults.partition import Partition
 from faults.scheduling.racks import Rack
-from harness.core.cluster import Answer, ClusterSpec, Lease, TopicSpec
+from harness.core.cluster import Answer, Lease, TopicSpec
+from harness.core.cluster_spec import ClusterSpec
 from harness.core.errors import ClusterBroken
 from harness.core.wait import wait_until
 from kafka_chaos import Chaos, launch

@@ -16,7 +16,8 @@ from harness.cluster.change_admin import ChangeAdmin
 from harness.cluster.docker_cluster import DockerCluster
 from harness.cluster.outside_cluster import connect
 from harness.core.changes import Change
-from harness.core.cluster import Broker, ClusterSpec, Lease, TopicSpec
+from harness.core.cluster import Broker, Lease, TopicSpec
+from harness.core.cluster_spec import ClusterSpec
 from harness.core.errors import ClusterBroken, UsageError
 from harness.core.wait import wait_until
 from kafka_chaos import Chaos, launch

@@ -10,7 +10,8 @@ import subprocess
 import pytest
 import yaml
 
-from harness.core.cluster import Answer, ClusterSpec, Lease
+from harness.core.cluster import Answer, Lease
+from harness.core.cluster_spec import ClusterSpec
 from harness.core.wait import wait_until
 from harness.journals.samples import SAMPLES, ClockSample, samples_of
 from harness.machine.images import agent_image

@@ -10,7 +10,8 @@ import pytest
 from confluent_kafka.admin import AdminClient
 
 from faults.scheduling.targets import LeaderOf
-from harness.core.cluster import Broker, Cluster, ClusterSpec
+from harness.core.cluster import Broker, Cluster
+from harness.core.cluster_spec import ClusterSpec
 from harness.core.fault import Evidence, fault
 from harness.core.scenario import SCENARIOS, Step
 from harness.core.schedule import Script

@@ -19,7 +19,8 @@ from faults.response_delay import ResponseDelay
 from faults.response_drop import ResponseDrop
 from faults.scheduling.targets import Receivers
 from harness.configuration.overrides import Overrides, configure
-from harness.core.cluster import ClusterSpec, Lease, TopicSpec
+from harness.core.cluster import Lease, TopicSpec
+from harness.core.cluster_spec import ClusterSpec
 from harness.core.errors import ClusterBroken
 from harness.core.hit import recorded_hits
 from harness.core.wait import pause, wait_until

@@ -15,7 +15,8 @@ from faults.scheduling.targets import AllBrokers
 from faults.support.node_version import running_version, version_of
 from harness.cluster import cleanup
 from harness.cluster.agent import Agent
-from harness.core.cluster import ClusterSpec, Lease
+from harness.core.cluster import Lease
+from harness.core.cluster_spec import ClusterSpec
 from harness.core.distribution import read_distribution
 from harness.core.version import DEFAULT_KAFKA
 from harness.core.wait import wait_until

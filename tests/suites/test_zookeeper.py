@@ -16,7 +16,8 @@ from faults.power_loss import PowerLoss
 from harness.campaigns.shared.single_run import RunResult
 from harness.cluster.docker_cluster import DockerCluster
 from harness.cluster.launch import launch
-from harness.core.cluster import Answer, Broker, ClusterSpec, Lease, TopicSpec
+from harness.core.cluster import Answer, Broker, Lease, TopicSpec
+from harness.core.cluster_spec import ClusterSpec
 from harness.core.errors import UsageError
 from harness.core.verdict import Verdict
 from harness.core.wait import wait_until

@@ -15,7 +15,6 @@ from harness.core.cluster import (
     Broker,
     ClientDirection,
     Cluster,
-    ClusterSpec,
     CutLog,
     Direction,
     Lease,
@@ -23,6 +22,7 @@ from harness.core.cluster import (
     NodeLayout,
     ProcessState,
 )
+from harness.core.cluster_spec import ClusterSpec
 from harness.core.errors import ClusterBroken
 from harness.deprecated.fault_methods import FaultMethodAliases
 

@@ -7,7 +7,8 @@ from pathlib import Path
 from typing import Any
 
 from harness.core.changes import Change, Reading, Subject, Value, Voter
-from harness.core.cluster import Broker, ClusterSpec, Lease, NodeLayout
+from harness.core.cluster import Broker, Lease, NodeLayout
+from harness.core.cluster_spec import ClusterSpec
 from harness.core.view import Partition, PartitionState
 from harness.journals.operations import OPERATIONS_JOURNAL, ChangeJournal
 from tests.unit.fake_cluster import FakeCluster

@@ -6,7 +6,7 @@ from itertools import combinations
 from random import Random
 from typing import Any
 
-from harness.core.cluster import KRAFT_VERSION
+from harness.core.cluster_spec import KRAFT_VERSION
 from harness.core.contract import Contract
 from harness.core.rotation import cycled
 from harness.core.upgrade_paths import earlier_feature_levels

@@ -35,7 +35,8 @@ from harness.cluster.compose_files.services import (
     label_of,
     services_at,
 )
-from harness.core.cluster import FIRST_ZOOKEEPER, MAX_BROKERS, ZOOKEEPER_PORT, NodeKind
+from harness.core.cluster import NodeKind
+from harness.core.cluster_spec import FIRST_ZOOKEEPER, MAX_BROKERS, ZOOKEEPER_PORT
 from harness.core.errors import UsageError
 
 _ZOOKEEPER_PORTS = ("ZOOKEEPER_CLIENT_PORT", "ZOO_PORT_NUMBER")

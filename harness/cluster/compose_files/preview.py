@@ -8,7 +8,7 @@ from harness.cluster.compose_files.adapt import adapt_compose_file, adapt_servic
 from harness.cluster.compose_files.mounts import Copy, UserStorage
 from harness.cluster.compose_files.read import ComposeFile
 from harness.cluster.topology import labels, render
-from harness.core.cluster import ClusterSpec
+from harness.core.cluster_spec import ClusterSpec
 
 
 def planned_changes(file: ComposeFile) -> list[str]:

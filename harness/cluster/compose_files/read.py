@@ -38,7 +38,8 @@ from harness.cluster.compose_files.services import (
     services_at,
     with_dependencies,
 )
-from harness.core.cluster import ClusterSpec, NodeKind
+from harness.core.cluster import NodeKind
+from harness.core.cluster_spec import ClusterSpec
 from harness.core.errors import EnvironmentBroken, UsageError
 from harness.core.input_limits import MAX_SETTINGS_FILE_BYTES
 from harness.core.passwords import is_secret_name, without_passwords

@@ -17,7 +17,7 @@ from faults.partition import Partition
 from faults.scheduling.targets import RandomBroker
 from harness.configuration.fault_requirements import with_supported_faults
 from harness.configuration.overrides import Overrides, configure
-from harness.core.cluster import ClusterSpec
+from harness.core.cluster_spec import ClusterSpec
 from harness.core.errors import EnvironmentBroken, UsageError
 from harness.core.fault import FAULTS
 from harness.core.schedule import Mix

@@ -36,7 +36,8 @@ from faults.scheduling.targets import (
     RandomBroker,
     TransactionCoordinatorOf,
 )
-from harness.core.cluster import Answer, Broker, ClusterSpec, Lease, ProcessState
+from harness.core.cluster import Answer, Broker, Lease, ProcessState
+from harness.core.cluster_spec import ClusterSpec
 from harness.core.coordinators import coordinating_partition
 from harness.core.errors import ClusterBroken, UsageError, WaitTimeout
 from harness.core.fault import FAULTS, Fault, brief, fault_traits

@@ -18,8 +18,9 @@ from faults.partition import Partition
 from faults.support.partition_shapes import shaped_pairs
 from harness.configuration.descriptions import call, parse_fault
 from harness.configuration.overrides import Overrides, configure
-from harness.core.cluster import Answer, Broker, ClusterSpec, Lease, NodeLayout
+from harness.core.cluster import Answer, Broker, Lease, NodeLayout
 from harness.core.cluster_needs import cluster_to_start, doctor_checks
+from harness.core.cluster_spec import ClusterSpec
 from harness.core.errors import ClusterBroken, EnvironmentBroken, UsageError
 from harness.core.fault import brief, describe
 from harness.machine import agent_check

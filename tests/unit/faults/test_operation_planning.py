@@ -22,7 +22,8 @@ from harness.cluster.security import make_security
 from harness.cluster.topology import render
 from harness.configuration.overrides import Overrides, configure
 from harness.core.changes import Change
-from harness.core.cluster import ClusterSpec, TopicSpec
+from harness.core.cluster import TopicSpec
+from harness.core.cluster_spec import ClusterSpec
 from harness.core.errors import UsageError
 from harness.core.fault import FaultTraits
 from harness.core.scenario import Step

@@ -15,7 +15,8 @@ from harness.cli.scenario_file import read_scenario_file, scenario_text
 from harness.cluster.compose_files.nodes import ServiceNode
 from harness.cluster.compose_files.read import ComposeFile
 from harness.configuration.overrides import Overrides, configure, repeated
-from harness.core.cluster import Broker, ClusterSpec
+from harness.core.cluster import Broker
+from harness.core.cluster_spec import ClusterSpec
 from harness.core.errors import UsageError
 from harness.core.fault import Evidence
 from harness.core.kafka_apis import api_key

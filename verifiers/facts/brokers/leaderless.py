@@ -12,7 +12,7 @@ from itertools import groupby, pairwise
 from operator import attrgetter
 from typing import Any
 
-from harness.core.cluster import voters
+from harness.core.cluster_spec import voters
 from harness.core.grouping import by_key
 from harness.journals.faults import RecordedFault
 from harness.journals.processes import PROCESSES, NodeProcesses

@@ -4,7 +4,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from itertools import pairwise
 
-from harness.core.cluster import ClusterSpec
+from harness.core.cluster_spec import ClusterSpec
 from harness.core.time_limits import detection_timeouts_s
 from harness.journals.faults import RecordedFault
 from verifiers.facts.causes.run_events import RunEvents

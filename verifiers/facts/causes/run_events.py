@@ -15,7 +15,7 @@ from typing import Any
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from harness.core.cluster import voters
+from harness.core.cluster_spec import voters
 from harness.core.coordinators import OFFSETS_TOPIC, TRANSACTIONS_TOPIC
 from harness.core.grouping import by_key
 from harness.journals.faults import RecordedFault

@@ -6,7 +6,7 @@ from operator import attrgetter
 from typing import Any
 
 from harness.core.app import INPUTS_PAUSED
-from harness.core.cluster import voters
+from harness.core.cluster_spec import voters
 from harness.core.contract import Contract
 from harness.core.grouping import by_key
 from harness.journals.faults import RecordedFault

@@ -6,7 +6,7 @@ import pytest
 
 from harness.campaigns.shared import coverage
 from harness.campaigns.shared.code_areas import area_of
-from harness.core.cluster import ClusterSpec
+from harness.core.cluster_spec import ClusterSpec
 from harness.core.errors import EnvironmentBroken, UsageError
 from harness.journals.coverage import COVERED_BUILDS, CoveredBuilds
 from harness.journals.run_info import ClusterInfo

@@ -7,7 +7,8 @@ import pytest
 from harness.cluster.admin import Admin
 from harness.cluster.outside_cluster import OutsideCluster
 from harness.core.changes import Change
-from harness.core.cluster import ClusterSpec, TopicSpec
+from harness.core.cluster import TopicSpec
+from harness.core.cluster_spec import ClusterSpec
 from harness.core.view import PartitionState
 
 

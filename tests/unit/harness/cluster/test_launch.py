@@ -14,7 +14,8 @@ from harness.cluster import launch
 from harness.cluster.docker_cluster import DockerCluster
 from harness.cluster.logs import ClusterLogs
 from harness.cluster.topology import Node, Topology
-from harness.core.cluster import Answer, Broker, ClusterSpec, NodeLayout
+from harness.core.cluster import Answer, Broker, NodeLayout
+from harness.core.cluster_spec import ClusterSpec
 from harness.core.errors import ClusterBroken, WaitTimeout
 
 NODE = Node(node_id=1, service="broker-1", container="kc-broker-1", port=32001)

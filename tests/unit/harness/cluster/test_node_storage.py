@@ -5,7 +5,7 @@ import pytest
 from harness.cluster import cleanup
 from harness.cluster.loop_disks import DISKS_LABEL
 from harness.cluster.topology import render
-from harness.core.cluster import ClusterSpec
+from harness.core.cluster_spec import ClusterSpec
 from harness.core.errors import ClusterBroken, HealFailed, UsageError
 from harness.host.owner import owner as own_identity
 from harness.machine.templates import read_yaml

@@ -9,7 +9,7 @@ import yaml
 from harness.cluster import containers, launch
 from harness.cluster.containers import ComposeProject, PortInUse
 from harness.cluster.topology import Topology
-from harness.core.cluster import ClusterSpec
+from harness.core.cluster_spec import ClusterSpec
 from harness.core.errors import ClusterBroken
 
 

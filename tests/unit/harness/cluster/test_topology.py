@@ -27,7 +27,7 @@ from harness.cluster.compose_files.properties import (
 )
 from harness.cluster.compose_files.read import ComposeFile, read_compose_file
 from harness.cluster.topology import Topology, render
-from harness.core.cluster import ClusterSpec
+from harness.core.cluster_spec import ClusterSpec
 from harness.core.errors import ClusterBroken, UsageError
 from harness.core.kafka_uuid import random_uuid
 from harness.machine.templates import read_yaml

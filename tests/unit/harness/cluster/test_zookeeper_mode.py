@@ -14,7 +14,7 @@ from harness.cluster.logs import settings_in
 from harness.cluster.topology import Node, Topology, render
 from harness.cluster.zookeeper import ZooKeeper, _partition_state
 from harness.configuration.overrides import Overrides, configure
-from harness.core.cluster import ClusterSpec
+from harness.core.cluster_spec import ClusterSpec
 from harness.core.errors import UsageError
 from harness.machine.images import compose_folder
 from harness.machine.templates import read_yaml

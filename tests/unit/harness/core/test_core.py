@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.core.cluster import ClusterSpec
+from harness.core.cluster_spec import ClusterSpec
 from harness.core.contract import Contract
 from harness.core.errors import UsageError, WaitTimeout
 from harness.core.evidence import format_details, sources_of

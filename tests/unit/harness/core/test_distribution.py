@@ -17,7 +17,7 @@ from harness.campaigns.compare.run_sets import read_side
 from harness.campaigns.narrowing.bisect import on_release
 from harness.cli.settings import flags_of
 from harness.configuration.overrides import Overrides, configure, repeated
-from harness.core.cluster import ClusterSpec
+from harness.core.cluster_spec import ClusterSpec
 from harness.core.distribution import read_distribution
 from harness.core.errors import UsageError
 from harness.core.version import numbers

@@ -19,8 +19,8 @@ from harness.campaigns.shared.resume import on_default_kafka
 from harness.cli.night_file import read_night
 from harness.cli.settings import flags_of, scenario_of
 from harness.configuration.overrides import Overrides, configure, repeated
-from harness.core.cluster import ClusterSpec
 from harness.core.cluster_needs import cluster_to_start
+from harness.core.cluster_spec import ClusterSpec
 from harness.core.errors import UsageError
 from harness.core.kafka_patch import read_patch
 from harness.core.version import DEFAULT_KAFKA, numbers

@@ -31,7 +31,7 @@ from faults.support import checks
 from harness.configuration.descriptions import parse_fault, parse_target
 from harness.configuration.overrides import Overrides, configure
 from harness.core import schedule
-from harness.core.cluster import ClusterSpec
+from harness.core.cluster_spec import ClusterSpec
 from harness.core.contract import Contract
 from harness.core.coordinators import OFFSETS_TOPIC
 from harness.core.errors import UsageError

@@ -13,7 +13,7 @@ from harness.campaigns.nightly.campaign import Night
 from harness.cluster.docker_cluster import DockerCluster
 from harness.configuration.overrides import Overrides, configure
 from harness.core.client_library import ClientLibrary, ClientRuntime
-from harness.core.cluster import ClusterSpec
+from harness.core.cluster_spec import ClusterSpec
 from harness.core.errors import EnvironmentBroken, UsageError
 from harness.core.progress import Progress
 from harness.core.workload import ClientSpec

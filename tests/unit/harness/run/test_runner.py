@@ -19,7 +19,8 @@ from harness.cluster.docker_cluster import DockerCluster
 from harness.cluster.metadata import Shortfall
 from harness.cluster.pool import ClusterPool
 from harness.core.client_library import ClientLibrary
-from harness.core.cluster import Broker, ClusterSpec, TopicSpec
+from harness.core.cluster import Broker, TopicSpec
+from harness.core.cluster_spec import ClusterSpec
 from harness.core.contract import Contract
 from harness.core.errors import ClusterBroken, HealFailed, WaitTimeout
 from harness.core.fault import Evidence

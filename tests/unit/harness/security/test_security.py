@@ -23,7 +23,7 @@ from harness.cluster.broker_socket import BrokerSocket
 from harness.cluster.compose_files.redaction import without_secrets
 from harness.cluster.security import Security, make_security
 from harness.cluster.topology import render
-from harness.core.cluster import ClusterSpec
+from harness.core.cluster_spec import ClusterSpec
 from harness.core.errors import UsageError
 from harness.security.client_properties import read_client_properties
 
