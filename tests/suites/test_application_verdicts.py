@@ -12,6 +12,7 @@ from harness.journals.faults import read_faults
 from harness.journals.run_dir import RunDir
 from harness.journals.verdict import read_verdict
 from tests.bench.checklist import PROGRAMS
+from tests.suites.console import console_of
 from tests.suites.test_applications import BILLING, CLI, TOPICS, execute, verdict_of
 from tests.suites.verdicts import kinds_ruled
 
@@ -26,12 +27,12 @@ DUMP = ("--app-dump", f"{ORDERS} dump")
 
 def run(store, command, *words):
     done = execute(*CLI, "run", "--app", command, *TOPICS, *KILLS, "--store", store, *words)
-    return done, " ".join(done.stderr.split())
+    return done, console_of(done)
 
 
 def checklist(store, command, *words):
     done = execute(*CLI, "run", "--app", command, *TOPICS, "--store", store, *words)
-    return done, " ".join(done.stderr.split())
+    return done, console_of(done)
 
 
 def states(report):

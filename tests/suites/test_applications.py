@@ -19,6 +19,7 @@ from harness.journals.verdict import read_verdict
 from harness.machine import apt
 from harness.processes.supervisor import descendants
 from tests.bench.checklist import PROGRAMS
+from tests.suites.console import console_of
 from tests.suites.leftovers import left_behind
 from tests.suites.verdicts import kinds_ruled
 from verifiers.self_test.injection import INJECTIONS
@@ -81,7 +82,7 @@ def test_the_checklist_names_the_failed_case_and_its_fix(tmp_path):
     assert [case["state"] for case in report.app["cases"]] == ["failed", "not applicable", "passed"]
     checked = report.adequacy["invariants-checked"]["figures"]
     assert checked["unsafe-high-watermark"] > 0, "the replicas were not sampled"
-    console = " ".join(done.stderr.split())
+    console = console_of(done)
     for text in (
         "Cases: 1 failed, 1 passed.", "Set enable.auto.commit=false", "session timeout 6 s",
         "--app-cases kill-before-produce", "kill-before-produce has probably failed (unconfirmed)",
@@ -118,7 +119,7 @@ def test_an_instance_that_writes_after_its_freeze_fails_that_case(tmp_path):
 
     report = verdict_of(done, tmp_path, "app-duplicate")
     assert [(case["name"], case["state"]) for case in report.app["cases"]] == [("frozen", "failed")]
-    assert "The frozen instance and its successor both wrote" in " ".join(done.stderr.split())
+    assert "The frozen instance and its successor both wrote" in console_of(done)
 
 
 @pytest.mark.nightly
@@ -129,7 +130,7 @@ def test_auto_commit_loses_orders_and_the_verdict_says_how(tmp_path):
 
     report = verdict_of(done, tmp_path, "app-missing")
     assert kinds_ruled(report, "forbidden") == {("app-missing", "skipped")}
-    console = " ".join(done.stderr.split())
+    console = console_of(done)
     assert "orders never reached 'invoices'." in console
     assert "Group billing had committed past" in console
     assert "killed at" in console
@@ -221,7 +222,7 @@ def test_a_program_without_output_ends_the_run_with_its_log(tmp_path):
         "Nothing was written to 'invoices'",
         "No [b]config[/b]",
     ):
-        assert text in " ".join(done.stderr.split())
+        assert text in console_of(done)
     assert left_behind((tmp_path / "latest").resolve()) == []
 
 

@@ -13,6 +13,7 @@ import pytest
 
 from harness.core.version import DEFAULT_KAFKA
 from tests.suites.conftest import build_foreign_image
+from tests.suites.console import console_of
 from tests.suites.leftovers import left_behind
 from tests.suites.recorded import lost_records
 from tests.suites.user_data import compose_file_with_data, snapshot
@@ -74,7 +75,7 @@ def test_faults_work_on_a_foreign_image_and_leave_the_users_data_unchanged(
         )  # fmt: skip
 
     assert snapshot(data) == before
-    assert "a copy without its Kafka and ZooKeeper data" in " ".join(done.stderr.split())
+    assert "a copy without its Kafka and ZooKeeper data" in console_of(done)
     verdict, folder = nothing_new(done, tmp_path)
     assert verdict["kafka"] == DEFAULT_KAFKA
     assert {fault["name"] for fault in verdict["faults"] if fault["proven"]} == {
@@ -151,7 +152,7 @@ def test_a_name_that_is_taken_ends_the_run_and_leaves_its_owner_alone(
     done = run(tmp_path, environment, "--duration", "30s")
 
     assert done.returncode == 4, done.stderr
-    assert "container name kafka-2" in " ".join(done.stderr.split())
+    assert "container name kafka-2" in console_of(done)
     assert "Traceback" not in done.stderr
     assert docker.from_env().containers.get(taken_name).status == "running"
     assert left_behind(tmp_path / "latest") == []
@@ -177,7 +178,7 @@ def test_a_file_that_cannot_be_used_leaves_no_run_folder(
     )  # fmt: skip
 
     assert done.returncode == 2, done.stderr
-    assert sentence in " ".join(done.stderr.split())
+    assert sentence in console_of(done)
     assert not store.exists()
 
 

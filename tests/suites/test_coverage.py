@@ -7,6 +7,7 @@ import pytest
 from harness.core.version import DEFAULT_KAFKA
 from harness.journals.coverage import COVERED_BUILDS
 from harness.machine.jacoco import covered_methods
+from tests.suites.console import console_of
 from tests.suites.test_applications import CLI, execute, verdict_of
 from tests.suites.test_kafka_patch import announcing_patch
 
@@ -37,7 +38,7 @@ def test_a_patch_is_reported_and_a_killed_jvm_keeps_its_coverage(tmp_path):
     assert all(0.2 < entered[name] < 0.9 for name in ("replication", "storage", "quorum")), entered
     assert build["patch"]["entered"] > 0
     assert "main" not in [method["name"] for method in build["patch"]["unentered"]]
-    assert "methods entered in the patched classes" in " ".join(done.stderr.split())
+    assert "methods entered in the patched classes" in console_of(done)
     assert ["append" in names for names in by_jvm(run, victim)] == [True, True]
 
 
@@ -51,6 +52,6 @@ def test_a_search_merges_its_runs(tmp_path):
     first = (folder / "coverage.json").read_text()
     (build,) = json.loads(first)["builds"]
     assert (build["kafka"], build["runs"] > 1, build["patch"]) == (DEFAULT_KAFKA, True, None)
-    assert f"methods entered in Kafka {DEFAULT_KAFKA}" in " ".join(done.stderr.split())
+    assert f"methods entered in Kafka {DEFAULT_KAFKA}" in console_of(done)
     assert execute(*CLI, "report", folder, "--coverage").returncode == 0
     assert (folder / "coverage.json").read_text() == first

@@ -11,6 +11,7 @@ from harness.core.errors import UsageError
 from harness.core.version import DEFAULT_KAFKA
 from tests.patches.build import build_patch
 from tests.patches.edits import Edit
+from tests.suites.console import console_of
 from tests.suites.test_upgrade import RUN, valid_run
 
 pytestmark = [pytest.mark.docker, pytest.mark.nightly]
@@ -69,5 +70,5 @@ def test_a_patch_for_another_version_starts_nothing(tmp_path):
     done = subprocess.run([*RUN, *flags], capture_output=True, text=True, timeout=900, check=False)
 
     assert done.returncode == UsageError.exit_code
-    assert "replaces no class of Kafka 0.10.2.2" in " ".join(done.stderr.split())
+    assert "replaces no class of Kafka 0.10.2.2" in console_of(done)
     assert not list(tmp_path.glob("runs/*/run.json"))

@@ -18,6 +18,7 @@ from harness.machine.images import agent_image
 from harness.machine.routes import free_ports
 from kafka_chaos import launch
 from tests.hosts.environments import OWN_CLOCK
+from tests.suites.console import console_of
 from tests.suites.leftovers import left_behind
 from tests.suites.test_applications import CLI, EXAMPLES, execute, verdict_of
 from tests.suites.verdicts import kinds_ruled
@@ -131,7 +132,7 @@ def test_a_start_that_cannot_succeed_ends_with_its_cause(tmp_path, foreign_image
     )
 
     assert done.returncode == 4
-    assert cause in " ".join(done.stderr.split())
+    assert cause in console_of(done)
     assert left_behind((tmp_path / "latest").resolve()) == []
 
 

@@ -9,6 +9,7 @@ import pytest
 from harness.core.verdict import Verdict
 from harness.journals.run_dir import RunDir
 from harness.journals.verdict import read_verdict
+from tests.suites.console import console_of
 from tests.suites.example_overrides import write_override
 from tests.suites.leftovers import left_behind
 from tests.suites.test_applications import CLI, EXAMPLES, execute, maven, verdict_of  # noqa: F401
@@ -32,10 +33,6 @@ CASES = {
 """The whole checklist would take a quarter of an hour for each run."""
 
 
-def console(done):
-    return " ".join(done.stderr.split())
-
-
 @pytest.mark.nightly
 def test_a_filter_that_commits_early_fails_its_case(tmp_path):
     done = execute(
@@ -47,7 +44,7 @@ def test_a_filter_that_commits_early_fails_its_case(tmp_path):
     assert kinds_ruled(report, "forbidden") == {("app-result", "missing")}
     assert states(report) == {"kill-before-produce": "failed"}
     for text in ("expected once, actual no row", "Set enable.auto.commit=false"):
-        assert text in console(done)
+        assert text in console_of(done)
 
 
 @pytest.mark.nightly
@@ -59,7 +56,7 @@ def test_a_wrong_query_is_a_usage_error_and_can_be_corrected_without_a_cluster(t
     )
 
     assert done.returncode == 2
-    assert "The queries do not describe this program. the result: expected" in console(done)
+    assert "The queries do not describe this program. the result: expected" in console_of(done)
     assert left_behind((tmp_path / "latest").resolve()) == []
     assert execute(*CLI, "verify", tmp_path / "latest").returncode == 2
     corrected = execute(*CLI, "verify", tmp_path / "latest", "--app-where", "cents > 300")

@@ -23,6 +23,7 @@ from harness.core.wait import wait_until
 from harness.machine.images import ensure_agent_image
 from harness.machine.routes import free_ports
 from harness.run.app.preparation import register_schemas
+from tests.suites.console import console_of
 from tests.suites.example_overrides import example_image, write_override
 from tests.suites.leftovers import labels_of, left_behind
 from tests.suites.test_applications import CLI, EXAMPLES, execute, verdict_of
@@ -92,7 +93,7 @@ def test_a_service_fails_only_the_outage_that_it_does_not_retry(tmp_path):
     report = verdict_of(done, tmp_path, "app-missing")
     assert states(report) == {"endpoint-fails": "passed", "dependency-reset": "failed"}
     assert all(fault.proven for fault in report.faults)
-    console = " ".join(done.stderr.split())
+    console = console_of(done)
     for text in (
         "never reached the dump",
         "reset (store)",
@@ -125,7 +126,7 @@ def test_a_lone_broker_without_an_id_runs_and_the_result_names_the_flag(tmp_path
 
     report = verdict_of(done, tmp_path, "app-missing")
     assert list(states(report).values()) == ["not tried", "failed"]
-    assert "use --brokers 3): group-coordinator-killed" in " ".join(done.stderr.split())
+    assert "use --brokers 3): group-coordinator-killed" in console_of(done)
 
 
 @pytest.mark.nightly
