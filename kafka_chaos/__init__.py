@@ -61,6 +61,7 @@ if TYPE_CHECKING:
     from faults.operations.add_partitions import AddPartitions as AddPartitions
     from faults.operations.age_coordinators import AgeCoordinators as AgeCoordinators
     from faults.operations.broker_replace import BrokerReplace as BrokerReplace
+    from faults.operations.burst import Burst as Burst
     from faults.operations.config_change import ConfigChange as ConfigChange
     from faults.operations.leader_election import LeaderElection as LeaderElection
     from faults.operations.log_dir_move import LogDirMove as LogDirMove

@@ -75,5 +75,4 @@ class AddPartitions(Operation):
             run.require_completion([change])
         run.host.partitions_added(topic, before, after)
         run.begun(topic=topic, partitions_before=before, partitions=after)
-        run.hold()
         run.finished(partitions=after)

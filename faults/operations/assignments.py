@@ -4,6 +4,7 @@ from collections.abc import Collection, Mapping, Sequence
 
 from harness.core.changes import Change
 from harness.core.cluster_spec import ClusterSpec
+from harness.core.errors import ClusterBroken
 from harness.core.evidence import EvidenceLabel, EvidenceLabels
 from harness.core.version import FIRST_ELECTIONS, numbers
 from harness.core.view import Partition, PartitionState
@@ -14,6 +15,9 @@ Assignments = Mapping[Partition, tuple[int, ...]]
 
 METADATA_S = 180.0
 """How long to wait for metadata. Another fault may have stopped every broker."""
+_ELECTION_TIMEOUTS_S = (10.0, 10.0, 10.0, 120.0)
+"""How long to wait for the new leaders, per attempt. Another fault can depose a leader before the
+metadata has shown it. The last wait is long enough to prove that an election had no effect."""
 
 LABELS: EvidenceLabels = {
     "before": EvidenceLabel("metadata", "replicas before: {}"),
@@ -81,6 +85,27 @@ def replica_changes(assignments: Assignments) -> list[Change]:
         Change(kind="replicas", topic=topic, partition=number, value=replicas)
         for (topic, number), replicas in assignments.items()
     ]
+
+
+def leader_changes(assignments: Assignments) -> list[Change]:
+    return [
+        Change(kind="leader", topic=topic, partition=number, value=replicas[:1])
+        for (topic, number), replicas in assignments.items()
+    ]
+
+
+def elect(run: OperationRun, assignments: Assignments) -> None:
+    """Elect the preferred leaders and wait for them, or raise ClusterBroken."""
+    elections = leader_changes(assignments)
+    for timeout_s in _ELECTION_TIMEOUTS_S:
+        run.require(elections, completed=False)
+        if run.await_completion(elections, timeout_s=timeout_s):
+            return
+    raise ClusterBroken("The preferred leaders were not elected.")
+
+
+def preferring(replicas: Sequence[int], first: int) -> tuple[int, ...]:
+    return (first, *(node for node in replicas if node != first))
 
 
 def replaced(replicas: Sequence[int], old: int, new: int) -> tuple[int, ...]:

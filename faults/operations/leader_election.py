@@ -9,22 +9,19 @@ from faults.operations.assignments import (
     METADATA_S,
     Assignments,
     by_name,
+    elect,
     needs_version,
+    preferring,
     replica_changes,
     settled_partitions,
     subject_broker,
 )
-from harness.core.changes import Change
 from harness.core.cluster_spec import ClusterSpec
-from harness.core.errors import ClusterBroken, UsageError
+from harness.core.errors import UsageError
 from harness.core.evidence import EvidenceLabel, EvidenceLabels
 from harness.core.fault import FaultTraits, fault
 from harness.core.scenario import Scenario
 from harness.operations.operation import Operation, OperationRun
-
-_TIMEOUTS_S = (10.0, 10.0, 10.0, 120.0)
-"""How long to wait for the new leaders, per attempt. Another fault can depose a leader before the
-metadata has shown it. The last wait is long enough to prove that an election had no effect."""
 
 
 @fault("leader_election")
@@ -34,7 +31,8 @@ class LeaderElection(Operation):
 
     For each partition of the run's topic that the target leads, an in-sync follower is made the
     preferred replica and then elected. No data moves, and the new order of the replicas stays. If
-    the target leads no partition, another broker is chosen.
+    the target leads no partition, another broker is chosen. It ends once the new leaders are
+    confirmed, so a mix plans only 2 s for it.
 
     Evidence: the controller acknowledges the election, and the metadata shows the new leaders.
 
@@ -52,6 +50,7 @@ class LeaderElection(Operation):
         "old_leader": EvidenceLabel("metadata", "old leader: broker {}"),
         "leaders": EvidenceLabel("metadata", "new leaders: {}"),
     }
+    own_hold_s: ClassVar[float] = 2.0
 
     def unmet_requirement(self, cluster: ClusterSpec) -> str | None:
         return needs_version("leader_election", cluster)
@@ -70,11 +69,10 @@ class LeaderElection(Operation):
             )
             run.undo_with(replica_changes(before))
             run.require(replica_changes(reordered))
-            _elect(run, reordered)
+            elect(run, reordered)
             run.undo_with(())
         leaders = {name: nodes[0] for name, nodes in by_name(reordered).items()}
         run.begun(old_leader=old_leader, leaders=leaders)
-        run.hold()
         run.finished(after=by_name(reordered))
 
 
@@ -94,17 +92,5 @@ def _choose(run: OperationRun) -> tuple[int, Assignments, Assignments] | None:
         if state.leader == old_leader:
             successor = run.random.choice(sorted(set(state.isr) - {old_leader}))
             before[partition] = state.replicas
-            reordered[partition] = (successor, *(n for n in state.replicas if n != successor))
+            reordered[partition] = preferring(state.replicas, successor)
     return old_leader, before, reordered
-
-
-def _elect(run: OperationRun, reordered: Assignments) -> None:
-    elections = [
-        Change(kind="leader", topic=topic, partition=number, value=replicas[:1])
-        for (topic, number), replicas in reordered.items()
-    ]
-    for timeout_s in _TIMEOUTS_S:
-        run.require(elections, completed=False)
-        if run.await_completion(elections, timeout_s=timeout_s):
-            return
-    raise ClusterBroken("The preferred leaders were not elected.")

@@ -54,9 +54,9 @@ class Reassign(Operation):
     possible, and it needs a replication factor above the minimum ISR.
 
     Attributes:
-        how: `move` replaces the replica, and the result stays. `cancel` starts that move under a
-            throttle of 1 byte/s, and cancels it after the hold. `add` adds a replica, and removes
-            it after the hold once it is in the ISR.
+        how: `move` replaces the replica, and the result stays; without a throttle it has no hold.
+            `cancel` starts that move under a throttle of 1 byte/s, and cancels it after the hold.
+            `add` adds a replica, and removes it after the hold once it is in the ISR.
         throttle_kib: the replication throttle during the hold, in KiB/s per broker; 0 means none.
         partitions: the maximum number of partitions to reassign.
         internal: move replicas of the coordinators' topics instead, if they exist. It needs a
@@ -163,7 +163,8 @@ class Reassign(Operation):
             question="did the partitions have too few records for the throttle to delay the move?",
             **details,
         )
-        run.hold()
+        if throttles or self.how == "add":
+            run.hold()
         run.finished(after=by_name(self._end(run, before, target, unthrottled)))
 
     def _end(
@@ -217,7 +218,6 @@ class Reassign(Operation):
         # Removing a replica while another is down could leave one copy of acknowledged records.
         if not run.inject(ReplicaRemoval(run, before), victims, alone=True):
             raise ClusterBroken(f"The replicas of broker {source} were not removed and restored.")
-        run.hold()
         run.finished(after=by_name(before))
 
 

@@ -40,8 +40,11 @@ class BrokerMetadata:
 
     def partitions(self) -> dict[Partition, PartitionState] | None:
         """Return the broker's view of every partition; None if it does not respond."""
+        request = MetadataRequest(
+            topics=None, allow_auto_topic_creation=False, version=self._api_version
+        )
         try:
-            topics = self._request_metadata().topics
+            topics = self._send(request).topics
         except OSError:
             self.close()
             return None
@@ -62,11 +65,9 @@ class BrokerMetadata:
             self._socket.close()
             self._socket = None
 
-    def _request_metadata(self) -> Any:  # noqa: ANN401 (kafka-python's class)
+    def _send(self, request: Any) -> Any:  # noqa: ANN401 (kafka-python's class)
         if self._address is None:
             raise ConnectionRefusedError("The broker has no known published port.")
         if self._socket is None:
             self._socket = BrokerSocket(self._address, self._security, timeout_s=self._timeout_s)
-        return self._socket.send(
-            MetadataRequest(topics=None, allow_auto_topic_creation=False, version=self._api_version)
-        )
+        return self._socket.send(request)

@@ -48,10 +48,13 @@ class BrokerSocket:
             raise
 
     def send(self, message: Any) -> Any:  # noqa: ANN401 (kafka-python's classes)
-        """Send a request of `kafka_messages` in a non-flexible version, and return its response."""
-        response = self.request(message.API_KEY, message.API_VERSION, bytes(message.encode()))
+        """Send a request of `kafka_messages`, and return its response."""
+        version = message.API_VERSION
+        # The headers of a flexible version end with tagged fields.
+        tags = b"\0" if message.flexible_version_q(version) else b""
+        response = self.request(message.API_KEY, version, tags + bytes(message.encode()))
         try:
-            return response_class(message).decode(response, version=message.API_VERSION)
+            return response_class(message).decode(response[len(tags) :], version=version)
         except (IndexError, ValueError, struct.error) as error:
             raise ConnectionAbortedError("The response is malformed.") from error
 

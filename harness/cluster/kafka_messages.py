@@ -9,9 +9,11 @@ with warnings.catch_warnings():
     warnings.simplefilter("ignore", DeprecationWarning)
     from kafka.net.sasl.scram import ScramClient
     from kafka.protocol.admin import (
+        AlterPartitionReassignmentsRequest,
         DeleteGroupsRequest,
         DeleteRecordsRequest,
         DescribeGroupsRequest,
+        ElectLeadersRequest,
         ListGroupsRequest,
     )
     from kafka.protocol.api_header import ResponseClassRegistry
@@ -37,9 +39,11 @@ with warnings.catch_warnings():
 __all__ = [
     "AddOffsetsToTxnRequest",
     "AddPartitionsToTxnRequest",
+    "AlterPartitionReassignmentsRequest",
     "DeleteGroupsRequest",
     "DeleteRecordsRequest",
     "DescribeGroupsRequest",
+    "ElectLeadersRequest",
     "EndTxnRequest",
     "FindCoordinatorRequest",
     "InitProducerIdRequest",

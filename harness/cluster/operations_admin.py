@@ -10,6 +10,7 @@ from random import Random
 from confluent_kafka import Producer
 
 from harness.cluster.admin import CLIENT_CONFIG
+from harness.cluster.broker_admin import BrokerAdmin
 from harness.cluster.change_admin import ChangeAdmin
 from harness.cluster.operation_undo import BrokerProcess, UndoRequest
 from harness.cluster.tenant import Tenant
@@ -26,6 +27,7 @@ from harness.security.access import Access
 _CLUSTER_ID_S = 180.0
 """Another fault may have stopped every broker."""
 _FILL_S = 2.0
+_MOVE_S = 2.0
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -93,6 +95,13 @@ class OperationsAdmin(ChangeAdmin):
             for (topic, _), state in view.items()
             if topic in wanted
         )
+
+    def with_records(self, partitions: Sequence[Partition]) -> list[Partition]:
+        return [key for key, end in self.high_watermarks(partitions).items() if end.offset]
+
+    def leader_mover(self, node_id: int) -> BrokerAdmin:
+        address, security = self.addresses().get(node_id), self._access.security()
+        return BrokerAdmin(address, self._version, timeout_s=_MOVE_S, security=security)
 
     def fill(self, topic: str, *, records: int) -> bool:
         once = {"retries": 0, "acks": "all", "log_level": 0}

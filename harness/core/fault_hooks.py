@@ -41,6 +41,12 @@ class FaultHooks:
     own_target: Target | None = None
     """The only target that a mix gives it."""
 
+    own_hold_s: float | None = None
+    """The hold that a mix gives it as a single fault, unless the mix has a range of holds."""
+
+    min_gap_s: float = 0.0
+    """For an operation, the quiet time that a mix plans before each operation, at least."""
+
     extra_targets: Sequence[Target] = ()
     """A mix adds these to its default targets if the workload has them."""
 

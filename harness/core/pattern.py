@@ -225,4 +225,5 @@ class Alone:
 
     def steps(self, fault: Fault, deck: Deck) -> tuple[Step, ...]:
         target = deck.target("target", fault)
-        return (Step(at_s=0, fault=fault, target=target, hold_s=deck.hold_s_of("hold")),)
+        own_s = None if deck.hold_s else fault_hooks(fault).own_hold_s
+        return (Step(at_s=0, fault=fault, target=target, hold_s=own_s or deck.hold_s_of("hold")),)

@@ -18,6 +18,7 @@ from harness.core.fault import (
     phrase,
     target_traits,
 )
+from harness.core.fault_hooks import fault_hooks
 from harness.core.input_limits import MAX_STEPS
 from harness.core.pattern import FAR_ENOUGH, Alone, Deck, Pattern, fitting, lot
 from harness.core.rotation import cycled
@@ -179,7 +180,9 @@ class Mix:
             alone: list[tuple[Pattern, Fault]] = [(Alone(), each) for each in operations]
             is_excusing = any(fault_traits(each).moves_coordinators for each in operations)
             calm = self.calm_share if is_excusing else 0.0
-            steps += self._spread(f"{seed}/operations", alone, duration_s, calm)
+            gap_s = max(self.gap_s, *(fault_hooks(each).min_gap_s for each in operations))
+            spaced = replace(self, gap_s=gap_s)
+            steps += spaced._spread(f"{seed}/operations", alone, duration_s, calm)
         if self._lane("faults") == self.faults and not self.dense_faults:
             return tuple(steps)
         steps += self._dense_steps(seed, duration_s)

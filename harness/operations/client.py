@@ -10,6 +10,18 @@ from harness.core.view import Partition, PartitionState
 from harness.journals.operations import ChangeJournal
 
 
+class LeaderMover(Protocol):
+    """A connection to one broker, whose requests time out after two seconds."""
+
+    def partitions(self) -> Mapping[Partition, PartitionState] | None:
+        """Return the broker's view of every partition; None if it does not respond."""
+
+    def apply(self, changes: Sequence[Change]) -> None:
+        """Request changes of one kind, `replicas` or `leader`, or raise ClusterBroken."""
+
+    def close(self) -> None: ...
+
+
 class OperationsClient(Protocol):
     """The admin client of operations.
 
@@ -55,6 +67,12 @@ class OperationsClient(Protocol):
 
     def voters(self) -> Sequence[Voter]:
         """Return the voters of a dynamic quorum; empty if no controller responds."""
+
+    def with_records(self, partitions: Sequence[Partition]) -> list[Partition]:
+        """Return the partitions whose leader reports a high watermark above 0."""
+
+    def leader_mover(self, node_id: int) -> LeaderMover:
+        """Return a client that sends every request to one broker."""
 
     def fill(self, topic: str, *, records: int) -> bool:
         """Write records to a topic; return whether all were acknowledged at their first attempt."""

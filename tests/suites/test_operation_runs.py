@@ -27,6 +27,27 @@ def settings(name):
     return {**RUNS[name], **shared, "faults": faults}
 
 
+@pytest.mark.parametrize(
+    "settings",
+    [
+        {"cluster": {"kafka": "2.8.2"}},
+        {"contract": {"acks": "1"}},
+        {"workload_name": "consumer_group"},
+        {"workload_name": "transactional"},
+    ],
+    ids=["zookeeper", "acks-1", "consumer_group", "transactional"],
+)
+def test_a_correct_cluster_withstands_bursts(run_scenario, settings):
+    path = run_scenario("mixed", faults=("burst",), duration_s=45, **settings).run_dir.path
+
+    assert_nothing_new(path)
+    faults = json.loads((path / "verdict.json").read_text())["faults"]
+    assert all(fault["proven"] for fault in faults)
+    assert {"burst", "connection_reset", "partition"} <= {fault["name"] for fault in faults}
+    for burst in (fault for fault in faults if fault["name"] == "burst"):
+        assert burst["evidence"]["heal"]["details"]["leader_moves"] > 1
+
+
 @pytest.mark.parametrize("name", RUNS)
 def test_the_verifier_follows_moved_replicas_new_partitions_and_a_new_broker(run_scenario, name):
     path = run_scenario("mixed", **settings(name)).run_dir.path

@@ -61,6 +61,15 @@ class FakeOperations:
     def voters(self) -> Sequence[Voter]:
         return list(self.quorum)
 
+    def with_records(self, partitions: Sequence[Partition]) -> list[Partition]:
+        return [key for key in partitions if key[1] == 0]
+
+    def leader_mover(self, node_id: int) -> "FakeOperations":
+        return self
+
+    def close(self) -> None:
+        pass
+
     def fill(self, topic: str, *, records: int) -> bool:
         return self.fills
 

@@ -117,6 +117,13 @@ def test_an_acknowledgement_without_effect_confirms_nothing(cluster, tmp_path, f
     assert cluster.operations.settings == {}
 
 
+@pytest.mark.parametrize("fault", [LeaderElection(), Reassign(), AddPartitions()])
+def test_an_operation_with_nothing_to_hold_ends_before_its_heal(cluster, fault):
+    fault.inject(cluster, cluster.brokers[:1])
+
+    assert cluster.fault_state[operation.RUN]._ended.result(timeout=10).observed
+
+
 def test_a_move_that_was_never_in_progress_is_not_confirmed_as_cancelled(cluster):
     cluster.operations.throttles = False
 

@@ -16,7 +16,8 @@ NAMES = """
     Alternation AnomalyResult Answer App AppBadInput
     AppInputIdle AppKill AppPause AppScale AppStop AppWipe
     AppWriteError Bandwidth Blackout BriefLeader Broker BrokerAnswers BrokerKill BrokerOfId
-    BrokerPause BrokerReplace BrokerStop COPIES_DESTROYED CaughtUp Cause Change Chaos Circumstances
+    BrokerPause BrokerReplace BrokerStop Burst COPIES_DESTROYED
+    CaughtUp Cause Change Chaos Circumstances
     Claim ClientLink ClientSpec ClockJump Cluster ClusterBroken ClusterMetadata ClusterSpec
     CommitsRest CommitsResume Compacted Condition ConfigChange ConnectionReset ConsumerGroup
     Contract ContractRule Controller ControllerElected CoordinatorElected CoordinatorOf CorruptBatch

@@ -303,8 +303,11 @@ class RunEvents:
         moments = {
             tp: [change.after_ns for change in of_partition] for tp, of_partition in changes.items()
         }
-        faults = (*self.faults, *self.run.operations, *self.run.app_faults)
+        faults = (*self.faults, *self.run.app_faults)
         spans = {fault.id: (fault.decided_ns, fault.end_ns) for fault in faults}
+        for operation in self.run.operations:
+            until_ns = max(operation.end_ns, operation.decided_ns + _SHORTEST_OPERATION_NS)
+            spans[operation.id] = operation.decided_ns, until_ns
         return SendsWanted(moments=moments, faults=spans)
 
     def committed_by(self, send: Mapping[str, Any]) -> int | None:
@@ -356,5 +359,7 @@ def after_silence(events: Iterable[tuple[int, int]], silence_ns: int) -> Iterato
         last_ns[source] = at_ns
 
 
+_SHORTEST_OPERATION_NS = 5_000_000_000
+"""An operation may be confirmed within milliseconds. The next sends still meet its result."""
 _SESSION_NS = 30_000_000_000
 """How long after a fault is healed its victim may still lose leadership, as old sessions expire."""
