@@ -175,6 +175,7 @@ class SendPoll(Load):
             producers=(1, _MAX_CLIENTS),
             consumers=(0, _MAX_CLIENTS),
             subscribers=(0, _MAX_CLIENTS),
+            clients_per_process=(1, _MAX_CLIENTS),
             headers=(0, _MAX_HEADERS),
         )
         self.reject_client_settings()

@@ -165,6 +165,12 @@ def check_capabilities(scenario: Scenario) -> None:
     client, workload = scenario.client, scenario.workload
     if (flag := workload_hooks(workload).java_flag) and (client is None or client.kind != "java"):
         raise Unsupported(f"{flag} needs Kafka's Java client: add --client java.", flag.split()[0])
+    is_shared = workload_hooks(workload).clients_per_process > 1
+    if is_shared and client is not None and client.kind not in ("librdkafka", "java"):
+        raise Unsupported(
+            f"Each client of {client} has its own process: leave out --clients-per-process.",
+            "--clients-per-process",
+        )
     if client is None or (adapter := client.adapter) is None:
         return
     client.check_checkout()

@@ -51,6 +51,9 @@ class WorkloadHooks:
     max_scenario_partitions: int | None = None
     """Limits the partition count that it takes from a scenario."""
 
+    clients_per_process: int = 1
+    """How many of its built-in producers, or consumers, are threads of one process."""
+
     calm_share: float = 0.0
     """The part of a generated schedule that its checkers need without faults."""
 

@@ -5,35 +5,30 @@ import json
 import logging
 import os
 import signal
-import subprocess
-import sys
 import threading
 import time
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import IO, Any
 
-from harness.core.client_library import CLIENT_COMMAND, ClientLibrary, ClientRuntime
-from harness.core.command_secrets import password_variables
+from harness.core.client_library import ClientLibrary, ClientRuntime
 from harness.core.errors import ClusterBroken, EnvironmentBroken, WaitTimeout
 from harness.core.masking import MASKS
 from harness.core.wait import wait_until
 from harness.core.workload import ClientSpec
-from harness.deprecated.moved_modules import MOVED_MODULES
 from harness.journals.clients import ClientExit
 from harness.journals.run_dir import RunDir, write_atomically
-from harness.processes.masked_log import MaskedLog
 from harness.processes.stacks import save_stacks
+from harness.run.client_host import Started, start
 
 log = logging.getLogger(__name__)
 
-_ROOT = Path(__file__).resolve().parents[2]
 _LOADED_S = 120.0
 """Timeout for a client to report its library."""
 
 
 class ClientProcess:
-    """One workload client in a separate process.
+    """One workload client in a separate process, which it may share with others.
 
     The client writes its own history and reports counters once a second. The line `stop` on its
     stdin asks it to finish. End of input means that the harness is gone, so a client never
@@ -51,6 +46,7 @@ class ClientProcess:
         run_dir: RunDir,
         *,
         runtime: ClientRuntime | None = None,
+        started: Started | None = None,
     ) -> None:
         self.spec = spec
         self.history = Path(settings.get("history", ""))
@@ -60,26 +56,12 @@ class ClientProcess:
         self._replies: dict[int, dict[str, Any]] = {}
         name = f"process-{spec.process}"
         self.log_file = run_dir.path / "clients" / f"{name}.log"
-        settings_file = run_dir.path / "clients" / f"{name}.json"
-        write_atomically(settings_file, json.dumps(settings, indent=2) + "\n")
         self._runtime = runtime or ClientRuntime()
-        module = MOVED_MODULES.get(spec.module, spec.module)
-        adapter = ["workloads.clients.foreign_client"] if self._runtime.command else []
-        self.log_file.unlink(missing_ok=True)
-        self._log = MaskedLog(self.log_file)
-        # A crash in a client library otherwise leaves nothing in the log.
-        python = [sys.executable, "-X", "faulthandler"]
-        with self._log.stream as errors:
-            self._process = subprocess.Popen(  # noqa: S603 (our own interpreter and module)
-                [*python, "-m", *adapter, module, str(settings_file)],
-                cwd=_ROOT,
-                env=_environment(self._runtime),
-                stdin=subprocess.PIPE,
-                stdout=subprocess.PIPE,
-                stderr=errors,
-                # A new session, so that Ctrl-C on the terminal reaches only the harness.
-                start_new_session=True,
+        if started is None:
+            (started,) = start(
+                [(spec.module, _write_settings(settings, spec, run_dir))], self._runtime
             )
+        self._process, self._drain_log = started.handle, started.drain
         self.was_asked_to_stop = False
         self.was_killed = False
         self.ended_ns: int | None = None
@@ -105,7 +87,8 @@ class ClientProcess:
             else:
                 self.counts = {**self.counts, **counts}
         # A process closes its output when it ends.
-        self.ended_ns = time.monotonic_ns()
+        self.ended_ns = self.ended_ns or time.monotonic_ns()
+        lines.close()
 
     @property
     def is_running(self) -> bool:
@@ -250,22 +233,27 @@ class ClientProcess:
     def _release(self) -> None:
         """Read the remaining output and close the pipes."""
         self._listener.join(timeout=5)
-        self._log.drain()
-        for pipe in (self._process.stdin, self._process.stdout):
-            if pipe is not None:
-                with contextlib.suppress(BrokenPipeError):
-                    pipe.close()
+        self._drain_log()
+        # A killed client whose process has other clients may not have closed its output yet.
+        self.ended_ns = self.ended_ns or time.monotonic_ns()
+        self.hurry()
 
 
-def _environment(runtime: ClientRuntime) -> dict[str, str]:
-    # By default, a Go program that panics prints only one goroutine.
-    variables = {"GOTRACEBACK": "all", **os.environ, **password_variables()}
-    if runtime.packages is not None:
-        others = [variables["PYTHONPATH"]] if variables.get("PYTHONPATH") else []
-        variables["PYTHONPATH"] = os.pathsep.join([str(runtime.packages), *others])
-    if runtime.command:
-        variables[CLIENT_COMMAND] = json.dumps(runtime.command)
-    return variables
+def _write_settings(settings: Mapping[str, Any], spec: ClientSpec, run_dir: RunDir) -> Path:
+    path = run_dir.path / "clients" / f"process-{spec.process}.json"
+    write_atomically(path, json.dumps(settings, indent=2) + "\n")
+    return path
+
+
+def start_together(
+    clients: Sequence[tuple[ClientSpec, dict[str, Any]]], run_dir: RunDir, runtime: ClientRuntime
+) -> list[ClientProcess]:
+    """Start clients of one role, given with their settings, in a single process."""
+    files = [(spec.module, _write_settings(settings, spec, run_dir)) for spec, settings in clients]
+    return [
+        ClientProcess(spec, settings, run_dir, runtime=runtime, started=started)
+        for (spec, settings), started in zip(clients, start(files, runtime), strict=True)
+    ]
 
 
 def stop_all(

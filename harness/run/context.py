@@ -21,7 +21,8 @@ from harness.core.workload import ClientSpec
 from harness.journals.clients import CLIENT_EXITS
 from harness.journals.run_dir import RunDir
 from harness.journals.run_info import PhaseInfo
-from harness.run.client_process import ClientProcess, stop_all
+from harness.run.client_host import by_process
+from harness.run.client_process import ClientProcess, start_together, stop_all
 
 _WAITS_FOR = {
     "start": "the cluster to start",
@@ -113,29 +114,34 @@ class RunContext:
         self.run_dir.update(origin_ns=origin_ns)
         self.progress.load_started(origin_ns)
 
-    def start_clients(self, specs: Sequence[ClientSpec]) -> list[ClientProcess]:
-        """Start client processes; raise EnvironmentBroken if one loads the wrong library."""
+    def start_clients(
+        self, specs: Sequence[ClientSpec], *, per_process: int = 1
+    ) -> list[ClientProcess]:
+        """Start the clients; raise EnvironmentBroken if one loads the wrong library."""
         started = []
-        for spec in specs:
-            settings = {
-                **spec.settings,
-                "process": spec.process,
-                "role": spec.role,
-                "run_id": self.run_id,
-                "seed": self.seed,
-                **self.cluster.access.to_json(),
-                "history": str(self.run_dir.raw_history / f"process-{spec.process}.arrows"),
-            }
+        for together in by_process(specs, per_process):
             runtime = self.runtime
-            if runtime.command and spec.role in ("reader", "observer"):
+            if runtime.command and together[0].role in ("reader", "observer"):
                 # The evidence must not depend on the client under test.
                 runtime = ClientRuntime()
-            started.append(ClientProcess(spec, settings, self.run_dir, runtime=runtime))
+            clients = [(spec, self._settings_of(spec)) for spec in together]
+            started += start_together(clients, self.run_dir, runtime)
         self.clients += started
         if self.client is not None:
             for client in started:
                 client.require_library(self.client)
         return started
+
+    def _settings_of(self, spec: ClientSpec) -> dict[str, Any]:
+        return {
+            **spec.settings,
+            "process": spec.process,
+            "role": spec.role,
+            "run_id": self.run_id,
+            "seed": self.seed,
+            **self.cluster.access.to_json(),
+            "history": str(self.run_dir.raw_history / f"process-{spec.process}.arrows"),
+        }
 
     def partitions_added(self, topic: str, before: int, after: int) -> None:
         """Tell the clients that follow a topic's partition count about its new partitions."""

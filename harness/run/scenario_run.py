@@ -225,7 +225,8 @@ class ScenarioRun:
         limits = configure_share_group(workload, context) if isinstance(workload, Sharing) else None
         context.start_clock()
         with context.phase("steady"):
-            context.start_clients(self.scenario.workload.clients(self.contract))
+            per_process = workload_hooks(workload).clients_per_process
+            context.start_clients(workload.clients(self.contract), per_process=per_process)
             _await_steady(context)
         if not isinstance(workload, Grouped):
             is_flood = self.scenario.keeps_going and workload_hooks(workload).rate_per_s == 0

@@ -17,6 +17,7 @@ import threading
 import time
 import traceback
 from collections.abc import Callable, Iterator, Mapping
+from contextlib import suppress
 from pathlib import Path
 from typing import Any, NoReturn, TypeVar
 
@@ -27,6 +28,9 @@ from harness.host.niceness import lower_priority
 from workloads.clients.settings import ClientSettings, read_settings
 
 S = TypeVar("S", bound=ClientSettings)
+Channel = tuple[int, int]
+"""The descriptors of a client's commands and of its replies."""
+_STDIO = (0, 1)
 
 
 class Control:
@@ -38,7 +42,8 @@ class Control:
         orders: other commands, as JSON objects with `do` (the command) and `order` (its number).
     """
 
-    def __init__(self, interval_s: float = 1.0) -> None:
+    def __init__(self, interval_s: float = 1.0, channel: Channel = _STDIO) -> None:
+        self._commands, self._replies = channel
         self.stop = threading.Event()
         self.orphaned = threading.Event()
         self._interval_s = interval_s
@@ -46,10 +51,9 @@ class Control:
         self._next_ns = 0
 
     def listen(self) -> None:
-        """Start reading stdin. Ctrl-C is ignored, because the harness handles it."""
-        signal.signal(signal.SIGINT, signal.SIG_IGN)
+        """Start reading the commands."""
         # Drop progress lines rather than block when the harness does not read them.
-        os.set_blocking(1, False)
+        os.set_blocking(self._replies, False)
         threading.Thread(target=self._read_stdin, name="stdin", daemon=True).start()
 
     def report(self, recorder: RawRecorder, *, force: bool = False, **more: int) -> None:
@@ -58,7 +62,7 @@ class Control:
         if now < self._next_ns and not force:
             return
         self._next_ns = now + int(self._interval_s * 1e9)
-        _print_json({"t_ns": now, **recorder.progress(), **more})
+        self.print_json({"t_ns": now, **recorder.progress(), **more})
 
     def taken_orders(self) -> Iterator[dict[str, Any]]:
         """Remove and yield the commands received so far."""
@@ -70,14 +74,19 @@ class Control:
         line = memoryview(json.dumps(reply).encode() + b"\n")
         while line and not self.orphaned.is_set():
             try:
-                line = line[os.write(1, line) :]
+                line = line[os.write(self._replies, line) :]
             except BlockingIOError:
                 pause(0.01)
+
+    def print_json(self, line: Mapping[str, object]) -> None:
+        # The pipe may be full or closed. Progress is optional, because the history has the data.
+        with suppress(OSError):
+            os.write(self._replies, json.dumps(line).encode() + b"\n")
 
     def _read_stdin(self) -> None:
         # Read the descriptor directly: sys.stdin holds a lock that an exiting process needs.
         pending = b""
-        while chunk := os.read(0, 4096):
+        while chunk := os.read(self._commands, 4096):
             *lines, pending = (pending + chunk).split(b"\n")
             for line in lines:
                 if line.strip() == b"stop":
@@ -104,26 +113,39 @@ def main(run: Callable[[S, Control], None], kind: type[S], *, niceness: int = 0)
     The process exits without cleanup. librdkafka's cleanup can wait for a paused broker, and the
     history is already on disk.
     """
-    code = 0
+    prepare_process(niceness)
+    os._exit(serve(run, kind, Path(sys.argv[1]), _STDIO))
+
+
+def prepare_process(niceness: int) -> None:
+    """Set up a process for clients. Ctrl-C is ignored, because the harness handles it."""
     faulthandler.register(signal.SIGQUIT)
+    signal.signal(signal.SIGINT, signal.SIG_IGN)
+    lower_priority(niceness)
+    reduce_gc()
+
+
+def serve(
+    run: Callable[[S, Control], None], kind: type[S], settings_file: Path, channel: Channel
+) -> int:
+    """Run a client in this thread, and return its exit code."""
     try:
-        settings = read_settings(kind, json.loads(Path(sys.argv[1]).read_text()))
-        control = Control(settings.interval_s)
-        lower_priority(niceness)
-        reduce_gc()
+        settings = read_settings(kind, json.loads(settings_file.read_text()))
+        control = Control(settings.interval_s, channel)
         control.listen()
         if library := loaded_library():
-            _print_json({"library": library})
+            control.print_json({"library": library})
         run(settings, control)
-        _print_json({"done": True})
+        control.print_json({"done": True})
     except KafkaChaosError as error:
         sys.stderr.write(f"{error}\n")
-        code = error.exit_code
-    except BaseException:  # noqa: BLE001 - the top frame of the process: print and exit
+        return error.exit_code
+    except BaseException:  # noqa: BLE001 - the top frame of the client: print and exit
         traceback.print_exc()
-        code = KafkaChaosError.exit_code
-    sys.stderr.flush()
-    os._exit(code)
+        return KafkaChaosError.exit_code
+    finally:
+        sys.stderr.flush()
+    return 0
 
 
 def loaded_library() -> dict[str, str]:
@@ -148,11 +170,3 @@ def reduce_gc() -> None:
     """Make garbage collection rare: clients create no cycles, but hold many messages."""
     gc.freeze()
     gc.set_threshold(200_000, 20, 100)
-
-
-def _print_json(line: Mapping[str, object]) -> None:
-    try:
-        os.write(1, json.dumps(line).encode() + b"\n")
-    except OSError:
-        # The pipe is full or closed. Progress is optional, because the history has the data.
-        return

@@ -38,13 +38,20 @@ does under real overload. The excess waits on the client's heap."""
 _NO_TIMEOUT_S = 86_400.0
 _NO_OFFSET = -1001
 _BEGINNING, _END = -2, -1
+_HOST = "workloads.clients.host"
+_SHARED: list[Pipe] = []
+"""If this process has several clients, the one process of the library that serves them all."""
+
+
+def _shared_pipe() -> Pipe | None:
+    return next(iter(_SHARED), None)
 
 
 class Producer:
     """Replaces `confluent_kafka.Producer`."""
 
     def __init__(self, config: Mapping[str, Any]) -> None:
-        self._pipe = Pipe("producer", config)
+        self._pipe = Pipe("producer", config, within=_shared_pipe())
         if differences := differing_settings(config, self._pipe.hello):
             self._pipe.kill()
             raise EnvironmentBroken(
@@ -206,7 +213,7 @@ class Consumer:
     """Replaces `confluent_kafka.Consumer`."""
 
     def __init__(self, config: Mapping[str, Any]) -> None:
-        self._pipe = Pipe("consumer", config)
+        self._pipe = Pipe("consumer", config, within=_shared_pipe())
         self._on_error: Callable[[KafkaError], None] = config.get("error_cb", lambda _: None)
         self._on_commit = config.get("on_commit")
         self._reports_eof = bool(config.get("enable.partition.eof"))
@@ -423,7 +430,9 @@ def _to_message(record: Sequence[Any]) -> Message:
 def main() -> None:
     """Run a client module with the replacement classes."""
     module, settings = sys.argv[1:3]
-    hello = identify()
+    if module == _HOST:
+        _SHARED.append(Pipe("none", {}))
+    hello = _SHARED[0].hello if _SHARED else identify()
     versions = {str(hello.get("client", "client")): str(hello.get("version", "unknown"))}
     patched: Any = confluent_kafka
     patched.Producer, patched.Consumer = Producer, Consumer

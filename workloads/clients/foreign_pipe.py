@@ -6,6 +6,7 @@ import os
 import queue
 import subprocess
 import sys
+import tempfile
 import threading
 import time
 from collections.abc import Callable, Mapping, Sequence
@@ -184,18 +185,24 @@ class Pipe:
         *,
         command: Sequence[str] = (),
         log: IO[bytes] | None = None,
+        within: "Pipe | None" = None,
         start_s: float = _START_S,
     ) -> None:
         """Start the process and open the client, or raise KafkaException.
 
         By default, the command is that of `CLIENT_COMMAND`, and it shares this process's stderr.
+        With `within`, the client is attached to the process of that pipe instead.
         """
-        self._process = subprocess.Popen(  # noqa: S603 (the command that is under test)
-            command or json.loads(os.environ[CLIENT_COMMAND]),
-            stdin=subprocess.PIPE,
-            stdout=subprocess.PIPE,
-            stderr=log,
-        )
+        self._process: subprocess.Popen[bytes] | _Attached
+        if within is not None:
+            self._process = _Attached(within)
+        else:
+            self._process = subprocess.Popen(  # noqa: S603 (the command that is under test)
+                command or json.loads(os.environ[CLIENT_COMMAND]),
+                stdin=subprocess.PIPE,
+                stdout=subprocess.PIPE,
+                stderr=log,
+            )
         # One thread may block in a call while another polls for delivery reports.
         self._lock = threading.RLock()
         self._out: list[bytes] = []
@@ -341,6 +348,31 @@ class Pipe:
         )
         for waiting in list(self._responses.values()):
             waiting.put({"error": {"name": "_FATAL", "message": str(code), "fatal": True}})
+
+
+class _Attached:
+    """Stands for the process of a client that another client's process serves on named pipes."""
+
+    def __init__(self, host: Pipe) -> None:
+        self._host = host._process
+        self.pid: int = self._host.pid
+        with tempfile.TemporaryDirectory(prefix="kafka-chaos-client-") as folder:
+            paths = {name: f"{folder}/{name}" for name in ("requests", "responses")}
+            for path in paths.values():
+                os.mkfifo(path, 0o600)
+            host.call({"op": "attach", **paths}, _START_S)
+            self.stdin = os.fdopen(os.open(paths["requests"], os.O_WRONLY), "wb")
+            self.stdout = os.fdopen(os.open(paths["responses"], os.O_RDONLY), "rb")
+
+    def poll(self) -> int | None:
+        return self._host.poll()
+
+    def wait(self) -> int:
+        return self._host.poll() or 0
+
+    def kill(self) -> None:
+        with suppress(OSError):
+            self.stdin.close()
 
 
 def identify(command: Sequence[str] = ()) -> dict[str, Any]:

@@ -25,13 +25,15 @@ class Load:
     """One topic, its clients and their load.
 
     Attributes:
-        consumers: processes that each assign themselves all partitions, so that the log is
+        consumers: those that each assign themselves all partitions, so that the log is
             observed several times independently.
         subscribers: members of one consumer group.
         rate_per_s: records per second across all producers; 0 is unthrottled.
         record_size_bytes: size of a record's value.
         read_limit_s: time limit of the final read.
         consumer_config: never applies to the final read.
+        clients_per_process: how many producers, or consumers, are threads of one process. The
+            members of the groups that a run kills and freezes always have their own.
         client_defaults: the producers get no acks, idempotence, retries or requests in flight.
     """
 
@@ -46,9 +48,14 @@ class Load:
         ),
         Flag("record_size", "Size of each record's value in bytes.", field="record_size_bytes"),
         Flag("compression", "The producers' compression.type."),
-        Flag("producers", "Number of producer processes."),
+        Flag("producers", "Number of producers."),
         Flag("consumers", "Number of consumers that each read all partitions (assign)."),
         Flag("subscribers", "Number of consumers in a group (subscribe)."),
+        Flag(
+            "clients_per_process",
+            "Run up to this many producers or consumers in one process, with librdkafka or the "
+            "Java client. Default: 1.",
+        ),
         Flag("producer_config", "Producer setting, by Java's or librdkafka's name. Repeatable."),
         Flag("consumer_config", "Consumer setting, by Java's or librdkafka's name. Repeatable."),
         Flag(
@@ -71,6 +78,7 @@ class Load:
     consumer_config: Pairs = ()
     topic_config: Pairs = ()
     client_defaults: bool = False
+    clients_per_process: int = 1
 
     @classmethod
     def like(cls, other: object, **changes: Any) -> Self:  # noqa: ANN401 (any field's)

@@ -3,9 +3,12 @@ import com.fasterxml.jackson.databind.ObjectMapper;
 import com.fasterxml.jackson.databind.node.ArrayNode;
 import com.fasterxml.jackson.databind.node.ObjectNode;
 import java.io.BufferedReader;
+import java.io.FileInputStream;
+import java.io.FileOutputStream;
 import java.io.IOException;
 import java.io.InputStream;
 import java.io.InputStreamReader;
+import java.io.OutputStream;
 import java.io.PrintStream;
 import java.nio.charset.StandardCharsets;
 import java.time.Duration;
@@ -41,43 +44,77 @@ import org.apache.kafka.common.serialization.ByteArraySerializer;
 /** Kafka's own Java clients as a client under test: docs/reference/workloads.md. */
 public final class KafkaChaosClient {
     private static final ObjectMapper JSON = new ObjectMapper();
-    private static final PrintStream OUT = new PrintStream(System.out, false);
-    private static final BlockingQueue<JsonNode> ASKED = new LinkedBlockingQueue<>();
+    private static final ThreadLocal<KafkaChaosClient> CURRENT = new ThreadLocal<>();
 
-    private static KafkaProducer<byte[], byte[]> producer;
-    private static KafkaConsumer<byte[], byte[]> consumer;
-    private static boolean isInitialized;
-    private static boolean tellsPositions;
+    private final PrintStream out;
+    private final BlockingQueue<JsonNode> requests = new LinkedBlockingQueue<>();
+    private volatile KafkaProducer<byte[], byte[]> producer;
+    private volatile KafkaConsumer<byte[], byte[]> consumer;
+    private boolean isInitialized;
+    private boolean tellsPositions;
     /** The consumer commits by itself, and has no rebalance listener. */
-    private static boolean isAutomatic;
-    private static Set<TopicPartition> assignment;
+    private boolean isAutomatic;
+    private Set<TopicPartition> assignment;
     /** Polled records not yet delivered: Java's poll() has no per-call record limit. */
-    private static final ArrayDeque<ConsumerRecord<byte[], byte[]>> LEFT = new ArrayDeque<>();
+    private final ArrayDeque<ConsumerRecord<byte[], byte[]>> left = new ArrayDeque<>();
+    private long pollId;
+    /** The harness does not respond to callbacks while the consumer is closing. */
+    private boolean isClosing;
 
-    public static void main(String[] arguments) throws Exception {
-        Thread listener = new Thread(KafkaChaosClient::listen, "listener");
-        listener.setDaemon(true);
-        listener.start();
-        while (true) {
-            handle(ASKED.take());
-        }
+    private KafkaChaosClient(OutputStream responses) {
+        out = new PrintStream(responses, false);
     }
 
     /** End of input means that the harness died: exit without contacting the cluster. */
-    private static void listen() {
-        try (BufferedReader lines =
-                new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8))) {
+    public static void main(String[] arguments) {
+        new KafkaChaosClient(System.out).serve(System.in);
+        Runtime.getRuntime().halt(0);
+    }
+
+    /** Serves another client on two named pipes, and discards it at the end of its input. */
+    private static void attach(String requests, String responses) {
+        new Thread(() -> {
+            try (InputStream in = new FileInputStream(requests); OutputStream out = new FileOutputStream(responses)) {
+                KafkaChaosClient client = new KafkaChaosClient(out);
+                client.serve(in);
+                if (client.producer != null) {
+                    client.producer.close(Duration.ZERO);
+                }
+            } catch (IOException error) {
+                System.err.println(error);
+            }
+        }, "listener").start();
+    }
+
+    /** Performs the requests in another thread, and returns at the end of the input. */
+    private void serve(InputStream in) {
+        Thread worker = new Thread(this::work, "requests");
+        worker.start();
+        try (BufferedReader lines = new BufferedReader(new InputStreamReader(in, StandardCharsets.UTF_8))) {
             String line;
             while ((line = lines.readLine()) != null) {
-                ASKED.add(JSON.readTree(line));
+                requests.add(JSON.readTree(line));
             }
         } catch (IOException error) {
             System.err.println(error);
         }
-        Runtime.getRuntime().halt(0);
+        // The harness has given up on the requests that are still queued.
+        requests.clear();
+        requests.add(JSON.createObjectNode().put("op", "end"));
     }
 
-    private static void handle(JsonNode request) {
+    private void work() {
+        CURRENT.set(this);
+        try {
+            for (JsonNode next = requests.take(); !next.path("op").asText().equals("end"); next = requests.take()) {
+                handle(next);
+            }
+        } catch (InterruptedException interrupt) {
+            Thread.currentThread().interrupt();
+        }
+    }
+
+    private void handle(JsonNode request) {
         long id = request.path("id").asLong();
         try {
             ObjectNode answer = answer(id, request);
@@ -98,13 +135,16 @@ public final class KafkaChaosClient {
         return properties.getProperty("version").trim();
     }
 
-    private static ObjectNode answer(long id, JsonNode request) throws Exception {
+    private ObjectNode answer(long id, JsonNode request) throws Exception {
         ObjectNode answer = JSON.createObjectNode();
         Duration limit = Duration.ofMillis(request.path("timeout_ms").asLong(10_000));
         switch (request.path("op").asText()) {
             case "open":
                 open(request);
                 return answer.put("client", "java").put("version", version());
+            case "attach":
+                attach(request.path("requests").asText(), request.path("responses").asText());
+                return answer;
             case "produce":
                 produce(id, request);
                 return null;
@@ -193,7 +233,7 @@ public final class KafkaChaosClient {
                     producer.close(limit);
                 }
                 if (consumer != null) {
-                    Moves.isClosing = true;
+                    isClosing = true;
                     consumer.close();
                 }
                 return answer;
@@ -202,7 +242,7 @@ public final class KafkaChaosClient {
         }
     }
 
-    private static void open(JsonNode request) {
+    private void open(JsonNode request) {
         Properties config = new Properties();
         request.path("config").fields().forEachRemaining(e -> config.put(e.getKey(), e.getValue().asText()));
         tellsPositions = request.path("positions").asBoolean();
@@ -219,7 +259,7 @@ public final class KafkaChaosClient {
         }
     }
 
-    private static void produce(long id, JsonNode request) {
+    private void produce(long id, JsonNode request) {
         ProducerRecord<byte[], byte[]> record =
                 new ProducerRecord<>(
                         request.path("topic").asText(),
@@ -244,7 +284,7 @@ public final class KafkaChaosClient {
     }
 
     /** Later sends continue meanwhile, as those of an application's other threads would. */
-    private static void flush(long id) {
+    private void flush(long id) {
         new Thread(() -> {
             try {
                 producer.flush();
@@ -262,24 +302,25 @@ public final class KafkaChaosClient {
     }
 
     static void noteAssignment() {
-        assignment = new HashSet<>(consumer.assignment());
+        KafkaChaosClient client = CURRENT.get();
+        client.assignment = new HashSet<>(client.consumer.assignment());
     }
 
-    private static void assign(JsonNode wanted) {
+    private void assign(JsonNode wanted) {
         consumer.assign(places(wanted));
-        LEFT.removeIf(record -> !consumer.assignment().contains(of(record)));
+        left.removeIf(record -> !consumer.assignment().contains(of(record)));
         for (JsonNode each : wanted) {
             seek(each);
         }
     }
 
-    private static void seek(JsonNode wanted) {
+    private void seek(JsonNode wanted) {
         TopicPartition place = place(wanted);
         JsonNode offset = wanted.path(2);
         if (offset.isNull()) {
             return;
         }
-        LEFT.removeIf(record -> of(record).equals(place));
+        left.removeIf(record -> of(record).equals(place));
         if (offset.asText().equals("beginning")) {
             consumer.seekToBeginning(Collections.singleton(place));
         } else if (offset.asText().equals("end")) {
@@ -289,12 +330,12 @@ public final class KafkaChaosClient {
         }
     }
 
-    private static void poll(long id, int most, Duration limit, ObjectNode answer) {
-        Moves.poll = id;
+    private void poll(long id, int most, Duration limit, ObjectNode answer) {
+        pollId = id;
         assignment = null;
         try {
             // Poll even with records buffered, or the consumer is removed from its group.
-            consumer.poll(LEFT.isEmpty() ? limit : Duration.ZERO).forEach(LEFT::add);
+            consumer.poll(left.isEmpty() ? limit : Duration.ZERO).forEach(left::add);
         } catch (InvalidOffsetException error) {
             ObjectNode problem = error(error).put("name", "OFFSET_OUT_OF_RANGE").put("code", 1);
             ArrayNode where = problem.putArray("partitions");
@@ -305,8 +346,8 @@ public final class KafkaChaosClient {
         }
         ArrayNode records = answer.putArray("records");
         // The next poll may commit all of them.
-        while ((isAutomatic || records.size() < most) && !LEFT.isEmpty()) {
-            ConsumerRecord<byte[], byte[]> record = LEFT.poll();
+        while ((isAutomatic || records.size() < most) && !left.isEmpty()) {
+            ConsumerRecord<byte[], byte[]> record = left.poll();
             ArrayNode told = add(records, of(record)).add(record.offset());
             told.add(text(record.key())).add(text(record.value()));
             if (record.headers().toArray().length > 0) {
@@ -331,8 +372,8 @@ public final class KafkaChaosClient {
         }
     }
 
-    private static long position(TopicPartition place) {
-        for (ConsumerRecord<byte[], byte[]> record : LEFT) {
+    private long position(TopicPartition place) {
+        for (ConsumerRecord<byte[], byte[]> record : left) {
             if (of(record).equals(place)) {
                 return record.offset();
             }
@@ -340,7 +381,7 @@ public final class KafkaChaosClient {
         return consumer.position(place, Duration.ofSeconds(1));
     }
 
-    private static ObjectNode commit(long id, JsonNode request, ObjectNode answer) {
+    private ObjectNode commit(long id, JsonNode request, ObjectNode answer) {
         Map<TopicPartition, OffsetAndMetadata> wanted = new HashMap<>();
         if (request.path("offsets").isNull()) {
             for (TopicPartition place : consumer.assignment()) {
@@ -367,11 +408,7 @@ public final class KafkaChaosClient {
     }
 
     /** Reports assignments and revocations, and blocks until the harness has handled each. */
-    private static final class Moves implements ConsumerRebalanceListener {
-        static long poll;
-        /** The harness does not respond to callbacks while the consumer is closing. */
-        static boolean isClosing;
-
+    private final class Moves implements ConsumerRebalanceListener {
         @Override
         public void onPartitionsAssigned(Collection<TopicPartition> partitions) {
             tell("assigned", partitions);
@@ -380,27 +417,27 @@ public final class KafkaChaosClient {
         @Override
         public void onPartitionsRevoked(Collection<TopicPartition> partitions) {
             tell("revoked", partitions);
-            LEFT.removeIf(record -> partitions.contains(of(record)));
+            left.removeIf(record -> partitions.contains(of(record)));
         }
 
         public void onPartitionsLost(Collection<TopicPartition> partitions) {
-            LEFT.removeIf(record -> partitions.contains(of(record)));
+            left.removeIf(record -> partitions.contains(of(record)));
             tell("lost", partitions);
         }
 
-        private static void tell(String event, Collection<TopicPartition> partitions) {
+        private void tell(String event, Collection<TopicPartition> partitions) {
             if (partitions.isEmpty() || isClosing) {
                 return;
             }
             ObjectNode told = JSON.createObjectNode().put("event", event);
             ArrayNode where = told.putArray("partitions");
             partitions.forEach(place -> add(where, place));
-            say(poll, told);
+            say(pollId, told);
             try {
-                JsonNode request = ASKED.take();
+                JsonNode request = requests.take();
                 while (!request.path("op").asText().equals("resume")) {
                     handle(request);
-                    request = ASKED.take();
+                    request = requests.take();
                 }
             } catch (InterruptedException error) {
                 Thread.currentThread().interrupt();
@@ -410,21 +447,21 @@ public final class KafkaChaosClient {
 
     // -- JSON -------------------------------------------------------------------------------------
 
-    private static void say(long id, ObjectNode line) {
+    private void say(long id, ObjectNode line) {
         String text = line.put("id", id).toString();
-        synchronized (OUT) {
-            OUT.println(text);
-            OUT.flush();
+        synchronized (out) {
+            out.println(text);
+            out.flush();
         }
     }
 
-    private static ObjectNode failed(Exception error) {
+    private ObjectNode failed(Exception error) {
         ObjectNode answer = JSON.createObjectNode();
         answer.set("error", error(error));
         return answer;
     }
 
-    private static ObjectNode error(Exception error) {
+    private ObjectNode error(Exception error) {
         return ClientErrors.describe(error, producer);
     }
 

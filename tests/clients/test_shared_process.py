@@ -1,0 +1,115 @@
+"""Clients that are threads of one process."""
+
+import os
+import shutil
+import signal
+
+import pytest
+
+from harness.core.client_library import ClientRuntime
+from harness.core.contract import Contract
+from harness.core.wait import wait_until
+from harness.core.workload import ClientSpec
+from harness.journals.run_dir import RunDir
+from harness.machine.java_client import java_command
+from harness.run.client_host import by_process
+from harness.run.client_process import start_together, stop_all
+from tests.clients.mock_kafka import PARTITIONS, RUN_ID, TOPIC, MockKafka
+from workloads.consumer_group import ConsumerGroup
+from workloads.send_poll import SendPoll
+
+SPECS = SendPoll(partitions=PARTITIONS, producers=2, consumers=3, subscribers=0, rate_per_s=50)
+
+
+@pytest.fixture
+def start(tmp_path):
+    kafka, run_dir, clients = MockKafka(), RunDir.create(tmp_path, scenario="short", seed=1), []
+
+    def started(specs, runtime=None):
+        shared = {"run_id": RUN_ID, "seed": 1, "bootstrap": kafka.bootstrap, "interval_s": 0.05}
+        with_settings = [
+            (
+                spec,
+                {"topic": TOPIC, **spec.settings, **shared, "process": spec.process}
+                | {"role": spec.role, "history": str(tmp_path / f"{spec.process}.arrows")},
+            )
+            for spec in specs
+        ]
+        clients.extend(new := start_together(with_settings, run_dir, runtime or ClientRuntime()))
+        return new
+
+    yield started
+    for client in clients:
+        client.kill()
+
+
+def is_alive(pid):
+    try:
+        os.kill(pid, 0)
+    except ProcessLookupError:
+        return False
+    return True
+
+
+def await_counts(clients, name):
+    wait_until(lambda: all(c.counts.get(name) for c in clients), timeout_s=120, what=name)
+
+
+@pytest.mark.parametrize(
+    "library",
+    [
+        "librdkafka",
+        pytest.param(
+            "java",
+            marks=[
+                pytest.mark.nightly,
+                pytest.mark.skipif(not shutil.which("javac"), reason="no JDK is installed"),
+            ],
+        ),
+    ],
+)
+def test_each_thread_is_a_client_with_its_own_counts_and_exit(start, library):
+    runtime = ClientRuntime(command=java_command("3.9.2", say=print)) if library == "java" else None
+    producers, consumers = (start(own, runtime) for own in by_process(SPECS.clients(Contract()), 8))
+    await_counts(producers, "ok")
+    await_counts(consumers, "polled")
+    assert [len({c._process.pid for c in own}) for own in (producers, consumers)] == [1, 1]
+
+    assert stop_all(producers, timeout_s=30) == []
+    assert stop_all(consumers[:1], timeout_s=30) == []
+
+    sent = sum(client.counts["ok"] for client in producers)
+    wait_until(lambda: consumers[1].counts["polled"] == sent, timeout_s=30, what="every record")
+    assert [client.exit_code for client in consumers] == [0, None, None]
+    assert not is_alive(producers[0]._process.pid)
+
+
+def test_a_stuck_thread_is_killed_with_its_process_after_the_last_other_client(start):
+    stuck = ClientSpec(process=1, role="consumer", module="tests.clients.stuck_thread")
+    blocked, working = start([stuck, SPECS.clients(Contract())[-1]])
+    await_counts([blocked], "blocked")
+
+    blocked.kill()
+    assert (blocked.exit_code, working.is_running) == (-signal.SIGKILL, True)
+
+    assert stop_all([working], timeout_s=30) == []
+    assert not is_alive(blocked._process.pid)
+
+
+def test_a_crash_of_the_process_is_a_failure_of_each_client(start):
+    consumers = start(SPECS.clients(Contract())[-2:])
+
+    os.kill(consumers[0]._process.pid, signal.SIGKILL)
+
+    for client in consumers:
+        assert "exited unexpectedly with exit code -9" in wait_until(
+            client.failure, timeout_s=30, what="the exit"
+        )
+
+
+def test_only_clients_of_one_role_that_the_run_never_kills_share_a_process():
+    specs = ConsumerGroup(producers=3, consumers=1, subscribers=2).clients(Contract())
+
+    processes = [[spec.process for spec in own] for own in by_process(specs, 2)]
+
+    assert processes == [[0, 1], [2], [100], [200], [201]]
