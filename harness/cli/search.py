@@ -75,7 +75,8 @@ def search(
 ) -> None:
     """Search for failures with short runs that randomise settings, faults and load.
 
-    --workload all rotates through the workloads that the Kafka version supports.
+    --workload all rotates through the workloads that the Kafka version supports. With --client,
+    most runs test that library, with dozens of its clients.
     """
     from harness.campaigns.search.campaign import SCENARIO, Search, run_search
     from harness.campaigns.search.summary import SearchSummary
@@ -109,7 +110,7 @@ def search(
 
     def start(session: Session) -> SearchSummary:
         make = without_unsupported(on_default_kafka(scenario_of, session.default_kafka), given)
-        workloads = _workloads(flags, make) if flags["workload"] == _ALL else []
+        workloads = _workloads(flags, make, draws=settings == "drawn")
         first = make({**flags, "workload": workloads[0]} if workloads else flags, None)
         reject_unknown_versions(first.cluster, first.client, say=session.progress.say)
         given_flags = {name: value for name, value in flags.items() if name != "seed"}
@@ -147,10 +148,16 @@ def search(
     end(session, summary.document(), summary.verdict.exit_code, as_json=as_json)
 
 
-def _workloads(flags: Flags, make: Callable[[Flags, None], Scenario]) -> list[str]:
-    """Return the workloads with clients that can run with these flags; raise UsageError if none."""
+def _workloads(flags: Flags, make: Callable[[Flags, None], Scenario], *, draws: bool) -> list[str]:
+    """Return the workloads that take turns, if any; raise UsageError if none of them can run."""
+    from harness.campaigns.search.campaign import chooses_faults
+    from harness.campaigns.search.client_runs import CLIENT_WORKLOADS, names_client
+
+    is_of_client = draws and chooses_faults(flags) and names_client(flags)
+    if flags["workload"] != _ALL and (flags["workload"] or not is_of_client):
+        return []
     usable, errors = [], []
-    for name in WORKLOADS:
+    for name in WORKLOADS if flags["workload"] else CLIENT_WORKLOADS:
         try:
             scenario = make({**flags, "workload": name}, None)
         except UsageError as error:

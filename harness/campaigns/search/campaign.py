@@ -82,8 +82,7 @@ class Search:
     @property
     def swarms(self) -> bool:
         """Whether the search chooses the faults. It does not if the user has."""
-        has_own = any(self.flags.get(name) for name in ("faults", "dense_faults", "steps"))
-        return self.draws and self.flags.get("scenario") == SCENARIO and not has_own
+        return self.draws and chooses_faults(self.flags)
 
     def cells(self) -> Iterator[Cell[ScenarioResult]]:
         """Yield runs, with repetitions of each run that found something new."""
@@ -126,7 +125,7 @@ class Search:
             **({"purpose": purpose} if purpose else {}),
         }
         label = f"number {number} (repetition {again})" if again else f"number {number}"
-        workload = flags["workload"] if self.workloads else ""
+        workload = flags.get("workload") if self.workloads else ""
         return scenario_cell(
             scenario,
             settings=json.loads(json.dumps(numbered(settings, again), default=str)),
@@ -172,6 +171,11 @@ class Search:
         """Return the faults that provoke those of the defects that are accepted as known."""
         known = DEFECTS.keys() & defects if self.known.builtin else ()
         return {fault for name in known for fault in DEFECTS[name].provoked_by}
+
+
+def chooses_faults(flags: Flags) -> bool:
+    has_own = any(flags.get(name) for name in ("faults", "dense_faults", "steps"))
+    return flags.get("scenario") == SCENARIO and not has_own
 
 
 def run_search(search: Search, session: Session) -> SearchSummary:

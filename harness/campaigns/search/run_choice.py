@@ -12,11 +12,17 @@ from typing import Any
 
 from harness.campaigns.search.app_swarm import AppSwarm
 from harness.campaigns.search.borrowed_settings import Borrower
+from harness.campaigns.search.client_runs import (
+    ClientRecipe,
+    ClientSwarm,
+    client_recipes,
+    names_client,
+)
 from harness.campaigns.search.leads import FOLLOW_UP, Lead
 from harness.campaigns.search.sampled_settings import Flags, pair_probabilities, sample_flags
 from harness.campaigns.search.skipped_faults import fault_names
 from harness.campaigns.search.steering import APP, FULL_SPEED, OPENINGS, RECIPES, Recipe
-from harness.campaigns.search.swarm import ON_REQUEST, OUTAGES, Swarm
+from harness.campaigns.search.swarm import BURST, ON_REQUEST, OUTAGES, Swarm
 from harness.campaigns.search.tour import tour_flags
 from harness.campaigns.shared.campaign import RUNS_PER_CLUSTER
 from harness.campaigns.shared.rarity import rarity_weights
@@ -42,6 +48,8 @@ _FAULT_KEY, _PATTERN_KEY = "fault ", "pattern "
 _TURNS = 6
 _DESTRUCTIVE_TURNS, _STEERED_TURNS, _FULL_SPEED_TURN, _TURN_WITHOUT_DENSE = (0, 3), (0, 2, 4), 1, 3
 """Runs take six turns in rotation, so that even a short search has each kind of run."""
+_BURSTS_EVERY = 4
+"""From the second run on, one in four has bursts. The openings take the runs before and after."""
 _UNCLEAN = "unclean_election"
 _OPENING_TRIGGERS = 4
 _EXCLUDE_TOURS = ("duration", "max_at_once", "image", "compose", "bootstrap")
@@ -218,6 +226,10 @@ class NextRun:
         return (self.space.seed + self.space.shard.index + step) % _TURNS
 
     @property
+    def _has_bursts(self) -> bool:
+        return self._step % _BURSTS_EVERY == 1
+
+    @property
     def _unclean_election(self) -> str | None:
         """The value for this run, unless the user has set one: "on" in at most one run of six."""
         space = self.space
@@ -238,7 +250,8 @@ class NextRun:
     def _repeated(self) -> Choice | None:
         """The run whose plan is tried with other settings, because it reached something new."""
         number = self.number - 2 * self.space.jobs
-        if self.space.workloads or number in self.with_known_findings:
+        is_rotating = self.space.workloads or names_client(self._fixed) or self._has_bursts
+        if is_rotating or number in self.with_known_findings:
             return None
         before = {name for n, names in self.reached.items() if n < number for name in names}
         # Early runs are always the first to reach something.
@@ -289,6 +302,10 @@ class NextRun:
             yield "", APP
             return
         if self.space.swarms and self._repeated is None:
+            if names_client(self._fixed):
+                stream, index = self._borrower.stream, self.number - 1
+                recipes = client_recipes(self._fixed, stream=stream, index=index)
+                yield from (("", recipe) for recipe in recipes)
             yield from self._openings()
             if self._turn == _FULL_SPEED_TURN and FULL_SPEED.fits(self._fixed):
                 yield "", FULL_SPEED
@@ -300,7 +317,8 @@ class NextRun:
                     continue
                 if recipe.fits(self._fixed) and recipe.is_destructive == may_destroy:
                     yield aim, recipe
-            if borrowed := self._borrower.plan(self._fixed):
+            # A borrowed hold would also shorten the bursts.
+            if not self._has_bursts and (borrowed := self._borrower.plan(self._fixed)):
                 yield "", borrowed
         yield "", Recipe()
 
@@ -347,6 +365,9 @@ class NextRun:
         if repeated is not None:
             seed = repeated.seed
             flags |= {name: value for name, value in repeated.flags.items() if name in _FAULT_FLAGS}
+        elif isinstance(recipe, ClientRecipe):
+            flags = recipe.with_clients(flags, self._fixed)
+            flags = self._swarm_flags(flags, stream, recipe) | flags
         elif space.swarms:
             is_fixed = recipe.is_complete or recipe.tour or recipe in (APP, FULL_SPEED)
             if self.borrows and not is_fixed:
@@ -355,7 +376,8 @@ class NextRun:
         return flags, seed, space.kinds(flags, seed, fixed)
 
     def _swarm_flags(self, flags: Flags, stream: str, recipe: Recipe) -> dict[str, Any]:
-        swarm = (AppSwarm if recipe is APP else Swarm)(
+        is_of_client = isinstance(recipe, ClientRecipe)
+        swarm = (AppSwarm if recipe is APP else ClientSwarm if is_of_client else Swarm)(
             # The scenario's own faults may not suit this cluster, and are replaced anyway.
             scenario=self.space.make({**flags, "faults": OUTAGES[0]}, topic_of(1, None)),
             random=Random(f"{stream}/swarm"),  # noqa: S311 (seeded, not a secret)
@@ -377,6 +399,8 @@ class NextRun:
         if not recipe.is_complete:
             faults = swarm.faults(is_destructive=self._turn in _DESTRUCTIVE_TURNS, required=faults)
             patterns = swarm.patterns(faults, required=patterns)
+            if self._has_bursts and not (is_of_client or recipe is APP):
+                faults += filter(swarm.can_inject, [BURST])
         # The brokers of a program are not under test, and full speed needs all the CPU.
         if recipe not in (APP, FULL_SPEED):
             faults += swarm.delays(recipe.delayed)

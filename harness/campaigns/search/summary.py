@@ -1,7 +1,7 @@
 """The summary of a search: console lines, summary.json and summary.md."""
 
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
 from typing import Any
@@ -78,8 +78,15 @@ class SearchSummary:
     @property
     def faults_an_hour(self) -> float:
         """Confirmed faults per hour since the start or resume. Each activation counts once."""
-        confirmed = sum(each.proven for each in self.results if each.run not in self.earlier)
-        return 3600 * confirmed / self.elapsed_s if self.elapsed_s else 0.0
+        return self._an_hour(lambda result: result.proven)
+
+    @property
+    def leader_changes_an_hour(self) -> float:
+        return self._an_hour(lambda result: result.leader_changes)
+
+    def _an_hour(self, count_of: Callable[[ScenarioResult], int]) -> float:
+        total = sum(count_of(each) for each in self.results if each.run not in self.earlier)
+        return 3600 * total / self.elapsed_s if self.elapsed_s else 0.0
 
     @property
     def situations(self) -> dict[str, int]:
@@ -180,6 +187,7 @@ class SearchSummary:
             self.lead_count,
             f"{self.runs_an_hour:,.0f} runs per hour",
             f"{self.faults_an_hour:,.0f} confirmed faults per hour",
+            f"{self.leader_changes_an_hour:,.0f} leader changes per hour",
             str(self.time_spent),
             f"{reached} of {len(self.situations)} situations reached",
         )
@@ -236,6 +244,7 @@ class SearchSummary:
             "elapsed_s": round(self.elapsed_s, 1),
             "runs_an_hour": round(self.runs_an_hour, 1),
             "faults_an_hour": round(self.faults_an_hour, 1),
+            "leader_changes_an_hour": round(self.leader_changes_an_hour, 1),
             "outcomes": asdict(self.outcomes),
             **self.time_spent.document(),
             "found": self.found,

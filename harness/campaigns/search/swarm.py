@@ -59,6 +59,7 @@ DESTRUCTIVE = (
     "corrupt_batch",
 )  # fmt: skip
 
+BURST = "burst"
 DELAYS = "thread_delay"
 _DELAYED_AREAS = {
     "consumer_group": ("group_coordinator", "all"),
@@ -217,7 +218,7 @@ class Swarm:
 
 def checks_of_swarm(scenario: Scenario) -> set[str]:
     """Return the `doctor` checks that decide which faults a search of this scenario can use."""
-    texts = filter(_is_built_in, (*chain(*FAMILIES), *DESTRUCTIVE, *_EFFECTS, DELAYS))
+    texts = filter(_is_built_in, (*chain(*FAMILIES), *DESTRUCTIVE, *_EFFECTS, BURST, DELAYS))
     return {name for text in texts for name in _checks_for(parse_fault(text), scenario)}
 
 

@@ -24,6 +24,7 @@ from harness.journals.plan import patterns_by_fault
 from harness.journals.reasons import ReasonCode
 from harness.journals.run_dir import SCHEMA, RunDir
 from harness.journals.run_info import read_info
+from harness.journals.timeline import TIMELINE
 from harness.journals.verdict import BrokerException, Report, read_verdict
 from harness.run.app.app_run import run_of
 from harness.run.nemesis import plan
@@ -35,6 +36,7 @@ from verifiers.verdict.fingerprint import Fingerprint, fingerprints
 HEADLINES = {"lost": "lost-write", "duplicated": "duplicate", "reordered": "nonmonotonic-send"}
 """The anomaly that each column of the contract matrix counts."""
 _NOT_GIVEN = -1
+_ONE_POLL_NS = 100_000_000
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -103,6 +105,7 @@ class ScenarioResult:
             space), which says nothing about Kafka.
         seconds: duration, including verification.
         stopped: whether the run was interrupted because its campaign ended.
+        leader_changes: the number of moments at which leaders of the run's topics changed.
         preceding_steps: by the id of one of the `broker_exceptions`, the step before it.
     """
 
@@ -134,6 +137,7 @@ class ScenarioResult:
     broker_exceptions: tuple[BrokerException, ...] = ()
     kafka_by_anomaly: Mapping[str, str] = field(default_factory=dict)
     preceding_steps: Mapping[str, PrecedingStep] = field(default_factory=dict)
+    leader_changes: int = 0
 
     def __str__(self) -> str:
         matches = f" · matches {', '.join(self.defects)}" if self.defects else ""
@@ -365,6 +369,7 @@ def _result_of_run(
         preceding_steps=preceding_steps(
             result.run_dir.path, report.broker_exceptions, info.origin_ns or 0
         ),
+        leader_changes=_leader_changes(result.run_dir),
         kafka_by_anomaly={
             r.anomaly: r.kafka for r in report.reason_details if r.anomaly and r.kafka
         },
@@ -387,6 +392,23 @@ def _skipped(run_dir: RunDir) -> dict[str, str]:
     except HistoryUnreadable:
         return {}
     return {fault.name: fault.skip_reason for fault in faults if fault.skip_reason is not None}
+
+
+def _leader_changes(run_dir: RunDir) -> int:
+    """Count the polls that saw a new leader. The report flags an unreadable timeline."""
+    try:
+        states = TIMELINE.read(run_dir.path)
+    except HistoryUnreadable:
+        return 0
+    leaders: dict[tuple[str, int], int] = {}
+    count, counted_ns = 0, 0
+    for state in states:
+        if state.leader is not None:
+            is_new = leaders.get(state.topic_partition, state.leader) != state.leader
+            leaders[state.topic_partition] = state.leader
+            if is_new and state.time_ns - counted_ns > _ONE_POLL_NS:
+                count, counted_ns = count + 1, state.time_ns
+    return count
 
 
 def _patterns(run_dir: RunDir) -> dict[str, str]:

@@ -290,7 +290,7 @@ WORDS_OF_A_SCRIPT = (
     "harness/scenarios/", "harness/claims/", "harness/campaigns/search/swarm.py",
     "harness/campaigns/search/app_swarm.py", "harness/campaigns/search/steering.py",
     "harness/campaigns/matrix/guarantees.py", "harness/campaigns/search/tour.py",
-    "harness/campaigns/search/leads.py",
+    "harness/campaigns/search/leads.py", "harness/campaigns/search/client_runs.py",
 )  # fmt: skip
 """Where faults are made, and so are spoken of by class."""
 # What is taken out are words of Kafka's: columns and fields are called after them.

@@ -15,7 +15,7 @@ from harness.campaigns.search.campaign import Search
 from harness.campaigns.search.run_choice import NextRun
 from harness.campaigns.search.sampled_settings import sample_flags
 from harness.campaigns.search.steering import FULL_SPEED, OPENINGS, RECIPES
-from harness.campaigns.search.swarm import DELAYS, DESTRUCTIVE, FAMILIES, ISOLATIONS, Swarm
+from harness.campaigns.search.swarm import BURST, DELAYS, DESTRUCTIVE, FAMILIES, ISOLATIONS, Swarm
 from harness.campaigns.shared.accepted_findings import AcceptedFindings
 from harness.campaigns.shared.scenario_result import ScenarioResult
 from harness.campaigns.shared.shard import WHOLE
@@ -69,7 +69,7 @@ def names(faults):
 
 def test_every_built_in_fault_can_be_chosen_except_three():
     listed = names(
-        map(parse_fault, (*chain(*FAMILIES), *DESTRUCTIVE, *APP_FAMILY, "app_kill", DELAYS))
+        map(parse_fault, (*chain(*FAMILIES), *DESTRUCTIVE, *APP_FAMILY, "app_kill", BURST, DELAYS))
     )
     dense = names(f for cell in default_cells() for f in cell.run.scenario.schedule.dense_faults)
     built_in = {name for name in FAULTS if FAULTS[name].__module__.startswith("faults.")}
