@@ -9,6 +9,7 @@ from typing import Any, TypeVar
 from confluent_kafka import (
     Consumer,
     ElectionType,
+    IsolationLevel,
     KafkaError,
     KafkaException,
     TopicCollection,
@@ -287,9 +288,12 @@ class Admin:
         return self._retry(request, STALE_LEADER, timeout_s)
 
     def high_watermarks(
-        self, partitions: Sequence[tuple[str, int]], *, timeout_s: float = 3.0
+        self, partitions: Sequence[tuple[str, int]], *, timeout_s: float = 3.0, stable: bool = False
     ) -> dict[tuple[str, int], Watermark]:
-        """Request high watermarks in parallel; omit partitions whose leader does not respond."""
+        """Request high watermarks in parallel; omit partitions whose leader does not respond.
+
+        With `stable`, they are the last stable offsets.
+        """
         latest = OffsetSpec.latest()  # type: ignore[no-untyped-call]  # the library has no types
         requested = {TopicPartition(topic, number): latest for topic, number in partitions}
         answered_ns: dict[tuple[str, int], int] = {}
@@ -298,9 +302,9 @@ class Admin:
         def record_time(key: tuple[str, int], _: object) -> None:
             answered_ns[key] = time.monotonic_ns()
 
-        futures = (
-            self._client.list_offsets(requested, request_timeout=timeout_s) if requested else {}
-        )
+        level = IsolationLevel.READ_COMMITTED if stable else IsolationLevel.READ_UNCOMMITTED
+        request = partial(self._client.list_offsets, isolation_level=level)
+        futures = request(requested, request_timeout=timeout_s) if requested else {}
         for partition, future in futures.items():
             future.add_done_callback(partial(record_time, (partition.topic, partition.partition)))
         watermarks = {}

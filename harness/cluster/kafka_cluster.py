@@ -72,6 +72,7 @@ class KafkaCluster(ClusterAliases, FaultMethodAliases, ABC):
         # The effective configuration of each broker, by node id.
         self._settings: dict[int, Mapping[str, str]] = {}
         self._watermarks: Admin | None = None
+        self._stable_ends: Admin | None = None
         self._seen: Callable[[], Mapping[Partition, PartitionState]] = dict
         self._lease: Lease | None = None
         # Shared by the copies that `leased` makes.
@@ -276,6 +277,15 @@ class KafkaCluster(ClusterAliases, FaultMethodAliases, ABC):
             # A separate client, so that a hung request blocks no other caller.
             self._watermarks = Admin(self._admin_access)
         return self._watermarks.high_watermarks(partitions, timeout_s=timeout_s)
+
+    def stable_ends(self, topic: str) -> dict[int, int]:
+        """Return each partition's last stable offset; empty unless every leader responds."""
+        if self._stable_ends is None:
+            self._stable_ends = Admin(self._admin_access)
+        partitions = list(self._stable_ends.partitions(topic))
+        marks = self._stable_ends.high_watermarks(partitions, stable=True)
+        ends = {number: mark.offset for (_, number), mark in marks.items()}
+        return ends if len(ends) == len(partitions) else {}
 
     def probe_from_outside(
         self, brokers: Sequence[Broker], *, timeout_s: float

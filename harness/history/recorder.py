@@ -3,7 +3,7 @@
 import os
 import time
 from collections.abc import Callable, Iterable, Sequence
-from dataclasses import dataclass
+from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Any, Protocol
 
@@ -12,6 +12,7 @@ import pyarrow as pa
 from harness.core.errors import KafkaChaosError
 from harness.core.workload import Role
 from harness.history.format import RAW_SCHEMAS, Table, pack_frame
+from harness.history.work import ClientWork
 from harness.journals.clock import clock_name
 
 FLUSH_S = 0.5
@@ -84,6 +85,7 @@ class RawRecorder:
             table: schema.with_metadata({**metadata, "table": table})
             for table, schema in RAW_SCHEMAS.items()
         }
+        self.work = ClientWork()
         self.polled_count = 0
         self.last_polled: dict[tuple[str, int], int] = {}
         self._decode = decode
@@ -123,6 +125,7 @@ class RawRecorder:
             **dict.fromkeys(("ok", "fail", "info", "pending"), 0),
             "polled": self.polled_count,
             "last_polled": {f"{topic}-{n}": at for (topic, n), at in self.last_polled.items()},
+            **({"work": asdict(self.work)} if self.work.limit_s else {}),
         }
 
     def flush(self, *, early: bool = False) -> None:

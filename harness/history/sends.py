@@ -71,6 +71,7 @@ class SendRecorder(RawRecorder):
 
     def progress(self) -> dict[str, Any]:
         """Add the completed sends by type, and the number `pending`."""
+        self.work.oldest_send = next(map(int, self.pending.since(self._first)[0]), None)
         return {
             **super().progress(),
             **{kind.value: self.counts[kind] for kind in SEND_TYPES},
@@ -112,6 +113,8 @@ class SendRecorder(RawRecorder):
         row = (place, partition, offset, value, invoke_ns, time.monotonic_ns(), error, txn)
         self._others.append(row)
         self.counts[kind] += 1
+        if partition is not None and txn is None:
+            self.work.count_sends(partition, is_acked=kind is OpType.OK)
 
     def abandon(self, *, error: str) -> None:
         """Complete every in-flight send as INFO, with `error` as the reason."""
@@ -175,6 +178,9 @@ class SendRecorder(RawRecorder):
         place, values, invoked, ended = (pa.array(column) for column in columns)
         count = len(values)
         self.counts[OpType.OK] += count
+        for partition, acked in enumerate(np.bincount(columns[0].clip(0)).tolist()):
+            if acked:
+                self.work.count_sends(partition, acked, is_acked=True)
         offsets = pa.array(self._offsets, pa.int64())
         kinds = pa.repeat(pa.scalar(0, pa.int8()), count)
         errors, txns = pa.nulls(count, pa.string()), pa.nulls(count, pa.int64())

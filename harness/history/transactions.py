@@ -82,6 +82,13 @@ class TxnRecorder(SendRecorder):
                 error=report.error or error,
                 txn=txn,
             )
+            if report.partition is None:
+                continue
+            if kind is OpType.OK and report.offset is not None:
+                self.work.committed_offsets[str(report.partition)] = report.offset
+            # A deliberate abort or takeover has no `error`.
+            if report.acked or error:
+                self.work.count_sends(report.partition, is_acked=report.acked)
         self._deliveries.clear()
         now = time.monotonic_ns()
         self._add("txn", txn, SEND_TYPES.index(kind), self._begun_ns, now, committing, error)

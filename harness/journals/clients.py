@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any
+from typing import Any, Literal
 
 from harness.journals.files import LinesFile
 from harness.journals.run_dir import RunDir
@@ -24,6 +24,46 @@ class ClientExit:
 
 
 CLIENT_EXITS = LinesFile("clients.jsonl", "a client exit", (ClientExit,))
+
+TaskKind = Literal["transaction", "send", "in-flight", "join", "poll", "commit", "silent"]
+"""What a stuck client did not do. If several apply, the first counts.
+
+transaction  no transaction committed, or every send to a partition failed
+send         no send succeeded, at all or in a partition
+in-flight    a send never completed
+join         it got no partition, although its group had one for it
+poll         it received none of the new records, at all or of an assigned partition
+commit       it received records, and no commit or acknowledgement succeeded
+silent       a call of the library did not return
+"""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class StuckClient:
+    """A line of stuck-clients.jsonl.
+
+    Attributes:
+        partitions: those without progress; empty if the task has no partition.
+        since_ns: its last progress.
+        waited_s: for how long before `time_ns` it had work, no fault was active, every ISR was
+            full and every leader responded.
+        cpu_wait_share: the largest share of that time that one of its threads waited for a CPU.
+        stacks: the file with its threads' stacks, relative to the run folder.
+    """
+
+    time_ns: int
+    process: int
+    topic: str
+    task: TaskKind
+    partitions: tuple[int, ...] = ()
+    since_ns: int
+    waited_s: float
+    limit_s: float
+    cpu_wait_share: float = 0.0
+    stacks: str
+
+
+STUCK_CLIENTS = LinesFile("stuck-clients.jsonl", "a stuck client", (StuckClient,))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -23,24 +23,28 @@ _GDB_FLAGS = (
 )  # fmt: skip
 
 
-def save_stacks(leader: int, *, log: Path, native: Path) -> None:
+def save_stacks(leader: int, *, log: Path, stacks: Path) -> None:
     """Save the stacks of a process group, whose standard error goes to `log`.
 
-    `native` gets the native stacks, or the reason why there are none. The leader is left stopped.
+    `stacks` gets the native stacks, or the reason why there are none, and a copy of what each
+    runtime prints to `log`. The leader is left stopped.
     """
-    with suppress(OSError), native.open("w", encoding="utf-8") as file:
+    with suppress(OSError), stacks.open("w", encoding="utf-8") as file:
         for pid in (leader, *_other_members(leader)):
             file.write(f"Process {pid}\n{MASKS.apply(_native_stacks(pid))}\n")
             size_bytes = log.stat().st_size
             if request_dump(pid):
                 _await_output(log, size_bytes)
+                with log.open("rb") as printed:
+                    printed.seek(size_bytes)
+                    file.write(printed.read().decode(errors="replace") + "\n")
             if pid == leader:
                 # A Go program exits after its dump, which the leader would record as a fatal error.
                 os.kill(leader, signal.SIGSTOP)
 
 
 def request_dump(pid: int) -> bool:
-    """Send SIGQUIT, on which a JVM, Go and our Python clients print their threads.
+    """Send SIGQUIT, on which a JVM, Go and our other clients print their threads.
 
     Returns False for a process without a handler, which the signal would only end.
     """
@@ -50,6 +54,16 @@ def request_dump(pid: int) -> bool:
             os.kill(pid, signal.SIGQUIT)
             return True
     return False
+
+
+def cpu_waits_ns(leader: int) -> dict[int, int]:
+    """Return how long each thread of a process group has waited for a CPU; empty if unknown."""
+    waits_ns = {}
+    for pid in (leader, *_other_members(leader)):
+        with suppress(OSError):
+            for thread in Path(f"/proc/{pid}/task").iterdir():
+                waits_ns[int(thread.name)] = int((thread / "schedstat").read_text().split()[1])
+    return waits_ns
 
 
 def _other_members(leader: int) -> list[int]:

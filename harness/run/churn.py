@@ -92,6 +92,7 @@ class Churn:
         self._unconfirmed: list[_UnconfirmedMove] = []
         self._last: GroupView | None = None
         self._changed_ns = self._made_ns = 0
+        self._is_moving = False
         self._stop = context.stop
 
     def run(self, stop: threading.Event) -> None:
@@ -118,9 +119,14 @@ class Churn:
             if is_late and (move.kind != "join" or self._staying()):
                 # The faults are over, so this move could not overlap with one.
                 break
+            self._is_moving = True
             self._make(f"m{number}", move)
-            self._made_ns = time.monotonic_ns()
+            self._made_ns, self._is_moving = time.monotonic_ns(), False
         self._await_confirmations(self._stop)
+
+    def disturbed_ns(self) -> int:
+        """Return when a move was last being made."""
+        return time.monotonic_ns() if self._is_moving else self._made_ns
 
     def _await_confirmations(self, stop: threading.Event) -> None:
         last_ns = time.monotonic_ns() + int(self._seen_s * 1e9)
@@ -165,6 +171,7 @@ class Churn:
                 moved_ns, activity = now_ns, group.activity
             committed.update(offsets)
             stalled = now_ns - moved_ns > group.stuck_after_s * 1e9
+            stalled |= not any(client.is_running for client in self._members)
             return stalled or all(p in ends and committed.get(p, 0) >= ends[p] for p in partitions)
 
         what = f"group {self._workload.group} to reach the end of {topic}"

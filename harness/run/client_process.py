@@ -56,6 +56,7 @@ class ClientProcess:
         self._replies: dict[int, dict[str, Any]] = {}
         name = f"process-{spec.process}"
         self.log_file = run_dir.path / "clients" / f"{name}.log"
+        self.stacks_file = self.log_file.with_suffix(".stacks")
         self._runtime = runtime or ClientRuntime()
         if started is None:
             (started,) = start(
@@ -89,6 +90,11 @@ class ClientProcess:
         # A process closes its output when it ends.
         self.ended_ns = self.ended_ns or time.monotonic_ns()
         lines.close()
+
+    @property
+    def pid(self) -> int:
+        """The leader of its process group."""
+        return self._process.pid
 
     @property
     def is_running(self) -> bool:
@@ -222,11 +228,10 @@ class ClientProcess:
         self._release()
 
     def kill_stuck(self) -> None:
-        """Save the stacks of the client's threads in its log and beside it, and then `kill` it."""
+        """Save the stacks of the client's threads in `stacks_file`, and then `kill` it."""
         try:
             if self.is_running:
-                native = self.log_file.with_suffix(".stacks")
-                save_stacks(self._process.pid, log=self.log_file, native=native)
+                save_stacks(self.pid, log=self.log_file, stacks=self.stacks_file)
         finally:
             self.kill()
 

@@ -77,6 +77,7 @@ class RunContext:
             it was restarted.
         await_working: called after recovery, before producers are stopped; returns whether the
             cluster serves them.
+        await_progress: called after that; waits until each client has made progress or is stuck.
         catch_up: called after producers have stopped, before consumers are stopped.
         has_read_all: after `catch_up`, whether the consumers are known to have every record.
         after_load: called after producers have stopped, before `catch_up`.
@@ -103,6 +104,7 @@ class RunContext:
     wait_limit_s: float = math.inf
     restart_broker: Callable[[int], bool] = lambda _: False
     await_working: Callable[[], bool] = lambda: True
+    await_progress: Callable[[], None] = lambda: None
     catch_up: Callable[[], None] = lambda: None
     has_read_all: Callable[[], bool] = lambda: False
     after_load: list[Callable[[], None]] = field(default_factory=list)

@@ -101,6 +101,7 @@ class Injector:
     app: Application | None = None
     stop: threading.Event = field(default_factory=threading.Event)
     wait_limit_s: float = math.inf
+    _healed_ns: int = 0
     _last_request_fault: Active | None = None
     _hit_counts: dict[tuple[str, str], int] = field(default_factory=dict)
     _counting: threading.Lock = field(default_factory=threading.Lock)
@@ -113,6 +114,11 @@ class Injector:
             for entry in tuple(self.active)
             if not (entry.traits.is_harmless or entry.header.dense)
         )
+
+    def disturbed_ns(self) -> int:
+        """Return when a fault or an operation was last active. Thread delays do not count."""
+        is_active = any(not entry.traits.delays_threads for entry in tuple(self.active))
+        return time.monotonic_ns() if is_active else self._healed_ns
 
     def patience(self) -> Patience:
         """Return the limit of a wait that begins now."""
@@ -208,6 +214,8 @@ class Injector:
             # Count first: the next step may wait for `healed` as soon as no fault is active.
             self.healed += entry.lane == "faults"
         finally:
+            if not entry.traits.delays_threads:
+                self._healed_ns = time.monotonic_ns()
             self.active.remove(entry)
         fault = entry.header.fault
         self._note(fault_id, "healed", evidence=_record(fault, evidence))

@@ -243,6 +243,8 @@ class Runner:
         with context.phase("recover"):
             ended = self._await_recovery(context)
             serves = self._has_recovered and context.await_working()
+            if self._has_recovered and not context.ended_early:
+                context.await_progress()
             context.report_counts()
             limit_s = self.run.contract.delivery_timeout_ms / 1000 + 20
             # A cluster that has not recovered by now will not respond to in-flight requests.

@@ -47,6 +47,7 @@ from harness.run.nemesis import Nemesis, never_heard, plan, plan_json, step_json
 from harness.run.old_epochs import use_up_epochs
 from harness.run.operation_hosting import host_operations
 from harness.run.preparation import prepare_faults
+from harness.run.progress_watch import ProgressWatch
 from harness.run.replica_limit import expected_replica_bytes
 from harness.run.share_progress import ShareProgress, configure_share_group
 from harness.run.step_limits import WIND_DOWN_S, StepLimits
@@ -228,16 +229,21 @@ class ScenarioRun:
             per_process = workload_hooks(workload).clients_per_process
             context.start_clients(workload.clients(self.contract), per_process=per_process)
             _await_steady(context)
+        progress_watch = ProgressWatch(context)
+        context.await_progress = progress_watch.await_progress
+        context.after_load.insert(0, progress_watch.close)
+        context.at_end.append(progress_watch.close)
         if not isinstance(workload, Grouped):
             is_flood = self.scenario.keeps_going and workload_hooks(workload).rate_per_s == 0
             tasks = [partial(end_full_speed, context, self.scenario.duration_s)] if is_flood else []
-            self._inject_faults(context, *tasks)
+            self._inject_faults(context, *tasks, on_begin=progress_watch.start)
             return
         watch = GroupWatch(context.cluster.access, workload.group, is_share=limits is not None)
         churn = Churn(
             workload, self.scenario.moves(context.seed), context, watch, seen_s=_CONFIRM_MOVES_S
         )
         context.at_end.append(churn.close)
+        progress_watch.moves = churn.disturbed_ns
         progress = None
         if limits is not None:
             transactional = bool(transactional_ids_of(workload))
@@ -253,7 +259,7 @@ class ScenarioRun:
             threading.Thread(
                 target=limit_backlog, args=(context, load_over), name="backlog", daemon=True
             ).start()
-        self._inject_faults(context, churn.run)
+        self._inject_faults(context, churn.run, on_begin=progress_watch.start)
 
     def _inject_faults(
         self,
@@ -262,6 +268,7 @@ class ScenarioRun:
         app: Application | None = None,
         await_load: Callable[[float], None] | None = None,
         from_s: float = 0.0,
+        on_begin: Callable[[Injector], None] = lambda _: None,
     ) -> None:
         """Run the nemesis and the other tasks, each in a thread.
 
@@ -284,6 +291,7 @@ class ScenarioRun:
             stop=ending,
             wait_limit_s=context.wait_limit_s,
         )
+        on_begin(injector)
         watch = self._watch(context, steps, injector)
         limits = self._step_limits(context, duration_s)
         nemesis = Nemesis(

@@ -301,6 +301,15 @@ SEGFAULT = "Fatal Python error: Segmentation fault\n\nThread 0x7f (most recent c
 NATIVE_STACK = (
     "Current thread's C stack trace:\n  Binary file x, at rd_kafka_metadata_update_op+0x1"
 )
+DEADLOCK = """Thread 2 (LWP 12 "rdk:main"):
+#0 pthread_rwlock_wrlock ()
+#1 rd_kafka_metadata_refresh_topics ()
+#2 rd_kafka_toppar_handle_OffsetForLeaderEpoch ()
+Thread 3 (LWP 13 "rdk:broker1"):
+#0 pthread_mutex_lock ()
+#1 rd_kafka_toppar_undelegate ()
+#2 rd_kafka_broker_fail ()
+"""
 OTHER_LOSSES = [
     {"faults": ()}, {"faults": (power_loss(50, 2),)}, {"states": HEALTHY},
     {"faults": (power_loss(50, 1, log="orders-0"),)}, {"faults": (power_loss(50, 1, to=11),)},
@@ -394,6 +403,11 @@ REPLICA_CASES = [
       {"kafka": "3.6.2"}, {"last_words": ""},
       {"last_words": "Fatal Python error: Aborted\n\nThread 0x7f"},
       {"last_words": "Fatal Python error: Segmentation fault\n\nThread 0x7\nCurrent thread 0x8"}]),
+    ("librdkafka-5476",
+     Case("client-stuck(poll)", one(stacks="clients/process-2.stacks"), stacks=DEADLOCK),
+     [{"stacks": ""}, {"stacks": DEADLOCK.replace("mutex_lock", "x")}, {"client": "java:4.4.0"},
+      {"stacks": DEADLOCK.replace("#2 rd_kafka_toppar", "Thread 4 (\n#0 rd_kafka_toppar")},
+      {"violations": one(stacks="clients/process-3.stacks")}]),
     ("finding-33",
      Case("client-gave-up(fatal)", one(at_s=51, error="GROUP_ID_NOT_FOUND"),
           logged=line(50, "[GroupId g] Converted the consumer group to a classic group.")),

@@ -82,6 +82,7 @@ class Case:
     logged: tuple = ()
     client_logged: tuple = ()
     last_words: str = ""
+    stacks: str = ""
     held: tuple = ()
     faults: tuple = ()
     states: tuple = HEALTHY
@@ -126,6 +127,7 @@ def build(case, folder):
     (folder / "clients").mkdir()
     lines = (f"%4|{at_s:.3f}|{text}\n" for at_s, text in case.client_logged)
     (folder / "clients/process-2.log").write_text("".join(lines) + case.last_words)
+    (folder / "clients/process-2.stacks").write_text(case.stacks)
     report = Report(
         verdict=Verdict.INVALID,
         anomalies=findings,

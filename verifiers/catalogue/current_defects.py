@@ -7,6 +7,7 @@ from verifiers.catalogue.signs import (
     crashes,
     destroyed_data,
     groups,
+    hangs,
     producers,
     replication,
     share_groups,
@@ -407,5 +408,8 @@ CURRENT_DEFECTS = (
         link=f"{LIBRDKAFKA}5476",
         advice="Set metadata.recovery.strategy=none if the brokers' addresses do not change, and "
         "restart a process whose statistics callbacks have stopped.",
+        signs={"client-stuck": hangs.deadlocked_on_bootstrap},
+        without_end={"client-stuck": OWN_EVIDENCE},
+        without_place={"client-stuck": OWN_EVIDENCE},
     ),
 )

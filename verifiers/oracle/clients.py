@@ -1,9 +1,13 @@
-"""Rule sets for early flushes, fatal client errors and unexpected error responses."""
+"""Rule sets for early flushes, failed or stuck clients, and unexpected error responses."""
 
+from typing import get_args
+
+from harness.journals.clients import TaskKind
 from verifiers.facts.history.error_responses import FAMILIES, SERVER, SERVER_AT_REST, TIMESTAMP
 from verifiers.oracle import reasons
 from verifiers.oracle.circumstances import LATE_REQUEST, SHARES_TXN_EPOCHS
 from verifiers.oracle.internal_topics import transaction_state_lost
+from verifiers.oracle.machine import busy_machine
 from verifiers.oracle.rules import forbidden, permitted, rule_set, undecided
 
 _ENDS = (
@@ -142,6 +146,42 @@ CLIENTS = (
             source="librdkafka, INTRODUCTION.md, fatal errors; KIP-98, KIP-848",
         ),
         kinds=_ENDS,
+    ),
+    rule_set(
+        "client-stuck",
+        "A client had work and made no progress, although no fault was active and the cluster was "
+        "healthy.",
+        undecided(
+            "The run ended before the client's timeouts had expired. Its stacks show whether it "
+            "was hung.",
+            "unfinished",
+            source="stuck-clients.jsonl of the run",
+        ),
+        undecided(
+            "A thread of the client waited for a CPU most of the time. Repeat the run on a quieter "
+            "machine.",
+            "starved",
+            source="schedstat in proc(5)",
+        ),
+        undecided(
+            "A broker had logged a dead thread, a failed load or an offline log directory, so it "
+            "may not have served the client.",
+            "broker-failed",
+            source="the brokers' server.log",
+        ),
+        undecided(
+            "A fault delivered a request late. That can leave a transaction hanging, which blocks "
+            "the offsets of its group.",
+            "late",
+            source="KIP-890; KIP-447",
+        ),
+        busy_machine(*get_args(TaskKind)),
+        forbidden(
+            "Once its timeouts and backoffs have expired, a client must work again. Its stacks and "
+            "its log show whether it hangs, or a broker keeps rejecting it.",
+            source="the client's timeouts; KIP-62, KIP-91, KIP-98",
+        ),
+        kinds=(*get_args(TaskKind), "unfinished", "starved", "broker-failed", "late"),
     ),
     rule_set(
         "unexplained-answer",

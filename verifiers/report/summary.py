@@ -44,6 +44,7 @@ def console_lines(record: RunRecord) -> list[str]:
     )
     anomalies = [_anomaly_line(record, *named) for named in report.anomalies.items()]
     lines += _truncated(anomalies or [_nothing_found(record)], 4, "anomalies")
+    lines += [f"  {line}" for line in _stacks(record)]
     lines += _truncated([f"    {cause}" for cause in sentences.loss_causes(record)], 2, "causes")
     if report.verdict is Verdict.VALID and not record.app and (checks := invariants_line(record)):
         lines.append(f"  {checks}")
@@ -71,6 +72,14 @@ def _anomaly_line(record: RunRecord, name: str, anomaly: AnomalyFinding) -> str:
         f"  {name} ×{units.count(worst.count)}  {ruling}: {sentences.finding(name, worst)}"
         f"{other_counts(anomaly)}{_first_place(worst)}{_first_hit(record, worst)}{version}"
     )
+
+
+def _stacks(record: RunRecord) -> list[str]:
+    """Name the files with the stacks of stuck clients, or of a stuck program."""
+    stuck = (record.report.anomalies.get(name) for name in ("client-stuck", "app-stuck"))
+    examples = (example for finding in stuck if finding for example in finding.examples)
+    files = list(dict.fromkeys(filter(None, (each.detail.get("stacks") for each in examples))))
+    return [f"stacks: {', '.join(_truncated(files, 4, 'files', ''))}"] if files else []
 
 
 def _defect_lines(record: RunRecord) -> list[str]:
@@ -123,6 +132,7 @@ def markdown(record: RunRecord) -> str:
         items += _truncated(list(sentences.reasons(record)), 3, "reasons", "")
     anomalies = sentences.anomaly_list(record.findings, limit=8)
     items.append(f"anomalies: {anomalies}" if anomalies else _nothing_found(record).strip())
+    items += _stacks(record)
     if defects := [*sentences.known_defects(record), *sentences.possible_defects(record)]:
         items.append("; ".join(defects))
     items += _truncated(list(sentences.loss_causes(record)), 2, "causes", "")

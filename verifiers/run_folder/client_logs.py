@@ -31,3 +31,10 @@ def crashed_in_library_thread(run: Path, process: int) -> bool:
     """
     stacks = crash_report(run, process)
     return b"Thread 0x" in stacks and b"Current thread 0x" not in stacks
+
+
+def native_threads(run: Path, stacks: str) -> list[str]:
+    """Return gdb's backtrace of each thread, from a stuck client's file in clients/."""
+    file = run / "clients" / Path(stacks).name
+    text = file.read_text(encoding="utf-8", errors="replace") if file.is_file() else ""
+    return re.split(r"^Thread \d+ \(", text, flags=re.MULTILINE)[1:]

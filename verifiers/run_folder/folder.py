@@ -6,6 +6,7 @@ from pathlib import Path
 from harness.core.client_library import ClientLibrary
 from harness.core.contract import Contract
 from harness.core.errors import HistoryUnreadable
+from harness.journals.clients import STUCK_CLIENTS, StuckClient
 from harness.journals.faults import RecordedFault, by_decision, read_faults
 from harness.journals.final_read import FinalReadRange, read_ends
 from harness.journals.members import MEMBERS
@@ -48,6 +49,7 @@ class RunInput:
     origin_ns: int
     group: GroupRecord | None = None
     app: AppRecord | None = None
+    stuck_clients: tuple[StuckClient, ...] = ()
 
     @property
     def faults(self) -> tuple[VerifiedFault, ...]:
@@ -150,6 +152,7 @@ def read_run(path: Path) -> RunInput:
         origin_ns=info.origin_ns,
         group=read_group(info.group, MEMBERS.read(folder.path), info.origin_ns),
         app=read_app(folder.path, info.app),
+        stuck_clients=tuple(STUCK_CLIENTS.read(folder.path)),
     )
 
 

@@ -8,6 +8,7 @@ import threading
 import time
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
+from functools import partial
 from random import Random
 from typing import Literal
 
@@ -21,11 +22,13 @@ from confluent_kafka import (
 )
 
 from harness.history.recorder import RawRecorder
+from harness.history.work import ClientWork
 from workloads.clients.client_config import Config
 from workloads.clients.control import Control, main
 from workloads.clients.errors import error_text, underlying_error
 from workloads.clients.fetch_sources import FetchSources
 from workloads.clients.new_partitions import NewPartitions
+from workloads.clients.progress_limits import consumer_limit_s
 from workloads.clients.settings import ClientSettings
 
 _LOG = logging.getLogger(__name__)
@@ -103,6 +106,7 @@ class RecordingConsumer:
     def replace_client(self, stop: threading.Event) -> None:
         """Close the consumer, and after a second create one that has not subscribed yet."""
         self.close()
+        self.recorder.work.owned = []
         stop.wait(_REPLACE_S)
         self._consumer = Consumer(self._client_config)
         self.is_dead = self._has_fatal_error = False
@@ -116,6 +120,7 @@ class RecordingConsumer:
     ) -> None:
         """Assign the partitions, each starting at `offset`."""
         self._consumer.assign([TopicPartition(self._topic, p, offset) for p in partitions])
+        self.recorder.work.own(partitions)
         for partition in partitions:
             self._event("assign", partition, detail=detail)
 
@@ -124,6 +129,7 @@ class RecordingConsumer:
         for partition in new.take(self._consumer):
             added = TopicPartition(self._topic, partition, OFFSET_BEGINNING)
             self._consumer.incremental_assign([added])
+            self.recorder.work.own([partition])
             self._event("assign", partition)
 
     def seek(self, offsets: Mapping[int, int]) -> None:
@@ -163,6 +169,7 @@ class RecordingConsumer:
     def subscribe(self, *, detail: str | None = None) -> None:
         """Join the group, and record every rebalance."""
         self.recorder.event("subscribe", op=self.op, topic=self._topic, detail=detail)
+        self.recorder.work.group = str(self._client_config["group.id"])
         self._consumer.subscribe(
             [self._topic],
             on_assign=lambda _, tps: self._rebalanced("assigned", tps),
@@ -227,6 +234,7 @@ class RecordingConsumer:
             self._lost.discard(partition)
 
     def _rebalanced(self, change: str, tps: list[TopicPartition]) -> None:
+        self.recorder.work.own([tp.partition for tp in tps], is_owned=change == "assigned")
         for tp in tps:
             self.recorder.event(
                 "rebalance", op=self.op, topic=tp.topic, partition=tp.partition, detail=change
@@ -247,10 +255,23 @@ class RecordingConsumer:
             self.recorder.event("fatal", op=self.op, detail=error_text(error))
 
 
+def count_commit(work: ClientWork, error: KafkaError | None, tps: list[TopicPartition]) -> None:
+    """Count a commit that succeeded, or that had no new offset."""
+    is_acked = error is None and not any(tp.error for tp in tps)
+    if is_acked or (error is not None and error.code() == KafkaError._NO_OFFSET):
+        work.commits = (work.commits or 0) + 1
+
+
 def run(settings: ConsumerSettings, control: Control) -> None:
     """Poll until stopped, then leave the group and close the history."""
     recorder = settings.begin_polls("consumer")
-    consumer = RecordingConsumer(settings.consumer_config("consumer"), recorder, settings.topic)
+    work, is_member = recorder.work, settings.mode == "subscribe"
+    work.limit_s = consumer_limit_s(settings.config, is_member=is_member, pause_s=settings.pause_s)
+    work.pause_s = settings.pause_s
+    work.commits = 0 if is_member and settings.config.get("enable.auto.commit") else None
+    callbacks = {"on_commit": partial(count_commit, work)} if is_member else {}
+    config = settings.consumer_config("consumer")
+    consumer = RecordingConsumer(config, recorder, settings.topic, **callbacks)
     if settings.mode == "assign":
         consumer.resets_to_end = settings.resets_to_end
         consumer.assign(settings.partitions)

@@ -26,12 +26,13 @@ from typing import Any
 from confluent_kafka import KafkaError, KafkaException, Message, TopicPartition
 
 from harness.core.wait import pause
-from workloads.clients.consumer import RecordingConsumer
+from workloads.clients.consumer import RecordingConsumer, count_commit
 from workloads.clients.control import Control, main
 from workloads.clients.errors import error_text
 from workloads.clients.foreign_pipe import AUTOMATIC
 from workloads.clients.group_config import Commits
 from workloads.clients.member_orders import MemberOrders
+from workloads.clients.progress_limits import consumer_limit_s
 from workloads.clients.settings import ClientSettings
 
 _FETCH_S, _REQUEST_S, _RETRY_S = 60.0, 10.0, 0.1
@@ -94,6 +95,8 @@ class ProcessingMember(RecordingConsumer):
             # A classic coordinator keeps the client id of a static member's first process.
             config["client.id"] = config["group.instance.id"]
         recorder = settings.begin_polls("reader" if settings.audit else "consumer")
+        recorder.work.limit_s = consumer_limit_s(settings.config, is_member=True)
+        recorder.work.commits = None if AUTOMATIC in config else 0
         super().__init__(config, recorder, settings.topic, on_commit=self._on_commit)
 
     @property
@@ -268,6 +271,7 @@ class ProcessingMember(RecordingConsumer):
         return not rejected
 
     def _on_commit(self, error: KafkaError | None, tps: list[TopicPartition]) -> None:
+        count_commit(self.recorder.work, error, tps)
         if error is not None:
             if error.code() != KafkaError._NO_OFFSET:
                 self.recorder.event("error", op=self.op, detail=f"commit: {error_text(error)}")

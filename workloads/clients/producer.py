@@ -21,6 +21,7 @@ from workloads.clients.errors import error_text, underlying_error
 from workloads.clients.keyed_records import with_keys
 from workloads.clients.new_partitions import NewPartitions
 from workloads.clients.outcome import REFUSED, outcome_of
+from workloads.clients.progress_limits import producer_limit_s
 from workloads.clients.record import block_encoder, values_of
 from workloads.clients.settings import SendingSettings
 
@@ -389,6 +390,11 @@ class SendingProducer:
 def run(settings: ProducerProcessSettings, control: Control) -> None:
     """Send until stopped, then drain and close the history."""
     producer = SendingProducer(settings)
+    producer.recorder.work.limit_s = producer_limit_s(
+        settings.config,
+        rate_per_s=min(settings.rate_per_s or _SLOW_RATE_PER_S, _SLOW_RATE_PER_S),
+        idle_s=settings.quiet_s + settings.tick_s,
+    )
     pace = Pace(settings.first_rate_per_s or settings.rate_per_s, tick_s=settings.tick_s)
 
     def obey(order: Mapping[str, Any]) -> None:

@@ -17,10 +17,12 @@ from confluent_kafka import KafkaError, KafkaException, Message, ShareConsumer
 
 from harness.core import share
 from harness.core.wait import pause
+from harness.history.work import ClientWork
 from workloads.clients.consumer import CLOSE_S, POLL_S
 from workloads.clients.control import Control, main
 from workloads.clients.errors import error_text, underlying_error
 from workloads.clients.member_orders import MemberOrders
+from workloads.clients.progress_limits import share_limit_s
 from workloads.clients.settings import ClientSettings
 
 _COMMIT_S = 15.0
@@ -45,6 +47,11 @@ class ShareMember:
 
     def __init__(self, settings: ShareMemberSettings, control: Control) -> None:
         self.recorder = settings.begin_polls("consumer")
+        self.recorder.work = ClientWork(
+            limit_s=share_limit_s(settings.config, lock_s=settings.lock_s),
+            group=str(settings.config["group.id"]),
+            owned=None,
+        )
         self._settings = settings
         self._control = control
         self._orders = MemberOrders(control, state=self._state, report=self.report)
@@ -87,6 +94,7 @@ class ShareMember:
 
     def report(self, *, force: bool = False) -> None:
         """Print a progress line if one is due."""
+        self.recorder.work.commits = self._counts["commits"]
         self._control.report(self.recorder, force=force, **self._counts)
 
     def _poll(self) -> list[Message]:

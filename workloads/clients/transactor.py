@@ -20,6 +20,7 @@ from workloads.clients.client_config import PRODUCER_NICENESS
 from workloads.clients.control import Control, library_name, main
 from workloads.clients.outcome import REFUSED
 from workloads.clients.producer import Pace
+from workloads.clients.progress_limits import transactor_limit_s
 from workloads.clients.record import encoder, values_of
 from workloads.clients.settings import SendingSettings
 from workloads.clients.transaction import (
@@ -357,6 +358,12 @@ class Transactor:
 def run(settings: TransactorSettings, control: Control) -> None:
     """Run transactions until stopped, then close the history."""
     transactor = Transactor(settings, control)
+    committing = 1 - settings.abort_share - settings.takeover_share
+    transactor.recorder.work.limit_s = transactor_limit_s(
+        settings.config,
+        commits_per_s=settings.rate_per_s / settings.most_sends * committing,
+        open_s=max(settings.timeout_s, settings.think_s),
+    )
     transactor.open()
     pace = Pace(settings.rate_per_s)
     while not control.stop.is_set():

@@ -116,7 +116,7 @@ _GUARANTEES = (
     Guarantee(
         name="recovery",
         title="it recovers",
-        anomalies=("unavailable", "client-gave-up"),
+        anomalies=("unavailable", "client-gave-up", "client-stuck"),
         flags={
             **_SEND_POLL,
             "rate": 50,

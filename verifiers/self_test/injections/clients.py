@@ -2,7 +2,7 @@
 
 import numpy as np
 
-from harness.journals.clients import CLIENT_EXITS, ClientExit
+from harness.journals.clients import CLIENT_EXITS, STUCK_CLIENTS, ClientExit, StuckClient
 from verifiers.self_test.injection import InjectedChange, injected, injection
 from verifiers.self_test.run_contents import AnomalyRow, first_of
 from verifiers.self_test.run_copy import RunCopy
@@ -50,6 +50,22 @@ def client_crashed(copy: RunCopy) -> InjectedChange:
             detail={"exit_code": str(crash)},
         ),
     )  # fmt: skip
+
+
+@injection("client-stuck")
+def client_stuck(copy: RunCopy) -> InjectedChange:
+    """Record a producer that the run found stuck."""
+    process, at_ns = _client(copy), copy.contents.after_ns
+    topic = first_of(copy.contents.run.info.topic_names, "the run has no topic")
+    stuck = StuckClient(
+        time_ns=at_ns, process=process, topic=topic, task="send", since_ns=at_ns - 10**9,
+        waited_s=1.0, limit_s=1.0, stacks=f"clients/process-{process}.stacks",
+    )  # fmt: skip
+    copy.add_lines(STUCK_CLIENTS, [stuck])
+    return injected(
+        f"client {process} made no progress",
+        AnomalyRow(anomaly="client-stuck", topic=topic, process=process, detail={"task": "send"}),
+    )
 
 
 def _client(copy: RunCopy) -> int:

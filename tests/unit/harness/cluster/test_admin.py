@@ -139,7 +139,7 @@ class _MovingLeader:
         del topic, timeout
         return SimpleNamespace(brokers={})
 
-    def list_offsets(self, places: Any, *, request_timeout: float) -> Any:
+    def list_offsets(self, places: Any, *, request_timeout: float, **_) -> Any:
         del request_timeout
 
         def result(timeout: float) -> Any:
@@ -198,7 +198,7 @@ class _Leaders:
         self.refreshed += 1
         return SimpleNamespace(topics={}, brokers={})
 
-    def list_offsets(self, asked: Any, *, request_timeout: float) -> Any:
+    def list_offsets(self, asked: Any, *, request_timeout: float, **_) -> Any:
         del request_timeout
         futures: dict[Any, Future[Any]] = {}
         for place in asked:

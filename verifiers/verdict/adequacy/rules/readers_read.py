@@ -40,7 +40,10 @@ def readers_read(evidence: RunEvidence) -> RuleResult:
         read = {tp: own for tp in partitions if (own := _combined_reads(evidence, members, tp))}
         if not _starts_at_the_end(evidence, evidence.clients[members[0]]):
             reasons += _late_starts(evidence, name, read)
-        reasons += _early_ends(evidence, name, partitions, read, figures)
+        early = list(_early_ends(evidence, name, partitions, read, figures))
+        if early and any(each.process in members for each in evidence.run.stuck_clients):
+            early = [f"{name} was stuck, so its reads of the later records were not tested."]
+        reasons += early
     return rule_result(reasons, share_read=figures)
 
 

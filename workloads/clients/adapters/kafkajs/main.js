@@ -8,6 +8,7 @@ const { Producer, defaults } = require('./producer')
 
 const hello = { client: 'kafkajs', version: require('kafkajs/package.json').version }
 const requests = []
+const unanswered = new Set()
 let onRequest = () => {}
 let client = null
 
@@ -43,14 +44,24 @@ async function perform(request) {
 }
 
 async function handle(request) {
+  unanswered.add(request)
   const responded = perform(request).then(
     response => respond(request.id, response),
     error => respond(request.id, { error: describe(error) })
   )
+  responded.then(() => unanswered.delete(request))
   if (request.op !== 'produce' && !request.async) await responded
 }
 
+/** Prints what a stuck client waits for. Node's whole report would include the environment. */
+function printState() {
+  const handles = process.report.getReport().libuv.filter(handle => handle.is_active)
+  const state = { unanswered: [...unanswered].slice(0, 20).map(({ op }) => op), handles }
+  process.stderr.write(`Node.js event loop: ${JSON.stringify(state, null, 1)}\n`)
+}
+
 async function main() {
+  process.on('SIGQUIT', printState)
   readline
     .createInterface({ input: process.stdin })
     .on('line', line => {
