@@ -5,7 +5,9 @@ import re
 import shutil
 import signal
 import subprocess
+import threading
 import time
+from collections import defaultdict
 from contextlib import suppress
 from pathlib import Path
 
@@ -21,15 +23,18 @@ _GDB_FLAGS = (
     "-nx", "-batch", "-iex", "set auto-load off", "-iex", "set print frame-arguments none",
     "-ex", "thread apply all backtrace 40",
 )  # fmt: skip
+_ATTACHING: defaultdict[int, threading.Lock] = defaultdict(threading.Lock)
+"""By pid. Only one debugger can attach to a process."""
 
 
-def save_stacks(leader: int, *, log: Path, stacks: Path) -> None:
+def save_stacks(leader: int, *, log: Path, stacks: Path, is_shared: bool = False) -> None:
     """Save the stacks of a process group, whose standard error goes to `log`.
 
     `stacks` gets the native stacks, or the reason why there are none, and a copy of what each
-    runtime prints to `log`. The leader is left stopped.
+    runtime prints to `log`. The leader is left stopped, unless it `is_shared` with clients that
+    must continue.
     """
-    with suppress(OSError), stacks.open("w", encoding="utf-8") as file:
+    with _ATTACHING[leader], suppress(OSError), stacks.open("w", encoding="utf-8") as file:
         for pid in (leader, *_other_members(leader)):
             file.write(f"Process {pid}\n{MASKS.apply(_native_stacks(pid))}\n")
             size_bytes = log.stat().st_size
@@ -38,7 +43,7 @@ def save_stacks(leader: int, *, log: Path, stacks: Path) -> None:
                 with log.open("rb") as printed:
                     printed.seek(size_bytes)
                     file.write(printed.read().decode(errors="replace") + "\n")
-            if pid == leader:
+            if pid == leader and not is_shared:
                 # A Go program exits after its dump, which the leader would record as a fatal error.
                 os.kill(leader, signal.SIGSTOP)
 
@@ -66,6 +71,12 @@ def cpu_waits_ns(leader: int) -> dict[int, int]:
     return waits_ns
 
 
+def is_jvm(pid: int) -> bool:
+    with suppress(OSError):
+        return b"/libjvm.so" in Path(f"/proc/{pid}/maps").read_bytes()
+    return False
+
+
 def _other_members(leader: int) -> list[int]:
     members = []
     for pid in (int(entry.name) for entry in Path("/proc").glob("[0-9]*")):
@@ -76,6 +87,8 @@ def _other_members(leader: int) -> list[int]:
 
 
 def _native_stacks(pid: int) -> str:
+    if is_jvm(pid):
+        return "No native stacks: a JVM prints its own."
     if (gdb := shutil.which("gdb")) is None:
         return "No native stacks: gdb is not installed."
     try:

@@ -51,6 +51,7 @@ class Started:
 
     handle: Handle
     drain: Callable[[], None] = lambda: None
+    is_shared: bool = False
 
 
 def by_process(specs: Sequence[ClientSpec], per_process: int) -> list[list[ClientSpec]]:
@@ -84,7 +85,7 @@ def start(clients: Sequence[tuple[str, Path]], runtime: ClientRuntime) -> list[S
             return [Started(_popen(command, runtime, log, subprocess.PIPE), log.drain)]
         for path in others:
             path.hardlink_to(first)
-        return [Started(thread) for thread in _Host(clients, runtime, log).threads]
+        return [Started(thread, is_shared=True) for thread in _Host(clients, runtime, log).threads]
 
 
 def _popen(

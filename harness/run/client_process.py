@@ -63,6 +63,7 @@ class ClientProcess:
                 [(spec.module, _write_settings(settings, spec, run_dir))], self._runtime
             )
         self._process, self._drain_log = started.handle, started.drain
+        self._is_shared = started.is_shared
         self.was_asked_to_stop = False
         self.was_killed = False
         self.ended_ns: int | None = None
@@ -231,7 +232,9 @@ class ClientProcess:
         """Save the stacks of the client's threads in `stacks_file`, and then `kill` it."""
         try:
             if self.is_running:
-                save_stacks(self.pid, log=self.log_file, stacks=self.stacks_file)
+                save_stacks(
+                    self.pid, log=self.log_file, stacks=self.stacks_file, is_shared=self._is_shared
+                )
         finally:
             self.kill()
 
