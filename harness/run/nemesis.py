@@ -8,7 +8,6 @@ from collections.abc import Callable, Sequence
 from concurrent.futures import Future
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
-from itertools import takewhile
 from random import Random
 from typing import Any
 
@@ -29,12 +28,12 @@ from harness.journals.records import as_json
 from harness.journals.run_dir import canonical_json
 from harness.run.injector import Active, Header, Injector
 from harness.run.overlaps import can_overlap, keeps_quorum, keeps_writing
+from harness.run.pending_steps import LISTEN_EVERY_NS, PendingStep, next_attempt, opens_pattern
 from harness.run.step_limits import AFTER_SKIPPED, NO_TARGET, StepLimits
 
 _VICTIM_S = 40.0
 """Timeout for finding an eligible victim, counted from when the active faults are due to heal."""
 _CHOOSE_EVERY_S = 0.03
-_LISTEN_EVERY_NS = 20_000_000
 _OPERATION_POLL_NS = 200_000_000
 _WATCH_LOAD_S = 5.0
 _FULL_ISR_S = 90.0
@@ -45,8 +44,6 @@ _SKIPPING_FULL_ISR_S, _SKIPPING_VICTIM_S = 45.0, 5.0
 _ATTEMPTS = 3
 """How often such a run arms a failpoint that has no hit."""
 _BROKER_EXITED = "a broker exited unexpectedly."
-ALONE = "alone"
-"""The single-fault pattern. Several of these can be active at once."""
 
 
 def plan(scenario: Scenario, seed: int) -> tuple[Step, ...]:
@@ -119,92 +116,6 @@ def step_json(step: Step) -> dict[str, Any]:
     }
 
 
-@dataclass(slots=True)
-class _PendingStep:
-    """A step that has not started.
-
-    Attributes:
-        due_ns: its earliest start, on the monotonic clock.
-        opens: whether it is the first step of a multi-step pattern.
-        listening_ns: when listening for its event began.
-        attempt_of: the id of the planned step that it repeats, as attempt number `attempt`.
-    """
-
-    fault_id: str
-    step: Step
-    due_ns: int
-    opens: bool = False
-    listening_ns: int = 0
-    awaited: Awaited | None = None
-    attempt_of: str | None = None
-    attempt: int = 1
-
-    @property
-    def begins_pattern(self) -> bool:
-        """Whether it is the first or only step of its pattern."""
-        return self.opens or (self.step.after is None and self.step.pattern in ("", ALONE))
-
-    def begins_ns(self, now_ns: int) -> int:
-        """Return its start time or, while its event has not occurred, when to check again."""
-        after = self.step.after
-        if after is None:
-            return self.due_ns
-        if self.awaited is None:
-            # The preceding step is in another lane and has not begun.
-            return now_ns + _LISTEN_EVERY_NS
-        # A step that waits for an event never starts before its scheduled time.
-        since_ns = max(self.due_ns, self.listening_ns)
-        last_ns = since_ns + int(after.within_s * 1e9)
-        came_ns = self.awaited.came_ns
-        if came_ns is None:
-            return min(last_ns, now_ns + _LISTEN_EVERY_NS) if now_ns < last_ns else last_ns
-        return max(self.due_ns, came_ns + int(after.delay_s * 1e9))
-
-    def awaited_json(self) -> dict[str, Any] | None:
-        """Return the awaited event and when it occurred; None if the step has no event."""
-        if self.step.after is None or self.awaited is None:
-            return None
-        return {
-            "event": phrase(describe(self.step.after.event)),
-            "delay_s": self.step.after.delay_s,
-            "came_ns": self.awaited.came_ns,
-        }
-
-
-def _next_attempt(
-    missed: _PendingStep, planned: Sequence[_PendingStep], begin_ns: int
-) -> list[_PendingStep]:
-    """Return the steps that arm a failpoint again, starting now.
-
-    One that opens a pattern may need the other steps to reach it, so they are repeated too.
-    """
-    ids = [entry.fault_id for entry in planned]
-    first, *later = planned[ids.index(missed.attempt_of or missed.fault_id) :]
-    if first.opens:
-        entries = [first, *takewhile(lambda entry: not entry.begins_pattern, later)]
-    else:
-        entries = [replace(first, step=replace(first.step, after=None, pattern=ALONE))]
-    shift_s = (time.monotonic_ns() - begin_ns) / 1e9 - first.step.at_s
-    steps = [replace(entry.step, at_s=round(entry.step.at_s + shift_s, 2)) for entry in entries]
-    return [
-        _PendingStep(
-            f"{entry.fault_id}-attempt-{missed.attempt + 1}", step, opens=entry.opens,
-            due_ns=begin_ns + int(step.at_s * 1e9), attempt_of=entry.fault_id,
-            attempt=missed.attempt + 1,
-        )
-        for entry, step in zip(entries, steps, strict=True)
-    ]  # fmt: skip
-
-
-def opens_pattern(step: Step, before: Step | None) -> bool:
-    """Return whether a step is the first of a multi-step pattern."""
-    if step.after is not None or step.pattern in ("", ALONE):
-        return False
-    if before is None or before.pattern != step.pattern:
-        return True
-    return step.at_s >= before.at_s + before.hold_s
-
-
 def never_heard(event: Event) -> Awaited:
     """Return an event that never occurs, for runs without a cluster watch."""
     return Awaited(event=event)
@@ -249,8 +160,8 @@ class Nemesis:
     has_given_up: bool = field(default=False, init=False)
     _has_skipped_last: bool = False
     _healing: dict[str, Future[Evidence]] = field(default_factory=dict)
-    _failpoints: dict[str, _PendingStep] = field(default_factory=dict)
-    _missed: list[_PendingStep] = field(default_factory=list)
+    _failpoints: dict[str, PendingStep] = field(default_factory=dict)
+    _missed: list[PendingStep] = field(default_factory=list)
     """The failpoints that get another attempt if they have no hit, by id, and those that do."""
     _injecting: list[Future[Active | None]] = field(default_factory=list)
     _destroyed: set[Broker] = field(default_factory=set)
@@ -276,7 +187,7 @@ class Nemesis:
         own = [(n, step) for n, step in enumerate(steps, 1) if step.lane == self.lane]
         own = [(number, step) for number, step in own if str(number) not in self.begun]
         waiting = [
-            _PendingStep(
+            PendingStep(
                 str(number), step, due_ns=begin_ns + int(step.at_s * 1e9),
                 opens=opens_pattern(step, own[place - 1][1] if place else None),
             )
@@ -295,7 +206,7 @@ class Nemesis:
                 if waiting and len(active) < self.max_at_once:
                     next_ns.append(now_ns if self.has_given_up else waiting[0].begins_ns(now_ns))
                     if now_ns >= next_ns[-1] and not self._has_turn(waiting[0]):
-                        next_ns[-1] = now_ns + _LISTEN_EVERY_NS
+                        next_ns[-1] = now_ns + LISTEN_EVERY_NS
                     if now_ns >= next_ns[-1]:
                         begun = waiting.pop(0)
                         try:
@@ -325,7 +236,7 @@ class Nemesis:
         return bool(self._missed or self._healing.keys() & self._failpoints.keys())
 
     def _try_again(
-        self, waiting: list[_PendingStep], planned: Sequence[_PendingStep], begin_ns: int
+        self, waiting: list[PendingStep], planned: Sequence[PendingStep], begin_ns: int
     ) -> None:
         """Put another attempt of each failpoint without a hit before the next pattern."""
         self._collect_heals()
@@ -336,11 +247,11 @@ class Nemesis:
                 # It has queued for its turn, and would keep that from the steps before it.
                 self.turns.remove(waiting[place].fault_id)
             taken = {*self.begun, *(entry.fault_id for entry in waiting)}
-            attempt = _next_attempt(missed, planned, begin_ns)
+            attempt = next_attempt(missed, planned, begin_ns)
             # The attempt of a pattern's first failpoint includes its later ones.
             waiting[place:place] = [entry for entry in attempt if entry.fault_id not in taken]
 
-    def _watch_load(self, following: _PendingStep, stop: threading.Event) -> None:
+    def _watch_load(self, following: PendingStep, stop: threading.Event) -> None:
         """Wait for the load in a long gap too, because a stall may end before the next fault."""
         pause(_WATCH_LOAD_S, stop)
         if self.await_load and not self.injector.faults and self.has_full_isr():
@@ -360,7 +271,7 @@ class Nemesis:
             raise WaitTimeout(f"The in-sync replicas were not full: {_BROKER_EXITED}")
         return False
 
-    def _skip_late_steps(self, waiting: list[_PendingStep]) -> None:
+    def _skip_late_steps(self, waiting: list[PendingStep]) -> None:
         """Remove the next steps while they no longer fit, or follow a skipped one."""
         while waiting:
             entry = waiting[0]
@@ -371,7 +282,7 @@ class Nemesis:
                 return
             self._skip(waiting.pop(0), reason)
 
-    def _skip(self, entry: _PendingStep, reason: str) -> None:
+    def _skip(self, entry: PendingStep, reason: str) -> None:
         self._has_skipped_last = True
         self.begun.add(entry.fault_id)
         if entry.fault_id in self.turns:
@@ -381,7 +292,7 @@ class Nemesis:
     def _own(self) -> list[Active]:
         return [entry for entry in tuple(self.injector.active) if entry.lane == self.lane]
 
-    def _has_turn(self, step: _PendingStep) -> bool:
+    def _has_turn(self, step: PendingStep) -> bool:
         """Queue a due fault behind those of operations, and return whether it may start."""
         if self.lane != "faults":
             return True
@@ -390,7 +301,7 @@ class Nemesis:
         return self.turns[0] == step.fault_id and len(self.injector.faults) < self.max_at_once
 
     def _shift_overlapping_steps(
-        self, begun: _PendingStep, waiting: Sequence[_PendingStep], begin_ns: int
+        self, begun: PendingStep, waiting: Sequence[PendingStep], begin_ns: int
     ) -> None:
         """If a step started late, delay the steps planned within its hold by the same amount.
 
@@ -407,7 +318,7 @@ class Nemesis:
                 planned_ns = begin_ns + int(entry.step.at_s * 1e9)
                 entry.due_ns = max(entry.due_ns, planned_ns + late_ns)
 
-    def _listen_for_next(self, waiting: Sequence[_PendingStep]) -> None:
+    def _listen_for_next(self, waiting: Sequence[PendingStep]) -> None:
         for entry in waiting[:1]:
             number = int(entry.attempt_of or entry.fault_id)
             follows = number == 1 or str(number - 1) in self.begun
@@ -452,7 +363,7 @@ class Nemesis:
             for other in tuple(self.injector.active)
         )
         if is_blocked or entry.header.fault_id in self._healing:
-            return max(entry.due_ns, now_ns + _LISTEN_EVERY_NS)
+            return max(entry.due_ns, now_ns + LISTEN_EVERY_NS)
         return entry.due_ns
 
     def _is_free(self, fault: Fault, victims: Sequence[Broker]) -> bool:
@@ -496,7 +407,7 @@ class Nemesis:
         return True
 
     def _begin(
-        self, waiting: _PendingStep, later: Sequence[_PendingStep], stop: threading.Event
+        self, waiting: PendingStep, later: Sequence[PendingStep], stop: threading.Event
     ) -> None:
         step = waiting.step
         header = Header(
@@ -555,7 +466,7 @@ class Nemesis:
             raise WaitTimeout(_BROKER_EXITED)
         return False
 
-    def _choose(self, waiting: _PendingStep, stop: threading.Event) -> tuple[Broker, ...]:
+    def _choose(self, waiting: PendingStep, stop: threading.Event) -> tuple[Broker, ...]:
         fault_id, step = waiting.fault_id, waiting.step
         if self.has_given_up:
             raise KafkaChaosError(_BROKER_EXITED)

@@ -21,7 +21,8 @@ from harness.core.scenario import SCENARIOS, Scenario, Step
 from harness.core.schedule import Checklist, Script, explicit_steps, schedule_of
 from harness.journals.run_dir import SCHEMA, write_atomically
 from harness.journals.verdict import Report
-from harness.run.nemesis import ALONE, opens_pattern, plan, plan_json
+from harness.run.nemesis import plan, plan_json
+from harness.run.pending_steps import ALONE, opens_pattern
 from verifiers.verdict.fingerprint import covers
 
 _Item = TypeVar("_Item")

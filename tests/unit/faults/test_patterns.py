@@ -52,7 +52,8 @@ from harness.core.fault import Fault, Target, describe
 from harness.core.pattern import PATTERNS, Alone, Deck, Pattern, fitting
 from harness.core.scenario import SCENARIOS, Step
 from harness.core.schedule import Mix
-from harness.run.nemesis import opens_pattern, plan
+from harness.run.nemesis import plan
+from harness.run.pending_steps import opens_pattern
 
 FAULTS: tuple[Fault, ...] = (BrokerKill(), BrokerStop(), Partition())
 TARGETS = (LeaderOf("orders", 0), LeaderOf("orders", 1), Controller(), RandomBroker())
