@@ -53,7 +53,7 @@ class Burst(Operation):
     a second, and `response_drop` and `response_delay` hit a share of the requests of every API. A
     `partition` of about a second isolates a broker while its partitions are moved, which leaves a
     deposed leader behind. The target is ignored. A mix plans 10 s for it, after a pause of at least
-    4 s.
+    4 s. Unless another fault begins, the pause lasts until every client has made progress.
 
     Evidence: the metadata shows the new leaders, and each of the faults has its own evidence.
 

@@ -45,7 +45,8 @@ class FaultHooks:
     """The hold that a mix gives it as a single fault, unless the mix has a range of holds."""
 
     min_gap_s: float = 0.0
-    """For an operation, the quiet time that a mix plans before each operation, at least."""
+    """For an operation, the quiet time that a mix plans before each operation, at least. A run
+    lengthens it until every client has made progress."""
 
     extra_targets: Sequence[Target] = ()
     """A mix adds these to its default targets if the workload has them."""

@@ -78,6 +78,7 @@ class RunContext:
         await_working: called after recovery, before producers are stopped; returns whether the
             cluster serves them.
         await_progress: called after that; waits until each client has made progress or is stuck.
+        await_pause: the same before a burst, with a time limit in seconds.
         catch_up: called after producers have stopped, before consumers are stopped.
         has_read_all: after `catch_up`, whether the consumers are known to have every record.
         after_load: called after producers have stopped, before `catch_up`.
@@ -105,6 +106,7 @@ class RunContext:
     restart_broker: Callable[[int], bool] = lambda _: False
     await_working: Callable[[], bool] = lambda: True
     await_progress: Callable[[], None] = lambda: None
+    await_pause: Callable[[float], None] = lambda _: None
     catch_up: Callable[[], None] = lambda: None
     has_read_all: Callable[[], bool] = lambda: False
     after_load: list[Callable[[], None]] = field(default_factory=list)

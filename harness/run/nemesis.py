@@ -133,6 +133,7 @@ class Nemesis:
             active here; the step waits for them.
         await_load: called after that wait with a time limit, for a load that must also recover.
             If it raises WaitTimeout, the fault is not injected.
+        await_pause: the same before an operation that has a `min_gap_s`.
         listen: starts listening for an event.
         destroys_at_most: the maximum number of brokers that may lose data before all ISRs are full
             again; None for no limit.
@@ -150,6 +151,7 @@ class Nemesis:
     max_at_once: int
     has_full_isr: Callable[[], bool]
     await_load: Callable[[float], None] | None = None
+    await_pause: Callable[[float], None] | None = None
     listen: Callable[[Event], Awaited] = field(default=never_heard)
     destroys_at_most: int | None = None
     is_vain: Callable[[], bool] = lambda: False
@@ -176,6 +178,7 @@ class Nemesis:
         return Nemesis(
             injector=self.injector, seed=self.seed, max_at_once=1, lane=lane, limits=self.limits,
             has_full_isr=self.has_full_isr, listen=self.listen, begun=self.begun,
+            await_pause=self.await_pause,
         )  # fmt: skip
 
     def run(self, steps: Sequence[Step], stop: threading.Event) -> None:
@@ -489,6 +492,8 @@ class Nemesis:
                 raise WaitTimeout(f"The in-sync replicas were not full: {error}") from error
             if self.await_load:
                 self.await_load(within(math.inf))
+        if self.await_pause and fault_hooks(step.fault).min_gap_s:
+            self.await_pause(within(math.inf))
         # A separate stream per fault, so that an extra draw does not affect other faults.
         random = Random(f"{self.seed}/{fault_id}/victims")  # noqa: S311 (a draw that its seed repeats, no secret)
         target = phrase(describe(step.target))

@@ -1,5 +1,6 @@
 """Finds the clients that make no progress on a healthy cluster, and kills them."""
 
+import math
 import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
@@ -32,7 +33,7 @@ _SUPPLY_SHARE = 1 / 3
 _SIGHTINGS, _SIGHTINGS_S = 3, 10.0
 """After the last heal, the logs' ends must be sampled this often, within this time."""
 _END_LIMITS = 1.75
-"""The longest wait at the end of a run, in limits. The cluster may become healthy late."""
+"""The longest wait for progress, in limits. The cluster may become healthy late."""
 _DUMPS_AT_ONCE = 4
 
 
@@ -149,10 +150,37 @@ class ProgressWatch:
         for process, late in self._standstills.beyond(1.0).items():
             self._report(clients[process], late)
 
+    def await_pause(self, limit_s: float) -> None:
+        """Delay a fault, which might end a hang, until each client has done work or is stuck."""
+        healed_ns = self.faults()
+        self._await_work(
+            healed_ns / 1e9, limit_s, unless=lambda: self.faults() != healed_ns,
+            what="every client to make progress before the next fault",
+        )  # fmt: skip
+
     def await_progress(self) -> None:
         """After the last heal, wait until each client has done work or is stuck, and then stop."""
         began_s = time.monotonic()
-        after_s = max(self.faults() / 1e9 + _REPORT_S, began_s - _REPORT_S)
+
+        def is_futile() -> bool:
+            is_late = time.monotonic() > began_s + self._context.wait_limit_s
+            return is_late and not any(still.waited_s for still in self._standstills.all)
+
+        self._await_work(
+            max(self.faults() / 1e9, began_s - 2 * _REPORT_S), math.inf, unless=is_futile,
+            what="every client to make progress after the last healing",
+        )  # fmt: skip
+        self.watcher.stop()
+        late = self._standstills.beyond(0.5)
+        for client in self._context.clients:
+            if client.spec.process in late and client.spec.process not in self._reported:
+                self._report(client, late[client.spec.process])
+        self.close()
+
+    def _await_work(
+        self, since_s: float, limit_s: float, *, unless: Callable[[], bool], what: str
+    ) -> None:
+        began_s, after_s = time.monotonic(), since_s + _REPORT_S
 
         def is_decided() -> bool:
             now_s = self._standstills.sampled_s
@@ -162,17 +190,11 @@ class ProgressWatch:
                 for still in self._standstills.all
             )
 
-        limit_s = max((still.work.limit_s for still in self._standstills.all), default=0.0)
+        longest_s = max((still.work.limit_s for still in self._standstills.all), default=0.0)
         occurs(
-            is_decided, timeout_s=min(_END_LIMITS * limit_s, self._context.wait_limit_s),
-            stop=self._context.stop, what="every client to make progress after the last healing",
+            lambda: unless() or is_decided(), timeout_s=min(_END_LIMITS * longest_s, limit_s),
+            stop=self._context.stop, what=what,
         )  # fmt: skip
-        self.watcher.stop()
-        late = self._standstills.beyond(0.5)
-        for client in self._context.clients:
-            if client.spec.process in late and client.spec.process not in self._reported:
-                self._report(client, late[client.spec.process])
-        self.close()
 
     def close(self) -> None:
         """Stop watching, and wait until the stuck clients have been killed."""

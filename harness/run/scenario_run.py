@@ -231,6 +231,7 @@ class ScenarioRun:
             _await_steady(context)
         progress_watch = ProgressWatch(context)
         context.await_progress = progress_watch.await_progress
+        context.await_pause = progress_watch.await_pause
         context.after_load.insert(0, progress_watch.close)
         context.at_end.append(progress_watch.close)
         if not isinstance(workload, Grouped):
@@ -304,6 +305,8 @@ class ScenarioRun:
             is_vain=BrokerExits(context.cluster, restart=context.restart_broker).is_permanent,
             limits=limits,
             await_load=await_load,
+            # Only one lane may wait for a program.
+            await_pause=await_load if _has_only_operations(steps) and app else context.await_pause,
             begun=past,
         )
         host_operations(nemesis, steps, context)
@@ -385,6 +388,10 @@ def _guarded(
     except BaseException as error:  # noqa: BLE001 (raised again by the main thread)
         failures.append(error)
         ending.set()
+
+
+def _has_only_operations(steps: Sequence[Step]) -> bool:
+    return all(step.lane != "faults" for step in steps)
 
 
 def _library_name(client: ClientLibrary | None) -> str | None:

@@ -18,8 +18,8 @@ _LOAD = {
     "producers": 6, "consumers": 12, "clients_per_process": 8, "flush_every": None,
     "split_batches": None,
 }  # fmt: skip
-_FETCHES = ["fetch.min.bytes=65536", "fetch.max.wait.ms=250"]
-"""Otherwise every batch that is written would complete a fetch of every consumer."""
+_CONSUMERS = ["fetch.min.bytes=65536", "fetch.max.wait.ms=250", "max.poll.interval.ms=20000"]
+"""Otherwise each batch would complete a fetch of every consumer, and a stuck member take long."""
 _RATES = ("10", "60", "300")
 """Every consumer reads every record, and each of those reads is verified."""
 _ROLES = {
@@ -94,7 +94,7 @@ def client_recipes(flags: Flags, *, stream: str, index: int) -> Iterator[ClientR
     has_tls = is_built_in(flags) and cycled((True, False, False, False), f"{stream}/tls", index)
     for faults, timing in plans:
         settings = {k: v for k, v in {**_TIMING, **timing}.items() if k not in flags}
-        settings["consumer_config"] = _FETCHES
+        settings["consumer_config"] = _CONSUMERS
         recipe = ClientRecipe(
             faults=faults, settings=settings, preferred=_CLUSTER,
             clients={**_LOAD, "subscribers": _MEMBERS[workload], "rate": rate},

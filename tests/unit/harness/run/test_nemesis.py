@@ -196,6 +196,18 @@ def test_no_fault_begins_while_the_load_has_not_recovered(tmp_path: Path, run: R
     assert "It has stalled." in _journal(tmp_path)[-1]["error"]
 
 
+def test_only_a_fault_with_a_minimum_gap_waits_for_the_clients(run: Run) -> None:
+    class Spaced(Recorded):
+        min_gap_s = 4.0
+
+    events: list[str] = []
+    steps = [_step(Recorded("a", events), 1), _step(Spaced("b", events), 60)]
+
+    run(FakeCluster(), steps, await_pause=lambda _: events.append("pause"))
+
+    assert events == ["+a", "-a", "pause", "+b", "-b"]
+
+
 def test_the_load_is_watched_in_a_long_gap_but_not_during_a_fault(run: Run) -> None:
     events: list[str] = []
     steps = [_step(Recorded("a", events), 1, hold_s=30), _step(Recorded("b", events), 60)]

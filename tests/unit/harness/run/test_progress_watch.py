@@ -89,8 +89,8 @@ class Run:
             self.step()
         return [(s.process, s.task, s.partitions) for s in STUCK_CLIENTS.read(self.path)]
 
-    def end(self, monkeypatch):
-        """Return how long the end of the run waits."""
+    def end(self, monkeypatch, wait=ProgressWatch.await_progress):
+        """Return how long the end of the run, or another wait, takes."""
 
         def occurs(condition, timeout_s, **_):
             while not condition() and self.now_s < began_s + timeout_s:
@@ -98,7 +98,7 @@ class Run:
 
         monkeypatch.setattr(progress_watch, "occurs", occurs)
         began_s = self.now_s
-        self.watch.await_progress()
+        wait(self.watch)
         return self.now_s - began_s
 
 
@@ -203,9 +203,50 @@ def test_the_end_of_a_run_waits_only_for_a_client_without_progress(run, monkeypa
 def test_a_wait_that_ends_early_is_recorded_below_its_limit(run, monkeypatch):
     Client(run, 1, "consumer", "poll 0", owned=[0, 1])
     run.last(5)
-    run.watch._context.wait_limit_s = LIMIT_S / 2
+    settled_s = run.now_s + LIMIT_S
+    run.watch._context.cluster.has_full_isr = lambda _: run.now_s > settled_s
 
     run.end(monkeypatch)
 
     (stuck,) = STUCK_CLIENTS.read(run.path)
     assert stuck.waited_s < stuck.limit_s
+
+
+def pause(watch):
+    watch.await_pause(1000)
+
+
+@pytest.mark.parametrize(("broken", "stuck"), [((), []), (("poll 1",), [(100, "poll", (1,))])])
+def test_a_pause_lasts_until_every_client_has_worked_or_is_stuck(run, monkeypatch, broken, stuck):
+    Client(run, 0, "producer")
+    Client(run, 100, "consumer", *broken, owned=[0, 1])
+    run.last(2)
+    run.fault_s = run.now_s
+
+    waited_s = run.end(monkeypatch, pause)
+
+    assert run.last(0) == stuck
+    assert waited_s >= LIMIT_S if stuck else waited_s < 5
+
+
+def test_a_pause_ends_when_another_fault_begins(run, monkeypatch):
+    Client(run, 0, "producer", "send 1")
+    run.last(2)
+    healed_s = run.now_s
+    run.watch.faults = lambda: 1e9 * (run.now_s if run.now_s >= healed_s + 4 else healed_s)
+
+    assert run.end(monkeypatch, pause) == 4
+
+
+@pytest.mark.parametrize(("is_healthy", "stuck"), [(True, [(0, "send", (1,))]), (False, [])])
+def test_a_search_waits_beyond_its_limit_only_on_a_healthy_cluster(
+    run, monkeypatch, is_healthy, stuck
+):
+    Client(run, 0, "producer", "send 1")
+    run.has_full_isr, run.watch._context.wait_limit_s = is_healthy, 5
+    run.last(4)
+
+    waited_s = run.end(monkeypatch)
+
+    assert run.last(0) == stuck
+    assert waited_s > 10 if is_healthy else waited_s < 6
