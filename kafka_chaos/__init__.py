@@ -51,6 +51,7 @@ if TYPE_CHECKING:
     from faults.disk_stall import DiskStall as DiskStall
     from faults.disk_wipe import DiskWipe as DiskWipe
     from faults.endpoint_error import EndpointError as EndpointError
+    from faults.error_sweep import ErrorSweep as ErrorSweep
     from faults.fetch_stall import FetchStall as FetchStall
     from faults.gc_pause import GcPause as GcPause
     from faults.host_vanish import HostVanish as HostVanish

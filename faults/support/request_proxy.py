@@ -90,7 +90,7 @@ class ProxyFault(ABC):
             node.node_id: port in cluster.ask_agent(node, "proxy_redirects")["ports"]
             for node, port in ports
         }
-        armed = (_journal(cluster, victims) or {}).get("nodes", [])
+        armed = (journal_of(cluster, victims) or {}).get("nodes", [])
         return Evidence(
             "inject",
             observed=all(redirected.values()) and set(armed) == set(redirected),
@@ -98,21 +98,21 @@ class ProxyFault(ABC):
         )
 
     def hits(self, cluster: Nodes, victims: Sequence[Broker]) -> Sequence[Hit]:
-        journal = _journal(cluster, victims)
+        journal = journal_of(cluster, victims)
         return [self._hit(entry) for entry in journal["hits"]] if journal else []
 
     def has_confirmed_hit(self, cluster: Nodes, victims: Sequence[Broker]) -> bool:
         """Return whether the effect of a hit has been seen outside the proxy."""
-        journal = _journal(cluster, victims)
+        journal = journal_of(cluster, victims)
         return journal is not None and bool(self._reactions(journal))
 
     def heal(self, cluster: Nodes, victims: Sequence[Broker]) -> Evidence:
         def has_reaction() -> bool:
-            journal = _journal(cluster, victims)
+            journal = journal_of(cluster, victims)
             return not journal or not journal["hits"] or bool(self._reactions(journal))
 
         def is_settled() -> bool:
-            journal = _journal(cluster, victims)
+            journal = journal_of(cluster, victims)
             if not journal or not journal["hits"]:
                 return True
             return not journal["unanswered"] and bool(self._reactions(journal))
@@ -126,7 +126,7 @@ class ProxyFault(ABC):
         cluster.ask_agent(victims[0], "proxy_disarm")
         with suppress(WaitTimeout):
             wait_until(is_settled, timeout_s=_REACTION_S, what="a reaction to a request fault")
-        journal = _journal(cluster, victims)
+        journal = journal_of(cluster, victims)
         cluster.ask_agent(victims[0], "proxy_unroute")
         if journal is None:
             return Evidence(
@@ -156,7 +156,7 @@ class ProxyFault(ABC):
 
     def blocked(self, cluster: Nodes, victims: Sequence[Broker]) -> int:
         """Return the number of requests that have not been allowed to reach a broker."""
-        return int((_journal(cluster, victims) or {}).get("blocked", 0))
+        return int((journal_of(cluster, victims) or {}).get("blocked", 0))
 
     def _arm(self, cluster: Nodes, node: Broker, port: int, settings: dict[str, Any]) -> None:
         cluster.ask_agent(node, "proxy_route", port=port, reset_direct=True)
@@ -209,7 +209,7 @@ def check_listener(listener: str | None) -> None:
         )
 
 
-def _journal(cluster: Nodes, victims: Sequence[Broker]) -> Journal | None:
+def journal_of(cluster: Nodes, victims: Sequence[Broker]) -> Journal | None:
     """Return the journal of this lease's rule; None before `inject`, or if the proxy has exited."""
     rule = cluster.fault_state.get("rule")
     if rule is None:

@@ -213,6 +213,9 @@ class Instances(Protocol):
     def signal(self, number: int, signal: Signal) -> None:
         """Send a signal to all processes of an instance."""
 
+    def restart(self) -> None:
+        """Kill the running instances, and start them again."""
+
     def wipe(self, number: int) -> int:
         """Empty the state directory of an instance; return the number of entries removed."""
 

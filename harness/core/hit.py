@@ -7,6 +7,8 @@ from typing import Any
 HITS = "hits"
 HIT_COUNT = "hit_count"
 """The keys in `Evidence.details`."""
+UNREACHED = "unreached"
+"""The key of the errors that `error_sweep` had no time for."""
 POINT_HITS = "point_hits"
 DELAYED_S = "delayed_s"
 """The keys of a fault that delays threads: hits by point, and the sum of the delays by node."""

@@ -273,6 +273,29 @@ class BrokerException:
         return self.only_in_shutdown, not self.is_programming_error, not self.exception
 
 
+ERROR_OUTCOMES = ("failed", "stopped", "went on", "not seen", "not reached")
+"""An error that was returned more than once has the first of its outcomes in this order."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ErrorCell:
+    """An error of an API, and what the clients did after `error_sweep` had returned it.
+
+    Attributes:
+        is_performed: the broker had performed the write for which the error was returned.
+        kind: "retriable", "sequence" or "fatal".
+        count: how often it was returned.
+        outcome: one of ERROR_OUTCOMES.
+    """
+
+    api: str
+    error: str
+    is_performed: bool
+    kind: str
+    count: int
+    outcome: str
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Counts:
     """The numbers of operations in a run.
@@ -352,6 +375,7 @@ class Report:
         metrics: measurements that do not affect the verdict.
         group: membership changes of the consumer group; empty if the run had none.
         app: the inputs and outputs of the user's application; empty if the run had none.
+        error_table: the errors of `error_sweep`, by API and name.
         broker_exceptions: the most suspicious first. They do not affect the verdict.
     """
 
@@ -383,6 +407,7 @@ class Report:
     broker_exceptions: tuple[BrokerException, ...] = ()
     not_checked: Mapping[str, str] = field(default_factory=dict)
     possible_defects: tuple[DefectMatch, ...] = ()
+    error_table: tuple[ErrorCell, ...] = ()
 
     @property
     def ruled_out(self) -> tuple[str, ...]:
@@ -403,7 +428,7 @@ class Report:
                 "undecided_count": finding.undecided_count,
                 "permitted_count": finding.permitted_count,
             }
-        for name in ("group", "app"):
+        for name in ("group", "app", "error_table"):
             if not document[name]:
                 del document[name]
         return document

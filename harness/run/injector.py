@@ -157,6 +157,7 @@ class Injector:
             cluster.fault_state[HOST] = self.host_of and self.host_of(header)
         if fault_traits(header.fault).hits_app:
             ids = []
+        if self.app:
             cluster.fault_state[APP] = self.app
         self.journal.append(header.decided(ids, lease_s=lease.limit_s), sync=True)
         self.report(

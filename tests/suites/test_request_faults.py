@@ -13,6 +13,7 @@ from confluent_kafka import Producer
 from faults.broker_kill import BrokerKill
 from faults.client_link import ClientLink
 from faults.connection_reset import ConnectionReset
+from faults.error_sweep import ErrorSweep
 from faults.fetch_stall import FetchStall
 from faults.request_hold import RequestHold
 from faults.response_delay import ResponseDelay
@@ -296,3 +297,25 @@ def test_on_request_partitions_the_broker_that_received_the_request(run_scenario
     name = "metadata-divergence"
     assert result.report.checkers[name] == "ran" or name in result.report.ruled_out
     assert "metadata-divergence" not in result.report.anomalies
+
+
+def test_a_sweep_without_a_client_is_not_confirmed(cluster, leader):
+    fault = ErrorSweep()
+
+    with pytest.raises(AssertionError, match="not confirmed"), Chaos(cluster, 1)(fault, leader):
+        cluster.await_full_isr([READY], timeout_s=60)
+
+    assert is_direct(cluster)
+
+
+def test_transactions_survive_every_error_and_stop_only_after_fatal_ones(run_scenario):
+    result = run_scenario(
+        "mixed", seed=1, duration_s=48, workload_name="transactional", faults=("error_sweep",),
+        hold_s=(40, 40),
+    )  # fmt: skip
+
+    cells = result.report.error_table
+    assert result.report.verdict.name == "VALID"
+    assert {"Produce", "Fetch", "EndTxn"} <= {c.api for c in cells if c.outcome == "went on"}
+    assert "fatal" in {cell.kind for cell in cells if cell.outcome == "stopped"}
+    assert set(result.report.anomalies["client-gave-up"].kinds) == {"injected"}

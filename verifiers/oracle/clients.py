@@ -13,7 +13,7 @@ from verifiers.oracle.rules import forbidden, permitted, rule_set, undecided
 _ENDS = (
     "fenced", "own", "timed-out", "destroyed", "partly-destroyed", "sequence", "refused", "state",
     "unbegun", "fatal", "crashed", "killed", "ended", "late", "late-end", "client-side", "deposed",
-    "timed-out-commit",
+    "timed-out-commit", "injected",
 )  # fmt: skip
 
 CLIENTS = (
@@ -29,6 +29,12 @@ CLIENTS = (
     rule_set(
         "client-gave-up",
         "A client failed with a fatal error or exited unexpectedly.",
+        permitted(
+            "The request proxy had just returned an error to this client that it need not retry.",
+            "injected",
+            source="Kafka protocol, error codes",
+            by="a returned error",
+        ),
         permitted(
             "A transaction that takes longer than transaction.timeout.ms is aborted by its "
             "coordinator, which fences its producer.",

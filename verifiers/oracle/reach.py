@@ -63,6 +63,9 @@ WITHOUT_EVENT: Mapping[str, Mapping[str, tuple[str, ...]]] = {
         "group-stuck": ("a late request",),
         "client-gave-up": ("a late request",),
     },
+    "The checker gives this kind only just after the proxy returned a fatal error to the client.": {
+        "client-gave-up": ("a returned error",),
+    },
     "The checker gives this kind only if the client's own history or log shows the cause.": {
         "client-gave-up": ("transaction.timeout.ms", "abort_transaction"),
         "app-stuck": ("--app-liveness",),

@@ -26,6 +26,7 @@ from verifiers.report import (
 )
 from verifiers.report.app_lanes import app_lanes
 from verifiers.report.cleanup import cleanup_lane
+from verifiers.report.error_table import error_line, error_rows
 from verifiers.report.hits import hits_lane
 from verifiers.report.invariants import invariants_line
 from verifiers.report.model import Partition, RunRecord
@@ -71,6 +72,8 @@ def render(record: RunRecord) -> str:
         fault_summary=sentences.fault_summary(record),
         app_causes=app_sentences.causes(record)[:_MAX_CAUSES],
         cases=[(case, app_checklist.detail(record, case)) for case in app_checklist.cases(record)],
+        errors=error_rows(record.report.error_table),
+        error_line=error_line(record.report.error_table),
         app_notes=app_sentences.notes(record),
         reasons=sentences.reasons(record),
         contract=sentences.contract(record),

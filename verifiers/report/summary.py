@@ -9,6 +9,7 @@ from harness.core.verdict import Verdict
 from harness.journals.verdict import AnomalyFinding, ViolationExample
 from harness.outputs.markdown import code, escape
 from verifiers.report import app_checklist, app_sentences, sentences, units
+from verifiers.report.error_table import error_line
 from verifiers.report.hits import preceding_hit
 from verifiers.report.invariants import invariants_line
 from verifiers.report.model import FaultRecord, RunRecord
@@ -35,6 +36,7 @@ def console_lines(record: RunRecord) -> list[str]:
         *(f"  {line}" for line in app_sentences.causes(record)),
         *(f"  {line}" for line in app_checklist.by_state(record)),
         *(f"  {line}" for line in (*app_sentences.notes(record), *_about(record))),
+        *(f"  {line}" for line in error_line(report.error_table)),
     ]
     # For UNKNOWN, the reasons cover nearly the same as `missing_evidence`, which is omitted.
     if report.verdict is not Verdict.VALID:
@@ -125,6 +127,7 @@ def markdown(record: RunRecord) -> str:
     rest = f"{sentences.headline(record).removeprefix(lead)} {sentences.fault_summary(record)}"
     items[:0] = [
         *sentences.not_checked(record),
+        *error_line(report.error_table),
         *filter(None, [" ".join(app_sentences.causes(record))]),
         " ".join([*app_sentences.notes(record), rest.strip()]),
     ]

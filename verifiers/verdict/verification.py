@@ -69,6 +69,7 @@ from verifiers.verdict.decision import (
     reasons_not_valid,
     verdict_of,
 )
+from verifiers.verdict.error_table import error_table
 from verifiers.verdict.failure_keys import with_every_failure
 from verifiers.verdict.fingerprint import fingerprint_ids
 from verifiers.verdict.loaded_run import LoadedRun
@@ -422,6 +423,7 @@ class Verification:
             ),
             skipped_steps=run.info.skipped_steps,
             situations=reached(events),
+            error_table=error_table(events, findings),
             adequacy={name: result.to_json() for name, result in rule_results.items()},
             checkers=found.checkers,
             not_checked={

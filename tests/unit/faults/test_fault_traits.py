@@ -65,6 +65,7 @@ def test_the_traits_of_the_faults_are_these() -> None:
     assert those("cuts_links") == {"fetch_stall", "host_vanish", "link", "partition"}
     assert those("slows_links") == {"bandwidth", "latency", "packet_loss"}
     assert those("reads_requests") == {
+        "error_sweep",
         "fetch_stall",
         "request_hold",
         "response_delay",

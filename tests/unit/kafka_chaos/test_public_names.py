@@ -22,7 +22,8 @@ NAMES = """
     CommitsRest CommitsResume Compacted Condition ConfigChange ConnectionReset ConsumerGroup
     Contract ContractRule Controller ControllerElected CoordinatorElected CoordinatorOf CorruptBatch
     CpuLimit CrashAt Deck DiskError DiskFull DiskSlow DiskStall DiskWipe Disks Divided EachRole
-    EndpointError EnvironmentBroken Event Evidence EvidenceLabel Expectation Fault FaultHit
+    EndpointError EnvironmentBroken ErrorSweep Event Evidence EvidenceLabel Expectation Fault
+    FaultHit
     FaultTraits FetchStall FollowerOf GarbageCollections GcPause GroupRebalances HealFailed Healed
     HistoryUnreadable HistoryVerdict Hit HostVanish InterruptedRestart IoErrorAt IsrButOneFollower
     IsrDownTo IsrGrew IsrShrank KafkaChaosError LATE_PRODUCE LATE_REQUEST Lab LastHit LastInSync

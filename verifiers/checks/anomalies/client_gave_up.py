@@ -62,6 +62,7 @@ def client_gave_up(
     Zombies that a takeover fences, and group members that the workload kills, do not count.
     `open_s` is how long the failed transaction was open. A negative `exit_code` is a signal. Kinds:
 
+    - injected: the last error that `error_sweep` had returned to it, within 10 s, was a fatal one.
     - fenced: the producer was fenced for no known reason.
     - own, timed-out: it was fenced by its own earlier request, or by its transaction timeout. A
       clock shift while the transaction was open counts towards the timeout.
@@ -90,6 +91,7 @@ def client_gave_up(
         "all_taken_ns",
         "aborted_ns",
         "deposed_ns",
+        "returned",
         *_SHIFTS,
         *_STALLS,
     )
@@ -109,7 +111,7 @@ def client_gave_up(
         span=seen(F.col("time_ns") - round(CLIENT_S * 1e9)),
         detail={
             "open_s": F.round(F.col("open_ns") / 1e9, 3),
-            CAUSE: F.get(late, 0)["cause"],
+            CAUSE: F.coalesce(F.get(_injected(), 0)["cause"], F.get(late, 0)["cause"]),
             **columns("error", "words"),
         },
     )
@@ -123,6 +125,11 @@ def client_gave_up(
         detail=columns("exit_code", "role"),
     )
     return errors.unionByName(exits, allowMissingColumns=True)
+
+
+def _injected() -> Column:
+    time_ns = F.col("time_ns")
+    return F.filter("returned", lambda error: time_ns.between(error["from_ns"], error["stop_ns"]))
 
 
 def _may_fence(request: Column) -> Column:
@@ -182,7 +189,8 @@ def _kind() -> Column:
     is_intact = F.coalesce(F.col("copy_taken_ns") > F.col("time_ns"), F.lit(True))
     is_late = F.col("open_ns") + _clock_skew_ns() >= F.col("txn_timeout_s") * 1e9
     return (
-        F.when(error.isin(*SEQUENCE), "sequence")
+        F.when(F.size(_injected()) > 0, "injected")
+        .when(error.isin(*SEQUENCE), "sequence")
         .when(error.isin(*REFUSED), "refused")
         .when(is_wrong_state & ~F.col("committing"), "unbegun")
         .when(is_wrong_state & F.exists("held", _may_end_transaction), "late-end")

@@ -15,11 +15,14 @@ from verifiers.facts.history.error_responses import SERVER, SERVER_AT_REST, TIME
     many="error responses are not explained by any fault",
     skip_if_empty=("error_responses",),
 )
-def unexplained_answer(error_responses: DataFrame, error_windows: DataFrame) -> DataFrame:
+def unexplained_answer(
+    error_responses: DataFrame, error_windows: DataFrame, clients: DataFrame
+) -> DataFrame:
     """Find errors that clients received and that no fault of the run explains.
 
     Only errors in `error_responses.FAMILIES` count. Others, such as timeouts and missing leaders,
-    are normal during faults. librdkafka retries many errors and only reports the last one.
+    are normal during faults. librdkafka retries many errors and only reports the last one. An
+    error that `error_sweep` returned to that client in the previous 30 s does not count.
 
     `to` is the failed operation (send, txn or event), and `words` is the client's message. The kind
     is the error family. UNKNOWN_SERVER_ERROR is `server` during a fault, otherwise
@@ -27,7 +30,18 @@ def unexplained_answer(error_responses: DataFrame, error_windows: DataFrame) -> 
 
     Source: the error codes of the Kafka protocol.
     """
-    errors = error_responses.join(F.broadcast(error_windows), ["process", "family"])
+    was_returned = F.exists(
+        "returned",
+        lambda each: (
+            (each["error"] == F.col("error"))
+            & F.col("time_ns").between(each["from_ns"], each["to_ns"])
+        ),
+    )
+    errors = (
+        error_responses.join(F.broadcast(clients.select("process", "returned")), "process", "left")
+        .where(~F.coalesce(was_returned, F.lit(False)))
+        .join(F.broadcast(error_windows), ["process", "family"])
+    )
     explained = is_within(F.col("time_ns"), F.col("begins_ns"), F.col("ends_ns"))
     classified = errors.withColumn("explained", explained).withColumn(
         "kind",

@@ -200,6 +200,7 @@ _declare(
     "intervals in which a node's clock was shifted, and by how much either way; then those in "
     "which a broker was silent. `deposed_ns` is when a coordinator that another had replaced "
     "rejected the client's EndTxn request, and `aborted_ns` when one that had aborted the "
-    "transaction did.",
+    "transaction did. `returned` has the errors that `error_sweep` returned to it, each with the "
+    "time until which it may report that error and, if the error is fatal, stop.",
     why_empty=absences.of_clients,
 )

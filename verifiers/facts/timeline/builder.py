@@ -31,6 +31,7 @@ from verifiers.facts.timeline.partition_states import Timeline, read_timeline, w
 from verifiers.facts.timeline.processes import read_processes
 from verifiers.facts.timeline.recovery import recoveries, recovery_in
 from verifiers.facts.timeline.rejected_batches import read_refusals
+from verifiers.facts.timeline.returned_errors import errors_of
 from verifiers.facts.timeline.transactions import read_transactions
 from verifiers.facts.timeline.truncation_loops import looping_replicas
 from verifiers.facts.timeline.voter_logs import read_voter_logs
@@ -116,6 +117,7 @@ SCHEMAS = {
         shift_begins_ns=ArrayType(LONG), shift_ends_ns=ArrayType(LONG), shifts_ns=ArrayType(LONG),
         stall_begins_ns=ArrayType(LONG), stall_ends_ns=ArrayType(LONG), deposed_ns=ArrayType(LONG),
         aborted_ns=ArrayType(LONG),
+        returned=ArrayType(struct(error=TEXT, from_ns=LONG, to_ns=LONG, stop_ns=LONG, cause=TEXT)),
     ),
 }  # fmt: skip
 
@@ -207,7 +209,11 @@ def _rows(
         ],
         "group_ends": list(_group_ends(run.group)) if run.group else [],
         "clients": [
-            asdict(client) | _shifts(timeline) | stalls(faults) | rejected.get(client.process, {})
+            asdict(client)
+            | _shifts(timeline)
+            | stalls(faults)
+            | rejected.get(client.process, {})
+            | {"returned": errors_of(faults, client.process)}
             for client in read_clients(run.path)
         ],
         "explanations": list(explanations(faults, processes, holders, is_tiered=is_tiered)),

@@ -8,6 +8,7 @@ from collections import deque
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, field
+from functools import partial
 from typing import cast
 
 from fault_agent.proxy import refusal
@@ -21,6 +22,7 @@ from fault_agent.proxy.framing import (
     parse_request,
 )
 from fault_agent.proxy.rules import MAX_JOURNAL, OBSERVER_ID, Hit, Route, Rule
+from fault_agent.proxy.sweep import Sweep, Turn
 from fault_agent.proxy.tls import HELLO_BYTES, is_observer
 
 MAX_HELD_BYTES = 4 * 1024 * 1024
@@ -147,6 +149,9 @@ class Connection:
         # By correlation id: each request whose response matters, and the rule that selected it.
         self._awaited: dict[int, tuple[Request, Rule | None]] = {}
         self._held: _Held | None = None
+        # The request that is withheld until sweeps have read all of it, and their turns by id.
+        self._swept: tuple[Request, list[tuple[Rule, Sweep]]] | None = None
+        self._turns: dict[int, tuple[Sweep, Turn]] = {}
         self._delayed: tuple[Rule, Hit] | None = None
         self._timer: asyncio.TimerHandle | None = None
         self._is_blocked = False
@@ -172,7 +177,7 @@ class Connection:
 
     def _from_sender(self, data: bytes) -> None:
         for piece in () if self._is_blocked else self._requests.feed(data):
-            if piece.is_first and any(rule.is_active for rule in self._shared.rules.values()):
+            if piece.is_first and any(r.is_active or r.sweep for r in self._shared.rules.values()):
                 self._request_start = bytearray()
             if self._request_start is None:
                 self.broker.write(piece.data)
@@ -183,16 +188,21 @@ class Connection:
                 if self._is_blocked:
                     self._request_start = None
                     return
-                if self._held is None:
+                if self._held is None and self._swept is None:
                     self._send_request()
+            if piece.is_last and self._swept is not None:
+                self._sweep(*self._swept)
             if piece.is_last and self._held is not None:
                 # Requests pipelined behind it are lost with the sender's connection.
                 self._hold(self._held)
                 return
         if self.sender_id is None:
-            self._hello += data[: HELLO_BYTES - len(self._hello)]
-            if self._requests.is_opaque and (observes := is_observer(self._hello)) is not None:
-                self._identify(OBSERVER_ID if observes else self._address, None)
+            self._read_hello(data)
+
+    def _read_hello(self, data: bytes) -> None:
+        self._hello += data[: HELLO_BYTES - len(self._hello)]
+        if self._requests.is_opaque and (observes := is_observer(self._hello)) is not None:
+            self._identify(OBSERVER_ID if observes else self._address, None)
 
     def _identify(self, sender_id: str, api_key: int | None) -> None:
         self.sender_id = sender_id
@@ -208,9 +218,8 @@ class Connection:
             for rule in self._shared.rules.values()
             if rule.is_active and rule.applies_to(self._address, request.client_id)
         ]
-        for rule in rules:
-            if rule.settings.effect == "watch" and self.route in rule.routes:
-                rule.census.count(rule.routes[self.route], request, self.is_open)
+        for rule in (r for r in rules if r.settings.effect == "watch" and self.route in r.routes):
+            rule.census.count(rule.routes[self.route], request, self.is_open)
         if blocking := next((r for r in rules if r.blocks(self.route, request)), None):
             self._block(blocking)
             return
@@ -230,6 +239,31 @@ class Connection:
             oldest = next(iter(self._awaited))
             if len(self._awaited) > _MAX_AWAITED and not self._is_refused(oldest):
                 self._stop_awaiting(oldest)
+        if selecting is None:
+            self._offer(request)
+
+    def _offer(self, request: Request) -> None:
+        """Withhold a request that any sweep must read."""
+        if self._request_start and request.size <= MAX_HELD_BYTES:
+            sweeps = [
+                (rule, rule.sweep)
+                for rule in self._shared.rules.values()
+                if rule.sweep and self.route in rule.routes and rule.sweep.reads(request)
+                if rule.applies_to(self._address, request.client_id)
+            ]
+            self._swept = (request, sweeps) if sweeps else None
+
+    def _sweep(self, request: Request, sweeps: list[tuple[Rule, Sweep]]) -> None:
+        """Send a whole request, or its substitute if it gets an error without being performed."""
+        self._swept, frame = None, bytes(self._request_start or b"")
+        for rule, sweep in sweeps:
+            rule.matched += rule.is_active
+            record = partial(rule.record, self.route, request.client_id, request)
+            if turn := sweep.take(request, frame, self, self._opened_ns, record):
+                self._turns[request.correlation_id] = sweep, turn
+                self._request_start = bytearray(turn.substitute() or frame)
+                break
+        self._send_request()
 
     def _is_refused(self, correlation_id: int) -> bool:
         _, rule = self._awaited.get(correlation_id, (None, None))
@@ -315,7 +349,7 @@ class Connection:
     def _send_responses(self) -> None:
         while self._unsent and self._delayed is None:
             piece = self._unsent.popleft()
-            if piece.is_first and self._awaited:
+            if piece.is_first and (self._awaited or self._turns):
                 self._response_start = bytearray()
             if self._response_start is None:
                 self.sender.write(piece.data)
@@ -324,7 +358,9 @@ class Connection:
             if piece.head is not None:
                 self._response_id = correlation_id_of(piece.head)
             # The error codes of a refused request are spread over its whole response.
-            needs_all = self._response_id is not None and self._is_refused(self._response_id)
+            needs_all = self._response_id is not None and (
+                self._response_id in self._turns or self._is_refused(self._response_id)
+            )
             if piece.is_last if needs_all else piece.head is not None:
                 correlation_id, self._response_id = self._response_id, None
                 self._on_response(correlation_id)
@@ -341,6 +377,9 @@ class Connection:
         if held and held.hit and correlation_id == held.request.correlation_id:
             held.hit["answered_ns"] = time.monotonic_ns()
             self.broker.transport.close()
+        if correlation_id in self._turns and self._response_start:
+            sweep, turn = self._turns.pop(correlation_id)
+            self._response_start[:] = sweep.respond(turn, bytes(self._response_start))
         if correlation_id not in self._awaited:
             return
         request, rule = self._awaited.pop(correlation_id)

@@ -3,6 +3,8 @@
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 
+from fault_agent.proxy.framing import RESPONSE_HEAD_BYTES
+
 PRODUCE = 0
 
 Fields = Iterator[tuple[str, str | int | None]]
@@ -13,14 +15,23 @@ _MAGIC_AT, _PRODUCER_ID_AT = 16, 43
 """In a record batch."""
 
 
-class _Reader:
-    """Starts at a request's body. Raises EOFError beyond the bytes that it was given."""
+class Reader:
+    """Starts at the body of a request, or of the response to a version of one.
 
-    def __init__(self, head: bytes, first_flexible: int) -> None:
+    Raises EOFError beyond the bytes that it was given.
+    """
+
+    def __init__(self, head: bytes, first_flexible: int, response_to: int | None = None) -> None:
         self.version = int.from_bytes(head[_VERSION_AT : _VERSION_AT + 2])
         self._head, self.position, self._is_flexible = head, _CLIENT_ID_AT, False
-        self.text()
+        if response_to is None:
+            self.text()
+        else:
+            self.version, self.position = response_to, RESPONSE_HEAD_BYTES
         self._is_flexible = self.version >= first_flexible
+        self.skip_tags()
+
+    def skip_tags(self) -> None:
         for _ in range(self._varint() if self._is_flexible else 0):
             self._varint()
             self.take(self._varint())
@@ -47,7 +58,7 @@ class _Reader:
         return value | byte << shift
 
 
-def _produce(body: _Reader) -> Fields:
+def _produce(body: Reader) -> Fields:
     yield "transactional_id", body.text() if body.version >= 3 else None
     yield "acks_at", body.position
     yield "acks", body.number(2)
@@ -62,12 +73,12 @@ def _produce(body: _Reader) -> Fields:
     yield "idempotence", has_producer_id and body.number(8) >= 0
 
 
-def _fetch(body: _Reader) -> Fields:
+def _fetch(body: Reader) -> Fields:
     body.take(12 if body.version >= 15 else 16)
     yield "isolation", body.number(1) if body.version >= 4 else 0
 
 
-def _join_group(body: _Reader) -> Fields:
+def _join_group(body: Reader) -> Fields:
     yield "group", body.text()
     yield "session_timeout_ms", body.number(4)
     body.take(4 if body.version >= 1 else 0)
@@ -76,19 +87,19 @@ def _join_group(body: _Reader) -> Fields:
     yield "assignor", body.text() if body.length() > 0 else None
 
 
-def _heartbeat(body: _Reader) -> Fields:
+def _heartbeat(body: Reader) -> Fields:
     yield "group", body.text()
     body.take(4)
     yield from _member(body, first_static=3)
 
 
-def _member(body: _Reader, first_static: int) -> Fields:
+def _member(body: Reader, first_static: int) -> Fields:
     member = body.text()
     yield "instance_id", body.text() if body.version >= first_static else None
     yield "member", member
 
 
-def _consumer_group_heartbeat(body: _Reader) -> Fields:
+def _consumer_group_heartbeat(body: Reader) -> Fields:
     yield "group", body.text()
     member = body.text()
     body.take(4)
@@ -96,21 +107,21 @@ def _consumer_group_heartbeat(body: _Reader) -> Fields:
     yield "member", member
 
 
-def _group(body: _Reader) -> Fields:
+def _group(body: Reader) -> Fields:
     yield "group", body.text()
 
 
-def _api_versions(body: _Reader) -> Fields:
+def _api_versions(body: Reader) -> Fields:
     yield "library", f"{body.text()} {body.text()}" if body.version >= 3 else None
 
 
-def _init_producer_id(body: _Reader) -> Fields:
+def _init_producer_id(body: Reader) -> Fields:
     if transactional_id := body.text():
         yield "transactional_id", transactional_id
         yield "transaction_timeout_ms", body.number(4)
 
 
-_PARSERS: dict[int, tuple[int, Callable[[_Reader], Fields]]] = {
+_PARSERS: dict[int, tuple[int, Callable[[Reader], Fields]]] = {
     PRODUCE: (9, _produce),
     1: (12, _fetch),
     8: (8, _group),  # OffsetCommit
@@ -132,6 +143,6 @@ def fields_of(api_key: int, head: bytes) -> dict[str, str | int]:
     if api_key in _PARSERS:
         first_flexible, parse = _PARSERS[api_key]
         with suppress(EOFError):
-            pairs = parse(_Reader(head, first_flexible))
+            pairs = parse(Reader(head, first_flexible))
             fields.update((name, value) for name, value in pairs if value is not None)
     return fields

@@ -79,6 +79,10 @@ class Request:
     client_id: str
     head: bytes = field(default=b"", compare=False, repr=False)
 
+    @property
+    def version(self) -> int:
+        return int.from_bytes(self.head[6:8])
+
 
 def parse_request(head: bytes) -> Request | None:
     """Return the header in a frame's first bytes; None for other frames, such as SASL tokens."""

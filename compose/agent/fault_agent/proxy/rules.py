@@ -9,12 +9,13 @@ from typing import Any
 from fault_agent import AgentError
 from fault_agent.proxy.census import Census
 from fault_agent.proxy.framing import Request
+from fault_agent.proxy.sweep import Sweep
 
 OBSERVER_ID = "kafka-chaos"
 """The client id of the harness's own connections, which are never hit."""
 MAX_JOURNAL = 5000
 """Later hits are only counted. Later requests are not held: the verifier must know each one."""
-_EFFECTS = ("hold", "drop", "delay", "reset", "cut_off", "refuse", "watch")
+_EFFECTS = ("hold", "drop", "delay", "reset", "cut_off", "refuse", "sweep", "watch")
 _HANDSHAKE_KEYS = (17, 18, 36)
 """SaslHandshake, ApiVersions and SaslAuthenticate, which are hit only if a rule names them."""
 _WRITE_KEYS = (0, 8, 26, 28, 79)
@@ -48,6 +49,8 @@ class Settings:
     before: bool = False
     skip: int = 0
     error_code: int = 0
+    cells: tuple[object, ...] = ()
+    senders: str | None = None
 
     def __post_init__(self) -> None:
         if self.effect not in _EFFECTS:
@@ -78,12 +81,15 @@ class Rule:
     hits: list[Hit] = field(default_factory=list)
     pending: dict[object, Callable[[], None]] = field(default_factory=dict)
     _disconnected: dict[str, list[Hit]] = field(default_factory=dict)
+    sweep: Sweep | None = None
     _random: Random = field(init=False)
     _start_s: float = field(init=False)
 
     def __post_init__(self) -> None:
         self._random = Random(self.settings.seed)  # noqa: S311 (seeded, not a secret)
         self._start_s = time.monotonic() + self.settings.start_ms / 1000
+        if self.settings.effect == "sweep":
+            self.sweep = Sweep(self.settings.cells, self.settings.senders)
 
     def applies_to(self, address: str, client_id: str) -> bool:
         """Return whether a sender is the user's program, if the rule is only for that."""
@@ -97,7 +103,8 @@ class Rule:
     def selects(self, route: Route, request: Request) -> bool:
         """Count a request, and return whether to hit it."""
         settings = self.settings
-        if not self.is_active or route not in self.routes or settings.effect in ("reset", "watch"):
+        is_passive = settings.effect in ("reset", "sweep", "watch")
+        if not self.is_active or route not in self.routes or is_passive:
             return False
         if settings.effect == "cut_off":
             is_due = not self.selected and time.monotonic() >= self._start_s
@@ -140,7 +147,7 @@ class Rule:
         self.hit_count += 1
         if len(self.hits) < MAX_JOURNAL or self.settings.effect == "hold":
             self.hits.append(hit)
-            if self.settings.effect not in ("delay", "cut_off", "refuse"):
+            if self.settings.effect not in ("delay", "cut_off", "refuse", "sweep"):
                 self._disconnected.setdefault(sender, []).append(hit)
         return hit
 
@@ -164,5 +171,7 @@ class Rule:
     def stop(self) -> None:
         """Select nothing more, and deliver everything that is held or delayed."""
         self.is_active = False
+        if self.sweep:
+            self.sweep.is_active = False
         for deliver in list(self.pending.values()):
             deliver()

@@ -104,6 +104,7 @@ class Proxy:
             "hits": state.hits,
             "blocked": state.blocked,
             **({"census": state.census.summary()} if state.settings.effect == "watch" else {}),
+            **({"unreached": state.sweep.unreached()} if state.sweep else {}),
         }
 
     def _reset(self, rule: Rule, route: Route) -> None:

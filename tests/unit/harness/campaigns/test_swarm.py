@@ -85,6 +85,7 @@ def test_every_built_in_fault_can_be_chosen_except_three():
         "app_bad_input",
         "app_input_idle",
         "app_write_error",
+        "error_sweep",
     }
 
 

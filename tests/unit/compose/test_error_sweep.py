@@ -1,0 +1,184 @@
+"""The proxy's effect `sweep`. kafka-python decodes its responses, as an independent check."""
+
+import struct
+
+import pytest
+from confluent_kafka import KafkaError
+
+from fault_agent.proxy import sweep as module
+from fault_agent.proxy.framing import parse_request
+from fault_agent.proxy.layouts import LAYOUTS
+from fault_agent.proxy.messages import has_error
+from fault_agent.proxy.sweep import Cell, Sweep
+from faults.support.broker_errors import broker_errors
+from tests.unit.compose.test_program_proxy import HEARTBEAT, frame
+from tests.unit.compose.test_request_proxy import END_TXN, PRODUCE, response, run
+
+FETCH, LEAVE_GROUP, API_VERSIONS = 1, 13, 18
+END = frame(END_TXN, 1, False)
+
+
+def produce(sequence, epoch=0, acks=-1, partition=0):
+    batch = struct.pack(">16xb26xqhii", 2, 5, epoch, sequence, 1)
+    return frame(
+        PRODUCE, 7, False, None, struct.pack(">hi", acks, 0), (1,), "t", (1,),
+        struct.pack(">i", partition), (len(batch),), batch,
+    )  # fmt: skip
+
+
+def produced(code):
+    body = struct.pack(">iih1siihqqqi", 1, 1, 1, b"t", 1, 0, code, 9, -1, 0, 0)
+    return len(body).to_bytes(4) + body
+
+
+class Client:
+    """Sends requests through a sweep, on a clock of its own."""
+
+    def __init__(self, monkeypatch, *cells):
+        self.sweep, self.hits, self.now_s = Sweep(cells, None), [], 100.0
+        monkeypatch.setattr(module, "time", self)
+
+    def monotonic(self):
+        return self.now_s
+
+    def monotonic_ns(self):
+        return round(self.now_s * 1e9)
+
+    def record(self):
+        self.hits.append({"hit_ns": self.monotonic_ns()})
+        return self.hits[-1]
+
+    def send(self, data, real=b"", after_s=0.3, connection="first"):
+        """Return the API that the broker gets, and the error that replaces its response, or 0."""
+        self.now_s += after_s
+        request = parse_request(data)
+        turn = self.sweep.reads(request) and self.sweep.take(
+            request, data, connection, 0, self.record
+        )
+        if not turn:
+            return request.api_key, 0
+        sent, real = turn.substitute() or data, real or response(1)
+        returned = self.sweep.respond(turn, real)
+        code = int.from_bytes(returned[23:25] if request.api_key == PRODUCE else returned[12:14])
+        return parse_request(sent).api_key, 0 if returned == real else code
+
+
+def cell(api_key, code, *words, **fields):
+    return {"api_key": api_key, "code": code, "words": words, **fields}
+
+
+def test_each_error_follows_a_request_that_succeeds(monkeypatch):
+    client = Client(monkeypatch, cell(END_TXN, 16), cell(END_TXN, 51), cell(END_TXN, 90, since=2))
+
+    sent = [client.send(END) for _ in range(5)]
+
+    assert sent == [(API_VERSIONS, 16), (26, 0), (API_VERSIONS, 51), (26, 0), (26, 0)]
+    assert all("continued_ns" in hit for hit in client.hits)
+    assert client.sweep.unreached() == []
+
+
+def test_another_instance_does_not_show_that_a_program_continued(monkeypatch):
+    client = Client(monkeypatch, cell(END_TXN, 16), cell(END_TXN, 51))
+    client.send(END)
+
+    assert client.send(END, connection="second") == (END_TXN, 0)
+    assert "continued_ns" not in client.hits[0]
+    assert client.sweep.unreached() == [1]
+
+
+def test_an_error_after_an_append_needs_the_append(monkeypatch):
+    client = Client(monkeypatch, cell(PRODUCE, 20, "after", needs=["acks_all"]))
+
+    assert client.send(produce(1, acks=1), produced(0)) == (PRODUCE, 0)
+    assert client.send(produce(2), produced(6)) == (PRODUCE, 0)
+    assert client.hits == []
+    assert client.send(produce(3), produced(0)) == (PRODUCE, 20)
+
+
+def test_a_member_is_removed_before_it_is_called_unknown(monkeypatch):
+    client = Client(monkeypatch, cell(HEARTBEAT, 25, "evict"))
+
+    assert client.send(frame(HEARTBEAT, 4, True, "g", bytes(4), "m", None))[0] == LEAVE_GROUP
+
+
+def test_a_fatal_error_is_the_only_one_in_flight(monkeypatch):
+    client = Client(monkeypatch, cell(END_TXN, 53, is_fatal=True), cell(PRODUCE, 6))
+    client.send(END)
+
+    assert client.send(produce(1)) == (PRODUCE, 0)
+    client.send(END)
+    assert client.send(produce(2), after_s=1.1) == (API_VERSIONS, 6)
+
+
+def test_lost_state_spares_a_possible_retry_and_lasts_until_a_new_epoch(monkeypatch):
+    client = Client(monkeypatch, cell(PRODUCE, 59, "lasting", needs=["unwritten"]))
+
+    codes = [client.send(produce(n))[1] for n in (1, 2, 3, 1, 2, 3, 4, 5, 6, 7)]
+    client.sweep.is_active = False
+
+    assert codes == [0] * 9 + [59]
+    assert client.send(produce(7), after_s=60) == (API_VERSIONS, 59)
+    assert client.send(produce(7, partition=1)) == client.send(produce(0, epoch=1)) == (PRODUCE, 0)
+    assert len(client.hits) == 1
+
+
+@pytest.mark.parametrize("request_", [produce(0), produce(1, acks=0), produce(1)[:40]])
+def test_some_requests_are_never_hit(monkeypatch, request_):
+    request_ = (len(request_) - 4).to_bytes(4) + request_[4:]
+
+    assert Client(monkeypatch, cell(PRODUCE, 6)).send(request_) == (PRODUCE, 0)
+
+
+def test_an_error_keeps_its_place_among_pipelined_responses():
+    first, second, third = (END[:8] + n.to_bytes(4) + END[12:] for n in (1, 2, 3))
+    other = first[:4] + (60).to_bytes(2) + first[6:]
+
+    async def test(bench):
+        rule = bench.arm("sweep", cells=[cell(END_TXN, 16)])
+        reader, _ = await bench.connect(other, second, third)
+        expected = response(1) + struct.pack(">iiih", 10, 2, 0, 16) + response(3)
+
+        assert await reader.readexactly(len(expected)) == expected
+        assert [hit["cell"] for hit in rule.hits] == [0]
+
+    run(test)
+
+
+def test_the_table_has_known_codes_and_conditions():
+    facts = {
+        "acks_all", "idempotent", "transactional", "plain", "unwritten", "classic", "static",
+        "joined", "joining", "stable",
+    }  # fmt: skip
+    other_names = {"UNKNOWN_SERVER_ERROR": -1, "CORRUPT_MESSAGE": 2, "MESSAGE_TOO_LARGE": 10}
+
+    for error in broker_errors():
+        parsed = Cell(**error.cell())
+        assert facts.issuperset(parsed.needs), error
+        assert parsed.since <= LAYOUTS[parsed.api_key].last_version, error
+        assert error.code == getattr(
+            KafkaError, error.name, other_names.get(error.name, error.code)
+        )
+
+
+@pytest.mark.filterwarnings("ignore::DeprecationWarning")  # of the import
+@pytest.mark.parametrize("api", sorted({error.api for error in broker_errors()}))
+def test_another_library_reads_every_version_of_an_error_response(api):
+    from kafka.protocol import consumer, metadata, producer
+
+    modules = (consumer, metadata, producer)
+    known = [each for m in modules if (each := getattr(m, f"{api}Response", None))]
+    topics = {"topics": [{"parts": [{}]}]}
+    source = topics | {"groups": [topics], "all": [{}], "brokers": [{}]}
+
+    for error in (each for each in broker_errors() if each.api == api):
+        parsed = Cell(**error.cell())
+        layout, errors = LAYOUTS[parsed.api_key], {"top" if "top" in parsed.words else "error": 77}
+        for version in range(parsed.since, layout.last_version + 1):
+            body = layout.response_body(source, version, errors)
+            assert has_error(layout.read_response(bytes(8) + body, version)), (error, version)
+            for decoder in (d for d in known if d.min_version <= version <= d.max_version):
+                fields = body[version >= layout.first_flexible :]
+                decoded = decoder.decode(fields, version=version)
+                decoded._header = None
+                assert decoded.encode(version=version) == fields
+                assert "error_code': 77" in repr(decoded.to_dict())

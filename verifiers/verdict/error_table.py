@@ -1,0 +1,73 @@
+"""What the clients did after each error that `error_sweep` returned."""
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from typing import Any
+
+from harness.core.hit import UNREACHED, Hit
+from harness.journals.verdict import ERROR_OUTCOMES, AnomalyFinding, ErrorCell
+from verifiers.facts.causes.run_events import RunEvents
+from verifiers.facts.timeline.late_requests import sender_of
+from verifiers.facts.timeline.returned_errors import STOP_NS, returned_errors
+
+_HANGS = ("app-stuck", "group-stuck", "client-stuck")
+
+_Moment = tuple[int | None, int]
+"""A process, or None for the user's program, and a time."""
+
+
+def error_table(events: RunEvents, findings: Mapping[str, AnomalyFinding]) -> tuple[ErrorCell, ...]:
+    """Return a cell for each error that a request could have got, with its worst outcome."""
+    faults = events.run.decided_faults
+    hits = [hit for _, hit in returned_errors(faults)]
+    outcomes: dict[tuple[str, str, bool, str], list[str]] = {
+        _key(cell): [] for fault in faults for cell in fault.details("heal").get(UNREACHED, ())
+    }
+    stopped = _preceding(hits, _stops(events)) if hits else set()
+    failed = _preceding(hits, _forbidden(findings, "client-gave-up"))
+    hung = {process for name in _HANGS for process, _ in _forbidden(findings, name)}
+    for number, hit in enumerate(hits):
+        has_continued = "continued_ns" in hit.details
+        if number in failed or (not has_continued and sender_of(hit) in hung):
+            outcome = "failed"
+        else:
+            outcome = "stopped" if number in stopped else "went on" if has_continued else "not seen"
+        outcomes.setdefault(_key(hit.details), []).append(outcome)
+    return tuple(
+        ErrorCell(
+            api=api, error=error, is_performed=is_performed, kind=kind, count=len(own),
+            outcome=min(own, key=ERROR_OUTCOMES.index, default="not reached"),
+        )
+        for (api, error, is_performed, kind), own in sorted(outcomes.items())
+    )  # fmt: skip
+
+
+def _key(cell: Mapping[str, Any]) -> tuple[str, str, bool, str]:
+    return cell["api"], cell["error"], cell["is_performed"], cell["kind"]
+
+
+def _stops(events: RunEvents) -> list[_Moment]:
+    if app := events.run.app:
+        exits = (each for each in app.changes if each.event == "exited" and not each.is_expected)
+        return [(None, each.time_ns) for each in exits]
+    return [(event["process"], event["time_ns"]) for event in events.events_of("fatal")]
+
+
+def _forbidden(findings: Mapping[str, AnomalyFinding], name: str) -> Iterator[_Moment]:
+    for example in findings[name].examples if name in findings else ():
+        if findings[name].forbids(example.kind, example.cause_code):
+            yield None if name == "app-stuck" else example.process, example.time_ns or 0
+
+
+def _preceding(hits: Sequence[Hit], moments: Iterable[_Moment]) -> set[int]:
+    """Return the index of the last error that each client got shortly before its moment."""
+    return {
+        max(recent)
+        for process, time_ns in moments
+        if (
+            recent := [
+                number
+                for number, hit in enumerate(hits)
+                if sender_of(hit) == process and 0 <= time_ns - hit.details["hit_ns"] <= STOP_NS
+            ]
+        )
+    }
