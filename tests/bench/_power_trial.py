@@ -2,6 +2,7 @@
 
 import functools
 import math
+import os
 import shutil
 import signal
 import subprocess
@@ -45,7 +46,7 @@ from tests.bench._power_replay import new_anomalies, write_unpatched_settings
 from tests.patches.build import build_patch
 from tests.patches.edits import read_edits
 
-_ROOT = Path(__file__).resolve().parents[2]
+ROOT = Path(__file__).resolve().parents[2]
 _ASKED_INTERVAL_S = 0.5
 _LAST_LINES = 15
 _ERRORS: Mapping[int, type[KafkaChaosError]] = {
@@ -229,25 +230,32 @@ def prepare(wanted: Wanted) -> None:
         ensure_client(ClientLibrary.parse(version.client), say=say)
 
 
-def run_search(command: Sequence[str], log: Path, stop: threading.Event) -> tuple[int, str]:
+def run_search(
+    command: Sequence[str],
+    log: Path,
+    stop: threading.Event,
+    *,
+    checkout: Path = ROOT,
+    is_done: Callable[[], bool] = lambda: False,
+) -> tuple[int, str]:
     """Run a search, and return its exit code and stdout.
 
-    When `stop` is set, the search gets one SIGINT and time to heal. It runs in a separate session,
-    so that it does not also receive the terminal's Ctrl-C.
+    When `stop` is set or `is_done`, the search gets one SIGINT and time to heal. It runs in a
+    separate session, so that it does not also receive the terminal's Ctrl-C.
     """
     signalled = False
     with (
         log.open("a", encoding="utf-8") as errors,
         subprocess.Popen(
-            command, cwd=_ROOT, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=errors,
-            text=True, start_new_session=True,
+            command, cwd=checkout, env={**os.environ, "PYTHONPATH": str(checkout)}, text=True,
+            stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=errors, start_new_session=True,
         ) as child,
     ):  # fmt: skip
         while True:
             try:
                 out, _ = child.communicate(timeout=_ASKED_INTERVAL_S)
             except subprocess.TimeoutExpired:
-                if stop.is_set() and not signalled:
+                if not signalled and (stop.is_set() or is_done()):
                     child.send_signal(signal.SIGINT)
                     signalled = True
             except KeyboardInterrupt:
@@ -329,12 +337,12 @@ def remove_runs(folder: Path, *, keep: Collection[str]) -> None:
 
 
 @functools.cache
-def commit() -> str:
+def commit(checkout: Path = ROOT) -> str:
     """Return the current commit, with `+` appended if the tree has changes, or "unknown"."""
 
     def git(*words: str) -> str:
         done = subprocess.run(
-            ["git", "-C", str(_ROOT), *words], capture_output=True, text=True, check=False
+            ["git", "-C", str(checkout), *words], capture_output=True, text=True, check=False
         )
         return done.stdout.strip() if done.returncode == 0 else ""
 

@@ -1,11 +1,14 @@
 """Measure which real or seeded bugs an unscripted search finds, how quickly, and its false alarms.
 
-    kafka-chaos bench power [--set real|known|tuning|second] [--bug ID …] [--budget 10m]
+    kafka-chaos bench power [--set real|clients|known|tuning|second] [--bug ID …] [--budget 10m]
         [--trials N] [--without PATTERN …] [--resume] [--page docs/results/power.md] [--json]
-        [--store runs/power]
+        [--store runs/power] [--held-out] [--checkout FOLDER]
 
 The set `real` has one search of 20 minutes for each release and workload, which counts for all of
 its bugs, and a shorter one for each fixed release. They are appended to real.jsonl in the store.
+
+The set `clients` gives each bug of a client library the default checklist or one search. If that
+shows the bug, its fixed release gets the same. These trials are appended to clients.jsonl.
 
 For the other sets, a trial runs `kafka-chaos search` with one seed in a separate process. On the
 affected version it runs until the bug is found or the budget is spent. One trial on the fixed
@@ -37,7 +40,10 @@ from harness.core.errors import (
 from harness.inputs.duration import parse_duration_s
 from harness.journals.run_dir import SCHEMA, Journal, canonical_json, write_atomically
 from tests.bench._bugs import BUGS, SET_NAMES, Bug, BugSet
+from tests.bench._client_bugs import CLIENT_BUGS, chosen_client_bugs
 from tests.bench._goals import Goal, exit_code
+from tests.bench._power_client_report import client_goals, client_report, write_client_report
+from tests.bench._power_clients import ClientBench
 from tests.bench._power_console import describe_trial, show_results
 from tests.bench._power_figures import (
     GOAL_MIN,
@@ -64,7 +70,7 @@ from tests.bench._seeded_bugs import SEEDED
 
 _ALL_BUGS = {**BUGS, **SEEDED}
 _TRIALS_FILE = "power.jsonl"
-_REAL = "real"
+_REAL, _CLIENTS = "real", "clients"
 
 
 def _arguments(arguments: list[str]) -> argparse.Namespace:
@@ -73,15 +79,15 @@ def _arguments(arguments: list[str]) -> argparse.Namespace:
     parser.add_argument(
         "--set",
         type=lambda name: "held-out" if name == SET_NAMES["held-out"] else name,
-        choices=(_REAL, *get_args(BugSet)),
-        metavar="|".join((_REAL, *SET_NAMES.values())),
-        help="bugs of recent releases, older known bugs, or one half of the seeded ones; default: "
-        "that of --bug, or known",
+        choices=(_REAL, _CLIENTS, *get_args(BugSet)),
+        metavar="|".join((_REAL, _CLIENTS, *SET_NAMES.values())),
+        help="bugs of recent releases or of client libraries, older known bugs, or one half of the "
+        "seeded ones; default: that of --bug, or known",
     )
     parser.add_argument(
         "--bug",
         metavar="ID",
-        help=f"{', '.join([*REAL_BUGS, *_ALL_BUGS])}; default: all of the set",
+        help=f"{', '.join([*REAL_BUGS, *CLIENT_BUGS, *_ALL_BUGS])}; default: all of the set",
         **listed,
     )
     parser.add_argument(
@@ -119,6 +125,12 @@ def _arguments(arguments: list[str]) -> argparse.Namespace:
     parser.add_argument("--page", type=Path, help="regenerate this page, keeping its notes")
     parser.add_argument("--json", action="store_true", help="print one JSON document on stdout")
     parser.add_argument("--store", type=Path, default=Path("runs/power"), help="folder for trials")
+    parser.add_argument(
+        "--held-out", action="store_true", help="for the set clients: run its held-out bugs"
+    )
+    parser.add_argument(
+        "--checkout", type=Path, help="for the set clients: measure the kafka-chaos in this folder"
+    )
     given = parser.parse_args(arguments)
     if min(given.trials or 0, given.fixed_trials, given.seed) < 0:
         raise UsageError("--trials, --fixed-trials and --seed must be 0 or more.")
@@ -154,6 +166,10 @@ def _reject_unused_patterns(patterns: Sequence[str], bugs: Sequence[Bug]) -> Non
 def main(arguments: list[str]) -> int:
     """Run the trials and print the results. Return 1 if a goal is missed, 130 if interrupted."""
     given = _arguments(arguments)
+    if given.set == _CLIENTS or (given.set is None and CLIENT_BUGS.keys() & given.bug):
+        return _clients(given)
+    if given.held_out or given.checkout:
+        raise UsageError("--held-out and --checkout need --set clients.")
     if given.set == _REAL or (given.set is None and REAL_BUGS.keys() & given.bug):
         return _real(given)
     bugs = _chosen_bugs(given.bug, given.set)
@@ -227,6 +243,36 @@ def _real(given: argparse.Namespace) -> int:
     goals = real_goals(asked)
     if given.json:
         _print_json({"bugs": [asdict(each) for each in asked]}, goals)
+    return INTERRUPTED if interrupted else exit_code(goals)
+
+
+def _clients(given: argparse.Namespace) -> int:
+    if (given.trials or 0) > 1 or given.without or given.fixed_budget:
+        raise UsageError("The set clients has no --trials above 1, --without or --fixed-budget.")
+    bugs = chosen_client_bugs(given.bug, held_out=given.held_out)
+    bench = ClientBench(
+        store=given.store.resolve(),
+        checkout=given.checkout and given.checkout.resolve(),
+        seed=given.seed,
+        budget_s=parse_duration_s(given.budget) if given.budget else 60 * GOAL_MIN,
+    )
+    failed = 0
+    with stoppable() as stop:
+        if given.trials != 0:
+            _drop_partial_line(bench.trials_file)
+            with suppress(Interrupted):
+                failed = bench.measure(
+                    bugs, stop, with_fixed=given.fixed_trials > 0, resume=given.resume
+                )
+        interrupted = stop.is_set()
+    results = bench.results()
+    say(client_report(results))
+    if given.page:
+        write_client_report(given.page, results)
+    asked = [each for each in results if each.bug in bugs]
+    goals = [*client_goals(asked), Goal(name="trials without a result", measured=failed, at_most=0)]
+    if given.json:
+        _print_json({"bugs": [{**asdict(each), "outcome": each.outcome} for each in asked]}, goals)
     return INTERRUPTED if interrupted else exit_code(goals)
 
 

@@ -1,0 +1,221 @@
+"""What each client bug is run with, and how a run folder shows that it was this bug."""
+
+import json
+import re
+from collections.abc import Callable, Iterator, Mapping
+from dataclasses import dataclass, field
+from datetime import datetime
+from pathlib import Path
+from typing import Any, Literal
+
+import pyarrow.parquet as pq
+
+from harness.journals.run_dir import read_lines
+
+Shown = Literal["found", "happened", "other", "nothing"]
+"""Best first. `happened`: only the evidence. `other`: only a violation of the bug's kind."""
+
+# These match "anomaly(kind)". They are patterns, because older checkouts have fewer anomalies.
+_HANG = r"stuck|stalled|no-progress|unavailable"
+_CRASH = r"crash|client-gave-up"
+_REPEAT = r"nonmonotonic-poll|consume-repeat"
+_S = 10**9
+
+
+class Run:
+    """A verified run folder, which may be of another checkout."""
+
+    def __init__(self, path: Path) -> None:
+        self.path = path
+        self.verdict = json.loads((path / "verdict.json").read_text(encoding="utf-8"))
+
+    def violations(self) -> list[str]:
+        """Return each forbidden kind of anomaly as "anomaly(kind)"."""
+        anomalies = self.verdict["anomalies"].items()
+        return [f"{name}({kind})" for name, of in anomalies for kind in of["forbidden_kinds"]]
+
+    def examples(self, pattern: str) -> Iterator[dict[str, Any]]:
+        for name, of in self.verdict["anomalies"].items():
+            if re.search(pattern, name):
+                yield from (e for e in of["examples"] if (e["kind"] or "") in of["forbidden_kinds"])
+
+    def logs(self) -> Iterator[str]:
+        """Yield the log and the stacks of each client, and of each start of a relay."""
+        for path in sorted([*self.path.glob("clients/*"), *self.path.glob("app/*")]):
+            if path.suffix in (".log", ".stacks"):
+                text = path.read_text(encoding="utf-8", errors="replace")
+                yield from re.split(r"(?m)^.*relay started.*\n", text)
+
+    def rows(self, table: str) -> Iterator[dict[str, Any]]:
+        for path in sorted(self.path.glob(f"history/{table}/*.parquet")):
+            yield from pq.read_table(path).to_pylist()
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Sign:
+    """A bug is found if a run has both a forbidden `violation` and the `evidence`.
+
+    `flags` of the search and `settings` of the relay translate the list's `settings`, and no more.
+    """
+
+    violation: str
+    evidence: Callable[[Run], bool]
+    flags: tuple[str, ...] = ()
+    settings: Mapping[str, Any] = field(default_factory=dict)
+
+    def shown_by(self, run: Run) -> Shown:
+        is_violated = any(re.search(self.violation, each) for each in run.violations())
+        if self.evidence(run):
+            return "found" if is_violated else "happened"
+        return "other" if is_violated else "nothing"
+
+
+def _logged(pattern: str) -> Callable[[Run], bool]:
+    return lambda run: any(re.search(pattern, log) for log in run.logs())
+
+
+def _rewound_at_leader_change(run: Run) -> bool:
+    """A consumer repeated records without a reset, as the state of their partition changed."""
+    states = list(read_lines(run.path / "timeline.jsonl"))
+    return not _logged(r"offset reset \(at")(run) and any(
+        example["offset"] > 0
+        and (state["topic"], state["partition"]) == (example["topic"], example["partition"])
+        and abs(state["time_ns"] - example["time_ns"]) < 10 * _S
+        for example in run.examples("nonmonotonic-poll")
+        for state in states
+    )
+
+
+def _one_broker_expires_for_good(run: Run) -> bool:
+    """With a handshake, sends to one partition expire to the end, while others succeed for 30 s."""
+    cluster = json.loads((run.path / "run.json").read_text(encoding="utf-8"))["cluster"]
+    if (cluster["security"] or "plaintext").lower() == "plaintext":
+        return False
+    acked_ns: dict[int, int] = {}
+    expiring_since_ns: dict[tuple[int, int], int] = {}
+    for send in sorted(run.rows("send"), key=lambda send: send["complete_ns"]):
+        place = send["process"], send["partition"]
+        if send["type"] == "ok":
+            acked_ns[send["process"]] = send["complete_ns"]
+            expiring_since_ns.pop(place, None)
+        elif "Expiring" in (send["error"] or "") and send["partition"] is not None:
+            expiring_since_ns.setdefault(place, send["complete_ns"])
+    return any(acked_ns.get(p, 0) - ns > 30 * _S for (p, _), ns in expiring_since_ns.items())
+
+
+def _batch_failed_in_part(run: Run) -> bool:
+    """A batch ran out of retries, and SendMessages never returned the error that sarama logged."""
+    failure = "rolling over epoch due to publish failure"
+    return any(
+        log.count(failure, retry.start()) > log.count("send failed", retry.start())
+        for log in run.logs()
+        for retry in re.finditer(rf"Retrying batch for (\S+)-(\d+) .*\n.*{failure} on \1/\2\n", log)
+    )
+
+
+def _acked_as_a_failed_send(run: Run) -> bool:
+    """A send was acknowledged with the offset of a failed send of the same producer."""
+    offsets = {row["value"]: (row["partition"], row["offset"]) for row in run.rows("final")}
+    sends = list(run.rows("send"))
+    failed = {(s["process"], offsets.get(s["value"])) for s in sends if s["type"] != "ok"}
+    return any(
+        (s["process"], (s["partition"], s["offset"])) in failed
+        for s in sends
+        if s["type"] == "ok" and s["value"] not in offsets
+    )
+
+
+def _restarted_below_a_kept_commit(run: Run) -> bool:
+    """A member began at offset 0, although the coordinator lost no commit."""
+    is_from_start = any(example["offset"] == 0 for example in run.examples("consume-repeat"))
+    return is_from_start and "lost-commit" not in run.verdict["anomalies"]
+
+
+def _retries_a_dead_coordinator(run: Run) -> bool:
+    """Requests to the coordinator failed for 20 s, with no pause in which one could succeed."""
+    line = r"(?m)^(\S+ \S+) \S+ Could not send .*(Txn|InitProducerId).*(NodeNotReady|TimedOut)Error"
+    for log in run.logs():
+        first = last = datetime.min  # noqa: DTZ901 (only differences matter)
+        for match in re.finditer(line, log):
+            now = datetime.fromisoformat(match[1])
+            first, last = (first if (now - last).total_seconds() < 10 else now), now
+            if (last - first).total_seconds() >= 20:
+                return True
+    return False
+
+
+_FRAMES = r"(?:.+\n)*?.*"
+"""Any further lines of the same stack."""
+
+SIGNS: Mapping[str, Sign] = {
+    "librdkafka-6a17fdd9": Sign(
+        violation=r"app-missing",
+        evidence=_logged(r"Topic copies partition count changed from \d+ to 0"),
+        settings={"enable.idempotence": True},
+    ),
+    "librdkafka-4261": Sign(violation=r"nonmonotonic-poll", evidence=_rewound_at_leader_change),
+    "librdkafka-4293": Sign(
+        violation=_REPEAT,
+        evidence=_logged(r"offset reset .*Unable to validate offset and epoch: Local: SSL error"),
+        # Only group members leave auto.offset.reset to the library.
+        flags=("--security", "ssl", "--workload", "consumer_group"),
+    ),
+    "KAFKA-10793": Sign(
+        violation=_HANG,
+        evidence=_logged(r"awaitMetadataUpdate\(.*\n.*AbstractCoordinator.ensureCoordinatorReady"),
+    ),
+    "KAFKA-13388": Sign(violation=_HANG, evidence=_one_broker_expires_for_good),
+    "KAFKA-13563": Sign(
+        violation=_HANG,
+        evidence=_logged(
+            r"commit failed: \S*RetriableCommitFailedException(?![\s\S]*succeed again)"
+        ),
+        # Each instance would read every partition.
+        flags=("--app-instances", "1"),
+        settings={"assign": "true"},
+    ),
+    "sarama-2322": Sign(
+        violation=_CRASH,
+        evidence=_logged(r"nil pointer dereference\n.*\n\n.*\n.*\)\.newHighWatermark\("),
+    ),
+    "sarama-2378": Sign(
+        violation=_HANG,
+        evidence=_batch_failed_in_part,
+        settings={"Producer": {"Idempotent": True}, "Net": {"MaxOpenRequests": 1}},
+    ),
+    "franz-go-198": Sign(
+        violation=_HANG, evidence=_logged(rf"\[chan send.*\]:\n{_FRAMES}\(\*source\)\.loopFetch\(")
+    ),
+    "franz-go-1217": Sign(
+        violation=r"lost-write", evidence=_acked_as_a_failed_send, flags=("--retries", "3")
+    ),
+    "kafka-go-786": Sign(
+        violation=_CRASH,
+        evidence=_logged(rf"panic: sync: WaitGroup .*\n\n{_FRAMES}\(\*Generation\)\."),
+    ),
+    "kafka-python-2628": Sign(
+        violation=r"consume-repeat\(committed", evidence=_restarted_below_a_kept_commit
+    ),
+    "aiokafka-1134": Sign(
+        violation=_HANG, evidence=_retries_a_dead_coordinator, flags=("--workload", "transactional")
+    ),
+    "kafkajs-943": Sign(
+        violation=_HANG,
+        # The fixed release goes on to log a retry, a crash or a new join.
+        evidence=_logged(
+            r"\[Connection\] Connection error: (read|write) E.*\n(?![\s\S]*\{\"level)"
+        ),
+    ),
+    "kafkajs-1299": Sign(
+        violation=_CRASH,
+        evidence=_logged(
+            r"Crash: KafkaJSNonRetriableError: (Connection (error|timeout)|Closed connection"
+            r"|Failed to connect|Not connected)(?![\s\S]*Restarting the consumer)"
+        ),
+    ),
+    "kafkajs-1408": Sign(
+        violation=f"{_HANG}|{_CRASH}",
+        # The loop awaits only resolved promises, so the main thread never returns to libuv.
+        evidence=_logged(r"MicrotaskQueue::RunMicrotasks"),
+    ),
+}

@@ -1,0 +1,59 @@
+"""The figures of `bench power --set clients`, for the console and for docs/results/power.md."""
+
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+
+from harness.core.errors import UsageError
+from harness.journals.run_dir import write_atomically
+from tests.bench._client_bugs import CLIENT_BUGS
+from tests.bench._goals import Goal
+from tests.bench._power_clients import ClientResult
+
+BEGIN, END = "<!-- Client results begin. -->", "<!-- Client results end. -->"
+_PARTS = ((False, "studied", 12), (True, "held-out", 4))
+"""Whether the bugs are held out, their name, and how many should be found."""
+_MISSES = {
+    "nothing": "No run triggered the bug",
+    "happened": "A run has the bug's evidence, but no violation of its kind",
+    "other": "A run has a violation of the bug's kind, but not its evidence",
+    "also fixed": "The fixed release showed the same",
+    "unconfirmed": "The bug showed, but the fixed release has not been run",
+    "not measured": "Not measured",
+}
+
+
+def client_goals(results: Sequence[ClientResult]) -> Iterator[Goal]:
+    """Yield the goal of each part that `results` has in full."""
+    for is_held_out, name, goal in _PARTS:
+        part = [each for each in results if each.bug.is_held_out == is_held_out]
+        if len(part) == sum(bug.is_held_out == is_held_out for bug in CLIENT_BUGS.values()):
+            found = sum(each.outcome == "found" for each in part)
+            yield Goal(name=f"{name} client bugs found", measured=found, at_least=goal)
+
+
+def client_report(results: Sequence[ClientResult]) -> str:
+    """Return Markdown with the figure of each part, its finds, and its misses by cause."""
+    blocks = []
+    for is_held_out, name, _ in _PARTS:
+        part = [each for each in results if each.bug.is_held_out == is_held_out]
+        commits = dict.fromkeys(each.affected.commit for each in part if each.affected)
+        if not commits:
+            blocks.append(f"**The {len(part)} {name} bugs have not been measured.**")
+            continue
+        found = sum(each.outcome == "found" for each in part)
+        blocks.append(f"**{found} of {len(part)} {name} bugs found**, at {', '.join(commits)}.")
+        rows = ["| result | count | bugs |", "|---|---|---|"]
+        for outcome, text in {"found": "Found", **_MISSES}.items():
+            if ids := [f"`{each.bug.id}`" for each in part if each.outcome == outcome]:
+                rows.append(f"| {text} | {len(ids)} | {', '.join(ids)} |")
+        blocks.append("\n".join(rows))
+    return "\n\n".join(blocks)
+
+
+def write_client_report(page: Path, results: Sequence[ClientResult]) -> None:
+    """Replace the text between the page's markers."""
+    head, _, rest = (page.read_text(encoding="utf-8") if page.is_file() else "").partition(BEGIN)
+    _, end, tail = rest.partition(END)
+    if not end:
+        raise UsageError(f"{page} needs the lines {BEGIN} and {END}")
+    write_atomically(page, f"{head}{BEGIN}\n\n{client_report(results)}\n\n{END}{tail}")

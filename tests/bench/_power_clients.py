@@ -1,0 +1,198 @@
+"""The trials of `bench power --set clients`: a checklist or a search with one release."""
+
+import functools
+import json
+import math
+import shlex
+import sys
+import threading
+import time
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from dataclasses import asdict, dataclass
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import Any, get_args
+
+from harness.cli.console import say
+from harness.core.errors import EnvironmentBroken, HealFailed, UsageError
+from harness.core.verdict import Verdict
+from harness.journals.run_dir import Journal, read_lines
+from tests.bench._bugs import Side
+from tests.bench._client_bugs import CLIENT_BUGS, ClientBug
+from tests.bench._client_relays import ensure_relay
+from tests.bench._client_signs import SIGNS, Run, Shown
+from tests.bench._power_trial import ROOT, Interrupted, commit, remove_runs, run_search
+
+_HEAL_FAILED = 5
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ClientTrial:
+    """One line of clients.jsonl.
+
+    Attributes:
+        checkout: the folder of --checkout, or empty.
+        run: the first run that shows `shown`, relative to the store.
+        violations: those of all runs, as "anomaly(kind)".
+    """
+
+    bug: str
+    side: Side
+    checkout: str
+    seed: int
+    budget_s: float
+    commit: str
+    at_utc: str
+    elapsed_s: float
+    shown: Shown
+    run: str
+    verdicts: Mapping[str, int]
+    violations: Sequence[str]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ClientResult:
+    """A bug with the latest trial of each of its releases."""
+
+    bug: ClientBug
+    affected: ClientTrial | None
+    fixed: ClientTrial | None
+
+    @property
+    def outcome(self) -> str:
+        """A value of `Shown`, or else `not measured`, `unconfirmed` or `also fixed`."""
+        if self.affected is None:
+            return "not measured"
+        if self.affected.shown != "found":
+            return self.affected.shown
+        if self.fixed is None:
+            return "unconfirmed"
+        return "also fixed" if self.fixed.shown == "found" else "found"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ClientBench:
+    """The benchmark's options. Trials with other options are ignored."""
+
+    store: Path
+    checkout: Path | None
+    seed: int
+    budget_s: float
+
+    @property
+    def trials_file(self) -> Path:
+        return self.store / "clients.jsonl"
+
+    @property
+    def _series(self) -> dict[str, Any]:
+        return {"checkout": str(self.checkout or ""), "seed": self.seed, "budget_s": self.budget_s}
+
+    def _latest(self) -> dict[tuple[str, Side], ClientTrial]:
+        lines = (e for e in read_lines(self.trials_file) if self._series.items() <= e.items())
+        return {(line["bug"], line["side"]): ClientTrial(**line) for line in lines}
+
+    def results(self) -> list[ClientResult]:
+        latest = self._latest()
+        return [
+            ClientResult(
+                bug=bug, affected=latest.get((name, "affected")), fixed=latest.get((name, "fixed"))
+            )
+            for name, bug in CLIENT_BUGS.items()
+        ]
+
+    def measure(
+        self, bugs: Sequence[ClientBug], stop: threading.Event, *, with_fixed: bool, resume: bool
+    ) -> int:
+        """Run and store the trials. Return how many had no result, or raise Interrupted."""
+        if unsigned := [bug.id for bug in bugs if bug.id not in SIGNS]:
+            raise UsageError(
+                f"No sign tells {', '.join(unsigned)} from other failures. A held-out bug is "
+                "studied only once kafka-chaos is final: then add it to SIGNS in "
+                "tests/bench/_client_signs.py."
+            )
+        if self.checkout and not (self.checkout / "kafka_chaos").is_dir():
+            raise UsageError(f"{self.checkout} is not a checkout of kafka-chaos.")
+        failed = 0
+        for bug in bugs:
+            try:
+                affected = self._made(bug, "affected", stop, resume=resume)
+                if with_fixed and affected.shown == "found":
+                    self._made(bug, "fixed", stop, resume=resume)
+            except (EnvironmentBroken, UsageError) as error:
+                # One release that cannot run must not cost the hours of the others.
+                say(str(error))
+                failed += 1
+        return failed
+
+    def _made(
+        self, bug: ClientBug, side: Side, stop: threading.Event, *, resume: bool
+    ) -> ClientTrial:
+        trial = self._latest().get((bug.id, side)) if resume else None
+        if trial is None:
+            trial = self._trial(bug, side, stop)
+            journal = Journal[Mapping[str, Any]](self.trials_file)
+            journal.append(asdict(trial), sync=True)
+            journal.close()
+        say(f"{bug.id} on {bug.release(side)} ({side}): {trial.shown} {trial.run}")
+        return trial
+
+    def arguments(self, bug: ClientBug, side: Side) -> list[str]:
+        """Return the command of a trial without its store. A relay is built first."""
+        sign = SIGNS[bug.id]
+        if bug.runs_with == "relay":
+            relay = ensure_relay(bug, bug.release(side))
+            app = shlex.join(["env", f"RELAY_SETTINGS={json.dumps(sign.settings)}", *relay])
+            words = ["run", "--app", app, "--app-input", "events", "--app-output", "copies"]
+        else:
+            words = ["search", "--client", f"{bug.library}:{bug.release(side)}"]
+            words += ["--budget", f"{math.ceil(self.budget_s)}s"]
+            words += ["--workload", "consumer_group"] if bug.role == "group" else []
+        kafka = ("--kafka", bug.kafka) if bug.kafka else ()
+        return [*words, *sign.flags, *kafka, "--seed", str(self.seed)]
+
+    def _trial(self, bug: ClientBug, side: Side, stop: threading.Event) -> ClientTrial:
+        arguments, checkout = self.arguments(bug, side), self.checkout or ROOT
+        now, what = datetime.now(UTC), f"{bug.id} on {bug.release(side)} ({side})"
+        folder = self.store / f"{now:%Y%m%dT%H%M%S}-{bug.id}-{side}-{self.seed}"
+        folder.mkdir(parents=True)
+        log = folder / "trial.log"
+        own_python = checkout / ".venv" / "bin" / "python"
+        python = own_python if self.checkout and own_python.exists() else sys.executable
+        product = [str(python), "-m", "kafka_chaos"]
+        execute = functools.partial(run_search, log=log, stop=stop, checkout=checkout)
+        shown_by = functools.cache(lambda run: SIGNS[bug.id].shown_by(Run(run)))
+
+        def runs() -> list[Path]:
+            verified = (path.parent for path in sorted(folder.glob("*/verdict.json")))
+            return [run for run in verified if not run.is_symlink()]
+
+        say(f"{what}: {shlex.join(arguments)}; log: {log}")
+        is_search = bug.runs_with == "adapter"
+        if is_search:
+            # This builds the client, which would otherwise count towards the budget.
+            execute([*product, "validate", "--client", f"{bug.library}:{bug.release(side)}"])
+        begin_s = time.monotonic()
+        code, _ = execute(
+            [*product, *arguments, "--store", str(folder)],
+            is_done=lambda: is_search and "found" in map(shown_by, runs()),
+        )
+        if stop.is_set():
+            raise Interrupted
+        if code == _HEAL_FAILED:
+            raise HealFailed(f"{what} left a fault active: see {log}.")
+        best = min(runs(), key=lambda run: get_args(Shown).index(shown_by(run)), default=None)
+        has_ended = code in {verdict.exit_code for verdict in Verdict}
+        if best is None or not (has_ended or shown_by(best) == "found"):
+            raise EnvironmentBroken(f"{what} exited with {code} and does not count: see {log}.")
+        verified = [Run(run) for run in runs()]
+        trial = ClientTrial(
+            bug=bug.id, side=side, **self._series, commit=commit(checkout),
+            at_utc=f"{now:%Y-%m-%d %H:%M}", elapsed_s=round(time.monotonic() - begin_s, 1),
+            shown=shown_by(best), run=f"{folder.name}/{best.name}",
+            verdicts=dict(Counter(run.verdict["verdict"] for run in verified)),
+            violations=sorted({each for run in verified for each in run.violations()}),
+        )  # fmt: skip
+        to_trace = {run.path.name for run in verified if run.verdict["verdict"] != "VALID"}
+        remove_runs(folder, keep={best.name, *to_trace})
+        return trial

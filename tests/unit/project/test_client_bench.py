@@ -1,0 +1,105 @@
+"""`bench power --set clients` drives another checkout, stores its trials, and reports them."""
+
+import json
+
+import pytest
+
+from harness.core.errors import UsageError
+from tests.bench import _power_clients, power
+from tests.bench._client_bugs import CLIENT_BUGS
+from tests.bench._power_client_report import BEGIN, END
+
+BUG = "kafka-python-2628"
+HELD_OUT = next(bug.id for bug in CLIENT_BUGS.values() if bug.is_held_out)
+PRODUCT = """
+import json, pathlib, signal, sys
+words = sys.argv[1:]
+if words[0] == "search":
+    with open("calls", "a") as calls:
+        print(*words[:-2], file=calls)
+    offset = json.loads(pathlib.Path("repeats.json").read_text())[words[2]]
+    if offset is None:
+        sys.exit(4)
+    repeat = {"forbidden_kinds": ["committed"], "examples": [{"kind": "committed", "offset": offset}]}
+    run = pathlib.Path(words[-1], "run")
+    run.mkdir()
+    signal.signal(signal.SIGINT, lambda *_: sys.exit(130))
+    (run / "draft").write_text(json.dumps({"verdict": "INVALID", "anomalies": {"consume-repeat": repeat}}))
+    (run / "draft").rename(run / "verdict.json")
+    if offset == 0:
+        signal.pause()
+    sys.exit(1)
+"""  # noqa: E501
+"""Stands in for a checkout. After a repeat from offset 0, it searches until it is interrupted."""
+
+
+@pytest.fixture
+def bench(tmp_path, capsys):
+    (tmp_path / "kafka_chaos").mkdir()
+    (tmp_path / "kafka_chaos" / "__init__.py").touch()
+    (tmp_path / "kafka_chaos" / "__main__.py").write_text(PRODUCT)
+
+    def run(affected, fixed, *flags):
+        repeats = {"kafka-python:2.2.7": affected, "kafka-python:2.2.9": fixed}
+        (tmp_path / "repeats.json").write_text(json.dumps(repeats))
+        code = power.main(
+            ["--bug", BUG, "--checkout", str(tmp_path), "--store", str(tmp_path), "--json", *flags]
+        )
+        outcome = json.loads(capsys.readouterr().out)["bugs"][0]["outcome"]
+        return code, outcome, (tmp_path / "calls").read_text().splitlines()
+
+    return run
+
+
+@pytest.mark.parametrize(
+    ("affected", "fixed", "expected"),
+    [
+        (0, 7, (0, "found", 2)),
+        (0, 0, (0, "also fixed", 2)),
+        (7, 7, (0, "other", 1)),
+        (None, 7, (1, "not measured", 1)),
+        (0, None, (1, "unconfirmed", 2)),
+    ],
+)
+def test_the_fixed_release_runs_only_after_a_find_and_must_not_show_it(
+    bench, affected, fixed, expected
+):
+    code, outcome, calls = bench(affected, fixed)
+
+    assert (code, outcome, len(calls)) == expected
+
+
+def test_a_resumed_bench_runs_only_the_missing_trials_and_writes_the_page(bench, tmp_path):
+    page = tmp_path / "page.md"
+    page.write_text(f"before\n{BEGIN}\nold\n{END}\nafter\n")
+    bench(0, 7, "--fixed-trials", "0")
+    with (tmp_path / "clients.jsonl").open("a") as trials:
+        trials.write('{"bug": "cut off')
+
+    _, outcome, calls = bench(0, 7, "--resume", "--page", str(page))
+
+    assert outcome == "found"
+    assert calls == [
+        f"search --client kafka-python:{release} --budget 600s --workload consumer_group --seed 1"
+        for release in ("2.2.7", "2.2.9")
+    ]
+    text = page.read_text()
+    assert "**1 of 16 studied bugs found**" in text
+    assert "| Not measured | 15 |" in text
+    assert text.endswith(f"**The 8 held-out bugs have not been measured.**\n\n{END}\nafter\n")
+
+
+@pytest.mark.parametrize(
+    ("flags", "message"),
+    [
+        (["--bug", HELD_OUT], "is held out: add --held-out"),
+        (["--bug", BUG, "--held-out"], "is not held out"),
+        (["--held-out"], "No sign tells"),
+        (["--bug", "KAFKA-1"], "has no KAFKA-1"),
+    ],
+)
+def test_a_bug_that_must_not_or_cannot_run_is_refused(tmp_path, monkeypatch, flags, message):
+    monkeypatch.setattr(_power_clients, "SIGNS", {})
+
+    with pytest.raises(UsageError, match=message):
+        power.main(["--set", "clients", "--store", str(tmp_path), *flags])

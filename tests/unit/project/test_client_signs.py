@@ -1,0 +1,209 @@
+"""The sign of each studied client bug matches that bug, and not its near misses."""
+
+import json
+
+import pyarrow as pa
+import pyarrow.parquet as pq
+import pytest
+
+from tests.bench._client_bugs import CLIENT_BUGS
+from tests.bench._client_signs import SIGNS, Run
+
+S = 10**9
+START = "12:00:00 relay started\n"
+
+
+def write_run(path, violation, files, *, offset=7):
+    """`violation` is "anomaly(kind)" or empty. A list in `files` is the rows of a table."""
+    name, _, kind = violation.rstrip(")").partition("(")
+    example = {"topic": "t", "partition": 0, "offset": offset, "time_ns": 50 * S, "kind": kind}
+    anomalies = {name: {"forbidden_kinds": [kind], "examples": [example]}} if name else {}
+    verdict = {"verdict": "INVALID" if name else "VALID", "anomalies": anomalies}
+    defaults = {"run.json": '{"cluster": {"security": "ssl"}}', "verdict.json": json.dumps(verdict)}
+    for file, content in (defaults | files).items():
+        (path / file).parent.mkdir(parents=True, exist_ok=True)
+        if isinstance(content, str):
+            (path / file).write_text(content)
+        else:
+            pq.write_table(pa.Table.from_pylist(content), path / file)
+    return Run(path)
+
+
+def relay(*lines):
+    return {"app/instance-0.log": START + "".join(f"{line}\n" for line in lines)}
+
+
+def client(*lines, suffix="log"):
+    return {f"clients/process-1.{suffix}": "".join(f"{line}\n" for line in lines)}
+
+
+def moved(at_s, partition=0):
+    state = {"topic": "t", "partition": partition, "time_ns": at_s * S}
+    return {"timeline.jsonl": json.dumps(state) + "\n"}
+
+
+def sends(*rows):
+    """Each row has a partition, its time in seconds, and its error."""
+    return {
+        "history/send/1.parquet": [
+            {"process": 1, "partition": p, "complete_ns": at_s * S, "error": error,
+             "type": "info" if error else "ok"}
+            for p, at_s, error in rows
+        ]
+    }  # fmt: skip
+
+
+def overwritten(*, process, outcome):
+    """The final read has value 1 at the offset that value 2 was acknowledged with."""
+    return {
+        "history/final/9.parquet": [{"value": 1, "partition": 0, "offset": 5}],
+        "history/send/1.parquet": [
+            {"process": process, "type": outcome, "value": 1, "partition": 0, "offset": None},
+            {"process": 1, "type": "ok", "value": 2, "partition": 0, "offset": 5},
+        ],
+    }
+
+
+def unsent(*seconds):
+    text = "aiokafka.producer.sender Could not send <class 'EndTxnRequest_v0'>: NodeNotReadyError()"
+    return client(*(f"2027-01-01 10:00:{second:02},123 {text}" for second in seconds))
+
+
+def go_stack(head, *functions):
+    return relay(head, *(f"{name}(0x1)\n\t/src/file.go:1" for name in functions))
+
+
+def kafkajs(*messages):
+    return relay(*(json.dumps({"level": "ERROR", "message": text}) for text in messages))
+
+
+RESET = "%4|OFFSET| t [0]: offset reset (at offset INVALID, broker 1) to offset BEGINNING: "
+UNVALIDATED = RESET + "Unable to validate offset and epoch: Local: "
+AWAITS = "\tat o.a.k.ConsumerNetworkClient.awaitMetadataUpdate(ConsumerNetworkClient.java:164)"
+EXPIRED = "_TIMED_OUT: Expiring 1 record(s) for t-0"
+COMMIT_FAILED = "commit failed: org.apache.kafka.clients.consumer.RetriableCommitFailedException: …"
+NIL = "panic: invalid memory address or nil pointer dereference\n[signal SIGSEGV]\n\ngoroutine 9:"
+RETRIED = "Retrying batch for copies-2 because of kafka server: Request exceeded the limit"
+ROLLED = "producer/txnmanager rolling over epoch due to publish failure on copies/2"
+REUSED = "panic: sync: WaitGroup is reused before previous Wait has returned\n\ngoroutine 9:"
+LOOP = "kgo.(*source).loopFetch"
+ECONNRESET = "[Connection] Connection error: read ECONNRESET"
+CRASHED = "[Consumer] Crash: KafkaJSNonRetriableError: "
+
+CASES = {
+    "librdkafka-6a17fdd9": (
+        "app-missing(skipped)",
+        relay("%5|PARTCNT| Topic copies partition count changed from 6 to 0"),
+        relay("%5|PARTCNT| Topic events partition count changed from 6 to 0"),
+    ),
+    "librdkafka-4261": (
+        "nonmonotonic-poll(assign)",
+        moved(51),
+        moved(20),
+        moved(51, partition=1),
+        moved(51) | client(RESET),
+    ),
+    "librdkafka-4293": (
+        "consume-repeat(committed)",
+        client(UNVALIDATED + "SSL error"),
+        client(UNVALIDATED + "Unknown partition"),
+    ),
+    "KAFKA-10793": (
+        "group-stuck(stalled)",
+        client(AWAITS, "\tat o.a.k.AbstractCoordinator.ensureCoordinatorReady(A.java:254)"),
+        client(AWAITS, "\tat o.a.k.Fetcher.fetchOffsetsByTimes(Fetcher.java:1)"),
+    ),
+    "KAFKA-13388": (
+        "unavailable()",
+        sends((0, 10, EXPIRED), (1, 50, None)),
+        sends((0, 10, EXPIRED), (1, 20, None)),
+        sends((0, 10, EXPIRED), (0, 50, None)),
+        sends((0, 10, EXPIRED), (1, 50, None)) | {"run.json": '{"cluster": {"security": null}}'},
+    ),
+    "KAFKA-13563": (
+        "app-stuck(hung)",
+        relay(COMMIT_FAILED, START + "commits succeed again"),
+        relay(COMMIT_FAILED, "commits succeed again"),
+    ),
+    "sarama-2322": (
+        "app-crash()",
+        go_stack(NIL, "sarama.(*partitionProducer).newHighWatermark"),
+        go_stack(NIL, "sarama.(*produceSet).wouldOverflow"),
+    ),
+    "sarama-2378": (
+        "app-stuck(hung)",
+        relay(RETRIED, ROLLED, START + "send failed: …"),
+        relay(RETRIED, ROLLED, "send failed: …"),
+        relay(RETRIED, RETRIED),
+    ),
+    "franz-go-198": (
+        "app-stuck(hung)",
+        go_stack("goroutine 9 [chan send, 2 minutes]:", "runtime.chansend1", LOOP),
+        go_stack("goroutine 8 [chan send]:\nmain.main()\n\ngoroutine 9 [select]:", LOOP),
+    ),
+    "franz-go-1217": (
+        "lost-write(unexplained)",
+        overwritten(process=1, outcome="info"),
+        overwritten(process=2, outcome="info"),
+        overwritten(process=1, outcome="ok"),
+    ),
+    "kafka-go-786": (
+        "app-crash()",
+        go_stack(REUSED, "sync.(*WaitGroup).Wait", "kafka-go.(*Generation).close"),
+        go_stack(REUSED, "sync.(*WaitGroup).Wait", "kafka-go.(*Reader).Close"),
+    ),
+    "aiokafka-1134": (
+        "unavailable()",
+        unsent(*range(0, 25, 4)),
+        unsent(*range(0, 15, 4)),
+        unsent(0, 4, 30, 34),
+    ),
+    "kafkajs-943": (
+        "app-stuck(hung)",
+        kafkajs(ECONNRESET),
+        kafkajs(ECONNRESET, "[Runner] Consumer has joined the group"),
+        kafkajs("[Connection] Connection error: connect ECONNREFUSED"),
+    ),
+    "kafkajs-1299": (
+        "app-crash()",
+        kafkajs(CRASHED + "Connection error: connect ECONNREFUSED"),
+        kafkajs(CRASHED + "Connection timeout", "[Consumer] Restarting the consumer in 300ms"),
+        kafkajs(CRASHED + "Not authorized to access topics"),
+    ),
+    "kafkajs-1408": (
+        "group-stuck(stalled)",
+        client("#5 v8::internal::MicrotaskQueue::RunMicrotasks()", suffix="stacks"),
+        client("#0 epoll_pwait ()", suffix="stacks"),
+    ),
+}
+"""By bug: its violation, the files of a match, and those of each near miss."""
+
+
+def test_every_studied_bug_has_a_sign_with_a_test():
+    studied = {bug.id for bug in CLIENT_BUGS.values() if not bug.is_held_out}
+
+    assert studied <= SIGNS.keys() == {*CASES, "kafka-python-2628"}
+
+
+@pytest.mark.parametrize("bug", CASES)
+def test_a_find_needs_the_violation_and_the_evidence(tmp_path, bug):
+    violation, match, *near_misses = CASES[bug]
+
+    def shown(name, violation, files):
+        return SIGNS[bug].shown_by(write_run(tmp_path / name, violation, files))
+
+    assert shown("match", violation, match) == "found"
+    assert shown("unrelated", "app-phantom()", match) in ("happened", "nothing")
+    for number, files in enumerate(near_misses):
+        assert shown(str(number), violation, files) == "other"
+
+
+@pytest.mark.parametrize(
+    ("offset", "others", "expected"),
+    [(0, {}, "found"), (7, {}, "other"), (0, {"lost-commit": {"forbidden_kinds": []}}, "other")],
+)
+def test_an_ignored_commit_is_told_from_a_lost_one(tmp_path, offset, others, expected):
+    run = write_run(tmp_path, "consume-repeat(committed)", {}, offset=offset)
+    run.verdict["anomalies"] |= others
+
+    assert SIGNS["kafka-python-2628"].shown_by(run) == expected
