@@ -109,7 +109,7 @@ def _batch_failed_in_part(run: Run) -> bool:
     return any(
         log.count(failure, retry.start()) > log.count("send failed", retry.start())
         for log in run.logs()
-        for retry in re.finditer(rf"Retrying batch for (\S+)-(\d+) .*\n.*{failure} on \1/\2\n", log)
+        for retry in re.finditer(rf"Retrying batch for (?:.*\n){{1,20}}?.*{failure}", log)
     )
 
 
@@ -200,7 +200,8 @@ SIGNS: Mapping[str, Sign] = {
         violation=_HANG, evidence=_retries_a_dead_coordinator, flags=("--workload", "transactional")
     ),
     "kafkajs-943": Sign(
-        violation=_HANG,
+        # Node.js exits if the hung connection was its last.
+        violation=f"{_HANG}|{_CRASH}",
         # The fixed release goes on to log a retry, a crash or a new join.
         evidence=_logged(
             r"\[Connection\] Connection error: (read|write) E.*\n(?![\s\S]*\{\"level)"

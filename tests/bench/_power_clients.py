@@ -15,9 +15,13 @@ from pathlib import Path
 from typing import Any, get_args
 
 from harness.cli.console import say
+from harness.core.client_library import ClientLibrary
+from harness.core.cluster_spec import ClusterSpec
 from harness.core.errors import EnvironmentBroken, HealFailed, UsageError
 from harness.core.verdict import Verdict
 from harness.journals.run_dir import Journal, read_lines
+from harness.machine.client_packages import ensure_client
+from harness.machine.images import ensure_broker_image
 from tests.bench._bugs import Side
 from tests.bench._client_bugs import CLIENT_BUGS, ClientBug
 from tests.bench._client_relays import ensure_relay
@@ -170,8 +174,11 @@ class ClientBench:
         say(f"{what}: {shlex.join(arguments)}; log: {log}")
         is_search = bug.runs_with == "adapter"
         if is_search:
-            # This builds the client, which would otherwise count towards the budget.
-            execute([*product, "validate", "--client", f"{bug.library}:{bug.release(side)}"])
+            # Builds would count towards the budget. Another checkout may have another adapter.
+            client = f"{bug.library}:{bug.release(side)}"
+            ensure_broker_image(bug.kafka or ClusterSpec().kafka, say=say)
+            ensure_client(ClientLibrary.parse(client), say=say)
+            execute([*product, "validate", "--client", client])
         begin_s = time.monotonic()
         code, _ = execute(
             [*product, *arguments, "--store", str(folder)],

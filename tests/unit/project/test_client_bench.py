@@ -34,7 +34,9 @@ if words[0] == "search":
 
 
 @pytest.fixture
-def bench(tmp_path, capsys):
+def bench(tmp_path, capsys, monkeypatch):
+    for build in ("ensure_broker_image", "ensure_client"):
+        monkeypatch.setattr(_power_clients, build, lambda *_, say: None)
     (tmp_path / "kafka_chaos").mkdir()
     (tmp_path / "kafka_chaos" / "__init__.py").touch()
     (tmp_path / "kafka_chaos" / "__main__.py").write_text(PRODUCT)
