@@ -17,7 +17,6 @@ class ClientBug:
     id: str
     library: str
     package: str
-    role: str
     affected: str
     fixed: str
     kafka: str

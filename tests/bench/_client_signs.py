@@ -15,9 +15,9 @@ from harness.journals.run_dir import read_lines
 Shown = Literal["found", "happened", "other", "nothing"]
 """Best first. `happened`: only the evidence. `other`: only a violation of the bug's kind."""
 
-# These match "anomaly(kind)". They are patterns, because older checkouts have fewer anomalies.
-_HANG = r"stuck|stalled|no-progress|unavailable"
-_CRASH = r"crash|client-gave-up"
+# Patterns for "anomaly(kind)".
+_HANG = r"(app|client|group)-stuck|unavailable"
+_CRASH = r"app-.*(crash|exit)|gave-up"
 _REPEAT = r"nonmonotonic-poll|consume-repeat"
 _S = 10**9
 
@@ -157,8 +157,7 @@ SIGNS: Mapping[str, Sign] = {
     "librdkafka-4293": Sign(
         violation=_REPEAT,
         evidence=_logged(r"offset reset .*Unable to validate offset and epoch: Local: SSL error"),
-        # Only group members leave auto.offset.reset to the library.
-        flags=("--security", "ssl", "--workload", "consumer_group"),
+        flags=("--security", "ssl"),
     ),
     "KAFKA-10793": Sign(
         violation=_HANG,
@@ -216,7 +215,7 @@ SIGNS: Mapping[str, Sign] = {
     ),
     "kafkajs-1408": Sign(
         violation=f"{_HANG}|{_CRASH}",
-        # The loop awaits only resolved promises, so the main thread never returns to libuv.
-        evidence=_logged(r"MicrotaskQueue::RunMicrotasks"),
+        # The loop awaits only resolved promises, so the main thread never waits for I/O again.
+        evidence=_logged(r'Thread 1 .*"node"\):\n(?!(?:#.*\n)*?#.*(poll|write))#0'),
     ),
 }

@@ -151,7 +151,6 @@ class ClientBench:
         else:
             words = ["search", "--client", f"{bug.library}:{bug.release(side)}"]
             words += ["--budget", f"{math.ceil(self.budget_s)}s"]
-            words += ["--workload", "consumer_group"] if bug.role == "group" else []
         kafka = ("--kafka", bug.kafka) if bug.kafka else ()
         return [*words, *sign.flags, *kafka, "--seed", str(self.seed)]
 

@@ -82,7 +82,7 @@ def test_a_resumed_bench_runs_only_the_missing_trials_and_writes_the_page(bench,
 
     assert outcome == "found"
     assert calls == [
-        f"search --client kafka-python:{release} --budget 600s --workload consumer_group --seed 1"
+        f"search --client kafka-python:{release} --budget 600s --seed 1"
         for release in ("2.2.7", "2.2.9")
     ]
     text = page.read_text()

@@ -87,6 +87,7 @@ RETRIED = "Retrying batch for copies-2 because of kafka server: Request exceeded
 ROLLED = "producer/txnmanager rolling over epoch due to publish failure on copies/2"
 REUSED = "panic: sync: WaitGroup is reused before previous Wait has returned\n\ngoroutine 9:"
 LOOP = "kgo.(*source).loopFetch"
+MAIN = 'Thread 1 (Thread 0x7f (LWP 26490) "node"):'
 ECONNRESET = "[Connection] Connection error: read ECONNRESET"
 CRASHED = "[Consumer] Crash: KafkaJSNonRetriableError: "
 
@@ -171,9 +172,9 @@ CASES = {
         kafkajs(CRASHED + "Not authorized to access topics"),
     ),
     "kafkajs-1408": (
-        "group-stuck(stalled)",
-        client("#5 v8::internal::MicrotaskQueue::RunMicrotasks()", suffix="stacks"),
-        client("#0 epoll_pwait ()", suffix="stacks"),
+        "client-stuck(silent)",
+        client(MAIN, "#0 in v8::internal::Heap::Scavenge() ()", "#1 in ?? ()", suffix="stacks"),
+        client(MAIN, "#0 in syscall ()", "#1 in uv__io_poll ()", suffix="stacks"),
     ),
 }
 """By bug: its violation, the files of a match, and those of each near miss."""
