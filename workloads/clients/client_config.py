@@ -48,6 +48,7 @@ _TIMEOUT_SETTINGS = (
 `socket.timeout.ms` is the client's wait for a response (CONFIGURATION.md).
 """
 
+_SESSION, _MAX_POLL = "session.timeout.ms", "max.poll.interval.ms"
 _SESSION_SETTINGS = {"session.timeout.ms", "heartbeat.interval.ms"}
 _ORDERED_SETTINGS = (
     ("reconnect.backoff.ms", "reconnect.backoff.max.ms", 0),
@@ -87,6 +88,10 @@ def overridden(config: Config, side: Side, pairs: Pairs) -> Config:
             "use --broker-config group.consumer.session.timeout.ms instead of --consumer-config."
         )
     merged = config | user
+    if user.keys() & {_SESSION, _MAX_POLL} and merged.get("group.protocol") != "consumer":
+        # librdkafka compares the two, with their defaults, even for a consumer that joins no group.
+        merged.setdefault(_SESSION, min(45_000, int(merged.get(_MAX_POLL, 45_000))))
+        merged.setdefault(_MAX_POLL, 300_000)
     for lower, upper, margin_ms in _ORDERED_SETTINGS:
         if lower not in merged or upper not in merged:
             continue

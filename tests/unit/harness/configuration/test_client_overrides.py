@@ -10,7 +10,12 @@ from harness.configuration.overrides import Overrides, configure
 from harness.core.errors import UsageError
 from harness.inputs.client_overrides import KEYS
 from harness.run.scenario_run import settings_of
-from workloads.clients.client_config import overridden, producer_config, subscriber_config
+from workloads.clients.client_config import (
+    consumer_config,
+    overridden,
+    producer_config,
+    subscriber_config,
+)
 from workloads.clients.foreign_pipe import kafka_config
 
 
@@ -115,11 +120,15 @@ def test_rejected_settings(side, pair, flags, sentence):
     assert "hush" not in str(error.value)
 
 
-@pytest.mark.parametrize("side", ["producer", "consumer"])
-def test_librdkafka_accepts_both_ends_of_every_range(side):
-    base = producer_config(scenario_of({}).contract)
-    if side == "consumer":
-        base = subscriber_config("read_committed", group="g")
+@pytest.mark.parametrize(
+    ("side", "base"),
+    [
+        ("producer", producer_config(scenario_of({}).contract)),
+        ("consumer", subscriber_config("read_committed", group="g")),
+        ("consumer", consumer_config("read_committed") | {"group.id": "unused"}),
+    ],
+)
+def test_librdkafka_accepts_both_ends_of_every_range(side, base):
     rejected = set()
     for name, key in KEYS[side].items():
         values = key.values.split("|") if isinstance(key.values, str) else key.values
