@@ -54,6 +54,7 @@ if TYPE_CHECKING:
     from faults.error_sweep import ErrorSweep as ErrorSweep
     from faults.fetch_stall import FetchStall as FetchStall
     from faults.gc_pause import GcPause as GcPause
+    from faults.handshake_failure import HandshakeFailure as HandshakeFailure
     from faults.host_vanish import HostVanish as HostVanish
     from faults.interrupted_restart import InterruptedRestart as InterruptedRestart
     from faults.io_error_at import IoErrorAt as IoErrorAt

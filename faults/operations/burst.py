@@ -11,6 +11,7 @@ from random import Random
 from typing import Any, ClassVar
 
 from faults.connection_reset import ConnectionReset
+from faults.handshake_failure import HandshakeFailure
 from faults.operations.assignments import METADATA_S, Assignments, needs_version, preferring
 from faults.operations.leader_moves import LeaderMoves
 from faults.partition import Partition as Isolation
@@ -50,17 +51,19 @@ class Burst(Operation):
     Clients have races that need many failovers, and these take no restart. During the hold, each
     round moves random partitions of the run's topic and of the coordinators' topics with a
     preferred election. Meanwhile other faults take turns. `connection_reset` repeats several times
-    a second, and `response_drop` and `response_delay` hit a share of the requests of every API. A
-    `partition` of about a second isolates a broker while its partitions are moved, which leaves a
-    deposed leader behind. The target is ignored. A mix plans 10 s for it, after a pause of at least
-    4 s. Unless another fault begins, the pause lasts until every client has made progress.
+    a second, `handshake_failure` closes new connections, and `response_drop` and `response_delay`
+    hit a share of the requests of every API. A `partition` of about a second isolates a broker
+    while its partitions are moved, which leaves a deposed leader behind.
+
+    The target is ignored. A mix plans 10 s for it, after a pause of at least 4 s. Unless another
+    fault begins, the pause lasts until every client has made progress.
 
     Evidence: the metadata shows the new leaders, and each of the faults has its own evidence.
 
     Limits: Kafka 2.4 or later, and a replication factor of at least 2. Coordinators move only in a
     built-in cluster. Its faults begin only while no other fault is active and the ISRs are full.
-    With TLS, no response is dropped or delayed. With `acks=1`, the moves lose records, which the
-    contract permits.
+    With TLS, silent handshakes replace the dropped and delayed responses. With `acks=1`, the moves
+    lose records, which the contract permits.
 
     Attributes:
         rounds_per_s: the most rounds of moves per second.
@@ -157,13 +160,13 @@ class _Burst:
     def _shuffled_turns(self, random: Random) -> list[Fault | None]:
         """Return the next request faults, and None for an isolation."""
         share, seed = round(random.uniform(*_HIT_SHARES), 2), random.randrange(2**31)
-        faults = (
-            *(ConnectionReset(every_ms=random.randint(*_RESET_EVERY_MS)) for _ in range(2)),
-            ResponseDrop(share=share, seed=seed),
-            ResponseDelay(share=share, seed=seed, ms=random.randint(*_DELAYS_MS)),
-        )
-        spec = self._run.cluster.spec
-        turns: list[Fault | None] = [None, *(f for f in faults if not unmet_requirement(f, spec))]
+        resets = (ConnectionReset(every_ms=random.randint(*_RESET_EVERY_MS)) for _ in range(2))
+        turns: list[Fault | None] = [None, HandshakeFailure(), *resets]
+        drop = ResponseDrop(share=share, seed=seed)
+        if unmet_requirement(drop, self._run.cluster.spec):
+            turns.append(HandshakeFailure(how="silence"))
+        else:
+            turns += [drop, ResponseDelay(share=share, seed=seed, ms=random.randint(*_DELAYS_MS))]
         random.shuffle(turns)
         return turns
 

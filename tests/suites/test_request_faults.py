@@ -15,6 +15,7 @@ from faults.client_link import ClientLink
 from faults.connection_reset import ConnectionReset
 from faults.error_sweep import ErrorSweep
 from faults.fetch_stall import FetchStall
+from faults.handshake_failure import HandshakeFailure
 from faults.request_hold import RequestHold
 from faults.response_delay import ResponseDelay
 from faults.response_drop import ResponseDrop
@@ -272,6 +273,8 @@ def test_tls_observers_are_spared_and_zookeeper_mode_has_a_replication_listener(
         assert not fault.hits(there, secured.brokers)
 
         assert_confirmed(secured, ConnectionReset(every_ms=500))
+        assert_confirmed(secured, HandshakeFailure())
+        assert_confirmed(secured, HandshakeFailure(how="silence"))
 
 
 def test_request_faults_work_on_a_users_compose_file(foreign_image, monkeypatch):

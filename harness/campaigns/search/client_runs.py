@@ -35,11 +35,14 @@ _CLUSTER = {
     "quiet": None,
 }  # fmt: skip
 _TIMING = {"duration": "60s", "max_at_once": 1}
-_OUTAGES = (
+_OUTAGES = {"duration": "75s", "hold": "6s-24s", "gap": "2s"}
+CLIENT_FAMILIES = (
     ("broker_kill", "broker_stop"),
     ("broker_pause", "host_vanish", "client_link", "client_link(direction=to_client)"),
+    ("handshake_failure", "handshake_failure(how=silence)"),
+    ("error_sweep",),
 )
-"""Connections are closed and refused in the first family, and silent in the second."""
+"""Connections are refused, silent or unusable, or requests fail. A run has a fault of each."""
 _TURNS = (*("bursts", "outages") * 3, None)
 """Each of three workloads gets both. The seventh run is chosen as in a search of the brokers."""
 
@@ -61,7 +64,7 @@ class ClientSwarm(Swarm):
 
     def faults(self, *, is_destructive: bool, required: Sequence[str] = ()) -> list[str]:
         del is_destructive
-        return [*required] or [text for family in _OUTAGES for text in self._one_of(family)]
+        return [*required] or [text for family in CLIENT_FAMILIES for text in self._one_of(family)]
 
     def patterns(self, faults: Sequence[str], *, required: Sequence[str] = ()) -> list[str]:
         del faults, required
@@ -88,7 +91,7 @@ def client_recipes(flags: Flags, *, stream: str, index: int) -> Iterator[ClientR
     if kind is None or workload not in _MEMBERS:
         return
     rate = Random(f"{stream}/{index}/rate").choice(_RATES)  # noqa: S311 (seeded, not a secret)
-    outages = {"hold": "6s-24s", "gap": "2s", "targets": f"all,two_followers,{_ROLES[workload]}"}
+    outages = {**_OUTAGES, "targets": f"all,two_followers,{_ROLES[workload]},receivers"}
     plans = [((), outages)] if kind == "outages" else [((BURST,), {}), ((), outages)]
     # Few faults can read encrypted requests, but a handshake has failures of its own.
     has_tls = is_built_in(flags) and cycled((True, False, False, False), f"{stream}/tls", index)

@@ -249,6 +249,49 @@ def test_a_reset_is_followed_by_a_reconnection():
     run(test)
 
 
+def test_close_ends_established_and_new_connections_with_a_fin_but_spares_observers():
+    async def test(bench):
+        established, _ = await bench.connect(request(PRODUCE, 1))
+        await established.readexactly(8)
+        rule = bench.arm("close")
+        assert await established.read() == b""
+        new, _ = await bench.connect(request(PRODUCE, 2))
+        assert await new.read() == b""
+        observer, _ = await bench.connect(request(PRODUCE, 3, b"kafka-chaos"))
+        assert await observer.readexactly(8) == response(3)
+
+        bench.proxy.disarm("r")
+
+        later, _ = await bench.connect(request(PRODUCE, 4))
+        assert await later.readexactly(8) == response(4)
+        assert bench.seen == [1, 3, 4]
+        assert ["reconnected_ns" in hit for hit in rule.hits] == [True, True]
+
+    run(test)
+
+
+@pytest.mark.parametrize("is_encrypted", [False, True])
+def test_a_silent_connection_stays_so_until_its_sender_closes_it(is_encrypted):
+    async def test(bench):
+        rule = bench.arm("silence")
+        silent, writer = await bench.connect(
+            client_hello() if is_encrypted else request(PRODUCE, 1)
+        )
+        await until(lambda: rule.hits)
+        bench.proxy.disarm("r")
+        writer.write(request(PRODUCE, 2))
+        later, _ = await bench.connect(request(PRODUCE, 3))
+        await later.readexactly(len(request(PRODUCE, 3)))
+        assert (rule.unanswered, silent._buffer, silent.at_eof()) == (1, b"", False)
+
+        writer.close()
+
+        await until(lambda: not rule.unanswered)
+        assert "abandoned_ns" in rule.hits[0]
+
+    run(test, "echo")
+
+
 def test_selection_is_every_nth_request_or_a_seeded_share():
     def selected(**settings):
         rule = Rule(Settings(effect="drop", **settings), routes={(1, 2): 1})

@@ -32,14 +32,14 @@ def cluster(tmp_path):
 
 
 def burst(cluster, *, confirms=True, rounds=40):
-    """Return the heal's evidence and the burst's own faults, after some rounds and five faults."""
+    """Return the heal's evidence and the burst's own faults, after some rounds and six faults."""
     injected, has_faults, has_rounds = [], threading.Event(), threading.Event()
     apply = cluster.operations.apply
 
     def inject(fault, victims, hold_s, alone):
-        if len(injected) < 5:
+        if len(injected) < 6:
             injected.append((describe(fault)["name"], len(victims)))
-        if len(injected) == 5 or not confirms:
+        if len(injected) == 6 or not confirms:
             has_faults.set()
         return confirms
 
@@ -69,8 +69,8 @@ def test_a_burst_moves_leaders_and_the_coordinators_in_use_and_has_every_fault(c
         ("orders", 0), ("orders", 1), (OFFSETS_TOPIC, 0),
     }  # fmt: skip
     assert sorted(injected) == [
-        ("connection_reset", 3), ("connection_reset", 3), ("partition", 1), ("response_delay", 3),
-        ("response_drop", 3),
+        ("connection_reset", 3), ("connection_reset", 3), ("handshake_failure", 3),
+        ("partition", 1), ("response_delay", 3), ("response_drop", 3),
     ]  # fmt: skip
     assert all(each.completed_ns for each in history(tmp_path))
     assert all(sorted(state.replicas) == [1, 2, 3] for state in cluster.operations.states.values())

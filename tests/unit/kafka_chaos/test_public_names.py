@@ -25,7 +25,8 @@ NAMES = """
     EndpointError EnvironmentBroken ErrorSweep Event Evidence EvidenceLabel Expectation Fault
     FaultHit
     FaultTraits FetchStall FollowerOf GarbageCollections GcPause GroupRebalances HealFailed Healed
-    HistoryUnreadable HistoryVerdict Hit HostVanish InterruptedRestart IoErrorAt IsrButOneFollower
+    HistoryUnreadable HistoryVerdict Hit HandshakeFailure
+    HostVanish InterruptedRestart IoErrorAt IsrButOneFollower
     IsrDownTo IsrGrew IsrShrank KafkaChaosError LATE_PRODUCE LATE_REQUEST Lab LastHit LastInSync
     LastRestarted Late Latency LeaderAndFollower LeaderElected LeaderElection LeaderOf Link Links
     LogDirMove MAY_LOSE MAY_REORDER MAY_REPEAT Majority Minority Mix NodeLayout Nodes NotInjected

@@ -21,7 +21,7 @@ from fault_agent.proxy.framing import (
     correlation_id_of,
     parse_request,
 )
-from fault_agent.proxy.rules import MAX_JOURNAL, OBSERVER_ID, Hit, Route, Rule
+from fault_agent.proxy.rules import MAX_JOURNAL, OBSERVER_ID, ON_NEW_CONNECTIONS, Hit, Route, Rule
 from fault_agent.proxy.sweep import Sweep, Turn
 from fault_agent.proxy.tls import HELLO_BYTES, is_observer
 
@@ -155,6 +155,7 @@ class Connection:
         self._delayed: tuple[Rule, Hit] | None = None
         self._timer: asyncio.TimerHandle | None = None
         self._is_blocked = False
+        self._silenced: tuple[Rule, Hit] | None = None
         self._response_id: int | None = None
 
     @property
@@ -167,6 +168,12 @@ class Connection:
 
     def reset(self) -> None:
         self.sender.reset()
+        self.broker.reset()
+
+    def close(self) -> None:
+        """End the sender's connection with a FIN, and without the responses that it awaits."""
+        self._is_blocked = True
+        self.sender.transport.close()
         self.broker.reset()
 
     def _on_connected(self) -> None:
@@ -205,14 +212,29 @@ class Connection:
             self._identify(OBSERVER_ID if observes else self._address, None)
 
     def _identify(self, sender_id: str, api_key: int | None) -> None:
-        self.sender_id = sender_id
+        is_new, self.sender_id = self.sender_id is None, sender_id
         for rule in self._shared.rules.values():
             rule.observe(sender_id, api_key, self._opened_ns)
+            fails = rule.settings.effect in ON_NEW_CONNECTIONS and self.route in rule.routes
+            if is_new and fails and rule.is_active and sender_id != OBSERVER_ID:
+                is_new = False
+                self._fail_handshake(rule, rule.record(self.route, sender_id, None))
+
+    def _fail_handshake(self, rule: Rule, hit: Hit) -> None:
+        rule.matched += 1
+        if rule.settings.effect == "close":
+            self.close()
+        else:
+            self._is_blocked, self._silenced = True, (rule, hit)
+            rule.unanswered += 1
 
     def _on_request(self, request: Request | None) -> None:
-        if request is None:
-            return
-        self._identify(request.client_id, request.api_key)
+        if request is not None:
+            self._identify(request.client_id, request.api_key)
+            if not self._is_blocked:
+                self._apply_rules(request)
+
+    def _apply_rules(self, request: Request) -> None:
         rules = [
             rule
             for rule in self._shared.rules.values()
@@ -343,6 +365,8 @@ class Connection:
     # -- responses ---------------------------------------------------------------------------------
 
     def _from_broker(self, data: bytes) -> None:
+        if self._silenced is not None:
+            return
         self._unsent.extend(self._responses.feed(data))
         self._send_responses()
 
@@ -429,7 +453,9 @@ class Connection:
 
     def _on_end(self, end: End) -> None:
         """Pass an end of stream, a close or a reset on to the other side."""
-        if self.is_detached:
+        if self._silenced is not None:
+            self._end_silence(*self._silenced)
+        elif self.is_detached:
             if end is self.broker:
                 self._end_detached()
         elif end.has_failed:
@@ -446,6 +472,13 @@ class Connection:
             self._shared.connections.discard(self)
             if self._timer is not None:
                 self._timer.cancel()
+
+    def _end_silence(self, rule: Rule, hit: Hit) -> None:
+        """Only the sender ends a silent connection."""
+        if not self.is_open() and "abandoned_ns" not in hit:
+            hit["abandoned_ns"] = time.monotonic_ns()
+            rule.unanswered -= 1
+            self.reset()
 
     def _pass_eof(self, end: End) -> None:
         if end is self.sender:

@@ -15,7 +15,10 @@ OBSERVER_ID = "kafka-chaos"
 """The client id of the harness's own connections, which are never hit."""
 MAX_JOURNAL = 5000
 """Later hits are only counted. Later requests are not held: the verifier must know each one."""
-_EFFECTS = ("hold", "drop", "delay", "reset", "cut_off", "refuse", "sweep", "watch")
+ON_NEW_CONNECTIONS = ("close", "silence")
+_PASSIVE = ("reset", "sweep", "watch", *ON_NEW_CONNECTIONS)
+"""The effects that select no request."""
+_EFFECTS = ("hold", "drop", "delay", "cut_off", "refuse", *_PASSIVE)
 _HANDSHAKE_KEYS = (17, 18, 36)
 """SaslHandshake, ApiVersions and SaslAuthenticate, which are hit only if a rule names them."""
 _WRITE_KEYS = (0, 8, 26, 28, 79)
@@ -66,7 +69,8 @@ class Rule:
     Attributes:
         routes: the node id of each listener that it applies to.
         pending: for each held request or delayed response, the function that delivers it now.
-        unanswered: the number of held requests whose connection to the broker is still open.
+        unanswered: the number of held requests whose connection to the broker is still open, or of
+            silent connections that their senders have not closed.
     """
 
     settings: Settings
@@ -103,8 +107,7 @@ class Rule:
     def selects(self, route: Route, request: Request) -> bool:
         """Count a request, and return whether to hit it."""
         settings = self.settings
-        is_passive = settings.effect in ("reset", "sweep", "watch")
-        if not self.is_active or route not in self.routes or is_passive:
+        if not self.is_active or route not in self.routes or settings.effect in _PASSIVE:
             return False
         if settings.effect == "cut_off":
             is_due = not self.selected and time.monotonic() >= self._start_s

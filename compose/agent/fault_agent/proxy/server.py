@@ -12,7 +12,7 @@ from typing import Any
 from fault_agent import AgentError
 from fault_agent.arguments import call
 from fault_agent.proxy.connection import Connection, Shared, reset_on_close
-from fault_agent.proxy.rules import OBSERVER_ID, Route, Rule, Settings
+from fault_agent.proxy.rules import OBSERVER_ID, ON_NEW_CONNECTIONS, Route, Rule, Settings
 
 _BACKLOG = 1024
 _ACCEPT_RETRY_S = 0.1
@@ -82,7 +82,7 @@ class Proxy:
                 del rules[name]
             rules[rule] = Rule(call(Settings, settings))
         rules[rule].routes[route] = node
-        if rules[rule].settings.effect == "reset":
+        if rules[rule].settings.effect in ("reset", *ON_NEW_CONNECTIONS):
             self._reset(rules[rule], route)
         return {}
 
@@ -120,9 +120,9 @@ class Proxy:
             if not connection.sender.transport.is_closing():
                 rule.matched += 1
                 rule.record(route, sender, None)
-                connection.reset()
+                (connection.reset if rule.settings.effect == "reset" else connection.close)()
         delay_s = rule.settings.ms / 1000 if rule.hit_count > hits_before else _RESET_POLL_S
-        if delay_s:
+        if delay_s and rule.settings.effect == "reset":
             asyncio.get_running_loop().call_later(delay_s, self._reset, rule, route)
 
     async def _accept(self, listener: socket.socket, route: Route) -> None:

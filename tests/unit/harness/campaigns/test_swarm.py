@@ -12,6 +12,7 @@ import pytest
 
 from harness.campaigns.search.app_swarm import APP_FAMILY
 from harness.campaigns.search.campaign import Search
+from harness.campaigns.search.client_runs import CLIENT_FAMILIES
 from harness.campaigns.search.run_choice import NextRun
 from harness.campaigns.search.sampled_settings import sample_flags
 from harness.campaigns.search.steering import FULL_SPEED, OPENINGS, RECIPES
@@ -69,7 +70,17 @@ def names(faults):
 
 def test_every_built_in_fault_can_be_chosen_except_three():
     listed = names(
-        map(parse_fault, (*chain(*FAMILIES), *DESTRUCTIVE, *APP_FAMILY, "app_kill", BURST, DELAYS))
+        map(
+            parse_fault,
+            (
+                *chain(*FAMILIES, *CLIENT_FAMILIES),
+                *DESTRUCTIVE,
+                *APP_FAMILY,
+                "app_kill",
+                BURST,
+                DELAYS,
+            ),
+        )
     )
     dense = names(f for cell in default_cells() for f in cell.run.scenario.schedule.dense_faults)
     built_in = {name for name in FAULTS if FAULTS[name].__module__.startswith("faults.")}
@@ -85,7 +96,6 @@ def test_every_built_in_fault_can_be_chosen_except_three():
         "app_bad_input",
         "app_input_idle",
         "app_write_error",
-        "error_sweep",
     }
 
 

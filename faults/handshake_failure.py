@@ -1,0 +1,61 @@
+"""Accept connections, but let none of them become usable."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Any, ClassVar, Literal
+
+from faults.support.request_proxy import ProxiedListener, ProxyFault, journal_of
+from harness.core.cluster import Broker, Nodes
+from harness.core.cluster_spec import ClusterSpec
+from harness.core.fault import Evidence, FaultTraits, fault
+from harness.core.wait import occurs
+
+_TIMEOUT_S = 45.0
+"""Above the longest default request timeout of the client libraries, which is 40 s."""
+
+
+@fault("handshake_failure")
+@dataclass(frozen=True, slots=True)
+class HandshakeFailure(ProxyFault):
+    """Close the clients' connections, and let every new one fail after it has been accepted.
+
+    Models a load balancer or a forwarded port without a broker behind it. Unlike
+    `connection_reset`, it closes with a FIN. A new connection fails after its first request or its
+    TLS hello.
+
+    Evidence: the proxy journals each connection, and a sender reconnects.
+
+    Limits: a silent connection stays so after the heal, which waits up to 45 s for the clients to
+    abandon them all. With TLS, the proxy identifies senders by their address.
+
+    Attributes:
+        how: `close` closes each new connection, and `silence` never responds on it.
+    """
+
+    traits: ClassVar[FaultTraits] = FaultTraits(
+        hits_requests=True,
+        cuts_clients=True,
+        proof="a connection must be closed, and its sender must reconnect",
+    )
+    extra_lease_s: ClassVar[float] = _TIMEOUT_S
+
+    how: Literal["close", "silence"] = "close"
+
+    def listener_on(self, cluster: ClusterSpec | None) -> ProxiedListener:  # noqa: ARG002 (overrides)
+        return "client"
+
+    def rule_settings(self) -> dict[str, Any]:
+        return {"effect": self.how, "ms": 0}
+
+    def describe_hit(self, api: str | None, sender: str) -> str:  # noqa: ARG002 (overrides)
+        return f"{'closed' if self.how == 'close' else 'closed or silent'} connection of {sender}"
+
+    def heal(self, cluster: Nodes, victims: Sequence[Broker]) -> Evidence:
+        # Until then, a client may still wait on a connection of this fault.
+        cluster.ask_agent(victims[0], "proxy_disarm")
+        occurs(
+            lambda: not (journal_of(cluster, victims) or {}).get("unanswered"),
+            timeout_s=_TIMEOUT_S,
+            what="the clients to abandon their silent connections",
+        )
+        return ProxyFault.heal(self, cluster, victims)
