@@ -3,7 +3,7 @@
 import time
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import ClassVar
+from typing import ClassVar, Literal
 
 from faults.support.app_instances import (
     TAKEOVER_S,
@@ -14,10 +14,20 @@ from faults.support.app_instances import (
     await_takeover,
     has_state,
 )
+from faults.support.program_rule import ProgramRule, needs_requests
+from faults.support.request_selection import MAX_MS
 from harness.core.app import INSTANCES, Application
 from harness.core.cluster import Broker, Nodes
+from harness.core.cluster_spec import ClusterSpec
 from harness.core.errors import UsageError
 from harness.core.fault import Evidence, FaultTraits, fault
+from harness.core.kafka_apis import api_key
+from harness.core.wait import pause
+
+_APIS = {"read": ("ShareFetch", "Fetch"), "write": ("Produce", "OffsetCommit")}
+_GATHER_S = 2.0
+"""An instance finishes the records that it has within this time, and then awaits a response."""
+_READ_S = 0.1
 
 
 @fault("app_pause")
@@ -37,6 +47,9 @@ class AppPause(AppFault):
         instance: by default the one that has run the longest.
         takeover_s: the longest wait for the takeover. Raise it above a session timeout of more than
             45 s.
+        at: `read` freezes it 0.1 s after it has got records, and `write` while it awaits the
+            response to a Produce request, or else to a commit. That needs Docker and no TLS.
+        evicts: remove the dynamic members from their groups, instead of waiting for the timeout.
     """
 
     traits: ClassVar[FaultTraits] = app_traits(
@@ -44,25 +57,53 @@ class AppPause(AppFault):
     )
 
     takeover_s: float = TAKEOVER_S
+    at: Literal["any", "read", "write"] = "any"
+    evicts: bool = False
 
     def __post_init__(self) -> None:
         AppFault.__post_init__(self)
         if self.takeover_s < 0:
             raise UsageError(f"takeover_s must be 0 or more, not {self.takeover_s:g}.")
 
+    def unmet_requirement(self, cluster: ClusterSpec) -> str | None:
+        return needs_requests("app_pause", cluster) if self.at != "any" or self.evicts else None
+
     def inject(self, cluster: Nodes, victims: Sequence[Broker]) -> Evidence:
         del victims
         app, number = application_of(cluster), self.choose(cluster)
         cluster.fault_state[INSTANCES] = [number]
-        app.instances.signal(number, "SIGSTOP")
+        self._freeze(cluster, app, number)
         is_paused = has_state(await_state(app, [number], "paused"), "paused")
-        is_taken_over = is_paused and await_takeover(app, time.monotonic_ns(), self.takeover_s)
+        evicted = {"evicted": app.remove_members()} if is_paused and self.evicts else {}
+        since_ns = time.monotonic_ns()
+        is_taken_over = is_paused and await_takeover(app, since_ns, self.takeover_s)
+        takeover = {"taken_over": is_taken_over, "waited_s": (time.monotonic_ns() - since_ns) / 1e9}
         states = {number: app.instances.state(number)}
         return Evidence(
             "inject",
             observed=has_state(states, "paused"),
-            details={INSTANCES: [number], "state": states, "taken_over": is_taken_over},
+            details={INSTANCES: [number], "state": states, **takeover, **evicted},
         )
+
+    def _freeze(self, cluster: Nodes, app: Application, number: int) -> None:
+        """The sender of a request is not known, so all instances are brought to the moment."""
+        sent = app.traffic().requests if self.at != "any" and app.routes.ports else {}
+        api = next((api for api in _APIS.get(self.at, ()) if api in sent), None)
+        if api is None:
+            app.instances.signal(number, "SIGSTOP")
+            return
+        settings = {"effect": "delay", "api_key": api_key(api), "ms": MAX_MS}
+        rule = ProgramRule(settings, "delayed {api} response to {sender}")
+        try:
+            rule.inject(cluster, cluster.brokers)
+            pause(_GATHER_S, app.stop)
+            if self.at == "write":
+                app.instances.signal(number, "SIGSTOP")
+        finally:
+            rule.release(cluster, cluster.brokers)
+        if self.at == "read":
+            pause(_READ_S, app.stop)
+            app.instances.signal(number, "SIGSTOP")
 
     def resume(self, app: Application, number: int) -> None:
         # A zombie may exit at once, and is then restarted.

@@ -27,6 +27,9 @@ _RULES = {
          "limit": 12, "ms": 300},
         _REFUSED,
     ),
+    "unavailable": ProgramRule(
+        {**_PRODUCE, "effect": "refuse", "error_code": _NOT_LEADER_OR_FOLLOWER}, _REFUSED
+    ),
     "lost": ProgramRule(
         {**_PRODUCE, "effect": "drop", "every": 5, "limit": 3}, "dropped {api} response to {sender}"
     ),
@@ -40,7 +43,8 @@ class AppWriteError:
 
     `fatal` refuses every request with TOPIC_AUTHORIZATION_FAILED, which clients do not retry, as
     if an ACL had been removed. `retriable` refuses up to 12 with NOT_LEADER_OR_FOLLOWER, while
-    those between succeed. `lost` lets the broker append up to three, and drops their responses.
+    those between succeed, and `unavailable` refuses all with that error. `lost` lets the broker
+    append up to three, and drops their responses.
 
     Evidence: the broker's response shows that it appended nothing, or the sender reconnects.
 
@@ -48,7 +52,7 @@ class AppWriteError:
     program's other topics are affected too.
 
     Attributes:
-        kind: `fatal`, `retriable` or `lost`.
+        kind: `fatal`, `retriable`, `unavailable` or `lost`.
     """
 
     traits: ClassVar[FaultTraits] = app_traits(
@@ -57,7 +61,7 @@ class AppWriteError:
     own_target: ClassVar[Target] = TheApp()
     evidence_labels: ClassVar[EvidenceLabels] = ProgramRule.evidence_labels
 
-    kind: Literal["fatal", "retriable", "lost"] = "fatal"
+    kind: Literal["fatal", "retriable", "unavailable", "lost"] = "fatal"
 
     def unmet_requirement(self, cluster: ClusterSpec) -> str | None:
         return needs_requests("app_write_error", cluster)

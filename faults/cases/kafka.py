@@ -1,9 +1,9 @@
 """The cases in which the program, its requests or the brokers are hit."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from random import Random
-from typing import Any
+from typing import Any, cast
 
 from faults.app_bad_input import AppBadInput
 from faults.app_input_idle import AppInputIdle
@@ -13,6 +13,7 @@ from faults.app_scale import AppScale
 from faults.app_stop import AppStop
 from faults.app_write_error import AppWriteError
 from faults.broker_kill import BrokerKill
+from faults.broker_stop import BrokerStop
 from faults.cases.outages import OUTAGE_S, usual_outage_s
 from faults.partition import Partition
 from faults.scheduling.targets import CoordinatorOf, TransactionCoordinatorOf
@@ -27,6 +28,7 @@ _PRODUCER = "Kafka's documentation, Producer Configs"
 _CONSUMER = "Kafka's documentation, Consumer Configs"
 _TAKEOVER_MARGIN_S = 25.0
 """Brokers look for expired transactions every 10 s, and the group must then rebalance."""
+_HIDDEN_TAKEOVER_S = 7.0
 _FASTEST_TAKEOVER_S = 3.0
 """A session timeout is at least 6 s, and heartbeats come every 3 s by default."""
 
@@ -125,18 +127,32 @@ def _leave(fault: Fault, app: Application, _: int) -> Fault:
     return AppStop() if profile.transactional_ids and "SyncGroup" in profile.apis else fault
 
 
-def _freeze(_: Fault, app: Application, attempt: int) -> Fault:
-    takeover_s = app.traffic().profile.takeover_s + _TAKEOVER_MARGIN_S
-    return AppPause(instance=attempt % app.spec.instances, takeover_s=takeover_s)
+def _moments(fault: Fault, app: Application) -> Mapping[str, Fault]:
+    """Only one freeze waits for the session timeout."""
+    traffic = app.traffic()
+    if traffic.profile.unseen:
+        return {"": fault}
+    at_write = {"at a write": AppPause(at="write", evicts=True)} if traffic.members else {}
+    return {"after a read": AppPause(at="read"), **at_write}
+
+
+def _freeze(fault: Fault, app: Application, attempt: int) -> Fault:
+    profile, frozen = app.traffic().profile, cast("AppPause", fault)
+    # Its open transaction hides the outputs of its successor.
+    is_hidden = frozen.evicts and profile.transactional_ids
+    takeover_s = _HIDDEN_TAKEOVER_S if is_hidden else profile.takeover_s + _TAKEOVER_MARGIN_S
+    return replace(frozen, instance=attempt % app.spec.instances, takeover_s=takeover_s)
 
 
 def _missed_takeover(attempt: Attempt) -> str:
     if attempt.app.spec.input == FEED:
         return ""
+    if attempt.details.get("evicted"):
+        return "" if _has_rebalanced(attempt) else "the group did not rebalance"
     if not attempt.details.get("taken_over"):
         return "no other instance took over its partitions"
     is_shared = "ShareFetch" in attempt.before.requests
-    had_partitions = is_shared or attempt.injection_s > _FASTEST_TAKEOVER_S
+    had_partitions = is_shared or attempt.details["waited_s"] > _FASTEST_TAKEOVER_S
     return "" if had_partitions else "the frozen instance had no partitions"
 
 
@@ -176,7 +192,7 @@ _EARLY_RESPONSE = Advice(
     cause="The program confirmed an input before Kafka had acknowledged its record.",
     fix="Wait for the delivery report before responding, or store the input in an outbox.",
 )  # fmt: skip
-_NOT_ATOMIC = Advice(
+NOT_ATOMIC = Advice(
     anomaly="app-duplicate", source=SEMANTICS,
     given=lambda seen: seen.commits_inputs and "TxnOffsetCommit" not in seen.profile.apis,
     cause="The output and the input's offset are not stored atomically.",
@@ -193,7 +209,7 @@ _HANGING_CALL = Advice(
     cause="librdkafka's send_offsets_to_transaction can hang after a broker has died.",
     fix="It ignores its timeout, so let a watchdog restart the program.",
 )  # fmt: skip
-_NO_IDEMPOTENCE = tuple(
+NO_IDEMPOTENCE = tuple(
     Advice(
         anomaly=anomaly, cause=cause, given=lambda seen: False in seen.profile.idempotence,
         fix="Set enable.idempotence=true and acks=all.", source=_PRODUCER,
@@ -217,7 +233,7 @@ def _kills(name: str, api: Any) -> tuple[Case, Case]:  # noqa: ANN401 (a value o
     killed = "the program was killed just"
     before = Case(
         name=f"kill-before-{name}", what=f"{killed} before {api}", fault=AppKill(before=api),
-        family="kill", api=api, advice=(_EARLY_COMMIT, _EARLY_RESPONSE, _NOT_ATOMIC),
+        family="kill", api=api, advice=(_EARLY_COMMIT, _EARLY_RESPONSE, NOT_ATOMIC),
     )  # fmt: skip
     after = replace(
         before, name=f"kill-after-{name}", what=f"{killed} after {api}", fault=AppKill(api)
@@ -252,7 +268,7 @@ _IN_ORDER = (
                 fix="Take no input until every output is connected, and repeat all writes of an "
                 "input that comes again.",
             ),
-            _NOT_ATOMIC,
+            NOT_ATOMIC,
         ),
     ),
     *_kills("produce", "Produce"),
@@ -261,7 +277,7 @@ _IN_ORDER = (
         what="a leader of the output was cut from its followers, and then deposed",
         inapplicable=_without_output_topic, candidates=_leaders_to_depose, until=_is_deposed,
         has_hit=_has_written, missed=_missed_leader,
-        advice=(_WEAK_ACKS, *_NO_IDEMPOTENCE, _HANGING_CALL),
+        advice=(_WEAK_ACKS, *NO_IDEMPOTENCE, _HANGING_CALL),
     ),
     *_kills("commit", "OffsetCommit"),
     *_kills("txn-commit", "TxnOffsetCommit"),
@@ -275,7 +291,7 @@ _IN_ORDER = (
                 cause="An offset was committed while earlier inputs were still in progress.",
                 fix="Commit only up to the oldest input that no worker has finished.",
             ),
-            _EARLY_RESPONSE, _NOT_ATOMIC,
+            _EARLY_RESPONSE, NOT_ATOMIC,
         ),
     ),
     Case(
@@ -305,12 +321,12 @@ _IN_ORDER = (
     Case(
         name="response-lost", what="responses to Produce requests were lost",
         fault=AppWriteError("lost"), hold_s=1, family="write error", api="Produce",
-        inapplicable=_without_responses, advice=_NO_IDEMPOTENCE,
+        inapplicable=_without_responses, advice=NO_IDEMPOTENCE,
     ),
     Case(
         name="request-failed", what="Produce requests failed while the next ones succeeded",
         fault=AppWriteError("retriable"), hold_s=3, family="write error", api="Produce",
-        inapplicable=_without_responses, advice=_NO_IDEMPOTENCE,
+        inapplicable=_without_responses, advice=NO_IDEMPOTENCE,
     ),
     Case(
         name="sigterm", what="an instance got SIGTERM", fault=AppStop(), family="stop",
@@ -338,9 +354,22 @@ _IN_ORDER = (
         candidates=_transaction_coordinators, advice=(_HANGING_CALL,),
     ),
     Case(
+        name="rolling-restart", what="the brokers were restarted cleanly, one after another",
+        fault=BrokerStop(), is_rolling=True, hold_s=0.2, family="broker kill",
+        advice=(
+            _WEAK_ACKS, *NO_IDEMPOTENCE, _HANGING_CALL,
+            Advice(
+                anomaly="app-stuck", source="Kafka's documentation, Graceful shutdown",
+                cause="The program or its library did not follow a leader or coordinator to "
+                "another broker.",
+                fix="Upgrade the library. Until then, exit when a call does not return in time.",
+            ),
+        ),
+    ),
+    Case(
         name="frozen", what="an instance was frozen until its partitions had moved",
         fault=AppPause(), family="freeze", inapplicable=_without_rebalances, adapt=_freeze,
-        missed=_missed_takeover, needs_members=True, waits_for_timeout=True,
+        by_service=_moments, missed=_missed_takeover, needs_members=True, waits_for_timeout=True,
         advice=(
             Advice(
                 anomaly="app-duplicate", source=SEMANTICS,

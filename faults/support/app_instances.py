@@ -41,6 +41,8 @@ class AppFault:
         "killed": EvidenceLabel("", "killed after ignoring SIGTERM: {}"),
         "delayed": EvidenceLabel("", "its Produce requests were delayed: {}"),
         "taken_over": EvidenceLabel("the program's output", "every partition was processed: {}"),
+        "waited_s": EvidenceLabel("", "after {} s"),
+        "evicted": EvidenceLabel("", "{} members were removed from their groups"),
         "removed": EvidenceLabel("state directory", "{} files and directories were removed"),
         "kept_working": EvidenceLabel(
             "the program's output", "new inputs arrived while no instance ran: {}"

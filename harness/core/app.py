@@ -258,6 +258,9 @@ class Application(Protocol):
     def await_members(self) -> None:
         """Give the instance that was started last the time to join its group."""
 
+    def remove_members(self, per_group: int | None = None) -> int:
+        """Remove connected members from their groups, as a session timeout would; count them."""
+
     def send_bad_inputs(self, kind: BadInput) -> int:
         """Write extra records to the input topic, and return how many were acknowledged."""
 

@@ -11,6 +11,7 @@ from harness.core.app_traffic import AppProfile, Traffic
 from harness.core.cluster import Broker, Cluster
 from harness.core.errors import UsageError
 from harness.core.fault import Fault, Target
+from harness.core.hit import Hit
 from harness.core.kafka_apis import api_key
 from harness.core.registry import Registry
 
@@ -47,9 +48,13 @@ class Case:
         candidates: returns the victims instead of `target`, best first; one for each attempt.
         adapt: returns the fault for a program and the number of an attempt.
         by_service: returns the fault for each service or status, if the case tries each in turn.
+        without_service: why the case does not apply if that is empty.
+        is_rolling: it hits up to three brokers, one after another.
         outage_s: returns the hold, if it depends on the program.
         until: the hold begins once this is true, or after a time limit.
         has_hit: whether inputs in flight have met the fault, if that shows before `until`.
+        during: acts at the start of the hold, and returns why it could not, or "".
+        is_over: given the fault's hits, whether the hold may end early.
         missed: returns what the attempt lacks at the end of its hold, or "".
         is_first: it runs as soon as the program has begun to work.
         needs_members: every instance must have had time to join its group.
@@ -78,6 +83,10 @@ class Case:
     needs_members: bool = False
     waits_for_timeout: bool = False
     is_on_request: bool = False
+    without_service: str = "the program has connected to no other service"
+    is_rolling: bool = False
+    during: Callable[[Attempt], str] = lambda _: ""
+    is_over: Callable[[Sequence[Hit]], bool] | None = None
 
 
 CASES: Registry[Case] = Registry("case", "faults.cases")

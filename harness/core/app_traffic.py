@@ -72,13 +72,15 @@ class Traffic:
 
     Attributes:
         requests: the number so far by API, and `writes` that of Produce requests by node id.
-        disconnected: the group and id of each dynamic member whose connection has closed.
+        members: the group and id of each dynamic member that was seen.
+        disconnected: those whose connection has closed.
     """
 
     profile: AppProfile
     requests: Mapping[str, int] = field(default_factory=dict)
     writes: Mapping[int, int] = field(default_factory=dict)
     disconnected: tuple[tuple[str, str], ...] = ()
+    members: tuple[tuple[str, str], ...] = ()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

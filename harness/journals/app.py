@@ -164,7 +164,7 @@ class AppCase:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class MembersRemoved:
-    """The run has removed the members of an instance that had exited from their group."""
+    """The run has removed members from their group, after their instance exited or in a case."""
 
     event: Literal["removed"] = "removed"
     time_ns: int

@@ -1,6 +1,6 @@
 """Measure how many ordinary bugs the checklist finds, and whether it accuses correct programs.
 
-Usage: `kafka-chaos bench checklist [NAME…]`. Each of 21 programs has one bug and a corrected twin.
+Usage: `kafka-chaos bench checklist [NAME…]`. Each of 23 programs has one bug and a corrected twin.
 The goal is that at most one bug is missed, and that every twin is VALID. All but two programs keep
 their library's default timeouts. Identical twins run once, and runs that are in `--store` already
 are not repeated. With `--alone`, a wrong program gets only its expected case, which saves an hour.
@@ -88,6 +88,8 @@ PROGRAMS = {
         Program("no_idempotence", "librdkafka", "request-failed", ("--app-ordered",)),
         Program("no_flush_on_revoke", "librdkafka", "instance-joins"),
         Program("no_flush_on_sigterm", "librdkafka", "sigterm"),
+        Program("drops_on_revoke", "librdkafka", "rebalance-in-outage"),
+        Program("keeps_failed_producer", "librdkafka", "producer-forgotten"),
         Program("no_deduplication", "kafka-python", "kill-before-commit", _ONCE),
         Program("deduplication_by_offset", "kafka-python", "duplicate-input", _ONCE),
         Program("check_then_insert", "kafka-python", "frozen", _ONCE),

@@ -35,8 +35,6 @@ ZOMBIE = shlex.join([sys.executable, str(Path(__file__).with_name("programs") / 
 TOPICS = ("--app-input", "orders", "--app-output", "invoices")
 SHORT = ("--faults", "app_kill", "--duration", "12s", "--app-stuck-after", "20s", "--seed", "1")
 SEEDS = ("1", "2", "3")
-# One freeze finds the race of `check_then_insert` only by chance: see docs/reference/checklist.md.
-ALWAYS_FOUND = {name: each for name, each in PROGRAMS.items() if name != "check_then_insert"}
 
 
 def execute(*words, **variables):
@@ -99,7 +97,7 @@ def test_the_checklist_names_the_failed_case_and_its_fix(tmp_path):
 
 @pytest.mark.nightly
 @pytest.mark.usefixtures("maven")
-@pytest.mark.parametrize("program", ALWAYS_FOUND.values(), ids=ALWAYS_FOUND)
+@pytest.mark.parametrize("program", PROGRAMS.values(), ids=PROGRAMS)
 def test_a_bug_fails_its_case_alone(tmp_path, program):
     words = program.arguments("wrong", is_alone=True)
 

@@ -32,11 +32,11 @@ def why_untried(
         return unseen
     if reason := case.inapplicable(spec, profile):
         return "not applicable", reason
-    if case.api and profile.unseen:
+    if (case.api or fault_traits(case.fault).reads_requests) and profile.unseen:
         return unseen
     if case.api and case.api not in profile.apis:
         return "not applicable", f"the program sends no {case.api} request for its inputs"
-    reason = "" if fault_traits(case.fault).hits_app else _why_no_failover(scenario)
+    reason = _why_no_failover(scenario) if fault_traits(case.fault).takes_roles else ""
     return ("not tried", reason) if reason else None
 
 

@@ -7,6 +7,7 @@ from collections.abc import Callable, Sequence
 from contextlib import ExitStack, closing, nullcontext
 from dataclasses import dataclass, field, replace
 from functools import partial
+from itertools import product
 from random import Random
 
 from harness.core.app import FEED, INPUTS_PAUSED, THE_APP
@@ -15,6 +16,7 @@ from harness.core.app_traffic import AppProfile
 from harness.core.cluster import Broker
 from harness.core.fault import Fault
 from harness.core.fault_hooks import fault_hooks
+from harness.core.hit import Hit
 from harness.core.scenario import Scenario, Step
 from harness.core.schedule import Checklist, Mix
 from harness.core.wait import occurs, pause
@@ -30,6 +32,7 @@ from harness.run.step_limits import WIND_DOWN_S
 from harness.run.watcher import Watcher
 
 _ATTEMPTS = 3
+_ROLLED_BROKERS = 3
 _EFFECT_S = 45.0
 """The longest wait for a hit or an election while a fault is active."""
 _COMMIT_S = 65.0
@@ -55,6 +58,7 @@ class _Tried:
     case: Case
     faults: list[str] = field(default_factory=list)
     services: list[str] = field(default_factory=list)
+    broker: Broker | None = None
 
 
 def run_checklist(
@@ -89,7 +93,7 @@ def run_checklist(
                 context.ended_early = True
                 app.stop.set()
 
-        remove = DeadMembers(app, context.cluster.access).remove
+        remove = DeadMembers(app).remove
         start(Watcher("removal of dead members", remove, every_s=_POLL_S))
         checklist = ChecklistRun(scenario, schedule, steps, app, context, injector)
         with context.phase("steady"):
@@ -217,7 +221,7 @@ class ChecklistRun:
 
     def _untried(self, tried: _Tried, profile: AppProfile) -> Untried | None:
         if not tried.case.by_service(tried.step.fault, self._app):
-            return "not applicable", "the program has connected to no other service"
+            return "not applicable", tried.case.without_service
         return why_untried(tried.case, self._scenario, self._app.spec, profile)
 
     def _waits_s(self, tried: _Tried) -> float:
@@ -275,7 +279,11 @@ class ChecklistRun:
         app, case = self._app, tried.case
         begin_s, waits_s = time.monotonic(), self._waits_s(tried)
         hold_s = case.outage_s(app) if case.outage_s else tried.step.hold_s
-        for service, fault in case.by_service(tried.step.fault, app).items():
+        rolled = self._context.cluster.brokers[:_ROLLED_BROKERS] if case.is_rolling else [None]
+        for (service, fault), broker in product(
+            case.by_service(tried.step.fault, app).items(), rolled
+        ):
+            tried.broker = broker
             tried.step = replace(tried.step, fault=fault, hold_s=hold_s)
             tried.services += [service] if service else []
             missed = self._obstacle or self._reach(tried)
@@ -316,7 +324,9 @@ class ChecklistRun:
         app, case, cluster = self._app, tried.case, self._context.cluster
         if case.needs_members:
             app.await_members()
-        if case.candidates:
+        if tried.broker:
+            victims: tuple[Broker, ...] = (tried.broker,)
+        elif case.candidates:
             candidates = case.candidates(app, cluster)
             victims = tuple(candidates[number % len(candidates) :][:1] if candidates else ())
         else:
@@ -333,14 +343,16 @@ class ChecklistRun:
             before=before, injected=app.traffic(), details=active.evidence.details,
         )  # fmt: skip
         hits = fault_hooks(fault).hits
-        self._hold(tried, attempt, hits and partial(hits, active.cluster, victims))
-        missed = case.missed(attempt)
+        missed = self._hold(tried, attempt, hits and partial(hits, active.cluster, victims))
+        missed = missed or case.missed(attempt)
         return self._heal(active) or missed
 
-    def _hold(self, tried: _Tried, attempt: Attempt, hits: Callable[[], object] | None) -> None:
+    def _hold(
+        self, tried: _Tried, attempt: Attempt, hits: Callable[[], Sequence[Hit]] | None
+    ) -> str:
         """Wait for the effect of a fault, and for its hold. Hold the inputs back once it has hit.
 
-        If nothing shows that moment, they stop in the middle of the hold.
+        If nothing shows that moment, they stop in the middle of the hold. Return what missed.
         """
         app, case, hold_s = self._app, tried.case, tried.step.hold_s
 
@@ -354,10 +366,21 @@ class ChecklistRun:
             has_effect, timeout_s=_EFFECT_S, what=f"the effect of the case {case.name}",
             interval_s=_HIT_POLL_S if hits and app.results else _POLL_S, stop=app.stop,
         )  # fmt: skip
-        pause(hold_s / 2, app.stop)
+        missed = case.during(attempt)
+        self._pause(tried, hold_s / 2, hits)
         if INPUTS_PAUSED not in attempt.details:
             app.hold_inputs()
-        pause(hold_s / 2, app.stop)
+        self._pause(tried, hold_s / 2, hits)
+        return missed
+
+    def _pause(
+        self, tried: _Tried, limit_s: float, hits: Callable[[], Sequence[Hit]] | None
+    ) -> None:
+        if hits and tried.case.is_over:
+            is_over = tried.case.is_over
+            self._occurs(lambda: is_over(hits()), limit_s, f"the end of {tried.case.name}")
+        else:
+            pause(limit_s, self._app.stop)
 
     def _inject(self, tried: _Tried, fault: Fault, victims: Sequence[Broker]) -> Active | None:
         """The first fault of a case has the id of its step. Further ones follow the plan's last."""
@@ -365,7 +388,8 @@ class ChecklistRun:
         fault_id = str(self._last_id if tried.faults else tried.number)
         tried.faults.append(fault_id)
         name, hold_s = tried.case.name, tried.step.hold_s
-        subject = " ".join([name, *tried.services[-1:]])
+        parts = [f"broker {tried.broker.node_id}"] if tried.broker else tried.services[-1:]
+        subject = " ".join([name, *parts])
         length = f", for {hold_s:g} s (--app-outage)" if tried.case.outage_s else ""
         left = "" if tried.case.is_first else f" · {self._time_left()}"
         place = f"{len(self._cases) - len(self._pending) + 1} of {len(self._cases)}"

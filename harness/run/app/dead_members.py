@@ -3,12 +3,9 @@
 import time
 from contextlib import suppress
 
-from harness.cluster.kafka_python import remove_members
 from harness.core.errors import KafkaChaosError
 from harness.core.grouping import by_key
-from harness.journals.app import MembersRemoved
 from harness.run.app.session import AppSession
-from harness.security.access import Access
 
 _AFTER_EXIT_S = 1.5
 """The proxy has seen the connections of an instance close within this time."""
@@ -17,8 +14,8 @@ _AFTER_EXIT_S = 1.5
 class DeadMembers:
     """Static members stay, since their restart does not wait. Transactions are never fenced."""
 
-    def __init__(self, app: AppSession, access: Access) -> None:
-        self._app, self._access = app, access
+    def __init__(self, app: AppSession) -> None:
+        self._app = app
         self._handled: set[tuple[str, str]] = set()
         self._checked_s = time.monotonic()
 
@@ -31,8 +28,5 @@ class DeadMembers:
         for group, own in by_key(dead, lambda member: member[0]).items():
             # If this fails, the run waits for the session timeout.
             with suppress(KafkaChaosError):
-                removed = remove_members(self._access, group, [member for _, member in own])
+                self._app.remove_from(group, [member for _, member in own])
                 self._handled.update(own)
-                if removed:
-                    now_ns = time.monotonic_ns()
-                    self._app.record(MembersRemoved(time_ns=now_ns, group=group, members=removed))

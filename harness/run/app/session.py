@@ -5,12 +5,14 @@ import threading
 import time
 from collections import Counter
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from dataclasses import asdict, replace
 from datetime import UTC, datetime
 
 from harness.app_records.finder import IdFinder
 from harness.app_records.render import Renderer
 from harness.cluster.admin import Admin
+from harness.cluster.kafka_python import remove_members
 from harness.core.app import DUMP, FEED, AppSpec, BadInput
 from harness.core.app_dependencies import Dependency
 from harness.core.app_formats import AppSetup
@@ -18,6 +20,7 @@ from harness.core.app_outputs import rule_text
 from harness.core.app_traffic import Traffic
 from harness.core.errors import KafkaChaosError, UsageError, WaitTimeout
 from harness.core.event_clock import EventClock
+from harness.core.grouping import by_key
 from harness.core.wait import StopOf, occurs, pause
 from harness.core.workload import ClientSpec
 from harness.journals.app import (
@@ -28,6 +31,7 @@ from harness.journals.app import (
     AppReady,
     AppSeen,
     BadInputs,
+    MembersRemoved,
     OutputsRead,
 )
 from harness.run.app import preparation, probes, readiness
@@ -241,6 +245,21 @@ class AppSession:
             return False
         self._connections.sample()
         return not self._connections.has_connected
+
+    def remove_members(self, per_group: int | None = None) -> int:
+        traffic, count = self.traffic(), 0
+        # The newest come last. An older id may be one that its consumer no longer uses.
+        connected = [each for each in reversed(traffic.members) if each not in traffic.disconnected]
+        for group, own in by_key(connected, lambda member: member[0]).items():
+            with suppress(KafkaChaosError):
+                count += len(self.remove_from(group, [member for _, member in own[:per_group]]))
+        return count
+
+    def remove_from(self, group: str, members: Sequence[str]) -> tuple[str, ...]:
+        """Remove members from a group, and return those that were still in it."""
+        if removed := remove_members(self._context.cluster.access, group, members):
+            self.record(MembersRemoved(time_ns=time.monotonic_ns(), group=group, members=removed))
+        return removed
 
     def send_bad_inputs(self, kind: BadInput) -> int:
         context = self._context

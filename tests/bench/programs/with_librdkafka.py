@@ -13,7 +13,7 @@ from concurrent.futures import ThreadPoolExecutor, as_completed
 from contextlib import suppress
 from pathlib import Path
 
-from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
+from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
 
 CLUSTER = {"bootstrap.servers": os.environ["KAFKA_BOOTSTRAP_SERVERS"]}
 TABLE = Path(os.environ["APP_STATE_ROOT"], "orders")
@@ -168,6 +168,49 @@ def no_flush_on_revoke(is_wrong):
 
 def no_flush_on_sigterm(is_wrong):
     buffering(flushes_on_sigterm=not is_wrong)
+
+
+def drops_on_revoke(is_wrong):
+    """Keeps polling while its producer retries. Wrong: commits the inputs that it then cancels."""
+    producer = new_producer({"acks": "all"})
+
+    def on_delivery(error, message):
+        if error and error.code() not in (KafkaError._PURGE_QUEUE, KafkaError._PURGE_INFLIGHT):
+            exit_on_error(error, message)
+
+    def on_revoke(*_):
+        is_written = not producer.flush(1)
+        producer.purge()
+        producer.flush()
+        if is_written or is_wrong:
+            commit(consumer)
+
+    consumer, due_s = subscribe(on_revoke=on_revoke), 0.0
+    while True:
+        if (record := consumer.poll(0.1)) and not record.error():
+            send(producer, [record], on_delivery)
+        if time.monotonic() > due_s:
+            if not producer.flush(0.1):
+                commit(consumer)
+            due_s = time.monotonic() + 1
+
+
+def keeps_failed_producer(is_wrong):
+    """Repeats a batch until it is written. Wrong: also with a producer that had a fatal error."""
+    consumer, producer, errors = subscribe(), new_producer(), []
+    for records in batches(consumer):
+        while True:
+            errors.clear()
+            try:
+                send(producer, records, lambda error, _: error and errors.append(error))
+                producer.flush()
+            except (KafkaException, SystemError) as error:
+                errors.append(error)
+            if not errors:
+                break
+            time.sleep(0.2)
+            producer = producer if is_wrong else new_producer()
+        commit(consumer)
 
 
 def skips_while_connecting(is_wrong):

@@ -40,6 +40,7 @@ class Census:
             "apis": self._apis,
             "writes": self._writes,
             "values": {name: list(values) for name, values in self._values.items()},
+            "members": [key for key, is_open in self._members.items() if is_open],
             "disconnected": [
                 key for key, is_open in self._members.items() if is_open and not is_open()
             ],
