@@ -4,6 +4,7 @@ from collections import Counter
 from collections.abc import Sequence
 
 from harness.core.grouping import by_key
+from harness.core.kafka_apis import api_key
 from harness.journals.verdict import ERROR_OUTCOMES, ErrorCell
 from verifiers.report import units
 
@@ -28,7 +29,7 @@ def error_rows(
     cells: Sequence[ErrorCell],
 ) -> tuple[list[str], list[tuple[str, list[ErrorCell | None]]]]:
     """Return the APIs, and for each error its cell under each of them."""
-    apis = sorted({cell.api for cell in cells})
+    apis = sorted({cell.api for cell in cells}, key=api_key)
     ordered = sorted(cells, key=lambda cell: (cell.kind != "retriable", error_name(cell)))
     return apis, [
         (name, [next((cell for cell in own if cell.api == api), None) for api in apis])
