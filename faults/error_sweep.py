@@ -23,8 +23,8 @@ from harness.core.wait import occurs
 from harness.security.access import has_client_tls
 
 _WORKLOAD_CLIENTS = r"(producer|transactor|member|consumer)-\d+$"
-_CONTINUE_S = 4.0
-"""Above the default heartbeat interval."""
+_CONTINUE_S = 2.5
+"""How long a heal waits for a client to continue after its last error."""
 _RESUME_S = 10.0
 _SWEEP = "sweep"
 

@@ -50,12 +50,12 @@ _ADVICE = (_UNCHECKED, *NO_IDEMPOTENCE, NOT_ATOMIC)
 
 _RETRIABLE = Case(
     name="retriable-errors", what="each request got the errors that a client must retry",
-    fault=ErrorSweep("retriable"), target=AllBrokers(), hold_s=12, family="errors", position=30,
+    fault=ErrorSweep("retriable"), target=AllBrokers(), hold_s=10, family="errors",
     # With queries, the inputs must not stop at the first error.
     has_hit=lambda _: False, is_over=_is_quiet, advice=(*_ADVICE, _NO_RETRY),
 )  # fmt: skip
 
-for _case in (
+_IN_ORDER = (
     _RETRIABLE,
     replace(
         _RETRIABLE, name="producer-forgotten", what="a leader lost the state of its producer",
@@ -66,5 +66,7 @@ for _case in (
         _RETRIABLE, name="fatal-errors", what="each request got the errors that need no retry",
         fault=ErrorSweep("fatal"), hold_s=6, advice=_ADVICE,
     ),
-):  # fmt: skip
-    CASES.register(_case.name)(_case)
+)  # fmt: skip
+
+for _position, _case in enumerate(_IN_ORDER, start=30):
+    CASES.register(_case.name)(replace(_case, position=_position))

@@ -334,23 +334,24 @@ _IN_ORDER = (
     ),
     Case(
         name="instance-joins", what="an instance joined the group", fault=AppScale("join"),
-        hold_s=2, family="scale", inapplicable=_without_rebalances, needs_members=True,
+        hold_s=1, family="scale", inapplicable=_without_rebalances, needs_members=True,
         until=_has_rebalanced, advice=(_NO_FLUSH,),
         missed=lambda attempt: "" if _has_rebalanced(attempt) else "the group did not rebalance",
     ),
     Case(
         name="instance-leaves", what="an instance left the group", fault=AppScale("leave"),
-        hold_s=2, family="scale", inapplicable=_without_rebalances, adapt=_leave,
-        until=_has_rebalanced, advice=(_NO_FLUSH,),
+        hold_s=1, family="scale", inapplicable=_without_rebalances, adapt=_leave,
+        # `instance-joins` ends with an instance that leaves.
+        until=_has_rebalanced, advice=(_NO_FLUSH,), is_on_request=True,
     ),
     Case(
         name="group-coordinator-killed", what="the group's coordinator was killed",
-        fault=BrokerKill(), hold_s=3, family="broker kill", inapplicable=_without_group,
+        fault=BrokerKill(), hold_s=1, family="broker kill", inapplicable=_without_group,
         candidates=_group_coordinators, advice=(_WEAK_ACKS, _HANGING_CALL),
     ),
     Case(
         name="txn-coordinator-killed", what="a transaction's coordinator was killed",
-        fault=BrokerKill(), hold_s=3, family="broker kill", api="EndTxn",
+        fault=BrokerKill(), hold_s=1, family="broker kill", api="EndTxn",
         candidates=_transaction_coordinators, advice=(_HANGING_CALL,),
     ),
     Case(

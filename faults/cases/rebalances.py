@@ -36,7 +36,7 @@ def _rebalance(attempt: Attempt) -> str:
 CASES.register("rebalance-in-outage")(
     Case(
         name="rebalance-in-outage", what="the group rebalanced during an outage of a sink",
-        fault=AppWriteError("unavailable"), hold_s=7, family="scale", position=29,
+        fault=AppWriteError("unavailable"), hold_s=5, family="scale", position=29,
         by_service=_sinks, needs_members=True, during=_rebalance,
         without_service="no sink can be taken away, or no dynamic member of a group was seen",
         advice=(

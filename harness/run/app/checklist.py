@@ -51,7 +51,10 @@ _HIT_POLL_S = 0.02
 
 @dataclass(slots=True)
 class _Tried:
-    """A case of the plan, with the ids of the faults that were injected for it."""
+    """A case of the plan, with the ids of the faults that were injected for it.
+
+    In a rolling case, `broker` is the current one, and `is_followed` unless it is the last.
+    """
 
     number: int
     step: Step
@@ -59,6 +62,7 @@ class _Tried:
     faults: list[str] = field(default_factory=list)
     services: list[str] = field(default_factory=list)
     broker: Broker | None = None
+    is_followed: bool = False
 
 
 def run_checklist(
@@ -283,7 +287,7 @@ class ChecklistRun:
         for (service, fault), broker in product(
             case.by_service(tried.step.fault, app).items(), rolled
         ):
-            tried.broker = broker
+            tried.broker, tried.is_followed = broker, broker != rolled[-1]
             tried.step = replace(tried.step, fault=fault, hold_s=hold_s)
             tried.services += [service] if service else []
             missed = self._obstacle or self._reach(tried)
@@ -313,7 +317,11 @@ class ChecklistRun:
         for attempt in range(_ATTEMPTS):
             with results.in_case() if results else nullcontext():
                 missed = self._attempt(tried, attempt)
-                missed = self._await_recovery(tried.case.name) or missed
+                if not tried.is_followed or missed or results:
+                    missed = self._await_recovery(tried.case.name) or missed
+                else:
+                    # A rolling restart waits for the brokers, and not for their clients.
+                    self._await_full_isr(tried.case.name)
             if not missed or self._obstacle or self._app.stop.is_set():
                 break
             self._context.progress.say(f"case {tried.case.name} missed: {missed}")
@@ -407,16 +415,8 @@ class ChecklistRun:
 
         If the inputs are held back, compare the results first. Return why that failed, or "".
         """
-        app, context = self._app, self._context
-        if self._obstacle:
-            return ""
-        if not self._occurs(
-            lambda: context.cluster.has_full_isr(context.topics),
-            self._scenario.full_isr_within_s, "full in-sync replicas",
-        ):  # fmt: skip
-            self._obstacle = (
-                "" if app.stop.is_set() else f"the cluster did not recover after {after}"
-            )
+        app = self._app
+        if self._obstacle or not self._await_full_isr(after):
             return ""
         if app.results and app.results.is_held:
             return self._compare(after)
@@ -424,6 +424,16 @@ class ChecklistRun:
         if self._catch_up(after) and not app.results and self._catch_up(after):
             self._await_stragglers()
         return ""
+
+    def _await_full_isr(self, after: str) -> bool:
+        context = self._context
+        is_full = self._occurs(
+            lambda: context.cluster.has_full_isr(context.topics),
+            self._scenario.full_isr_within_s, "full in-sync replicas",
+        )  # fmt: skip
+        if not (is_full or self._app.stop.is_set()):
+            self._obstacle = f"the cluster did not recover after {after}"
+        return is_full
 
     def _catch_up(self, after: str) -> bool:
         """Move the boundary to now; return whether the program has worked past it."""

@@ -13,6 +13,7 @@ import pytest
 
 import kafka_chaos
 from faults.app_bad_input import AppBadInput
+from faults.app_write_error import AppWriteError
 from harness.cli.scenario_file import read_scenario_file, scenario_text
 from harness.cli.settings import scenario_of
 from harness.configuration.overrides import repeated
@@ -36,8 +37,10 @@ from verifiers.verdict.attempts import counted_faults
 
 FLAGS = {"app": "./billing", "app_input": "orders", "app_output": "invoices"}
 PLAIN = AppProfile(acks=("all",), groups=("g",), apis=("JoinGroup", "OffsetCommit", "Produce"))
+BROKERS = tuple(Mock(node_id=node) for node in (1, 2, 3))
 FOR_COMMANDS = {name for name in CASES if not name.startswith(("dependency-", "endpoint-"))}
 ON_REQUEST = {
+    "instance-leaves",
     "duplicate-input",
     "aborted-input",
     "malformed-input",
@@ -155,6 +158,7 @@ def run_cases(
     if change:
         change(app, injector)
     context = Mock(deadline_s=math.inf, progress=Mock(say=console.append), note=console.extend)
+    context.cluster.brokers = BROKERS
     steps = [replace(step, hold_s=0) for step in plan(scenario, 1)]
     run = checklist.ChecklistRun(scenario, scenario.schedule, steps, app, context, injector)
     run.start_program()
@@ -474,3 +478,27 @@ def test_an_unconfirmed_attempt_is_excused_only_if_it_missed_a_reached_case(
     faults = counted_faults(Mock(app=app, journal=(), faults=[fault("1", False), fault("2", True)]))
 
     assert [each.id for each in faults] == counted
+
+
+def test_a_rolling_restart_stops_each_broker_in_turn():
+    injectors = []
+
+    (line,), _ = run_cases(app_cases="rolling-restart", change=lambda _, i: injectors.append(i))
+
+    assert (line.outcome, len(line.faults)) == ("reached", 3)
+    assert [call.args[1] for call in injectors[0].inject.call_args_list] == [(b,) for b in BROKERS]
+
+
+@pytest.mark.parametrize(
+    ("members", "removed", "outcome"),
+    [((("g", "m"),), 1, "reached"), ((("g", "m"),), 0, "not reached"), ((), 0, "not applicable")],
+)
+def test_a_rebalance_in_an_outage_needs_a_member_to_leave(monkeypatch, members, removed, outcome):
+    def change(app, _):
+        app.traffic = lambda: Traffic(profile=PLAIN, members=members)
+        app.remove_members = lambda **_: removed
+        app.instances = Mock(running=lambda: [0, 1], since_start_s=lambda: 60)
+
+    monkeypatch.setattr(AppWriteError, "hits", lambda *_: ["refused"])
+
+    assert tried("rebalance-in-outage", change=change)[0][0] == outcome
