@@ -118,8 +118,10 @@ def test_lost_state_spares_a_possible_retry_and_lasts_until_a_new_epoch(monkeypa
 
     assert codes == [0] * 9 + [59]
     assert client.send(produce(7), after_s=60) == (API_VERSIONS, 59)
-    assert client.send(produce(7, partition=1)) == client.send(produce(0, epoch=1)) == (PRODUCE, 0)
-    assert len(client.hits) == 1
+    assert client.send(produce(7, partition=1)) == (PRODUCE, 0)
+    assert ["continued_ns" in hit for hit in client.hits] == [False]
+    assert client.send(produce(0, epoch=1)) == (PRODUCE, 0)
+    assert "continued_ns" in client.hits[0]
 
 
 @pytest.mark.parametrize("request_", [produce(0), produce(1, acks=0), produce(1)[:40]])

@@ -114,7 +114,7 @@ class Sweep:
                     _NOT_ENOUGH_REPLICAS
                 )  # fmt: skip
         else:
-            self._observe(request, connection, opened_ns)
+            self._observe(request, message, connection, opened_ns)
             kind = request.api_key, request.version, self._facts(request, message, batches)
             if not self.is_active or "exempt" in kind[2]:
                 return None
@@ -169,7 +169,9 @@ class Sweep:
         fitting = (n for n, c in self._left.items() if c.fits(*kind) and not (own and c.is_fatal))
         return next(fitting, None)
 
-    def _observe(self, request: Request, connection: object, opened_ns: int) -> None:
+    def _observe(
+        self, request: Request, message: Message, connection: object, opened_ns: int
+    ) -> None:
         """Journal a request as the sign that its client has continued after an error."""
         now_ns, now_s = time.monotonic_ns(), time.monotonic()
         for turn in self._open:
@@ -177,6 +179,8 @@ class Sweep:
             is_awaited = "delivered_ns" in hit and "continued_ns" not in hit
             if not is_awaited or turn.request.client_id != request.client_id:
                 continue
+            if is_same_api and request.api_key == PRODUCE:
+                is_same_api = not _partitions(message).isdisjoint(_partitions(turn.message))
             # The instances of a program share their client id.
             is_own = self._senders or connection is turn.connection or opened_ns > hit["hit_ns"]
             is_progress = turn.cell.api_key not in _DATA_KEYS and request.api_key in _DATA_KEYS
@@ -244,6 +248,11 @@ def _batches(message: Message) -> Iterator[tuple[tuple[object, ...], int, int, M
                 if magic >= 2 and producer >= 0:
                     place = topic.get("name") or topic.get("id"), part["index"]
                     yield (producer, epoch, *place), sequence, count, part
+
+
+def _partitions(message: Message) -> set[tuple[bytes, bytes]]:
+    topics = message["topics"]
+    return {(t.get("name") or t.get("id"), part["index"]) for t in topics for part in t["parts"]}
 
 
 def _framed(data: bytes) -> bytes:
