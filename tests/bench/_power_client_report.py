@@ -13,7 +13,7 @@ BEGIN, END = "<!-- Client results begin. -->", "<!-- Client results end. -->"
 _PARTS = ((False, "studied", 12), (True, "held-out", 4))
 """Whether the bugs are held out, their name, and how many should be found."""
 _MISSES = {
-    "nothing": "No run triggered the bug",
+    "nothing": "No run has the bug's evidence, or a violation of its kind",
     "happened": "A run has the bug's evidence, but no violation of its kind",
     "other": "A run has a violation of the bug's kind, but not its evidence",
     "also fixed": "The fixed release showed the same",

@@ -192,6 +192,8 @@ class ClientBench:
         if best is None or not (has_ended or shown_by(best) == "found"):
             raise EnvironmentBroken(f"{what} exited with {code} and does not count: see {log}.")
         verified = [Run(run) for run in runs()]
+        if not any(fault["proven"] for run in verified for fault in run.verdict["faults"]):
+            raise EnvironmentBroken(f"{what} had no confirmed fault and does not count: see {log}.")
         trial = ClientTrial(
             bug=bug.id, side=side, **self._series, commit=commit(checkout),
             at_utc=f"{now:%Y-%m-%d %H:%M}", elapsed_s=round(time.monotonic() - begin_s, 1),

@@ -24,13 +24,17 @@ if words[0] == "search":
     run = pathlib.Path(words[-1], "run")
     run.mkdir()
     signal.signal(signal.SIGINT, lambda *_: sys.exit(130))
-    (run / "draft").write_text(json.dumps({"verdict": "INVALID", "anomalies": {"consume-repeat": repeat}}))
+    verdict = {"verdict": "INVALID", "faults": [{"proven": offset >= 0}]}
+    (run / "draft").write_text(json.dumps(verdict | {"anomalies": {"consume-repeat": repeat}}))
     (run / "draft").rename(run / "verdict.json")
     if offset == 0:
         signal.pause()
     sys.exit(1)
 """  # noqa: E501
-"""Stands in for a checkout. After a repeat from offset 0, it searches until it is interrupted."""
+"""Stands in for a checkout whose search repeats records from an offset.
+
+With 0 it continues until it is interrupted. With -1 it confirms no fault, and with None it fails.
+"""
 
 
 @pytest.fixture
@@ -60,6 +64,7 @@ def bench(tmp_path, capsys, monkeypatch):
         (0, 0, (0, "also fixed", 2)),
         (7, 7, (0, "other", 1)),
         (None, 7, (1, "not measured", 1)),
+        (-1, 7, (1, "not measured", 1)),
         (0, None, (1, "unconfirmed", 2)),
     ],
 )
