@@ -268,3 +268,8 @@ APP_EVENTS = LinesFile[AppEvent](
     get_args(AppEvent),
     tag="event",
 )
+
+
+def stacks_name(hang: int) -> str:
+    """Return the file in the folder `app` that may have the stacks of a hang, counted from 1."""
+    return f"hang-{hang}.stacks"

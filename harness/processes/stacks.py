@@ -36,27 +36,35 @@ def save_stacks(leader: int, *, log: Path, stacks: Path, is_shared: bool = False
     """
     with _ATTACHING[leader], suppress(OSError), stacks.open("w", encoding="utf-8") as file:
         for pid in (leader, *_other_members(leader)):
-            file.write(f"Process {pid}\n{MASKS.apply(_native_stacks(pid))}\n")
-            size_bytes = log.stat().st_size
-            if request_dump(pid):
-                _await_output(log, size_bytes)
-                with log.open("rb") as printed:
-                    printed.seek(size_bytes)
-                    file.write(printed.read().decode(errors="replace") + "\n")
+            file.write(f"Process {pid}\n{MASKS.apply(native_stacks(pid))}\n")
+            file.write(printed_on(signal.SIGQUIT, pid, log))
             if pid == leader and not is_shared:
                 # A Go program exits after its dump, which the leader would record as a fatal error.
                 os.kill(leader, signal.SIGSTOP)
 
 
-def request_dump(pid: int) -> bool:
-    """Send SIGQUIT, on which a JVM, Go and our other clients print their threads.
+def printed_on(number: int, pid: int, log: Path, *, resumes: bool = False) -> str:
+    """Return what a process prints to its log after `request_dump`. `resumes` a stopped one."""
+    size_bytes = log.stat().st_size
+    if not request_dump(pid, number):
+        return ""
+    if resumes:
+        os.kill(pid, signal.SIGCONT)
+    _await_output(log, size_bytes)
+    with log.open("rb") as printed:
+        printed.seek(size_bytes)
+        return printed.read().decode(errors="replace") + "\n"
+
+
+def request_dump(pid: int, number: int = signal.SIGQUIT) -> bool:
+    """Send a signal. On SIGQUIT, a JVM, Go and our other clients print their threads.
 
     Returns False for a process without a handler, which the signal would only end.
     """
     with suppress(OSError):
         caught = re.search(r"SigCgt:\s*(\w+)", Path(f"/proc/{pid}/status").read_text())
-        if caught and int(caught[1], 16) >> (signal.SIGQUIT - 1) & 1:
-            os.kill(pid, signal.SIGQUIT)
+        if caught and int(caught[1], 16) >> (number - 1) & 1:
+            os.kill(pid, number)
             return True
     return False
 
@@ -86,7 +94,8 @@ def _other_members(leader: int) -> list[int]:
     return members
 
 
-def _native_stacks(pid: int) -> str:
+def native_stacks(pid: int) -> str:
+    """Return gdb's backtraces, or the reason why there are none."""
     if is_jvm(pid):
         return "No native stacks: a JVM prints its own."
     if (gdb := shutil.which("gdb")) is None:

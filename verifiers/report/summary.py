@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from harness.core.app import is_app_anomaly
 from harness.core.grouping import by_key
 from harness.core.verdict import Verdict
+from harness.journals.app import stacks_name
 from harness.journals.verdict import AnomalyFinding, ViolationExample
 from harness.outputs.markdown import code, escape
 from verifiers.report import app_checklist, app_sentences, sentences, units
@@ -78,9 +79,10 @@ def _anomaly_line(record: RunRecord, name: str, anomaly: AnomalyFinding) -> str:
 
 def _stacks(record: RunRecord) -> list[str]:
     """Name the files with the stacks of stuck clients, or of a stuck program."""
-    stuck = (record.report.anomalies.get(name) for name in ("client-stuck", "app-stuck"))
-    examples = (example for finding in stuck if finding for example in finding.examples)
-    files = list(dict.fromkeys(filter(None, (each.detail.get("stacks") for each in examples))))
+    stuck = record.report.anomalies.get("client-stuck")
+    files = [example.detail["stacks"] for example in stuck.examples] if stuck else []
+    hangs = range(1, len(record.app.hangs) + 1) if record.app else ()
+    files += [f for f in (f"app/{stacks_name(n)}" for n in hangs) if (record.folder / f).is_file()]
     return [f"stacks: {', '.join(_truncated(files, 4, 'files', ''))}"] if files else []
 
 

@@ -3,7 +3,9 @@
 import shutil
 import signal as signals
 import subprocess
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from pathlib import Path
 
 import psutil
@@ -11,6 +13,7 @@ import psutil
 from harness.core.app import Signal
 from harness.processes.command import ShellCommand
 from harness.processes.masked_log import MaskedLog
+from harness.processes.program_stacks import freeze, stacks_of_frozen
 
 
 def log_file(folder: Path, number: int) -> Path:
@@ -31,7 +34,7 @@ class CommandRuntime:
             earlier.close()
         state = self._state_folder(number)
         state.mkdir(parents=True, exist_ok=True)
-        own = {"APP_INSTANCE": str(number), "APP_STATE_DIR": str(state)}
+        own = {"APP_INSTANCE": str(number), "APP_STATE_DIR": str(state), "PYTHONFAULTHANDLER": "1"}
         self._logs[number] = MaskedLog(log_file(self._folder, number))
         with self._logs[number].stream as log:
             self._running[number] = ShellCommand(
@@ -52,6 +55,23 @@ class CommandRuntime:
 
     def signal(self, number: int, signal: Signal) -> None:
         self._running[number].signal(signals.Signals[signal])
+
+    def save_stacks(self, numbers: Sequence[int], name: str) -> str | None:
+        def each(step: Callable[..., str]) -> list[str]:
+            def of(number: int) -> str:
+                command, log = self._running[number], log_file(self._folder, number)
+                return step(list(command.states()), parent=command.process.pid, log=log)
+
+            with ThreadPoolExecutor(thread_name_prefix="stacks") as executor:
+                return list(executor.map(of, numbers))
+
+        # All instances stop first, so that none takes over the work of another.
+        with suppress(OSError):
+            parts = zip(numbers, each(freeze), each(stacks_of_frozen), strict=True)
+            text = "".join(f"Instance {number}\n{jvms}{others}" for number, jvms, others in parts)
+            (self._folder / name).write_text(text, encoding="utf-8")
+            return f"{self._folder.name}/{name}"
+        return None
 
     def wipe(self, number: int) -> int:
         state = self._state_folder(number)

@@ -2,7 +2,7 @@
 
 import threading
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Protocol
 
@@ -31,6 +31,9 @@ class Runtime(Protocol):
     def is_paused(self, number: int) -> bool: ...
 
     def signal(self, number: int, signal: Signal) -> None: ...
+
+    def save_stacks(self, numbers: Sequence[int], name: str) -> str | None:
+        """Save the stacks of instances that are killed next; return the path in the run folder."""
 
     def wipe(self, number: int) -> int: ...
 
@@ -116,15 +119,21 @@ class InstanceSet:
             elif signal == "SIGCONT":
                 self._record(InstanceChange(event="resumed", time_ns=now_ns, instance=number))
 
-    def restart(self) -> None:
-        """Kill the running instances, and start them again."""
+    def restart(self, *, stacks: str = "") -> str | None:
+        """Kill the running instances, and start them again.
+
+        Their stacks are first saved under the name `stacks`, if any. Returns that file.
+        """
         numbers = self.running()
         for number in numbers:
             self.hold_down(number)
+        saved = self._runtime.save_stacks(numbers, stacks) if stacks and numbers else None
+        for number in numbers:
             self.signal(number, "SIGKILL")
         self._await_exits(numbers)
         for number in numbers:
             self.start(number)
+        return saved
 
     def wipe(self, number: int) -> int:
         return self._runtime.wipe(number)

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from harness.core.app import Application
 from harness.core.progress import Say
 from harness.core.wait import occurs
-from harness.journals.app import AppEvent, AppHang
+from harness.journals.app import AppEvent, AppHang, stacks_name
 from harness.run.app.instances import InstanceSet
 from harness.run.app.ledger import Ledger
 from harness.run.app.throttle import Throttle
@@ -72,7 +72,8 @@ class Recovery:
         hang = AppHang(time_ns=now_ns, still_s=round(still_s, 1), partitions=names)
         self.say(f"The program has done {hang}, and is restarted.")
         self.record(hang)
-        self.instances.restart()
+        if stacks := self.instances.restart(stacks=stacks_name(self.hangs)):
+            self.say(f"Its stacks are in {stacks}.")
 
     def _is_hung(self, is_recovered: Callable[[], bool], still_s: float, end_s: float) -> bool:
         """Wait for the condition. Return True if instead the program stays up and is still."""

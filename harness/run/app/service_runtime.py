@@ -1,5 +1,6 @@
 """Runs the instances of `--app-service` as containers in the cluster's Compose project."""
 
+from collections.abc import Sequence
 from pathlib import Path
 
 from harness.cluster.app_services import AppServices
@@ -55,6 +56,11 @@ class ServiceRuntime:
     def signal(self, number: int, signal: Signal) -> None:
         # The engine refuses a container that has just exited, which the fault's evidence shows.
         self._containers[number].signal(signal)
+
+    def save_stacks(self, numbers: Sequence[int], name: str) -> str | None:
+        """Save none: the engine can only signal a container's first process, which may react."""
+        del numbers, name
+        return None
 
     def wipe(self, number: int) -> int:
         volume = f"{self._project.name}_{state_volume(self._names[number])}"
