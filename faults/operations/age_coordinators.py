@@ -36,11 +36,14 @@ class AgeCoordinators(Operation):
     transactions, and describes and deletes all of these. Beside a share group it also runs share
     groups. One write in 20 has 0.5 to 1.2 MiB, so it fills or exceeds a batch.
 
+    Four more groups commit increasing offsets, and read them back after each commit and at the end
+    of the run. An acknowledged commit that is missing is a `lost-commit`.
+
     Evidence: Kafka describes the topics' new settings, and both coordinators accept requests.
 
-    Limits: a built-in cluster of Kafka 2.4 or later. The other application's offsets are not
-    verified; its purpose is to disturb the coordinators of the workload. Tombstones and markers are
-    kept as usual, because Kafka promises nothing to a replica that misses them.
+    Limits: a built-in cluster of Kafka 2.4 or later. The other groups' offsets are not verified.
+    If the topic has a single partition, the next commit replaces a lost one unnoticed. Tombstones
+    and markers are kept as usual, because Kafka promises nothing to a replica that misses them.
 
     Attributes:
         pause_s: how long each of the other application's threads waits between its tasks, in

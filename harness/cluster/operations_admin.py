@@ -2,6 +2,7 @@
 
 import threading
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from itertools import chain
 from pathlib import Path
@@ -12,6 +13,7 @@ from confluent_kafka import Producer
 from harness.cluster.admin import CLIENT_CONFIG
 from harness.cluster.broker_admin import BrokerAdmin
 from harness.cluster.change_admin import ChangeAdmin
+from harness.cluster.commit_probe import CommitProbe
 from harness.cluster.operation_undo import BrokerProcess, UndoRequest
 from harness.cluster.tenant import Tenant
 from harness.core.changes import Change
@@ -20,7 +22,8 @@ from harness.core.cluster_spec import ClusterSpec
 from harness.core.coordinators import SHARE_TOPIC
 from harness.core.errors import ClusterBroken, UsageError
 from harness.core.view import Partition, PartitionState
-from harness.core.wait import wait_until
+from harness.core.wait import occurs, wait_until
+from harness.journals.commits import PROBED_COMMITS, ProbedCommit
 from harness.journals.operations import OPERATIONS_JOURNAL, ChangeJournal
 from harness.security.access import Access
 
@@ -28,6 +31,8 @@ _CLUSTER_ID_S = 180.0
 """Another fault may have stopped every broker."""
 _FILL_S = 2.0
 _MOVE_S = 2.0
+_PROBES = 4
+"""Groups whose commits are checked. Their coordinators are usually on different brokers."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -63,6 +68,9 @@ class OperationsAdmin(ChangeAdmin):
         super().__init__(access, kafka=spec.kafka, place_on=place_on, is_kraft=spec.mode == "kraft")
         self.journal = ChangeJournal(folder / OPERATIONS_JOURNAL)
         self.assignment_lock = threading.Lock()
+        self._folder = folder
+        self._probes: list[CommitProbe] = []
+        self._recording = threading.Lock()
         self._spec = spec
         self._state = state
         self._known_id: str | None = None
@@ -126,7 +134,47 @@ class OperationsAdmin(ChangeAdmin):
             partitions=sorted(partitions), kafka=self._spec.kafka,
             has_share_groups=(SHARE_TOPIC, 0) in known,
         )  # fmt: skip
-        return tenant.act(for_s=for_s, pause_s=pause_s) if partitions and addresses else {}
+        if not (partitions and addresses):
+            return {}
+        self._probes = self._probes or self._new_probes(name, sorted(partitions))
+        with ThreadPoolExecutor(len(self._probes), "commit-probe") as executor:
+            times = {"for_s": for_s, "pause_s": pause_s}
+            probing = [executor.submit(each.repeat, addresses, **times) for each in self._probes]
+            succeeded = tenant.act(**times)
+        for each in probing:
+            each.result()
+        return succeeded
+
+    def _new_probes(self, name: str, partitions: Sequence[Partition]) -> list[CommitProbe]:
+        topic = partitions[0][0]
+        return [
+            CommitProbe(
+                group=f"{name}-checked-{number}", topic=topic, security=self._access.security(),
+                partitions=[partition for of, partition in partitions if of == topic][:2],
+                record=self._record_commit,
+            )
+            for number in range(_PROBES)
+        ]  # fmt: skip
+
+    def _record_commit(self, commit: ProbedCommit) -> None:
+        with self._recording:
+            PROBED_COMMITS.append(self._folder, [commit])
+
+    def read_commits_back(self, *, timeout_s: float, stop: threading.Event) -> list[str]:
+        """Read the tenant's offsets a last time, and return the groups for which that failed."""
+        unread = self._probes
+
+        def are_read() -> bool:
+            nonlocal unread
+            addresses = list(self.addresses().values())
+            unread = [probe for probe in unread if not probe.commit_and_read(addresses)]
+            return not unread
+
+        if unread:
+            occurs(are_read, timeout_s=timeout_s, stop=stop, what="the tenant's committed offsets")
+        for probe in self._probes:
+            probe.close()
+        return [probe.group for probe in unread]
 
     def _replica_holders(self) -> Sequence[int]:
         return sorted(self._state.broker_ids())

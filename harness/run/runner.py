@@ -219,6 +219,8 @@ class Runner:
         if (run_dir.path / OPERATIONS_JOURNAL).exists():
             timeout_s = _READ_BACK_S if self._has_recovered else 0
             check_at_end(cluster.operations, timeout_s=timeout_s, stop=self.stop)
+            unread = cluster.operations.read_commits_back(timeout_s=timeout_s, stop=self.stop)
+            context.note([f"The offsets of group {name} were not read back." for name in unread])
         # Kafka creates an internal topic when a client first needs it, so they are read late.
         settings = cluster.internal_topics()
         run_dir.update(internal_topics=settings)

@@ -4,6 +4,7 @@ import re
 
 import pytest
 
+from harness.journals.commits import PROBED_COMMITS
 from tests.suites.verdicts import AFTER_LEADER_CHANGE, assert_nothing_new
 
 pytestmark = [pytest.mark.docker, pytest.mark.nightly]
@@ -43,6 +44,8 @@ def test_a_group_with_latest_skips_only_before_its_first_commit(run_scenario):
     defects = (*AFTER_LEADER_CHANGE, "finding-40", "finding-41")
     assert_nothing_new(result.run_dir.path, defects=defects)
     assert proven_faults(result) >= {"add_partitions", "age_coordinators"}
+    read_back = {each.group for each in PROBED_COMMITS.read(result.run_dir.path) if each.fetched}
+    assert len(read_back) == 4
     assert "latest" in result.report.anomalies["consume-skip"].permits
     logs = "".join(log.read_text() for log in result.run_dir.path.glob("cluster/*/*.log"))
     assert "Beginning cleaning of log __consumer_offsets" in logs

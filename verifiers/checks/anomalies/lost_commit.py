@@ -20,7 +20,7 @@ _BEHIND_SCHEMA = struct(
 
 
 @shared_frame("fetches_behind", columns=_BEHIND_SCHEMA)
-def fetches_behind(events: DataFrame) -> DataFrame:
+def fetches_behind(events: DataFrame, probes_behind: DataFrame) -> DataFrame:
     """The offset fetches that are behind the last commit before them, which is `offset`."""
     fetches = fetched(events)
     earlier = (
@@ -34,7 +34,8 @@ def fetches_behind(events: DataFrame) -> DataFrame:
             F.max("committed_ns").alias("committed_ns"),
         )
     )
-    return earlier.where(F.coalesce(F.col("fetched"), F.lit(-1)) < F.col("offset"))
+    behind = earlier.where(F.coalesce(F.col("fetched"), F.lit(-1)) < F.col("offset"))
+    return behind.unionByName(probes_behind, allowMissingColumns=True)
 
 
 @checker(
@@ -42,7 +43,8 @@ def fetches_behind(events: DataFrame) -> DataFrame:
     severity=Severity.PASSED_OVER,
     one="acknowledged offset commit was lost",
     many="acknowledged offset commits were lost",
-    skip_if_empty=("group_members", "fetches_behind"),
+    skip_if_empty=("fetches_behind",),
+    skip_if_all_empty=("group_members", "probes_behind"),
 )
 def lost_commit(
     fetches_behind: DataFrame,

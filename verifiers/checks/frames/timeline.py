@@ -180,6 +180,11 @@ _declare(
     without_rows=Absence("the run has no consumer group with changing membership"),
 )
 _declare(
+    "probes_behind",
+    "One row per acknowledged commit of `age_coordinators`, at `offset`, for which a later read "
+    "returned the lower offset `fetched`, or none.",
+)
+_declare(
     "error_windows",
     "One row per client and family of unexpected errors: the intervals in which faults explain it.",
     old_name="explanations",

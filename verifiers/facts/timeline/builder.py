@@ -12,6 +12,7 @@ from pyspark.sql.types import ArrayType
 
 from harness.core.version import numbers
 from harness.journals.clients import acks_all_processes, read_clients
+from harness.journals.commits import PROBED_COMMITS
 from harness.journals.parsing import as_unreadable
 from harness.journals.run_dir import RunDir
 from harness.journals.topic_settings import TOPIC_SETTINGS
@@ -28,6 +29,7 @@ from verifiers.facts.timeline.late_requests import late_requests, stalls
 from verifiers.facts.timeline.machine import forward_steps, machine_entry
 from verifiers.facts.timeline.metrics import reaction_times
 from verifiers.facts.timeline.partition_states import Timeline, read_timeline, write_states
+from verifiers.facts.timeline.probed_commits import probes_behind
 from verifiers.facts.timeline.processes import read_processes
 from verifiers.facts.timeline.recovery import recoveries, recovery_in
 from verifiers.facts.timeline.rejected_batches import read_refusals
@@ -100,6 +102,10 @@ SCHEMAS = {
         cause_id=INT, producer=INT, cut_by=TEXT, cut_at_utc=TEXT,
     ),
     "taken_commits": struct(topic=TEXT, taken_ns=ArrayType(LONG)),
+    "probes_behind": struct(
+        topic=TEXT, partition=INT, time_ns=LONG, fetched=LONG, asked_ns=LONG, group=TEXT,
+        offset=LONG, committed_ns=LONG,
+    ),
     "group_ends": struct(
         topic=TEXT, partition=INT, group=TEXT, committed=LONG, end=LONG, time_ns=LONG,
         still_s=DOUBLE, bound_s=DOUBLE, why=TEXT, members=TEXT, strangers=TEXT, state=TEXT,
@@ -143,6 +149,7 @@ def read_rows(run: RunInput, replicas: Sequence[Replica]) -> TimelineRows:
     rows = _rows(timeline, run, epoch_starts(replicas), logs) | {
         "broker_failures": broker_failures(logs, run.origin_ns),
         "deadlocks": read_deadlocks(run),
+        "probes_behind": list(probes_behind(PROBED_COMMITS.read(run.path))),
         "leaderless_quorums": leaderless_quorums(run, logs, timeline),
     }
     document: TimelineSection = {
