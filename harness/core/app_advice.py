@@ -6,6 +6,7 @@ from dataclasses import dataclass, field, replace
 from harness.core.app import DUMP, FEED, AppSpec
 from harness.core.app_queries import LIKE_ANOMALY, RESULT, UNREADABLE, WRONG_SUMS
 from harness.core.app_traffic import AppProfile
+from harness.core.client_fixes import upgrade_advice_for_program
 
 SEMANTICS = "Kafka's documentation, Message Delivery Semantics"
 _LIBRARIES = {
@@ -194,5 +195,6 @@ def advice_lines(symptom: Symptom, of_case: Iterable[Advice] = ()) -> list[str]:
         if advice.anomaly == symptom.anomaly and advice.given(symptom):
             fix = advice.by_library.get(symptom.library, advice.fix)
             source = f" ({advice.source})" if advice.source else ""
-            return [f"likely cause: {advice.cause}", f"usual fix: {fix}{source}"]
+            upgrades = upgrade_advice_for_program(symptom.anomaly, symptom.profile.libraries)
+            return [f"likely cause: {advice.cause}", f"usual fix: {fix}{source}", *upgrades]
     return []

@@ -263,6 +263,7 @@ def _card(record: RunRecord, name: str, anomaly: AnomalyFinding) -> dict[str, An
         "anchor": interval_lanes.card_anchor(record, name, anomaly),
         "defects": list(defects.values()) if anomaly.forbidden else [],
         "possible": [each for each in record.report.possible_defects if each.anomaly == name],
+        "upgrades": sentences.client_upgrades(record, name),
         "unmatched": sentences.unmatched_kinds(record, name),
         "history": history[:MAX_ROWS], "omitted": len(history[MAX_ROWS:]),
     }  # fmt: skip

@@ -5,6 +5,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from harness.core.app import FEED
+from harness.core.client_fixes import upgrade_advice
 from harness.core.evidence import format_details, format_value
 from harness.core.grouping import by_key
 from harness.core.hit import has_missed
@@ -203,12 +204,23 @@ def known_defects(record: RunRecord) -> list[str]:
 
 
 def possible_defects(record: RunRecord) -> list[str]:
-    """Return a line for each defect of the catalogue whose evidence is not conclusive."""
+    """Return a line for each defect of the catalogue whose evidence is not conclusive.
+
+    The fixed defects of the client library follow them.
+    """
+    upgrades = (line for name in record.report.anomalies for line in client_upgrades(record, name))
     return [
         f"may be {each.id} ({each.anomaly}): {each.title}. The evidence is not conclusive, so the "
         f"finding is new. {each.link}".rstrip()
         for each in record.report.possible_defects
-    ]
+    ] + list(dict.fromkeys(upgrades))
+
+
+def client_upgrades(record: RunRecord, name: str) -> list[str]:
+    """Return the fixed defects of the `--client` release that may explain a new finding."""
+    library, _, version = record.client.partition(":")
+    is_new = record.app is None and unmatched_kinds(record, name)
+    return upgrade_advice(name, library, version) if is_new else []
 
 
 def unmatched_kinds(record: RunRecord, name: str) -> list[str]:

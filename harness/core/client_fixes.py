@@ -1,0 +1,65 @@
+"""Defects of client libraries that a newer release has fixed. They only add to the advice."""
+
+import re
+from collections.abc import Iterable
+from dataclasses import dataclass
+
+Release = tuple[int, ...]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ClientFix:
+    """A defect of the releases from `since` until `fixed`, and the `anomalies` that it causes."""
+
+    library: str
+    issue: str
+    effect: str
+    since: str
+    fixed: str
+    anomalies: tuple[str, ...]
+
+
+CLIENT_FIXES = (
+    # Pull request 2094 caused both, and 3422 and 2182 fixed them.
+    ClientFix(
+        library="sarama", issue="IBM/sarama issue 2619", since="1.31.0", fixed="1.48.0",
+        effect="the producer's retries reorder records",
+        anomalies=("app-disorder", "nonmonotonic-send", "int-nonmonotonic-send"),
+    ),
+    ClientFix(
+        library="sarama", issue="IBM/sarama issue 2175", since="1.31.0", fixed="1.33.0",
+        effect="the producer hangs after a broker's restart",
+        anomalies=("app-stuck", "client-stuck"),
+    ),
+)  # fmt: skip
+_REPORTS_ITSELF_SINCE = {"sarama": (1, 47)}
+"""Earlier releases send the version of the program, or "dev" (IBM/sarama pull request 3415)."""
+
+
+def upgrade_advice(anomaly: str, library: str, version: str) -> list[str]:
+    """Return a line for each fixed defect that fits. An empty `version` is unknown."""
+    release, lines = _release(version), []
+    for fix in CLIENT_FIXES:
+        if fix.library != library or anomaly not in fix.anomalies:
+            continue
+        condition = "" if release else f", if {library} is older than {fix.fixed}"
+        if not release or _release(fix.since) <= release < _release(fix.fixed):
+            lines.append(
+                f"may be {fix.issue}{condition}: {fix.effect}. Release {fix.fixed} fixes it; "
+                "upgrade to the newest."
+            )
+    return lines
+
+
+def upgrade_advice_for_program(anomaly: str, libraries: Iterable[str]) -> list[str]:
+    """Return the same for names with versions, as clients report them to a broker (KIP-511)."""
+    lines = []
+    for name, _, version in (library.partition(" ") for library in libraries):
+        is_own = _release(version) >= _REPORTS_ITSELF_SINCE.get(name, ())
+        lines += upgrade_advice(anomaly, name, version if is_own else "")
+    return list(dict.fromkeys(lines))
+
+
+def _release(version: str) -> Release:
+    match = re.match(r"v?(\d+)\.(\d+)\.(\d+)", version)
+    return tuple(map(int, match.groups())) if match else ()

@@ -1,0 +1,49 @@
+"""Advice names a release only for the library, version and effect of a fixed defect."""
+
+import pytest
+
+from harness.core.app import AppSpec
+from harness.core.app_advice import Symptom, advice_lines
+from harness.core.app_traffic import AppProfile
+from harness.core.client_fixes import CLIENT_FIXES, upgrade_advice
+from verifiers.checks.checker import CHECKERS
+
+
+@pytest.mark.parametrize(
+    ("anomaly", "library", "version", "fixed"),
+    [
+        ("nonmonotonic-send", "sarama", "1.47.0", "1.48.0"),
+        ("nonmonotonic-send", "sarama", "1.48.0", None),
+        ("nonmonotonic-send", "sarama", "1.30.1", None),
+        ("nonmonotonic-send", "franz-go", "1.47.0", None),
+        ("lost-write", "sarama", "1.47.0", None),
+        ("client-stuck", "sarama", "1.32.0", "1.33.0"),
+        ("client-stuck", "sarama", "1.33.0", None),
+    ],
+)
+def test_a_fix_needs_its_library_release_and_anomaly(anomaly, library, version, fixed):
+    lines = upgrade_advice(anomaly, library, version)
+
+    assert len(lines) == bool(fixed)
+    assert all(line.startswith("may be ") and f"Release {fixed} fixes it" in line for line in lines)
+
+
+@pytest.mark.parametrize(
+    ("reported", "begins"),
+    [
+        ("sarama v1.47.0", "may be IBM/sarama issue 2619: "),
+        ("sarama dev", "may be IBM/sarama issue 2619, if sarama is older than 1.48.0: "),
+        ("sarama v1.2.3", "may be IBM/sarama issue 2619, if sarama is older than 1.48.0: "),
+        ("sarama v1.62.0", "usual fix: "),
+        ("kgo 1.41.1", "usual fix: "),
+    ],
+)
+def test_the_version_that_an_old_sarama_reports_is_not_its_own(reported, begins):
+    spec = AppSpec(command="x", input="in", outputs=("out",), partitions=1)
+    seen = Symptom(anomaly="app-disorder", spec=spec, profile=AppProfile(libraries=(reported,)))
+
+    assert advice_lines(seen)[-1].startswith(begins)
+
+
+def test_each_fix_names_existing_anomalies():
+    assert all(name in CHECKERS for fix in CLIENT_FIXES for name in fix.anomalies)
