@@ -73,6 +73,7 @@ class ClusterInfo:
     tiered: bool = False
     replaces_kafka: bool = False
     features: tuple[tuple[str, int], ...] = ()
+    upgrade_to: str | None = None
 
     @property
     def has_compose_brokers(self) -> bool:

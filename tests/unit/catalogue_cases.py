@@ -301,6 +301,7 @@ SEGFAULT = "Fatal Python error: Segmentation fault\n\nThread 0x7f (most recent c
 NATIVE_STACK = (
     "Current thread's C stack trace:\n  Binary file x, at rd_kafka_metadata_update_op+0x1"
 )
+NEGATIVE_TIME = "ArrayIndexOutOfBoundsException: Histogram recorded value cannot be negative."
 DEADLOCK = """Thread 2 (LWP 12 "rdk:main"):
 #0 pthread_rwlock_wrlock ()
 #1 rd_kafka_metadata_refresh_topics ()
@@ -403,6 +404,9 @@ REPLICA_CASES = [
       {"kafka": "3.6.2"}, {"last_words": ""},
       {"last_words": "Fatal Python error: Aborted\n\nThread 0x7f"},
       {"last_words": "Fatal Python error: Segmentation fault\n\nThread 0x7\nCurrent thread 0x8"}]),
+    ("KAFKA-19888",
+     Case("coordinator-load-failed(group)", one(node=1, exception=NEGATIVE_TIME), kafka="4.1.1"),
+     [{"kafka": "4.1.2"}, {"kafka": "4.2.0"}, {"violations": one(node=1, exception="odd")}]),
     ("librdkafka-5476",
      Case("client-stuck(poll)", one(stacks="clients/process-2.stacks"), stacks=DEADLOCK),
      [{"stacks": ""}, {"stacks": DEADLOCK.replace("mutex_lock", "x")}, {"client": "java:4.4.0"},

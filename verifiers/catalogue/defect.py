@@ -32,7 +32,8 @@ class Defect:
         signs: by anomaly, as `name` for any kind or as `name(kind)`. Empty if the defect causes no
             violation that the evidence could attribute to it.
         stacks: the exceptions that brokers log because of it, each as the simple name of its class
-            and a part of one of its innermost methods. A search does not count them as leads.
+            and a part of one of its innermost methods, or of its message. A search does not count
+            them as leads.
         provoked_by: the dense faults that cause it in most runs with transactions.
         without_end: by anomaly, why its sign also fits a much later violation at other offsets.
         without_place: by anomaly, why it also fits one of another node, partition and client.

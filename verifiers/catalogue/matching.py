@@ -48,19 +48,15 @@ def with_defects(report: Report, events: RunEvents) -> Report:
     return replace(report, known_defects=tuple(known), possible_defects=tuple(possible))
 
 
-def match_defects(report: Report, events: RunEvents) -> tuple[DefectMatch, ...]:
-    """Return only the defects whose evidence is conclusive."""
-    return with_defects(report, events).known_defects
-
-
-def defect_of(logged: BrokerException, kafka: str) -> str:
-    """Return the id of the defect of a Kafka version that logs this stack; empty if none does."""
+def defect_of(logged: BrokerException, *versions: str) -> str:
+    """Return the id of the defect of these Kafka versions that logs a stack; empty if none does."""
     name = logged.exception.rpartition(".")[2]
     matches = (
         defect.id
         for defect in DEFECTS.values()
-        for exception, method in defect.stacks
-        if exception == name and defect.affects(kafka) and any(method in f for f in logged.frames)
+        for exception, part in defect.stacks
+        if exception == name and any(map(defect.affects, versions))
+        if any(part in text for text in (*logged.frames, logged.message))
     )
     return next(matches, "")
 

@@ -42,7 +42,7 @@ def ranked_exceptions(results: Sequence[ScenarioResult]) -> list[RankedException
             runs=tuple(result.run for result, _ in same),
             count=sum(each.count for _, each in same),
             only_in_shutdown=all(each.only_in_shutdown for _, each in same),
-            defect=min(defect_of(each, result.kafka) for result, each in same),
+            defect=min(defect_of(each, *_versions(result)) for result, each in same),
         )
         for same in by_key(seen, lambda pair: pair[1].id).values()
     ]
@@ -50,3 +50,7 @@ def ranked_exceptions(results: Sequence[ScenarioResult]) -> list[RankedException
         stacks,
         key=lambda s: (bool(s.defect), s.only_in_shutdown, s.first.rank[1:], len(s.runs), s.count),
     )
+
+
+def _versions(result: ScenarioResult) -> list[str]:
+    return [result.kafka, result.upgrade_to] if result.upgrade_to else [result.kafka]

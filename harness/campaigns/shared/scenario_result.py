@@ -138,6 +138,7 @@ class ScenarioResult:
     kafka_by_anomaly: Mapping[str, str] = field(default_factory=dict)
     preceding_steps: Mapping[str, PrecedingStep] = field(default_factory=dict)
     leader_changes: int = 0
+    upgrade_to: str = ""
 
     def __str__(self) -> str:
         matches = f" · matches {', '.join(self.defects)}" if self.defects else ""
@@ -358,6 +359,7 @@ def _result_of_run(
             origin_ns=info.origin_ns,
         ),
         kafka=report.kafka,
+        upgrade_to=info.cluster.upgrade_to or "",
         workload=facts.workload,
         contract=facts.contract,
         control=bool(facts.control),

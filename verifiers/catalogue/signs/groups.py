@@ -312,3 +312,13 @@ def position_was_invalidated(evidence: RunEvidence, violation: ViolationExample)
         return None
     changes = as_events(evidence.events.tested_leader_changes)
     return first(shortly_before(changes, violation, _NEW_LEADER_NS))
+
+
+NEGATIVE_TIME = "Histogram recorded value cannot be negative"
+
+
+def recorded_negative_time(_: RunEvidence, violation: ViolationExample) -> Event | None:
+    """The load failed with the exception of a duration below zero."""
+    if violation.time_ns is None or NEGATIVE_TIME not in violation.detail.get("exception", ""):
+        return None
+    return Event(at_ns=violation.time_ns, node=number(violation, "node"))

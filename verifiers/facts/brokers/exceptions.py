@@ -32,8 +32,11 @@ _ORDINARY = re.compile(
 _ORDINARY_LINE = re.compile(
     r"(?i)timed out|time-?out|disconnect|not[ _](?:the )?(?:leader|controller|coordinator)"
     r"|not[ _]available|fenced|stale|unknown[ _](?:topic|leader)|not[ _]enough[ _]replicas"
+    r"|(?:load|rebalance)_in_progress"
 )
 """The same causes in an ERROR line without an exception."""
+_TEST_STORE = ".remote.storage.LocalTieredStorage"
+"""Kafka's stand-in for a remote store. Retention may delete a segment's files while it is read."""
 _RARE_TIMES = 10
 """A line that a run has more often describes a lasting condition, which the checkers cover."""
 _VARIABLE = re.compile(r"\[.*?\]|\(.*\)|\{.*\}|\S*[\d_/=-]\S*")
@@ -86,6 +89,8 @@ def _is_unexpected(entry: LogEntry, disk_faults: Sequence[CauseWindow]) -> bool:
         return False
     if thrown.is_programming_error:
         return True
+    if thrown.simple_name == "NoSuchFileException" and _TEST_STORE in frames[0]:
+        return False
     # A follower logs the storage error in its leader's response, which has no stack.
     is_response = thrown.simple_name == "KafkaStorageException" and not thrown.methods
     has_disk_fault = any(

@@ -42,9 +42,11 @@ _DEAD_THREADS = {
 }
 _LOGGER = re.compile(r" \((?:org\.apache\..*|\w+FaultHandler\))")
 _FAILED_LOAD = re.compile(
-    r"(?:Failed to load metadata|Error (?:in )?loading (?:offsets|transactions)) from "
-    r"(?:transaction log )?\[?(__\w+)[-,](\d+)"
+    r"(?:(?:Failed to load metadata|Error (?:in )?loading (?:offsets|transactions)) from "
+    r"(?:transaction log )?\[?|Execution of (?:Complete)?Load\(tp=)(__\w+)[-,](\d+)"
 )
+_AFTER_EVENT = ".recordEventProcessingTime"
+"""An exception here is logged as a failure of the event, which has already run."""
 _COORDINATORS = {TRANSACTIONS_TOPIC: "transaction", SHARE_TOPIC: "share"}
 _NOT_LEADER = frozenset({"NotLeaderOrFollowerException", "NotLeaderForPartitionException"})
 """The broker abandoned the load, because it is no longer the coordinator."""
@@ -80,6 +82,8 @@ def failure_in(entry: LogEntry) -> LoggedFailure | None:
         return LoggedFailure(Failure.DIRECTORY, "failed", match[1])
     match, thrown = _FAILED_LOAD.search(entry.message), {each.simple_name for each in entry.trace}
     if match is None or thrown & _NOT_LEADER:
+        return None
+    if any(method.endswith(_AFTER_EVENT) for method in innermost_methods(entry.trace)):
         return None
     kind = "log-changed" if thrown & _LOG_CHANGED else _COORDINATORS.get(match[1], "group")
     return LoggedFailure(Failure.LOAD, kind, f"{match[1]}-{match[2]}")

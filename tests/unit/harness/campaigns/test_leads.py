@@ -7,6 +7,7 @@ from itertools import chain, islice
 import pytest
 
 from harness.campaigns.search.campaign import Search, SearchSummary
+from harness.campaigns.search.exceptions import ranked_exceptions
 from harness.campaigns.search.swarm import DESTRUCTIVE, FAMILIES
 from harness.campaigns.shared.preceding_step import PrecedingStep, preceding_steps
 from harness.campaigns.shared.scenario_result import ScenarioResult
@@ -34,6 +35,8 @@ KNOWN = replace(
     frames=("org.apache.kafka.coordinator.group.ConsumerGroup.lambda$fromClassicGroup",),
 )  # fmt: skip
 LINE = replace(BUG, id="ERROR-1", exception="", frames=("kafka.X",), is_programming_error=False)
+NEGATIVE = "Failed to run event: Histogram recorded value cannot be negative."
+MARKERS = "Received request for api with key 27 (WriteTxnMarkers) and unsupported version 2"
 STEP = PrecedingStep(fault="partition", target="coordinator_of", hold_s=8.0)
 
 
@@ -208,3 +211,26 @@ def test_the_stack_of_a_fixed_defect_is_a_lead_on_a_release_with_the_fix(kafka, 
 
     assert defect_of(replace(BUG, frames=(method,)), kafka) == defect
     assert defect_of(BUG, kafka) == ""
+
+
+@pytest.mark.parametrize(
+    ("exception", "message", "kafka", "upgrade_to", "defect"),
+    [
+        ("ArrayIndexOutOfBoundsException", NEGATIVE, "4.1.1", "", "KAFKA-19888"),
+        ("ArrayIndexOutOfBoundsException", NEGATIVE, "4.1.2", "", ""),
+        ("ArrayIndexOutOfBoundsException", "Index 3", "4.1.1", "", ""),
+        ("UnsupportedVersionException", MARKERS, "4.1.1", "4.2.0", "KAFKA-20322"),
+        ("UnsupportedVersionException", MARKERS, "4.1.1", "4.2.1", ""),
+        ("UnsupportedVersionException", "key 1 (Fetch)", "4.1.1", "4.2.0", ""),
+    ],
+)
+def test_a_defect_is_recognised_by_its_message_in_either_version_of_an_upgrade(
+    exception, message, kafka, upgrade_to, defect
+):
+    logged = replace(BUG, exception=exception, message=message)
+
+    made = replace(result({"number": 1}, logged, kafka=kafka), upgrade_to=upgrade_to)
+
+    (ranked,) = ranked_exceptions([made])
+
+    assert ranked.defect == defect

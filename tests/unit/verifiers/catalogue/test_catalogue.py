@@ -24,7 +24,7 @@ from tests.unit.campaign_fixture import any_version, machine, report
 from tests.unit.catalogue_cases import CASES, DUPLICATE, EXPIRED, G1A, SENT
 from tests.unit.catalogue_fixture import build, violation
 from verifiers.catalogue.datasets import read_violations
-from verifiers.catalogue.matching import DEFECTS, match_defects
+from verifiers.catalogue.matching import DEFECTS, with_defects
 from verifiers.checks.execution import _summary
 from verifiers.run_folder.client_logs import crashed_in_library_thread
 from verifiers.run_folder.large_files import LargeFiles
@@ -45,7 +45,7 @@ def matches(tmp_path):
     numbers = count()
 
     def match(case):
-        found = match_defects(*build(case, tmp_path / str(next(numbers))))
+        found = with_defects(*build(case, tmp_path / str(next(numbers)))).known_defects
         return [each.id for each in found if each.anomaly == case.anomaly.partition("(")[0]]
 
     return match
@@ -75,9 +75,9 @@ def test_violations_that_the_folder_lacks_match_nothing(tmp_path):
     verdict, events = build(G1A, tmp_path)
     more = replace(verdict.anomalies["G1a"], count=2, kinds={"read_committed": 2})
 
-    assert match_defects(replace(verdict, anomalies={"G1a": more}), events) == ()
+    assert with_defects(replace(verdict, anomalies={"G1a": more}), events).known_defects == ()
     shutil.rmtree(tmp_path / "anomalies")
-    assert match_defects(verdict, events) == ()
+    assert with_defects(verdict, events).known_defects == ()
 
 
 def test_violations_are_read_as_they_were_written(tmp_path):
@@ -98,7 +98,7 @@ def test_a_run_on_remote_storage_is_matched_there(tmp_path, monkeypatch):
     monkeypatch.setattr(storage, "_filesystem", lambda *_: LocalFileSystem())
     LargeFiles(folder=fetched, home=f"hdfs://store{home}", sizes_bytes={}).note()
 
-    assert [each.id for each in match_defects(verdict, events)] == ["librdkafka-4953"]
+    assert [each.id for each in with_defects(verdict, events).known_defects] == ["librdkafka-4953"]
 
 
 def test_every_documented_finding_is_in_the_catalogue():

@@ -378,3 +378,42 @@ def test_corruption_is_an_excuse_until_its_repair_is_confirmed(tmp_path, is_conf
     windows = disk_faults(SimpleNamespace(run=replace(run, journal=(fault,))))
 
     assert {(window.node, window.to_ns) for window in windows} == {(1, to_ns)}
+
+
+@pytest.mark.parametrize(
+    ("event", "method", "is_failure"),
+    [
+        ("Load", "recordEventQueueTime", True),
+        ("CompleteLoad", "recordEventQueueTime", True),
+        ("Load", "recordEventProcessingTime", False),
+        ("UnloadCoordinator", "recordEventQueueTime", False),
+    ],
+)
+def test_a_load_event_that_did_not_run_is_a_failed_load(tmp_path, event, method, is_failure):
+    line = (
+        f"ERROR [GroupCoordinator id=1] Execution of {event}(tp=__consumer_offsets-3, epoch=2) "
+        "failed due to odd. (org.apache.kafka.coordinator.common.runtime.CoordinatorRuntime)"
+    ) + trace(method=f"org.apache.kafka.coordinator.common.runtime.Metrics.{method}")
+
+    found = [(row["kind"], row["subject"]) for row in failures(tmp_path, (20, line))]
+
+    assert found == [("group", "__consumer_offsets-3")] * is_failure
+
+
+STORE = "org.apache.kafka.server.log.remote.storage.LocalTieredStorage.lambda$fetchIndex$1"
+NO_FILE = "java.nio.file.NoSuchFileException: x"
+DELETING = "ERROR Error deleting share group g due to error {} (kafka.GroupCoordinatorService)"
+
+
+@pytest.mark.parametrize(
+    ("text", "count"),
+    [
+        (ERROR + trace(NO_FILE, STORE), 0),
+        (ERROR + trace(NO_FILE), 1),
+        (ERROR + trace("java.lang.NullPointerException", STORE), 1),
+        (DELETING.format("COORDINATOR_LOAD_IN_PROGRESS"), 0),
+        (DELETING.format("INVALID_REQUEST"), 1),
+    ],
+)
+def test_a_loading_coordinator_and_a_deleted_remote_segment_are_expected(tmp_path, text, count):
+    assert len(exceptions(tmp_path, {1: [(20, text)]})) == count
