@@ -46,6 +46,7 @@ class ClientTasks:
     """Follows one topic's readable records and its clients from sample to sample."""
 
     def __init__(self) -> None:
+        self._partitions = 0
         self._newest: dict[int, int] = {}
         self._earlier: deque[dict[int, int]] = deque(maxlen=_BACKLOG_SAMPLES)
         self._unstable: dict[int, int] = {}
@@ -67,6 +68,7 @@ class ClientTasks:
 
     def _follow_log(self, clients: Sequence[ClientSample], ends: Mapping[int, int]) -> None:
         """Find each partition's newest record that every consumer can receive."""
+        self._partitions = len(ends) or self._partitions
         transactors = [client for client in clients if "committed" in client.counts]
         if not transactors and not self._unstable:
             self._newest |= {partition: end - 1 for partition, end in ends.items() if end}
@@ -105,7 +107,8 @@ class ClientTasks:
         # Every assignor gives each member a partition of a single topic, if there are enough.
         has_partition = work.owned is None or len(members) <= len(self._newest)
         # Whichever that is, it has new records if all partitions do.
-        if has_partition and self._newest and not self._newest.items() & self._earlier[0].items():
+        growing = self._newest.items() - self._earlier[0].items()
+        if has_partition and 0 < self._partitions == len(growing):
             yield Task(process=process, kind="poll", done=polled)
         claimed = {partition for each in members for partition in each.work.owned or ()}
         if work.owned == [] and (has_partition or self._newest.keys() - claimed):

@@ -73,6 +73,7 @@ def test_a_liveness_probe_permits_a_hang_and_the_result_shows_it(tmp_path):
     done = execute(*CLI, "run", *words, "--app-liveness", "5s", "--store", tmp_path)
 
     assert ("app-stuck", "probed") in kinds_ruled(verdict_of(done, tmp_path), "permitted")
+    assert "most recent call first" in (tmp_path / "latest/app/hang-1.stacks").read_text()
 
 
 def test_the_mix_fills_a_duration_after_the_cases(tmp_path):

@@ -176,6 +176,12 @@ CLIENTS = (
             source="the brokers' server.log",
         ),
         undecided(
+            "A fault had destroyed or corrupted data. A correct client stops at a corrupt batch, "
+            "and a coordinator may have lost its state. The client's stacks show whether it hung.",
+            "damaged",
+            source="KafkaConsumer.poll, Javadoc",
+        ),
+        undecided(
             "A fault delivered a request late. That can leave a transaction hanging, which blocks "
             "the offsets of its group.",
             "late",
@@ -187,7 +193,7 @@ CLIENTS = (
             "its log show whether it hangs, or a broker keeps rejecting it.",
             source="the client's timeouts; KIP-62, KIP-91, KIP-98",
         ),
-        kinds=(*get_args(TaskKind), "unfinished", "starved", "broker-failed", "late"),
+        kinds=(*get_args(TaskKind), "unfinished", "starved", "broker-failed", "damaged", "late"),
     ),
     rule_set(
         "unexplained-answer",

@@ -257,7 +257,7 @@ class RecordingConsumer:
 
 def count_commit(work: ClientWork, error: KafkaError | None, tps: list[TopicPartition]) -> None:
     """Count a commit that succeeded, or that had no new offset."""
-    is_acked = error is None and not any(tp.error for tp in tps)
+    is_acked = error is None and (not tps or any(tp.error is None for tp in tps))
     if is_acked or (error is not None and error.code() == KafkaError._NO_OFFSET):
         work.commits = (work.commits or 0) + 1
 

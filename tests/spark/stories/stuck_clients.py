@@ -28,6 +28,10 @@ def failed_load(at_s):
     return journals() | {"samples.jsonl": CLOCK, "cluster/broker-1/server.log": log}
 
 
+def wiped(at_s):
+    return journals(Fault("disk_wipe", at_s, at_s + 5, traits={"destroys_data": True}))
+
+
 def held(*hits):
     fault = Fault("request_hold", 90, 95, traits={"cuts_clients": True}, hits=hits)
     return journals(fault)
@@ -63,6 +67,8 @@ STORIES = (
              stuck() | {"machine.jsonl": [stall(100, 140)]}),
             ("followed a failed load", "broker-failed", UNDECIDED, stuck() | failed_load(100)),
             ("preceded a failed load", "poll", FORBIDDEN, stuck() | failed_load(210)),
+            ("followed a loss of data", "damaged", UNDECIDED, stuck() | wiped(100)),
+            ("preceded a loss of data", "poll", FORBIDDEN, stuck() | wiped(210)),
             ("committed no transaction", "transaction", FORBIDDEN,
              stuck(task="transaction") | held()),
             ("committed no transaction after a late request", "late", UNDECIDED,

@@ -48,6 +48,9 @@ def _kind(stuck: StuckClient, run: RunInput, *, follows_failure: bool) -> str:
         return "starved"
     if follows_failure:
         return "broker-failed"
+    earlier = (fault for fault in run.decided_faults if fault.decided_ns <= stuck.time_ns)
+    if any(fault.traits.destroys_data or fault.traits.damages_data for fault in earlier):
+        return "damaged"
     if stuck.task == "transaction" and any(map(delivered_late, run.decided_faults)):
         return "late"
     return stuck.task

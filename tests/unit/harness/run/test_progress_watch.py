@@ -187,6 +187,13 @@ def test_a_member_needs_no_partition_while_others_have_them_all(run):
     assert run.last(LIMIT_S + 5) == [(2, "join", ())]
 
 
+def test_a_member_whose_partition_never_gets_records_has_no_work(run):
+    run.ends, run.growing = {0: 10, 1: 0}, (0,)
+    Client(run, 1, "consumer", "poll 0", "poll 1", owned=None, **MEMBER)
+
+    assert run.last(3 * LIMIT_S) == []
+
+
 @pytest.mark.parametrize("is_hung", [False, True])
 def test_the_end_of_a_run_waits_only_for_a_client_without_progress(run, monkeypatch, is_hung):
     client = Client(run, 1, "consumer", owned=[0, 1])
