@@ -42,13 +42,13 @@ def restarted(folder, command):
     try:
         instances.start(0)
         wait_until(lambda: "ready" in log.read_text(), timeout_s=120, what="the program")
-        saved = instances.restart(stacks="hang-1.stacks")
+        instances.restart(stacks="hang-1.stacks")
         assert (instances.starts(0), instances.unexpected_exits) == (2, [])
     finally:
         runtime.close()
     assert "reacted" not in log.read_text().splitlines()
     assert not list(folder.glob("core*"))
-    return (folder / saved).read_text()
+    return (app / "hang-1.stacks").read_text()
 
 
 def test_a_python_program_prints_its_threads(tmp_path):

@@ -9,9 +9,11 @@ from pathlib import Path
 
 import pytest
 
+from harness.core.client_library import ClientLibrary
 from harness.core.wait import wait_until
 from harness.core.workload import ClientSpec
 from harness.journals.run_dir import RunDir
+from harness.machine.client_packages import ensure_client
 from harness.machine.java_client import _FLAGS
 from harness.processes import stacks
 from harness.run.client_process import ClientProcess, stop_all
@@ -141,3 +143,18 @@ def test_an_adapter_prints_its_threads_only_if_close_does_not_return(tmp_path, a
         Pipe("consumer", {}, command=command, log=log).close(limit_s)
 
     assert ("in serve" in (tmp_path / "log").read_text()) is ("close" not in answered)
+
+
+@needs("node")
+@pytest.mark.nightly
+def test_the_node_adapter_prints_its_event_loop_and_continues(tmp_path):
+    command = ensure_client(ClientLibrary.parse("kafkajs:2.2.4"), say=print).command
+    with (log := tmp_path / "log").open("wb") as stream:
+        pipe = Pipe("none", {}, command=command, log=stream)
+
+    printed = stacks.printed_on(signal.SIGQUIT, pipe._process.pid, log)
+
+    assert "Node.js event loop" in printed
+    assert "PATH" not in printed
+    assert pipe.end_input(60)
+    pipe.kill()

@@ -15,6 +15,7 @@ _ENDS = (
     "unbegun", "fatal", "crashed", "killed", "ended", "late", "late-end", "client-side", "deposed",
     "timed-out-commit", "injected",
 )  # fmt: skip
+_NOT_PROVEN_STUCK = ("unfinished", "starved", "broker-failed", "injected", "damaged", "late")
 
 CLIENTS = (
     rule_set(
@@ -176,6 +177,12 @@ CLIENTS = (
             source="the brokers' server.log",
         ),
         undecided(
+            "A fault had returned an error that is not retriable, after which a client may stop. "
+            "Its log shows whether it reported that.",
+            "injected",
+            source="Kafka protocol, error codes",
+        ),
+        undecided(
             "A fault had destroyed or corrupted data. A correct client stops at a corrupt batch, "
             "and a coordinator may have lost its state. The client's stacks show whether it hung.",
             "damaged",
@@ -193,7 +200,7 @@ CLIENTS = (
             "its log show whether it hangs, or a broker keeps rejecting it.",
             source="the client's timeouts; KIP-62, KIP-91, KIP-98",
         ),
-        kinds=(*get_args(TaskKind), "unfinished", "starved", "broker-failed", "damaged", "late"),
+        kinds=(*get_args(TaskKind), *_NOT_PROVEN_STUCK),
     ),
     rule_set(
         "unexplained-answer",

@@ -56,7 +56,7 @@ class CommandRuntime:
     def signal(self, number: int, signal: Signal) -> None:
         self._running[number].signal(signals.Signals[signal])
 
-    def save_stacks(self, numbers: Sequence[int], name: str) -> str | None:
+    def save_stacks(self, numbers: Sequence[int], name: str) -> None:
         def each(step: Callable[..., str]) -> list[str]:
             def of(number: int) -> str:
                 command, log = self._running[number], log_file(self._folder, number)
@@ -70,8 +70,6 @@ class CommandRuntime:
             parts = zip(numbers, each(freeze), each(stacks_of_frozen), strict=True)
             text = "".join(f"Instance {number}\n{jvms}{others}" for number, jvms, others in parts)
             (self._folder / name).write_text(text, encoding="utf-8")
-            return f"{self._folder.name}/{name}"
-        return None
 
     def wipe(self, number: int) -> int:
         state = self._state_folder(number)

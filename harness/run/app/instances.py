@@ -32,8 +32,8 @@ class Runtime(Protocol):
 
     def signal(self, number: int, signal: Signal) -> None: ...
 
-    def save_stacks(self, numbers: Sequence[int], name: str) -> str | None:
-        """Save the stacks of instances that are killed next; return the path in the run folder."""
+    def save_stacks(self, numbers: Sequence[int], name: str) -> None:
+        """Save the stacks of instances that are killed next, in a file beside their logs."""
 
     def wipe(self, number: int) -> int: ...
 
@@ -119,21 +119,21 @@ class InstanceSet:
             elif signal == "SIGCONT":
                 self._record(InstanceChange(event="resumed", time_ns=now_ns, instance=number))
 
-    def restart(self, *, stacks: str = "") -> str | None:
+    def restart(self, *, stacks: str = "") -> None:
         """Kill the running instances, and start them again.
 
-        Their stacks are first saved under the name `stacks`, if any. Returns that file.
+        Their stacks are first saved under the name `stacks`, if any.
         """
         numbers = self.running()
         for number in numbers:
             self.hold_down(number)
-        saved = self._runtime.save_stacks(numbers, stacks) if stacks and numbers else None
+        if stacks and numbers:
+            self._runtime.save_stacks(numbers, stacks)
         for number in numbers:
             self.signal(number, "SIGKILL")
         self._await_exits(numbers)
         for number in numbers:
             self.start(number)
-        return saved
 
     def wipe(self, number: int) -> int:
         return self._runtime.wipe(number)

@@ -72,8 +72,7 @@ class Recovery:
         hang = AppHang(time_ns=now_ns, still_s=round(still_s, 1), partitions=names)
         self.say(f"The program has done {hang}, and is restarted.")
         self.record(hang)
-        if stacks := self.instances.restart(stacks=stacks_name(self.hangs)):
-            self.say(f"Its stacks are in {stacks}.")
+        self.instances.restart(stacks=stacks_name(self.hangs))
 
     def _is_hung(self, is_recovered: Callable[[], bool], still_s: float, end_s: float) -> bool:
         """Wait for the condition. Return True if instead the program stays up and is still."""

@@ -57,10 +57,9 @@ class ServiceRuntime:
         # The engine refuses a container that has just exited, which the fault's evidence shows.
         self._containers[number].signal(signal)
 
-    def save_stacks(self, numbers: Sequence[int], name: str) -> str | None:
+    def save_stacks(self, numbers: Sequence[int], name: str) -> None:
         """Save none: the engine can only signal a container's first process, which may react."""
         del numbers, name
-        return None
 
     def wipe(self, number: int) -> int:
         volume = f"{self._project.name}_{state_volume(self._names[number])}"

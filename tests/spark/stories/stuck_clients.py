@@ -32,6 +32,15 @@ def wiped(at_s):
     return journals(Fault("disk_wipe", at_s, at_s + 5, traits={"destroys_data": True}))
 
 
+def returned(at_s, kind):
+    hit = {
+        "node": 1, "at_ns": ns(at_s), "what": "error", "effect": "sweep", "api": "Fetch",
+        "client_id": "consumer-1", "hit_ns": ns(at_s), "delivered_ns": ns(at_s), "kind": kind,
+        "error": "TOPIC_AUTHORIZATION_FAILED", "is_performed": False,
+    }  # fmt: skip
+    return journals(Fault("error_sweep", 90, 150, traits={"hits_requests": True}, hits=(hit,)))
+
+
 def held(*hits):
     fault = Fault("request_hold", 90, 95, traits={"cuts_clients": True}, hits=hits)
     return journals(fault)
@@ -69,6 +78,9 @@ STORIES = (
             ("preceded a failed load", "poll", FORBIDDEN, stuck() | failed_load(210)),
             ("followed a loss of data", "damaged", UNDECIDED, stuck() | wiped(100)),
             ("preceded a loss of data", "poll", FORBIDDEN, stuck() | wiped(210)),
+            ("had got a fatal error", "injected", UNDECIDED, stuck() | returned(149, "fatal")),
+            ("had got a retriable error", "poll", FORBIDDEN, stuck() | returned(149, "retriable")),
+            ("had survived a fatal error", "poll", FORBIDDEN, stuck() | returned(100, "fatal")),
             ("committed no transaction", "transaction", FORBIDDEN,
              stuck(task="transaction") | held()),
             ("committed no transaction after a late request", "late", UNDECIDED,

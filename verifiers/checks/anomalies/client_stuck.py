@@ -24,6 +24,7 @@ def client_stuck(stuck_clients: DataFrame) -> DataFrame:
     - unfinished: the run ended before `limit_s`.
     - starved: one of its threads waited for a CPU most of the time.
     - broker-failed: a broker had logged a dead thread, a failed load or an offline directory.
+    - injected: it stopped after the request proxy had returned an error that is not retriable.
     - damaged: a fault had destroyed or corrupted data on a disk.
     - late: a fault had delivered a request late, which can leave a transaction hanging.
 

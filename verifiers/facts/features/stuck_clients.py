@@ -3,6 +3,7 @@
 from harness.journals.clients import StuckClient
 from verifiers.facts.features.feature import FeatureFrames, FeatureInputs, feature
 from verifiers.facts.timeline.late_requests import delivered_late
+from verifiers.facts.timeline.returned_errors import errors_of
 from verifiers.run_folder.folder import RunInput
 from verifiers.run_folder.shared_job import JobRun, number_of
 from verifiers.spark.arrow import frame_of
@@ -48,6 +49,11 @@ def _kind(stuck: StuckClient, run: RunInput, *, follows_failure: bool) -> str:
         return "starved"
     if follows_failure:
         return "broker-failed"
+    if any(
+        error["stop_ns"] and error["from_ns"] <= stuck.time_ns and stuck.since_ns <= error["to_ns"]
+        for error in errors_of(run.decided_faults, stuck.process)
+    ):
+        return "injected"
     earlier = (fault for fault in run.decided_faults if fault.decided_ns <= stuck.time_ns)
     if any(fault.traits.destroys_data or fault.traits.damages_data for fault in earlier):
         return "damaged"
