@@ -155,7 +155,7 @@ def recovered(monkeypatch, is_working, *, exits_every_s=math.inf, can_judge=True
 
     run = Simulation(monkeypatch, settings.pop("program", program), **settings)
     instances = SimpleNamespace(
-        unexpected_exits=[], exited_s=0, restart=lambda: restarts.append(run.now_s - fault_s),
+        unexpected_exits=[], exited_s=0, restart=lambda **_: restarts.append(run.now_s - fault_s),
         since_start_s=lambda: (run.now_s + 600) % exits_every_s,
     )  # fmt: skip
     app = SimpleNamespace(

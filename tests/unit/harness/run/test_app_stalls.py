@@ -55,7 +55,7 @@ class Session(AppSession):
         self.spec, self.ledger, self.startup_s = run.spec, run.ledger, 1
         self.is_stalled, self._has_been_idle, self._has_baseline = False, False, True
         self.instances = SimpleNamespace(
-            unexpected_exits=[], exited_s=0, signalled_ns=0, restart=lambda: None,
+            unexpected_exits=[], exited_s=0, signalled_ns=0, restart=lambda **_: None,
             since_start_s=lambda: 600,
         )  # fmt: skip
         self.recovery = Recovery(
