@@ -33,7 +33,8 @@ _MAX_PER_S = 20
 _SHARES = (0.2, 0.5, 1.0)
 """Each burst draws the share of the partitions that one round moves, for each of the two kinds."""
 _RESET_EVERY_MS = (150, 600)
-_HIT_SHARES = (0.05, 0.3)
+_HIT_EVERY = (3, 15)
+"""Unlike a share, this always hits the first request, however few there are."""
 _DELAYS_MS = (100, 800)
 _REQUEST_FAULT_S, _ISOLATION_S = 1.5, 0.5
 """An isolation lasts half a second longer, for its probes. That is below every session timeout."""
@@ -52,7 +53,7 @@ class Burst(Operation):
     round moves random partitions of the run's topic and of the coordinators' topics with a
     preferred election. Meanwhile other faults take turns. `connection_reset` repeats several times
     a second, `handshake_failure` closes new connections, and `response_drop` and `response_delay`
-    hit a share of the requests of every API. A `partition` of about a second isolates a broker
+    hit some requests of every API. A `partition` of about a second isolates a broker
     while its partitions are moved, which leaves a deposed leader behind.
 
     The target is ignored. A mix plans 10 s for it, after a pause of at least 4 s. Unless another
@@ -159,14 +160,14 @@ class _Burst:
 
     def _shuffled_turns(self, random: Random) -> list[Fault | None]:
         """Return the next request faults, and None for an isolation."""
-        share, seed = round(random.uniform(*_HIT_SHARES), 2), random.randrange(2**31)
+        every = random.randint(*_HIT_EVERY)
         resets = (ConnectionReset(every_ms=random.randint(*_RESET_EVERY_MS)) for _ in range(2))
         turns: list[Fault | None] = [None, HandshakeFailure(), *resets]
-        drop = ResponseDrop(share=share, seed=seed)
+        drop = ResponseDrop(every=every)
         if unmet_requirement(drop, self._run.cluster.spec):
             turns.append(HandshakeFailure(how="silence"))
         else:
-            turns += [drop, ResponseDelay(share=share, seed=seed, ms=random.randint(*_DELAYS_MS))]
+            turns += [drop, ResponseDelay(every=every, ms=random.randint(*_DELAYS_MS))]
         random.shuffle(turns)
         return turns
 

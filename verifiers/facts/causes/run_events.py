@@ -308,6 +308,10 @@ class RunEvents:
         for operation in self.run.operations:
             until_ns = max(operation.end_ns, operation.decided_ns + _SHORTEST_OPERATION_NS)
             spans[operation.id] = operation.decided_ns, until_ns
+        for fault in self.faults:
+            if fault.parent in spans and fault.end_ns - fault.decided_ns < _SHORTEST_OPERATION_NS:
+                # Such as the isolation of a burst, during which every producer may be waiting.
+                spans[fault.id] = spans[fault.parent]
         return SendsWanted(moments=moments, faults=spans)
 
     def committed_by(self, send: Mapping[str, Any]) -> int | None:
