@@ -15,6 +15,7 @@ from faults.app_write_error import AppWriteError
 from faults.broker_kill import BrokerKill
 from faults.broker_stop import BrokerStop
 from faults.cases.outages import OUTAGE_S, usual_outage_s
+from faults.operations.burst import Burst
 from faults.partition import Partition
 from faults.scheduling.targets import CoordinatorOf, TransactionCoordinatorOf
 from harness.core.app import FEED, Application, AppSpec
@@ -364,6 +365,19 @@ _IN_ORDER = (
                 cause="The program or its library did not follow a leader or coordinator to "
                 "another broker.",
                 fix="Upgrade the library. Until then, exit when a call does not return in time.",
+            ),
+        ),
+    ),
+    Case(
+        name="burst", what="leaders and coordinators moved, and connections failed, for 10 s",
+        fault=Burst(), hold_s=10, family="burst", candidates=lambda _, cluster: cluster.brokers,
+        advice=(
+            _WEAK_ACKS, *NO_IDEMPOTENCE, NOT_ATOMIC, _HANGING_CALL,
+            Advice(
+                anomaly="app-stuck", source="docs/reference/faults.md",
+                cause="The program or its library did not survive failovers in quick succession.",
+                fix="Upgrade the library, and look at the saved stacks. Until then, exit when no "
+                "record has been processed for some time.",
             ),
         ),
     ),

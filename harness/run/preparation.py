@@ -17,7 +17,9 @@ def prepare_faults(scenario: Scenario, context: RunContext) -> None:
 
     The agent undoes the changes when the cluster is released, or when their lease expires.
     """
-    faults = [step.fault for step in plan(scenario, context.seed)]
+    # The run of a program has its own routes, and a case may never be tried.
+    steps = plan(scenario, context.seed)
+    faults = [step.fault for step in steps if not (step.case and FAULTS.is_built_in(step.fault))]
     # Steps start late when the cluster recovers slowly.
     limit_s = 2 * scenario.duration_s + _OVERRUN_S
     lease = Lease(fault_id="prepare", hold_s=scenario.duration_s, limit_s=limit_s)

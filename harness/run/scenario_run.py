@@ -391,7 +391,7 @@ def _guarded(
 
 
 def _has_only_operations(steps: Sequence[Step]) -> bool:
-    return all(step.lane != "faults" for step in steps)
+    return all(step.lane == "operations" for step in steps if not step.case)
 
 
 def _library_name(client: ClientLibrary | None) -> str | None:

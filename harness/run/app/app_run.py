@@ -59,5 +59,6 @@ class AppRun(ScenarioRun):
                 app.finish_start(is_hit=any(fault_traits(step.fault).hits_app for step in steps))
         if not app.control_failure:
             app.ledger.forget_arrived()
-            app.has_other_lanes = any(step.lane != "faults" for step in steps)
+            lanes = {step.lane for step in steps if not step.case}
+            app.has_other_lanes = lanes not in ({"faults"}, {"operations"})
             self._inject_faults(context, app=app, await_load=app.await_processing, from_s=used_s)

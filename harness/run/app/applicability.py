@@ -3,7 +3,7 @@
 from harness.core.app import FEED, AppSpec
 from harness.core.app_case import Case
 from harness.core.app_traffic import AppProfile
-from harness.core.fault import fault_traits
+from harness.core.fault import fault_traits, unmet_requirement
 from harness.core.kafka_apis import API_NAMES
 from harness.core.scenario import Scenario
 from harness.journals.app import CaseOutcome
@@ -37,6 +37,8 @@ def why_untried(
     if case.api and case.api not in profile.apis:
         return "not applicable", f"the program sends no {case.api} request for its inputs"
     reason = _why_no_failover(scenario) if fault_traits(case.fault).takes_roles else ""
+    if not reason and fault_traits(case.fault).is_operation:
+        reason = (unmet_requirement(case.fault, scenario.cluster) or "").rstrip(".")
     return ("not tried", reason) if reason else None
 
 

@@ -28,6 +28,7 @@ from harness.run.app.session import AppSession
 from harness.run.app.suspicion import Suspicion
 from harness.run.context import RunContext
 from harness.run.injector import Active, Header, Injector
+from harness.run.operation_hosting import OperationHosting
 from harness.run.step_limits import WIND_DOWN_S
 from harness.run.watcher import Watcher
 
@@ -84,6 +85,7 @@ def run_checklist(
             app=app,
             stop=app.stop,
         )
+        injector.host_of = OperationHosting(injector=injector, seed=context.seed)
         scope.callback(injector.heal_all)
 
         def start(watcher: Watcher) -> None:

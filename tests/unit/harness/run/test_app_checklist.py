@@ -480,6 +480,13 @@ def test_an_unconfirmed_attempt_is_excused_only_if_it_missed_a_reached_case(
     assert [each.id for each in faults] == counted
 
 
+@pytest.mark.parametrize(("kafka", "outcome"), [("2.4.1", "reached"), ("2.3.1", "not tried")])
+def test_a_burst_is_tried_only_where_kafka_can_move_leaders(kafka, outcome):
+    (line,), _ = run_cases(app_cases="burst", kafka=kafka)
+
+    assert line.outcome == outcome
+
+
 def test_a_rolling_restart_stops_each_broker_in_turn():
     injectors = []
 
