@@ -18,7 +18,8 @@ class ConnectionReset(ProxyFault):
 
     Evidence: the proxy journals each reset connection, and a sender reconnects.
 
-    Limits: with TLS the proxy cannot read client ids, so it identifies senders by their address.
+    Limits: with TLS the proxy cannot read client ids, so it identifies senders by their address. A
+    client outside Docker may see a FIN, if the engine forwards the published port itself.
 
     Attributes:
         listener: `client`, `replication` or `controller`.

@@ -88,13 +88,21 @@ def start(clients: Sequence[tuple[str, Path]], runtime: ClientRuntime) -> list[S
         return [Started(thread, is_shared=True) for thread in _Host(clients, runtime, log).threads]
 
 
+class _Process(subprocess.Popen[bytes]):
+    def kill(self) -> None:
+        """Kill its adapters too, because one that spins never sees the end of its input."""
+        if self.poll() is None:
+            with suppress(ProcessLookupError, PermissionError):
+                os.killpg(self.pid, signal.SIGKILL)
+
+
 def _popen(
     command: Sequence[str], runtime: ClientRuntime, log: MaskedLog, stdio: int, *passed: int
-) -> "subprocess.Popen[bytes]":
+) -> "_Process":
     adapter = ["workloads.clients.foreign_client"] if runtime.command else []
     # A crash in a client library otherwise leaves nothing in the log.
     python = [sys.executable, "-X", "faulthandler"]
-    return subprocess.Popen(  # noqa: S603 (our own interpreter and module)
+    return _Process(
         [*python, "-m", *adapter, *command], cwd=_ROOT, env=_environment(runtime), stdin=stdio,
         stdout=stdio, stderr=log.stream, pass_fds=passed,
         # A new session, so that Ctrl-C on the terminal reaches only the harness.

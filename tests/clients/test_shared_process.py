@@ -3,6 +3,8 @@
 import os
 import shutil
 import signal
+import sys
+from pathlib import Path
 
 import pytest
 
@@ -45,10 +47,9 @@ def start(tmp_path):
 
 def is_alive(pid):
     try:
-        os.kill(pid, 0)
-    except ProcessLookupError:
+        return "State:\tZ" not in Path(f"/proc/{pid}/status").read_text()
+    except OSError:
         return False
-    return True
 
 
 def await_counts(clients, name):
@@ -113,3 +114,24 @@ def test_only_clients_of_one_role_that_the_run_never_kills_share_a_process():
     processes = [[spec.process for spec in own] for own in by_process(specs, 2)]
 
     assert processes == [[0, 1], [2], [100], [200], [201]]
+
+
+IGNORES_THE_END = """
+import json, os, sys, time
+for request in map(json.loads, sys.stdin):
+    if request.get("kind") == "consumer":
+        print(os.getpid(), file=sys.stderr, flush=True)
+    print(json.dumps({"id": request["id"], "records": []}), flush=True)
+time.sleep(600)
+"""
+
+
+@pytest.mark.parametrize("is_killed", [False, True])
+def test_an_adapter_that_ignores_the_end_of_its_input_ends_with_its_client(start, is_killed):
+    runtime = ClientRuntime(command=(sys.executable, "-c", IGNORES_THE_END))
+    (client,) = start(SPECS.clients(Contract())[-1:], runtime)
+    pid = int(wait_until(client.log_file.read_text, timeout_s=60, what="the adapter").split()[0])
+
+    client.kill() if is_killed else stop_all([client], timeout_s=30)
+
+    wait_until(lambda: not is_alive(pid), timeout_s=30, what="the adapter to end")

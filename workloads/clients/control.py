@@ -31,6 +31,8 @@ S = TypeVar("S", bound=ClientSettings)
 Channel = tuple[int, int]
 """The descriptors of a client's commands and of its replies."""
 _STDIO = (0, 1)
+BEFORE_EXIT: list[Callable[[], None]] = []
+"""The only cleanup of a client's process. It must not block."""
 
 
 class Control:
@@ -114,7 +116,13 @@ def main(run: Callable[[S, Control], None], kind: type[S], *, niceness: int = 0)
     history is already on disk.
     """
     prepare_process(niceness)
-    os._exit(serve(run, kind, Path(sys.argv[1]), _STDIO))
+    exit_now(serve(run, kind, Path(sys.argv[1]), _STDIO))
+
+
+def exit_now(code: int) -> NoReturn:
+    for action in BEFORE_EXIT:
+        action()
+    os._exit(code)
 
 
 def prepare_process(niceness: int) -> None:

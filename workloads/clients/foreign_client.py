@@ -18,6 +18,7 @@ import confluent_kafka
 from confluent_kafka import KafkaError, KafkaException, TopicPartition
 
 from harness.core.errors import EnvironmentBroken
+from workloads.clients.control import BEFORE_EXIT
 from workloads.clients.foreign_pipe import (
     AUTOMATIC,
     RESPONSE_S,
@@ -26,6 +27,7 @@ from workloads.clients.foreign_pipe import (
     differing_settings,
     error_of,
     identify,
+    kill_all,
     to_bytes,
     to_text,
 )
@@ -430,6 +432,7 @@ def _to_message(record: Sequence[Any]) -> Message:
 def main() -> None:
     """Run a client module with the replacement classes."""
     module, settings = sys.argv[1:3]
+    BEFORE_EXIT.append(kill_all)
     if module == _HOST:
         _SHARED.append(Pipe("none", {}))
     hello = _SHARED[0].hello if _SHARED else identify()

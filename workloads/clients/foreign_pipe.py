@@ -12,6 +12,7 @@ import time
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from typing import IO, Any
+from weakref import WeakSet
 
 from confluent_kafka import KafkaError, KafkaException
 
@@ -203,6 +204,7 @@ class Pipe:
                 stdout=subprocess.PIPE,
                 stderr=log,
             )
+        _PIPES.add(self)
         # One thread may block in a call while another polls for delivery reports.
         self._lock = threading.RLock()
         self._out: list[bytes] = []
@@ -348,6 +350,16 @@ class Pipe:
         )
         for waiting in list(self._responses.values()):
             waiting.put({"error": {"name": "_FATAL", "message": str(code), "fatal": True}})
+
+
+_PIPES: "WeakSet[Pipe]" = WeakSet()
+
+
+def kill_all() -> None:
+    """Kill every client's process, because one that spins never sees the end of its input."""
+    for pipe in list(_PIPES):
+        if isinstance(pipe._process, subprocess.Popen):
+            pipe._process.kill()
 
 
 class _Attached:

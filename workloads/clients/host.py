@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import Any, NoReturn, get_type_hints
 
 from workloads.clients.client_config import PRODUCER_NICENESS
-from workloads.clients.control import Control, prepare_process, serve
+from workloads.clients.control import Control, exit_now, prepare_process, serve
 
 
 def main() -> NoReturn:
@@ -33,7 +33,7 @@ def main() -> NoReturn:
         thread.start()
     for thread in threads:
         thread.join()
-    os._exit(0)
+    exit_now(0)
 
 
 def _run(run: Callable[[Any, Control], None], client: Mapping[str, Any]) -> None:
