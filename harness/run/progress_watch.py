@@ -116,6 +116,8 @@ class ProgressWatch:
 
     def start(self, injector: Injector) -> None:
         self.faults = injector.disturbed_ns
+        # An empty file shows that the clients were watched.
+        STUCK_CLIENTS.append(self._context.run_dir.path, [])
         self.watcher.start()
 
     def poll(self) -> None:

@@ -62,6 +62,7 @@ def write_everything(path: Path) -> Path:
     }  # fmt: skip
     # The fault is felt: its victim leaves an ISR.
     Folder(ops, meta=meta, ends=ends, faults=witnessed(20, victims=(3,))).write(path)
+    (path / "stuck-clients.jsonl").touch()
     _write_disks(path)
     ended = state(status=COMPLETE_COMMIT, producer=_PRODUCER_ID)
     write_coordinators(path, coordinators_batch(0, [(key("txn"), ended)]))

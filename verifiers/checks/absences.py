@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from harness.core.version import numbers
-from harness.journals.clients import acks_all_processes
+from harness.journals.clients import STUCK_CLIENTS, acks_all_processes
 from harness.journals.run_dir import RunDir
 from harness.journals.samples import IsrCountSample
 from harness.journals.threads import THREADS
@@ -60,6 +60,11 @@ def missing(why: str) -> Absence:
 def unless_first_layout(facts: RunFacts, absence: Absence) -> Absence:
     """Excuse missing evidence that the first layout of run folders never had."""
     return Absence(NOT_CHECKED, exists=False) if is_first_layout(facts.run.info) else absence
+
+
+def of_progress_watch(facts: RunFacts) -> Absence | None:
+    is_watched = (facts.run.path / STUCK_CLIENTS.name).is_file()
+    return None if is_watched else Absence("the run did not watch the progress of its clients")
 
 
 def of_processed_records(facts: RunFacts) -> Absence | None:

@@ -13,6 +13,7 @@ from verifiers.facts.causes.time_limits import overdue
     severity=Severity.PASSED_OVER,
     one="client made no progress on a healthy cluster",
     many="clients made no progress on a healthy cluster",
+    skip_if_empty=("stuck_clients",),
 )
 def client_stuck(stuck_clients: DataFrame) -> DataFrame:
     """Find the clients that had work and did none of it for as long as their timeouts allow.

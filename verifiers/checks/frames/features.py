@@ -13,7 +13,6 @@ from verifiers.facts.features import (
     operations,
     ownership,
     share_groups,
-    stuck_clients,
     tables,
 )
 from verifiers.facts.features.app import APPLICATION
@@ -175,13 +174,6 @@ declare(
     "One row per acknowledged change of an operation. `stuck` and `lost` are the kinds of its "
     "anomalies, or null.",
     operations.CHANGES_SCHEMA, feature=operations.OPERATIONS,
-)
-
-declare(
-    "stuck_clients",
-    "One row per client that made no progress on a healthy cluster. `kind` is that of "
-    "`client-stuck`.",
-    stuck_clients.STUCK_SCHEMA, feature=stuck_clients.STUCK,
 )
 
 declare(

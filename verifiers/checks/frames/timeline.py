@@ -180,6 +180,12 @@ _declare(
     without_rows=Absence("the run has no consumer group with changing membership"),
 )
 _declare(
+    "stuck_clients",
+    "One row per client that made no progress on a healthy cluster. `kind` is that of "
+    "`client-stuck`.",
+    why_empty=absences.of_progress_watch,
+)
+_declare(
     "probes_behind",
     "One row per acknowledged commit of `age_coordinators`, at `offset`, for which a later read "
     "returned the lower offset `fetched`, or none.",

@@ -34,6 +34,7 @@ from verifiers.facts.timeline.processes import read_processes
 from verifiers.facts.timeline.recovery import recoveries, recovery_in
 from verifiers.facts.timeline.rejected_batches import read_refusals
 from verifiers.facts.timeline.returned_errors import errors_of
+from verifiers.facts.timeline.stuck_clients import stuck_clients
 from verifiers.facts.timeline.transactions import read_transactions
 from verifiers.facts.timeline.truncation_loops import looping_replicas
 from verifiers.facts.timeline.voter_logs import read_voter_logs
@@ -106,6 +107,10 @@ SCHEMAS = {
         topic=TEXT, partition=INT, time_ns=LONG, fetched=LONG, asked_ns=LONG, group=TEXT,
         offset=LONG, committed_ns=LONG,
     ),
+    "stuck_clients": struct(
+        topic=TEXT, partition=INT, process=INT, kind=TEXT, task=TEXT, partitions=TEXT, time_ns=LONG,
+        since_ns=LONG, waited_s=DOUBLE, limit_s=DOUBLE, stacks=TEXT,
+    ),
     "group_ends": struct(
         topic=TEXT, partition=INT, group=TEXT, committed=LONG, end=LONG, time_ns=LONG,
         still_s=DOUBLE, bound_s=DOUBLE, why=TEXT, members=TEXT, strangers=TEXT, state=TEXT,
@@ -146,8 +151,10 @@ def read_rows(run: RunInput, replicas: Sequence[Replica]) -> TimelineRows:
     timeline = read_timeline(run.path)
     write_states(timeline, run.info.topic_names, run.path)
     logs = read_node_logs(run, timeline.clock)
+    failures = broker_failures(logs, run.origin_ns)
     rows = _rows(timeline, run, epoch_starts(replicas), logs) | {
-        "broker_failures": broker_failures(logs, run.origin_ns),
+        "broker_failures": failures,
+        "stuck_clients": stuck_clients(run, failures),
         "deadlocks": read_deadlocks(run),
         "probes_behind": list(probes_behind(PROBED_COMMITS.read(run.path))),
         "leaderless_quorums": leaderless_quorums(run, logs, timeline),

@@ -64,7 +64,7 @@ def client_stuck(copy: RunCopy) -> InjectedChange:
     copy.add_lines(STUCK_CLIENTS, [stuck])
     return injected(
         f"client {process} made no progress",
-        AnomalyRow(anomaly="client-stuck", topic=topic, process=process, detail={"task": "send"}),
+        AnomalyRow(anomaly="client-stuck", topic=topic, process=process, kind="send"),
     )
 
 
