@@ -370,7 +370,7 @@ _IN_ORDER = (
     ),
     Case(
         name="burst", what="leaders and coordinators moved, and connections failed, for 10 s",
-        fault=Burst(), hold_s=10, family="burst", candidates=lambda _, cluster: cluster.brokers,
+        fault=Burst(), hold_s=10, family="burst", candidates=lambda _, cluster: [*cluster.brokers],
         advice=(
             _WEAK_ACKS, *NO_IDEMPOTENCE, NOT_ATOMIC, _HANGING_CALL,
             Advice(

@@ -164,7 +164,7 @@ _ALL = (
     Bug(
         id="kafka12890",
         meaning="a group stays in CompletingRebalance",
-        anomalies=("group-stuck",),
+        anomalies=("group-stuck", "client-stuck"),
         affected=Version(kafka="2.8.0"),
         fixed=Version(kafka="2.8.1"),
         workload="consumer_group",

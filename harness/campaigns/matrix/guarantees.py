@@ -101,7 +101,10 @@ _GUARANTEES = (
     Guarantee(
         name="groups",
         title="a group processes every record",
-        anomalies=("consume-skip", "poll-skip", "int-poll-skip", "lost-commit", "group-stuck"),
+        anomalies=(
+            "consume-skip", "poll-skip", "int-poll-skip", "lost-commit", "group-stuck",
+            "client-stuck",
+        ),
         flags={
             **_SMALL,
             "workload": "consumer_group",

@@ -24,8 +24,9 @@ NAMES = """
     CpuLimit CrashAt Deck DiskError DiskFull DiskSlow DiskStall DiskWipe Disks Divided EachRole
     EndpointError EnvironmentBroken ErrorSweep Event Evidence EvidenceLabel Expectation Fault
     FaultHit
-    FaultTraits FetchStall FollowerOf GarbageCollections GcPause GroupRebalances HealFailed Healed
-    HistoryUnreadable HistoryVerdict Hit HandshakeFailure
+    FaultTraits FetchStall FollowerOf GarbageCollections GcPause GroupRebalances HandshakeFailure
+    HealFailed Healed
+    HistoryUnreadable HistoryVerdict Hit
     HostVanish InterruptedRestart IoErrorAt IsrButOneFollower
     IsrDownTo IsrGrew IsrShrank KafkaChaosError LATE_PRODUCE LATE_REQUEST Lab LastHit LastInSync
     LastRestarted Late Latency LeaderAndFollower LeaderElected LeaderElection LeaderOf Link Links
