@@ -87,6 +87,11 @@ class Bug:
         ]
 
 
+def counted(anomalies: tuple[str, ...]) -> tuple[str, ...]:
+    """A group that stalls under load is reported as `client-stuck`, so that counts too."""
+    return (*anomalies, "client-stuck") if "group-stuck" in anomalies else anomalies
+
+
 _CLEAN = ("--unclean-election", "off")
 """No contract forbids what an unclean election loses or lets a group skip."""
 
@@ -164,7 +169,7 @@ _ALL = (
     Bug(
         id="kafka12890",
         meaning="a group stays in CompletingRebalance",
-        anomalies=("group-stuck", "client-stuck"),
+        anomalies=("group-stuck",),
         affected=Version(kafka="2.8.0"),
         fixed=Version(kafka="2.8.1"),
         workload="consumer_group",

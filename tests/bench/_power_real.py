@@ -18,6 +18,7 @@ from harness.core.upgrade_paths import previous_release
 from harness.journals.run_dir import Journal, read_lines
 from harness.machine.derived_images import ensure_cluster_image
 from harness.machine.jacoco import Method
+from tests.bench._bugs import counted
 from tests.bench._goals import Goal
 from tests.bench._power_trial import commit, document_of, remove_runs
 from tests.bench._real_bugs import REAL_BUGS, RealBug
@@ -217,7 +218,7 @@ def sighting(
     """`forbidden` has the forbidden anomalies by the name of a run."""
     signed = [run for run in runs if _matches(bug.sign, _texts(run, _TEXTS))]
     for run in signed:
-        if set(forbidden.get(run.name, ())).intersection(bug.anomalies):
+        if set(forbidden.get(run.name, ())).intersection(counted(bug.anomalies)):
             minutes = ((run / "verdict.json").stat().st_mtime - since_s) / 60
             return Sighting(outcome="found", run=run.name, minutes=round(minutes, 1))
     if signed and not bug.is_sign_ordinary:

@@ -37,7 +37,7 @@ from harness.journals.run_dir import canonical_json, write_atomically
 from harness.machine.client_packages import ensure_client
 from harness.machine.derived_images import ensure_cluster_image
 from harness.machine.images import ensure_agent_image, ensure_broker_image
-from tests.bench._bugs import Bug, Side
+from tests.bench._bugs import Bug, Side, counted
 from tests.bench._power_figures import (
     Trial,
     is_same,
@@ -78,9 +78,11 @@ class Wanted:
     def command(self, store: Path) -> list[str]:
         # The stored settings name a patch without its folder, which differs between machines.
         patch = self.bug.version(self.side).patch
+        actual = {",".join(self.bug.anomalies): ",".join(counted(self.bug.anomalies))}
+        actual |= {patch: str(_patch_path(patch))} if patch else {}
         return [
             *(sys.executable, "-m", "kafka_chaos", "search"),
-            *(str(_patch_path(word)) if word == patch else word for word in self.settings),
+            *(actual.get(word, word) for word in self.settings),
             *("--budget", f"{math.ceil(self.budget_s)}s"),
             *("--seed", str(self.seed), "--json", "--store", str(store)),
         ]
@@ -295,8 +297,8 @@ def trial_of(
         return float(document["elapsed_s"]) if run_s is None else run_s
 
     def of_bug(entry: Mapping[str, Any]) -> dict[str, int]:
-        counted = entry["new" if wanted.bug.is_seeded else "shown"]
-        shown = {words.partition("(")[0] for words in wanted.bug.anomalies if words in counted}
+        found = entry["new" if wanted.bug.is_seeded else "shown"]
+        shown = {text.partition("(")[0] for text in counted(wanted.bug.anomalies) if text in found}
         return {name: n for name, n in entry["forbidden"].items() if name in shown}
 
     found = [entry for entry in document["found"] if of_bug(entry)]

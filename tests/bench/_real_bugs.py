@@ -133,8 +133,7 @@ _ALL = (
         meaning="a coordinator fails requests or its loading when the clock steps back",
         is_race=True,
         methods=("HdrHistogram.record",), needs=r"clock_jump",
-        anomalies=("coordinator-load-failed", "group-stuck", "client-stuck"),
-        is_sign_ordinary=False,
+        anomalies=("coordinator-load-failed", "group-stuck"), is_sign_ordinary=False,
         sign=r"Histogram recorded value cannot be negative",
     ),
     RealBug(
@@ -142,8 +141,7 @@ _ALL = (
         meaning="a KIP-848 group cannot be loaded from a log that is being compacted",
         methods=("ConsumerGroup.removePartitionEpochs",),
         needs=r"Beginning cleaning of log __consumer_offsets",
-        anomalies=("coordinator-load-failed", "group-stuck", "client-stuck"),
-        is_sign_ordinary=False,
+        anomalies=("coordinator-load-failed", "group-stuck"), is_sign_ordinary=False,
         sign=r"IllegalStateException: Cannot (remove|set) the epoch",
     ),
     RealBug(
@@ -151,8 +149,7 @@ _ALL = (
         meaning="a write that exceeds a batch is rolled back in memory, but not in the log",
         methods=("CoordinatorContext.failCurrentBatch",),
         needs=r"offsets\.topic\.compression\.codec = [1-4]",
-        anomalies=("coordinator-load-failed", "group-stuck", "client-stuck"),
-        is_sign_ordinary=False,
+        anomalies=("coordinator-load-failed", "group-stuck"), is_sign_ordinary=False,
         sign=r"Failed to load metadata from .*(is not a (consumer|classic) group|tombstone)",
     ),
     RealBug(
