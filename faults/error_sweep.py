@@ -184,8 +184,10 @@ def _counts(cluster: Cluster) -> Counter[BrokerError]:
 
 
 def _has_stopped(app: Application) -> bool:
+    """With queries, the inputs are held back, so nothing shows that the program still works."""
     since_ns = time.monotonic_ns()
-    return not app.stop.is_set() and not occurs(
+    works = not app.spec.queries and occurs(
         lambda: app.has_processed_since(since_ns), timeout_s=_RESUME_S + app.startup_s,
         stop=app.stop, what="the program to continue after fatal errors",
     )  # fmt: skip
+    return not (works or app.stop.is_set())

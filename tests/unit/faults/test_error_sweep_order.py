@@ -53,7 +53,7 @@ class Proxied:
 def program(*, works):
     return Mock(
         routes=ProgramRoutes(ports=((1, 9092),)), stop=threading.Event(), startup_s=0,
-        has_processed_since=lambda _: works,
+        has_processed_since=lambda _: works, spec=Mock(queries=None),
     )  # fmt: skip
 
 
