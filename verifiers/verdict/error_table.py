@@ -59,15 +59,16 @@ def _forbidden(findings: Mapping[str, AnomalyFinding], name: str) -> Iterator[_M
 
 
 def _preceding(hits: Sequence[Hit], moments: Iterable[_Moment]) -> set[int]:
-    """Return the index of the last error that each client got shortly before its moment."""
-    return {
-        max(recent)
-        for process, time_ns in moments
-        if (
-            recent := [
-                number
-                for number, hit in enumerate(hits)
-                if sender_of(hit) == process and 0 <= time_ns - hit.details["hit_ns"] <= STOP_NS
-            ]
-        )
-    }
+    """Return the index of the last error that each client got shortly before its moment.
+
+    The instances of a program share their errors, so those that one has survived come second.
+    """
+    numbers = set[int]()
+    for process, time_ns in moments:
+        recent = [
+            (process is None and hit.details.get("continued_ns", time_ns) >= time_ns, number)
+            for number, hit in enumerate(hits)
+            if sender_of(hit) == process and 0 <= time_ns - hit.details["hit_ns"] <= STOP_NS
+        ]
+        numbers |= {max(recent)[1]} if recent else set()
+    return numbers
