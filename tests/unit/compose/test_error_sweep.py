@@ -124,6 +124,12 @@ def test_lost_state_spares_a_possible_retry_and_lasts_until_a_new_epoch(monkeypa
     assert "continued_ns" in client.hits[0]
 
 
+def test_the_first_batch_of_an_epoch_may_be_retried(monkeypatch):
+    client = Client(monkeypatch, cell(PRODUCE, 59, "lasting"))
+
+    assert [client.send(produce(0, epoch=1))[1] for _ in range(2)] == [59, 0]
+
+
 @pytest.mark.parametrize("request_", [produce(0), produce(1, acks=0), produce(1)[:40]])
 def test_some_requests_are_never_hit(monkeypatch, request_):
     request_ = (len(request_) - 4).to_bytes(4) + request_[4:]

@@ -51,9 +51,9 @@ class Proxied:
 
 
 def program(*, works):
-    return Mock(
+    return SimpleNamespace(
         routes=ProgramRoutes(ports=((1, 9092),)), stop=threading.Event(), startup_s=0,
-        has_processed_since=lambda _: works, spec=Mock(queries=None),
+        has_processed_since=lambda _: works, spec=Mock(queries=None), instances=Mock(),
     )  # fmt: skip
 
 

@@ -128,7 +128,9 @@ class Sweep:
         )  # fmt: skip
         if number is not None:
             self._open.append(turn)
-            self._forgotten |= {key: cell for key, *_ in batches if "lasting" in cell.words}
+            # A leader without a producer's state accepts sequence 0, so a client may retry that.
+            lasting = batches if "lasting" in cell.words else ()
+            self._forgotten |= {key: cell for key, sequence, *_ in lasting if sequence}
             if "after" not in cell.words:
                 self._record(turn)
         return turn
