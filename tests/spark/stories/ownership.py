@@ -4,7 +4,7 @@ from dataclasses import replace
 
 from tests.spark.group_story import SEEDS, Outage, at, ns
 from tests.spark.ownership_reference import Restart, Tenure, generated, ownership_story, violation
-from tests.spark.story import Row
+from tests.spark.story import Row, row
 
 OLD, NEW = Tenure(200, 100, 110), Tenure(201, 108, 120)
 LEAVING = replace(OLD, ended_by="exit")
@@ -81,6 +81,12 @@ STORIES = (
             "revoked-delivery", "revoked", 200, 111, offset=0, value=(1, 0), poll=0,
             after_ns=ns(110),
         )],
+    ),
+    ownership_story(
+        "a consumer that has failed claims no partition", OLD, NEW,
+        ops=[at(107, 200, "fatal", "ODD: text")],
+        finds=[row("client-gave-up", "fatal", topic=None, partition=None, process=200, at_s=107,
+                   error="ODD", words="ODD: text")],
     ),
     ownership_story(
         "a static member gets its partition back", LEAVING, Tenure(201, 111, 120),

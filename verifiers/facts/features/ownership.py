@@ -28,7 +28,7 @@ from verifiers.spark.plans import keep
 OWNERSHIP = "ownership"
 GROUP_PARTITION = ["group", "topic", "partition"]
 
-_EXITS = ("leave", "close", "crash", "instance-fenced")
+_EXITS = ("leave", "close", "crash", "instance-fenced", "fatal")
 """Events after which a member no longer claims any partition."""
 
 GROUPS_SCHEMA = struct(group=TEXT, topic=TEXT, session_ns=LONG, reports_losses=BOOL)
@@ -140,7 +140,7 @@ def _tenures(events: DataFrame, owner_groups: DataFrame) -> DataFrame:
     """Return one row for each interval in which a member believed that it owned a partition.
 
     Columns: group, process, topic, partition, from_ns, to_ns, and `ended_by`: revoked, lost, or
-    exit if the member left, died or had its instance id fenced first.
+    exit if the member left, died, failed or had its instance id fenced first.
     """
     own = events.join(F.broadcast(group_members(events, owner_groups)), "process")
     place = ["group", "process", "topic", "partition"]
