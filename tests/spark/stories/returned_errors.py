@@ -5,6 +5,7 @@ from tests.spark.stories.clients import ended, fatal
 from tests.spark.story import Story, row
 
 S = 1_000_000_000
+NO_FAULT = {"process": 1, "family": "record", "begins_ns": [], "ends_ns": []}
 _WHY = "only the recorded error explains what its client does"
 
 
@@ -42,15 +43,13 @@ STORIES = (
             title=f"INVALID_RECORD is {'not ' * is_found}explained if the proxy returned {case}",
             why=_WHY,
             ops=[txn("ok", 1, 0), event(1, "error", detail="INVALID_RECORD: odd")],
-            timeline=timeline | {
-                "explanations": [{"process": 1, "family": "record", "begins_ns": [], "ends_ns": []}]
-            },
+            timeline={"explanations": [NO_FAULT | {"returned": errors["clients"][0]["returned"]}]},
             finds=[
                 row("unexplained-answer", "record", topic=None, partition=None, process=1, at_s=1,
                     error="INVALID_RECORD", to="event", words="INVALID_RECORD: odd"),
             ] * is_found,
         )
-        for case, is_found, timeline in (
+        for case, is_found, errors in (
             ("it just before", False, returned(1, "INVALID_RECORD", 0.5)),
             ("it later", True, returned(1, "INVALID_RECORD", 1.5)),
             ("it to another client", True, returned(2, "INVALID_RECORD", 0.5)),

@@ -15,9 +15,7 @@ from verifiers.facts.history.error_responses import SERVER, SERVER_AT_REST, TIME
     many="error responses are not explained by any fault",
     skip_if_empty=("error_responses",),
 )
-def unexplained_answer(
-    error_responses: DataFrame, error_windows: DataFrame, clients: DataFrame
-) -> DataFrame:
+def unexplained_answer(error_responses: DataFrame, error_windows: DataFrame) -> DataFrame:
     """Find errors that clients received and that no fault of the run explains.
 
     Only errors in `error_responses.FAMILIES` count. Others, such as timeouts and missing leaders,
@@ -37,11 +35,8 @@ def unexplained_answer(
             & F.col("time_ns").between(each["from_ns"], each["to_ns"])
         ),
     )
-    errors = (
-        error_responses.join(F.broadcast(clients.select("process", "returned")), "process", "left")
-        .where(~F.coalesce(was_returned, F.lit(False)))
-        .join(F.broadcast(error_windows), ["process", "family"])
-    )
+    errors = error_responses.join(F.broadcast(error_windows), ["process", "family"])
+    errors = errors.where(~F.coalesce(was_returned, F.lit(False)))
     explained = is_within(F.col("time_ns"), F.col("begins_ns"), F.col("ends_ns"))
     classified = errors.withColumn("explained", explained).withColumn(
         "kind",

@@ -192,7 +192,8 @@ _declare(
 )
 _declare(
     "error_windows",
-    "One row per client and family of unexpected errors: the intervals in which faults explain it.",
+    "One row per client and family of unexpected errors: the intervals in which faults explain it. "
+    "`returned` is as in `clients`.",
     old_name="explanations",
     without_rows=missing("no client has a history"),
 )

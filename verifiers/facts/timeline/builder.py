@@ -52,6 +52,7 @@ from verifiers.run_folder.replica_holders import replica_holders
 from verifiers.run_folder.shared_job import JobRun
 from verifiers.spark.columns import BOOL, DOUBLE, INT, LONG, TEXT, struct
 
+_RETURNED = ArrayType(struct(error=TEXT, from_ns=LONG, to_ns=LONG, stop_ns=LONG, cause=TEXT))
 SCHEMAS = {
     "watermarks": struct(
         topic=TEXT, partition=INT, leader_epoch=INT, asked_ns=LONG, answered_ns=LONG, offset=LONG
@@ -116,7 +117,8 @@ SCHEMAS = {
         still_s=DOUBLE, bound_s=DOUBLE, why=TEXT, members=TEXT, strangers=TEXT, state=TEXT,
     ),
     "explanations": struct(
-        process=INT, family=TEXT, begins_ns=ArrayType(LONG), ends_ns=ArrayType(LONG)
+        process=INT, family=TEXT, begins_ns=ArrayType(LONG), ends_ns=ArrayType(LONG),
+        returned=_RETURNED,
     ),
     "late_requests": struct(
         process=INT, api=TEXT, held_ns=LONG, delivered_ns=LONG, answered_ns=LONG, cause=TEXT,
@@ -128,7 +130,7 @@ SCHEMAS = {
         shift_begins_ns=ArrayType(LONG), shift_ends_ns=ArrayType(LONG), shifts_ns=ArrayType(LONG),
         stall_begins_ns=ArrayType(LONG), stall_ends_ns=ArrayType(LONG), deposed_ns=ArrayType(LONG),
         aborted_ns=ArrayType(LONG),
-        returned=ArrayType(struct(error=TEXT, from_ns=LONG, to_ns=LONG, stop_ns=LONG, cause=TEXT)),
+        returned=_RETURNED,
     ),
 }  # fmt: skip
 

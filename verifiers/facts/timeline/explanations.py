@@ -6,6 +6,7 @@ from typing import Any
 
 from harness.journals.faults import FOR_EVER_NS, RecordedFault
 from verifiers.facts.history.error_responses import ANY_FAULT, FAMILIES, ErrorFamily
+from verifiers.facts.timeline.returned_errors import errors_of
 from verifiers.run_folder.large_files import LargeFiles
 
 AFTER_S = 30.0
@@ -27,6 +28,7 @@ def explanations(
     of other nodes explain nothing. With `is_tiered`, remote storage may keep a corrupt segment
     after its local copy was repaired.
     """
+    returned = {process: errors_of(faults, process) for process in processes}
     for family in FAMILIES:
         explaining = [fault for fault in faults if _explains(fault, family, holders)]
         for process in processes:
@@ -35,6 +37,7 @@ def explanations(
                 "family": family.name,
                 "begins_ns": [fault.decided_ns for fault in explaining],
                 "ends_ns": [_until_ns(family, fault, is_tiered=is_tiered) for fault in explaining],
+                "returned": returned[process],
             }
 
 

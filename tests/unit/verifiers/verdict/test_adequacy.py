@@ -546,7 +546,7 @@ def test_without_client_exit_codes_fatal_errors_cannot_be_checked(given: Given) 
     answer = RULES["checkers-ran"](given.evidence())
 
     assert answer.state is RuleState.BROKEN
-    assert list(answer.figures["could_not_run"]) == ["client-gave-up", "unexplained-answer"]
+    assert list(answer.figures["could_not_run"]) == ["client-gave-up"]
 
 
 def test_a_claims_script_decides_which_clients_send_and_read(given: Given) -> None:
