@@ -4,7 +4,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
 from harness.core.hit import UNREACHED, Hit
-from harness.journals.verdict import ERROR_OUTCOMES, AnomalyFinding, ErrorCell
+from harness.journals.verdict import ERROR_OUTCOMES, AnomalyFinding, ErrorCell, ViolationExample
 from verifiers.facts.causes.run_events import RunEvents
 from verifiers.facts.timeline.late_requests import sender_of
 from verifiers.facts.timeline.returned_errors import STOP_NS, returned_errors
@@ -18,16 +18,24 @@ _Moment = tuple[int | None, int]
 def error_table(events: RunEvents, findings: Mapping[str, AnomalyFinding]) -> tuple[ErrorCell, ...]:
     """Return a cell for each error that a request could have got, with its worst outcome."""
     faults = events.run.decided_faults
-    hits = [hit for _, hit in returned_errors(faults)]
+    returned = returned_errors(faults)
+    hits = [hit for _, hit in returned]
     outcomes: dict[tuple[str, str, bool, str], list[str]] = {
         _key(cell): [] for fault in faults for cell in fault.details("heal").get(UNREACHED, ())
     }
     stopped = _preceding(hits, _stops(events)) if hits else set()
-    failed = _preceding(hits, _forbidden(findings, "client-gave-up"))
-    hung = {process for name in _HANGS for process, _ in _forbidden(findings, name)}
-    for number, hit in enumerate(hits):
+    failures = _forbidden(findings, "client-gave-up")
+    failed = _preceding(hits, ((each.process, each.time_ns or 0) for each in failures))
+    hangs = [each for name in _HANGS for each in _forbidden(findings, name)]
+    for number, (fault, hit) in enumerate(returned):
         has_continued = "continued_ns" in hit.details
-        if number in failed or (not has_continued and sender_of(hit) in hung):
+        # The hang of a program names its fault.
+        is_hung = any(
+            (hang.process, hang.detail.get("fault_id", fault.id)) == (sender_of(hit), fault.id)
+            and hit.at_ns < (hang.time_ns or 0)
+            for hang in hangs
+        )
+        if number in failed or (is_hung and not has_continued and number not in stopped):
             outcome = "failed"
         else:
             outcome = "stopped" if number in stopped else "went on" if has_continued else "not seen"
@@ -52,10 +60,10 @@ def _stops(events: RunEvents) -> list[_Moment]:
     return [(event["process"], event["time_ns"]) for event in events.events_of("fatal")]
 
 
-def _forbidden(findings: Mapping[str, AnomalyFinding], name: str) -> Iterator[_Moment]:
+def _forbidden(findings: Mapping[str, AnomalyFinding], name: str) -> Iterator[ViolationExample]:
     for example in findings[name].examples if name in findings else ():
         if findings[name].forbids(example.kind, example.cause_code):
-            yield None if name == "app-stuck" else example.process, example.time_ns or 0
+            yield example
 
 
 def _preceding(hits: Sequence[Hit], moments: Iterable[_Moment]) -> set[int]:

@@ -48,6 +48,7 @@ def table(*hits, fatal_s=(), **forbidden_s):
         ([hit(1, "A")], {}, ["went on", "not reached"]),
         ([hit(1, "A", continues=False)], {}, ["not seen", "not reached"]),
         ([hit(1, "A", continues=False)], {"client_stuck": 90}, ["failed", "not reached"]),
+        ([hit(95, "A", continues=False)], {"client_stuck": 90}, ["not seen", "not reached"]),
         ([hit(1, "A"), hit(2, "B")], {"fatal_s": [3]}, ["went on", "stopped"]),
         ([hit(1, "A"), hit(2, "B", process=2)], {"client_gave_up": 3}, ["failed", "went on"]),
         ([hit(1, "A"), hit(2, "B")], {"client_gave_up": 20}, ["went on", "went on"]),
