@@ -17,6 +17,7 @@ from harness.journals.run_info import RunInfo, TopicInfo, read_info
 from harness.journals.verdict import VerifiedFault
 from verifiers.run_folder.app import AppRecord, read_app
 from verifiers.run_folder.group import GroupRecord, read_group
+from verifiers.run_folder.senders import with_senders
 
 TopicPartition = tuple[str, int]
 
@@ -142,11 +143,13 @@ def read_run(path: Path) -> RunInput:
         )
     with as_unreadable(problem):
         contract = Contract(**info.contract)
+    faults = read_faults(folder.path)
+    is_static = info.group and info.group.membership and info.group.membership.static
     return RunInput(
         path=folder.path,
         info=info,
         contract=contract,
-        journal=read_faults(folder.path),
+        journal=with_senders(faults, folder) if is_static else faults,
         changes=_read_changes(folder),
         ends=read_ends(folder.path),
         origin_ns=info.origin_ns,

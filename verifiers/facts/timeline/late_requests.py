@@ -7,6 +7,7 @@ from typing import Any
 from harness.core.hit import Hit
 from harness.journals.faults import FOR_EVER_NS, RecordedFault
 from harness.journals.reasons import fault_text
+from verifiers.run_folder.senders import SENDER
 
 _CLIENT_ID = re.compile(
     r"(?:kafka-chaos-(?:[0-9a-f]{8}-)?)?(?:producer|transactor|member|consumer|reader)-(\d+)"
@@ -16,7 +17,8 @@ _CLIENT_ID = re.compile(
 
 def sender_of(hit: Hit) -> int | None:
     """Return the process whose request or connection was hit; None if that is unknown."""
-    return process_of_client(str(hit.details.get("client_id")))
+    restarted: int | None = hit.details.get(SENDER)
+    return restarted or process_of_client(str(hit.details.get("client_id")))
 
 
 def is_of_producer(hit: Hit) -> bool:
