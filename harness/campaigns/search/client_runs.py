@@ -82,14 +82,18 @@ def names_client(flags: Flags) -> bool:
     return bool(flags.get("client") or flags.get("client_cmd"))
 
 
+def is_of_client(flags: Flags, index: int) -> bool:
+    """Return whether a run, counted from 0, is reserved for the client library."""
+    is_suited = (flags.get("workload") or "send_poll") in _MEMBERS
+    return names_client(flags) and is_suited and _TURNS[index % len(_TURNS)] is not None
+
+
 def client_recipes(flags: Flags, *, stream: str, index: int) -> Iterator[ClientRecipe]:
-    """Yield the recipes for a run in the order to try; none in the turn of an ordinary run.
+    """Yield the recipes for a run that `is_of_client`, in the order to try.
 
     `stream` and `index` are as in `Swarm`. The user's timing and targets take precedence.
     """
     kind, workload = _TURNS[index % len(_TURNS)], flags.get("workload") or "send_poll"
-    if kind is None or workload not in _MEMBERS:
-        return
     rate = Random(f"{stream}/{index}/rate").choice(_RATES)  # noqa: S311 (seeded, not a secret)
     outages = {**_OUTAGES, "targets": f"all,two_followers,{_ROLES[workload]},receivers"}
     plans = [((), outages)] if kind == "outages" else [((BURST,), {}), ((), outages)]

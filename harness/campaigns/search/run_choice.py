@@ -16,6 +16,7 @@ from harness.campaigns.search.client_runs import (
     ClientRecipe,
     ClientSwarm,
     client_recipes,
+    is_of_client,
     names_client,
 )
 from harness.campaigns.search.leads import FOLLOW_UP, Lead
@@ -176,7 +177,9 @@ class NextRun:
         """Return a run with the settings of a lead's run and its fault alone, if one is due."""
         recent = (self.chosen.get(self.number - n) for n in range(1, _AMONG_RUNS))
         has_room = sum(bool(each and each.is_follow_up) for each in recent) < _FOLLOW_UPS
-        if not (has_room and self.space.swarms) or APP.fits(self._fixed):
+        # A lead is in a broker's log.
+        is_reserved = APP.fits(self._fixed) or is_of_client(self._fixed, self.number - 1)
+        if not (has_room and self.space.swarms) or is_reserved:
             return None
         followed = Counter(choice.purpose for choice in self.chosen.values())
         followed.update(self.space.earlier)
@@ -302,7 +305,7 @@ class NextRun:
             yield "", APP
             return
         if self.space.swarms and self._repeated is None:
-            if names_client(self._fixed):
+            if is_of_client(self._fixed, self.number - 1):
                 stream, index = self._borrower.stream, self.number - 1
                 recipes = client_recipes(self._fixed, stream=stream, index=index)
                 yield from (("", recipe) for recipe in recipes)
@@ -376,8 +379,8 @@ class NextRun:
         return flags, seed, space.kinds(flags, seed, fixed)
 
     def _swarm_flags(self, flags: Flags, stream: str, recipe: Recipe) -> dict[str, Any]:
-        is_of_client = isinstance(recipe, ClientRecipe)
-        swarm = (AppSwarm if recipe is APP else ClientSwarm if is_of_client else Swarm)(
+        tests_client = isinstance(recipe, ClientRecipe)
+        swarm = (AppSwarm if recipe is APP else ClientSwarm if tests_client else Swarm)(
             # The scenario's own faults may not suit this cluster, and are replaced anyway.
             scenario=self.space.make({**flags, "faults": OUTAGES[0]}, topic_of(1, None)),
             random=Random(f"{stream}/swarm"),  # noqa: S311 (seeded, not a secret)
@@ -399,7 +402,7 @@ class NextRun:
         if not recipe.is_complete:
             faults = swarm.faults(is_destructive=self._turn in _DESTRUCTIVE_TURNS, required=faults)
             patterns = swarm.patterns(faults, required=patterns)
-            if self._has_bursts and not (is_of_client or recipe is APP):
+            if self._has_bursts and not (tests_client or recipe is APP):
                 faults += filter(swarm.can_inject, [BURST])
         # The brokers of a program are not under test, and full speed needs all the CPU.
         if recipe not in (APP, FULL_SPEED):

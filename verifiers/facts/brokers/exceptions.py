@@ -32,7 +32,7 @@ _ORDINARY = re.compile(
 _ORDINARY_LINE = re.compile(
     r"(?i)timed out|time-?out|disconnect|not[ _](?:the )?(?:leader|controller|coordinator)"
     r"|not[ _]available|fenced|stale|unknown[ _](?:topic|leader)|not[ _]enough[ _]replicas"
-    r"|(?:load|rebalance)_in_progress"
+    r"|(?:load|rebalance)_in_progress|exceptionally slow"
 )
 """The same causes in an ERROR line without an exception."""
 _TEST_STORE = ".remote.storage.LocalTieredStorage"

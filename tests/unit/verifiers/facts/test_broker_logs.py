@@ -412,6 +412,7 @@ DELETING = "ERROR Error deleting share group g due to error {} (kafka.GroupCoord
         (ERROR + trace(NO_FILE), 1),
         (ERROR + trace("java.lang.NullPointerException", STORE), 1),
         (DELETING.format("COORDINATOR_LOAD_IN_PROGRESS"), 0),
+        (DELETING.format("Exceptionally slow controller event"), 0),
         (DELETING.format("INVALID_REQUEST"), 1),
     ],
 )
