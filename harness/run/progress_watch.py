@@ -110,6 +110,7 @@ class ProgressWatch:
         self._standstills = Standstills()
         self._cpu_waits: dict[int, tuple[float, Mapping[int, int]]] = {}
         self._sightings = 0
+        self._first_sighting_s = 0.0
         self._reported: set[int] = set()
         self._killing = ThreadPoolExecutor(_DUMPS_AT_ONCE, thread_name_prefix="stacks")
         self.watcher = Watcher("progress watch", self.poll, every_s=_EVERY_S)
@@ -136,6 +137,8 @@ class ProgressWatch:
             has_leaders &= bool(ends)
             tasks += self._tasks.setdefault(topic, ClientTasks()).update(own, ends)
         self._sightings = self._sightings + 1 if has_leaders else 0
+        if has_leaders and self._first_sighting_s < self.faults() / 1e9:
+            self._first_sighting_s = now_s
         is_suspect = any(now_s - still.since_s >= _SUSPECT_S for still in self._standstills.all)
         is_healthy = is_suspect and has_leaders and self._has_full_isr()
         # A fault may have begun during the requests.
@@ -182,10 +185,12 @@ class ProgressWatch:
     def _await_work(
         self, since_s: float, limit_s: float, *, unless: Callable[[], bool], what: str
     ) -> None:
-        began_s, after_s = time.monotonic(), since_s + _REPORT_S
+        began_s = time.monotonic()
 
         def is_decided() -> bool:
             now_s = self._standstills.sampled_s
+            # The records of a fault's time become tasks only once the leaders respond again.
+            after_s = max(since_s, self._first_sighting_s) + _REPORT_S
             is_current = now_s >= began_s + (0 if self._sightings >= _SIGHTINGS else _SIGHTINGS_S)
             return is_current and not any(
                 still.since_s < after_s - 2 * still.work.pause_s and still.has_work(now_s)

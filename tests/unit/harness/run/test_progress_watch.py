@@ -257,3 +257,18 @@ def test_a_search_waits_beyond_its_limit_only_on_a_healthy_cluster(
 
     assert run.last(0) == stuck
     assert waited_s > 10 if is_healthy else waited_s < 6
+
+
+@pytest.mark.parametrize("is_hung", [False, True])
+def test_work_that_is_first_seen_late_is_no_progress(run, monkeypatch, is_hung):
+    client = Client(run, 1, "consumer", owned=[0, 1])
+    run.last(5)
+    client.broken, run.fault_s = {"poll 0"} if is_hung else set(), run.now_s + 2
+    run.has_leaders = False
+    run.last(6)
+    run.has_leaders = True
+
+    waited_s = run.end(monkeypatch)
+
+    assert run.last(0) == ([(1, "poll", (0,))] if is_hung else [])
+    assert is_hung or waited_s <= 3
