@@ -23,7 +23,7 @@ from harness.core.cluster_spec import ClusterSpec
 from harness.core.errors import ClusterBroken, UsageError
 from harness.core.evidence import EvidenceLabel, EvidenceLabels
 from harness.core.fault import Fault, FaultTraits, Target, fault, unmet_requirement
-from harness.core.scenario import Scenario
+from harness.core.scenario import Scenario, Step
 from harness.core.view import Partition, PartitionState
 from harness.journals.internal_topics import INTERNAL_TOPICS
 from harness.operations.client import LeaderMover
@@ -95,10 +95,11 @@ class Burst(Operation):
     def unmet_requirement(self, cluster: ClusterSpec) -> str | None:
         return needs_version("burst", cluster)
 
-    def resolve(self, random: Random, scenario: Scenario) -> "Burst":  # noqa: ARG002 (protocol signature)
-        if scenario.contract.replication_factor < 2:
+    def resolve_step(self, step: Step, random: Random, scenario: Scenario) -> Step:  # noqa: ARG002 (protocol signature)
+        # The checklist reports such a case as not tried.
+        if scenario.contract.replication_factor < 2 and not step.case:
             raise UsageError("burst needs a follower to elect: raise --replication-factor.")
-        return self
+        return step
 
     def prepare(self, cluster: Cluster) -> None:
         ConnectionReset().prepare(cluster)

@@ -16,6 +16,7 @@ from harness.core.view import PartitionState
 from harness.journals.operations import OPERATIONS_JOURNAL, ChangeHistory
 from harness.journals.run_dir import read_lines
 from harness.operations.operation import HOST, OperationHost
+from harness.run.app.applicability import why_untried
 from harness.run.nemesis import plan
 from tests.unit.fake_operations import operated
 
@@ -121,3 +122,12 @@ def test_a_burst_needs_a_follower():
 
     with pytest.raises(UsageError, match="needs a follower"):
         plan(scenario_of(flags, None), 1)
+
+
+def test_a_checklist_without_followers_leaves_its_burst_untried():
+    program = {"app": "true", "app_input": "in", "app_output": "out"}
+    scenario = scenario_of({**program, "brokers": 1, "replication_factor": 1, "min_isr": 1}, None)
+
+    (step,) = (step for step in plan(scenario, 1) if isinstance(step.fault, Burst))
+
+    assert why_untried(step.case, scenario, scenario.workload.application)[0] == "not tried"
