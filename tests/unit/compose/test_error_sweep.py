@@ -18,8 +18,8 @@ FETCH, LEAVE_GROUP, API_VERSIONS = 1, 13, 18
 END = frame(END_TXN, 1, False)
 
 
-def produce(sequence, epoch=0, acks=-1, partition=0):
-    batch = struct.pack(">16xb26xqhii", 2, 5, epoch, sequence, 1)
+def produce(sequence, epoch=0, acks=-1, partition=0, producer=5):
+    batch = struct.pack(">16xb26xqhii", 2, producer, epoch, sequence, 1)
     return frame(
         PRODUCE, 7, False, None, struct.pack(">hi", acks, 0), (1,), "t", (1,),
         struct.pack(">i", partition), (len(batch),), batch,
@@ -122,6 +122,22 @@ def test_lost_state_spares_a_possible_retry_and_lasts_until_a_new_epoch(monkeypa
     assert ["continued_ns" in hit for hit in client.hits] == [False]
     assert client.send(produce(0, epoch=1)) == (PRODUCE, 0)
     assert "continued_ns" in client.hits[0]
+
+
+def test_a_batch_that_may_have_been_written_is_not_called_too_large(monkeypatch):
+    (too_large,) = (error for error in broker_errors() if error.name == "MESSAGE_TOO_LARGE")
+    client = Client(monkeypatch, cell(PRODUCE, 20, "after"), too_large.cell())
+
+    codes = [client.send(produce(n), produced(0))[1] for n in (1, 2, 1, 2, 3, 4, 5, 6, 7)]
+
+    assert codes == [20, *[0] * 7, 10]
+
+
+@pytest.mark.parametrize(("name", "code"), [("MESSAGE_TOO_LARGE", 10), ("UNKNOWN_PRODUCER_ID", 0)])
+def test_a_producer_without_an_id_has_no_sequence_to_break(monkeypatch, name, code):
+    client = Client(monkeypatch, *(e.cell() for e in broker_errors() if e.name == name))
+
+    assert client.send(produce(-1, producer=-1))[1] == code
 
 
 def test_the_first_batch_of_an_epoch_may_be_retried(monkeypatch):

@@ -228,7 +228,7 @@ class Sweep:
             "idempotent": batches,
             "transactional": is_transactional,
             "plain": not is_transactional,
-            "unwritten": batches and (is_transactional or all(are_new)),
+            "unwritten": is_transactional or all(are_new),
             "classic": is_classic and message.get("member"),
             "static": message.get("instance"),
             "joined": number("generation") > 0 or number("session") or number("share_epoch"),
