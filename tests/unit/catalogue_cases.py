@@ -755,7 +755,61 @@ SHARE_CASES = [
      [{"anomaly": "share-delivery-count(repeated)"}]),
 ]  # fmt: skip
 
+# -- aiokafka, kafka-python and KafkaJS ------------------------------------------------------------
+
+
+def denied(api="AddOffsetsToTxn", client=2, at_s=79.8, error="GROUP_AUTHORIZATION_FAILED"):
+    return ((api, client, at_s, error),)
+
+
+def ended_at(at_s):
+    return (batch(10), batch(11, at_s=at_s, is_control=True))
+
+
+def resumed(last, then, *between):
+    """Client 2 processes one offset at 70 s and another at 79 s, with these events in between."""
+    events = ((71 + n, 2, kind, detail, None) for n, (kind, detail) in enumerate(between))
+    return ((70, 2, "processed", None, last), *events, (79, 2, "processed", None, then))
+
+
+def rejected(partition=1, client=2, at_s=79, error="OUT_OF_ORDER_SEQUENCE_NUMBER"):
+    return (client, partition, at_s - 1, at_s, error)
+
+
+REJOINED = (("rebalance", "revoked"), ("rebalance", "assigned"))
+BY_OTHER, BY_ITSELF = {"after_ns": ns(75), "after_process": 3}, {"after_ns": ns(69)}
+LIBRARY_CASES = [
+    ("finding-48",
+     Case("G1a(read_committed)", one(**SENT), client="aiokafka:0.15.0", returned=denied(),
+          batches=ended_at(81.9)),
+     [{"returned": ()}, {"returned": denied(client=3)}, {"returned": denied(at_s=70)},
+      {"returned": denied(error="NOT_COORDINATOR")}, {"batches": ended_at(80.1)},
+      {"returned": denied("Produce", error="TOPIC_AUTHORIZATION_FAILED")},
+      {"batches": (batch(10),)}, {"client": "kafka-python:3.0.13"}]),
+    ("finding-49",
+     Case("consume-repeat(committed)", one(**BY_OTHER), client="kafka-python:3.0.13",
+          events=resumed(8, 9, *REJOINED)),
+     [{"events": resumed(8, 9)}, {"events": resumed(4, 9, *REJOINED)},
+      {"events": resumed(10, 11, *REJOINED)}, {"client": "kafka-python:2.2.9"},
+      {"events": resumed(8, 9, ("subscribe", None), *REJOINED)}, {"client": "aiokafka:0.15.0"},
+      {"violations": one(**BY_OTHER | BY_ITSELF)},
+      {"violations": one(**BY_OTHER | {"after_process": 2})}]),
+    ("finding-50",
+     Case("consume-repeat(committed)", one(**BY_ITSELF), client="kafkajs:2.2.4",
+          events=resumed(12, 9), states=(*HEALTHY, (65, 2, (1, 2, 3)))),
+     [{"states": HEALTHY}, {"states": (*HEALTHY, (5, 2, (1, 2, 3)))}, {"events": resumed(12, 11)},
+      {"events": resumed(12, 9, *REJOINED)}, {"events": resumed(9, 8)},
+      {"client": "aiokafka:0.15.0"}]),
+    ("kafkajs-598",
+     Case("client-stuck(send)", one(partitions="1,4"), client="kafkajs:2.2.4",
+          failed=(rejected(), rejected(4, error="UNKNOWN_PRODUCER_ID"))),
+     [*({"failed": (rejected(), other)}
+        for other in (rejected(5), rejected(4, client=3), rejected(4, at_s=10),
+                      rejected(4, error="_TIMED_OUT"))),
+      {"client": "java:4.4.0"}, {"anomaly": "client-stuck(poll)"}]),
+]  # fmt: skip
+
 CASES = [
     *TRANSACTION_CASES, *PRODUCER_CASES, *REPLICA_CASES, *COMPACTION_CASES, *GROUP_CASES,
-    *TIERED_CASES, *SHARE_CASES,
+    *TIERED_CASES, *SHARE_CASES, *LIBRARY_CASES,
 ]  # fmt: skip

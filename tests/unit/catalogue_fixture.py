@@ -7,7 +7,7 @@ import pyarrow.parquet as pq
 from pyspark.sql.pandas.types import to_arrow_schema
 
 from faults.request_hold import RequestHold
-from harness.core.hit import hit_details
+from harness.core.hit import Hit, hit_details
 from harness.core.upgrade_paths import PROTOCOL_VERSION
 from harness.core.verdict import Verdict
 from harness.history.format import EVENT_SCHEMA, SEND_SCHEMA, TXN_SCHEMA
@@ -65,6 +65,7 @@ class Case:
         logged: (seconds, broker, text).
         client_logged: (seconds, text), by client 2. `last_words` follow them in its log.
         held: (API, client, held at, delivered at), in seconds.
+        returned: errors of `error_sweep`, as (API, client, seconds, error).
         states: of orders-1, as (seconds, leader, ISR). `internal` has those of other partitions.
         transactions: of clients 2 and 3, as (from, to, type).
         failed: sends as (client, partition, from, to, error).
@@ -84,6 +85,7 @@ class Case:
     last_words: str = ""
     stacks: str = ""
     held: tuple = ()
+    returned: tuple = ()
     faults: tuple = ()
     states: tuple = HEALTHY
     internal: dict = field(default_factory=dict)
@@ -222,6 +224,11 @@ def _more_faults(case):
             }
         )  # fmt: skip
         add(f"hold-{number}", held_s, delivered_s, hit_details([hit]), asdict(hold.traits))
+    for number, (api, process, at_s, error) in enumerate(case.returned):
+        details = {"effect": "sweep", "api": api, "error": error, "delivered_ns": int(ns(at_s))}
+        details["client_id"] = f"transactor-{process}"
+        hit = Hit(node=1, at_ns=int(ns(at_s)), what=error, details=details)
+        add(f"sweep-{number}", at_s, at_s + 1, hit_details([hit]), {})
     if case.upgrade:
         version, at_s = case.upgrade
         add("finalize", at_s + 9, at_s + 10, {PROTOCOL_VERSION: version}, {})

@@ -8,6 +8,7 @@ from verifiers.catalogue.signs import (
     destroyed_data,
     groups,
     hangs,
+    libraries,
     producers,
     replication,
     share_groups,
@@ -411,5 +412,35 @@ CURRENT_DEFECTS = (
         signs={"client-stuck": hangs.deadlocked_on_bootstrap},
         without_end={"client-stuck": OWN_EVIDENCE},
         without_place={"client-stuck": OWN_EVIDENCE},
+    ),
+    Defect(
+        id="finding-48",
+        finding=48,
+        title="aiokafka commits a transaction that it has aborted",
+        advice="Create a new producer after an authorization error in a transaction.",
+        signs={"G1a": libraries.abort_was_not_sent},
+    ),
+    Defect(
+        id="finding-49",
+        finding=49,
+        title="kafka-python keeps its position in a revoked partition",
+        advice="Seek each partition to its committed offset in on_partitions_assigned, or make "
+        "processing idempotent.",
+        signs={"consume-repeat(committed)": libraries.position_was_kept},
+    ),
+    Defect(
+        id="finding-50",
+        finding=50,
+        title="KafkaJS repeats records after a leader change",
+        advice="Skip offsets that the consumer has processed since it last joined its group.",
+        signs={"consume-repeat(committed)": libraries.fetched_from_two_leaders},
+    ),
+    Defect(
+        id="kafkajs-598",
+        finding=51,
+        title="KafkaJS's idempotent producer never recovers from a sequence error",
+        link="https://github.com/tulios/kafkajs/issues/598",
+        advice="Create a new producer after OUT_OF_ORDER_SEQUENCE_NUMBER or UNKNOWN_PRODUCER_ID.",
+        signs={"client-stuck(send)": libraries.sequence_stayed_rejected},
     ),
 )

@@ -1,9 +1,9 @@
-"""The transactions and the sends of a client, from the sealed history."""
+"""The transactions, sends and events of the clients, from the sealed history."""
 
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterator
 from operator import attrgetter, itemgetter
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 import pyarrow.compute as pc
 
@@ -123,3 +123,12 @@ def _failed_sends(evidence: RunEvidence, error: str) -> dict[int | None, list[Ev
         )
         for process, of_process in by_key(rows, itemgetter("process")).items()
     }
+
+
+def events_in(evidence: RunEvidence, place: Place, *kinds: str) -> list[dict[str, Any]]:
+    """Return the clients' events of these kinds in a partition, in time order."""
+    is_own = (pc.field("topic") == place[0]) & (pc.field("partition") == place[1])
+    columns = ("process", "f", "topic", "partition", "offset", "time_ns", "detail")
+    is_wanted = is_own & pc.field("f").isin(kinds)
+    batches = read_rows(evidence.run.path, "history/event", columns, is_wanted)
+    return sorted((row for each in batches for row in each.to_pylist()), key=itemgetter("time_ns"))

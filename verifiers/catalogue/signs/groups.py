@@ -5,9 +5,7 @@ import re
 from bisect import bisect_right
 from itertools import pairwise
 from operator import itemgetter
-from typing import Any, NamedTuple
-
-import pyarrow.compute as pc
+from typing import NamedTuple
 
 from harness.core.coordinators import OFFSETS_TOPIC, coordinating_partition
 from harness.core.grouping import by_key
@@ -15,7 +13,6 @@ from harness.core.version import numbers
 from harness.journals.clients import client_settings
 from harness.journals.run_dir import RunDir
 from harness.journals.verdict import ViolationExample
-from verifiers.catalogue.datasets import read_rows
 from verifiers.catalogue.evidence import (
     RESPONSE_NS,
     SECOND_NS,
@@ -31,6 +28,7 @@ from verifiers.catalogue.evidence import (
     place_of,
     shortly_before,
 )
+from verifiers.catalogue.history import events_in
 from verifiers.catalogue.logs import clients_logged, logged, logged_about
 
 _FIRST_EARLY_COMMIT = (4, 2)
@@ -173,15 +171,6 @@ def fetched_while_revoked(evidence: RunEvidence, violation: ViolationExample) ->
     )
 
 
-def _events_in(evidence: RunEvidence, place: Place, *kinds: str) -> list[dict[str, Any]]:
-    """Return the clients' events of these kinds in a partition, in time order."""
-    is_own = (pc.field("topic") == place[0]) & (pc.field("partition") == place[1])
-    columns = ("process", "f", "topic", "partition", "offset", "time_ns", "detail")
-    is_wanted = is_own & pc.field("f").isin(kinds)
-    batches = read_rows(evidence.run.path, "history/event", columns, is_wanted)
-    return sorted((row for each in batches for row in each.to_pylist()), key=itemgetter("time_ns"))
-
-
 class _EarlyMove(NamedTuple):
     """`committed` is the lowest offset that the member committed after its first poll."""
 
@@ -193,7 +182,7 @@ class _EarlyMove(NamedTuple):
 
 @once
 def _early_moves(evidence: RunEvidence, place: Place) -> list[_EarlyMove]:
-    rows = _events_in(evidence, place, "committed", "rebalance")
+    rows = events_in(evidence, place, "committed", "rebalance")
     commits = [row for row in rows if row["f"] == "committed"]
     rebalances = by_key((row for row in rows if row["f"] == "rebalance"), itemgetter("process"))
 
@@ -295,7 +284,7 @@ class _NextPoll(NamedTuple):
 
 @once
 def _next_polls(evidence: RunEvidence, place: Place) -> dict[int | None, _NextPoll]:
-    rows = _events_in(evidence, place, "processed")
+    rows = events_in(evidence, place, "processed")
     settings = client_settings(RunDir(evidence.run.path))
     polls: dict[int | None, _NextPoll] = {}
     for process, row in {row["process"]: row for row in rows}.items():

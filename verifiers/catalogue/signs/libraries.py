@@ -1,0 +1,143 @@
+"""Defects of aiokafka, kafka-python and KafkaJS."""
+
+from itertools import pairwise
+from operator import itemgetter
+from typing import NamedTuple
+
+from harness.core.grouping import by_key
+from harness.core.version import numbers
+from harness.journals.verdict import ViolationExample
+from verifiers.catalogue.batches import leader_log, written_ns
+from verifiers.catalogue.evidence import (
+    RESPONSE_NS,
+    Event,
+    Place,
+    RunEvidence,
+    as_events,
+    between,
+    first,
+    number,
+    once,
+    place_of,
+    shortly_before,
+)
+from verifiers.catalogue.history import (
+    events_in,
+    failed_sends,
+    numbered_transaction,
+    transaction_of,
+)
+from verifiers.catalogue.signs.groups import commit_interval
+from verifiers.facts.timeline.late_requests import sender_of
+from verifiers.facts.timeline.returned_errors import returned_errors
+
+_ABORTABLE = ("TOPIC_AUTHORIZATION_FAILED", "GROUP_AUTHORIZATION_FAILED")
+_SEQUENCE_ERRORS = ("OUT_OF_ORDER_SEQUENCE_NUMBER", "UNKNOWN_PRODUCER_ID")
+_FIRST_KEPT_POSITION = (3, 0)
+_CLOCK_MARGIN_NS = 5_000_000
+
+
+def abort_was_not_sent(evidence: RunEvidence, violation: ViolationExample) -> Event | None:
+    """The transaction got an authorization error, and had no marker until the next one began."""
+    txn = transaction_of(evidence, violation) if evidence.client == "aiokafka" else None
+    log = leader_log(evidence, place_of(violation))
+    batch = log.batch_at(violation.offset) if log else None
+    if txn is None or log is None or batch is None:
+        return None
+    following = numbered_transaction(evidence, txn.process, txn.number + 1)
+    ended_ns = written_ns(evidence, log.markers_around(batch)[1])
+    if following is None or ended_ns is None or ended_ns < following.from_ns + _CLOCK_MARGIN_NS:
+        return None
+    return first(between(_abortable_errors(evidence, txn.process), txn.from_ns, txn.to_ns))
+
+
+@once
+def _abortable_errors(evidence: RunEvidence, process: int) -> list[Event]:
+    """A Produce response fails only its batch, and leaves the transaction's partitions alone."""
+    return [
+        Event(at_ns=hit.at_ns + hit.error_ns, margin_ns=2 * hit.error_ns)
+        for _, hit in returned_errors(evidence.run.journal)
+        if sender_of(hit) == process
+        and hit.details["error"] in _ABORTABLE
+        and hit.details["api"] != "Produce"
+    ]
+
+
+def position_was_kept(evidence: RunEvidence, violation: ViolationExample) -> Event | None:
+    """A member regained the partition after another had this record, and kept its position."""
+    version = (evidence.run.info.client or "").removeprefix("kafka-python:")
+    if evidence.client != "kafka-python" or numbers(version) < _FIRST_KEPT_POSITION:
+        return None
+    if violation.offset is None or number(violation, "after_process") == violation.process:
+        return None
+    processed_ns, repeated_ns = commit_interval(violation)
+    return first(
+        Event(at_ns=each.to_ns)
+        for each in _resumptions(evidence, place_of(violation)).get(violation.process, ())
+        if each.was_revoked and each.from_ns <= processed_ns <= each.to_ns <= repeated_ns
+        if each.last_offset + 1 == each.next_offset <= violation.offset
+        if repeated_ns <= each.to_ns + RESPONSE_NS
+    )
+
+
+def fetched_from_two_leaders(evidence: RunEvidence, violation: ViolationExample) -> Event | None:
+    """After a leader change, a member went back to or below the record without a rebalance."""
+    if evidence.client != "kafkajs" or violation.offset is None:
+        return None
+    place, (processed_ns, repeated_ns) = place_of(violation), commit_interval(violation)
+    return first(
+        change
+        for each in _resumptions(evidence, place).get(violation.process, ())
+        if not each.was_revoked and processed_ns <= each.to_ns <= repeated_ns
+        if each.next_offset <= violation.offset <= each.last_offset
+        for change in between(
+            _leader_changes(evidence, place), each.from_ns - RESPONSE_NS, each.from_ns
+        )
+    )
+
+
+@once
+def _leader_changes(evidence: RunEvidence, place: Place) -> list[Event]:
+    return as_events(each for each in evidence.events.leader_changes if each.partition == place)
+
+
+class _Resumption(NamedTuple):
+    """Two successive records of a member, with a rebalance or a step back between them."""
+
+    from_ns: int
+    to_ns: int
+    last_offset: int
+    next_offset: int
+    was_revoked: bool
+
+
+@once
+def _resumptions(evidence: RunEvidence, place: Place) -> dict[int | None, list[_Resumption]]:
+    """Return them by member. A new consumer of a process has no position, and so does not count."""
+    rows = events_in(evidence, place, "processed", "rebalance")
+    subscriptions = by_key(evidence.events.events_of("subscribe"), itemgetter("process"))
+    resumptions: dict[int | None, list[_Resumption]] = {}
+    for process, own in by_key(rows, itemgetter("process")).items():
+        records = [(index, row) for index, row in enumerate(own) if row["f"] == "processed"]
+        starts_ns = [row["time_ns"] for row in subscriptions.get(process, ())]
+        resumptions[process] = [
+            _Resumption(old["time_ns"], new["time_ns"], old["offset"], new["offset"], j > i + 1)
+            for (i, old), (j, new) in pairwise(records)
+            if j > i + 1 or new["offset"] <= old["offset"]
+            if not any(old["time_ns"] < at_ns <= new["time_ns"] for at_ns in starts_ns)
+        ]
+    return resumptions
+
+
+def sequence_stayed_rejected(evidence: RunEvidence, violation: ViolationExample) -> Event | None:
+    """Each partition without progress was still rejecting this producer's sequence numbers."""
+    partitions = violation.detail.get("partitions")
+    if evidence.client != "kafkajs" or not partitions:
+        return None
+    rejections = {
+        send.text: send
+        for error in _SEQUENCE_ERRORS
+        for send in shortly_before(failed_sends(evidence, violation.process, error), violation)
+    }
+    own = [rejections.get(f"{violation.topic}-{each}") for each in partitions.split(",")]
+    return own[0] if all(own) else None
