@@ -776,6 +776,12 @@ def rejected(partition=1, client=2, at_s=79, error="OUT_OF_ORDER_SEQUENCE_NUMBER
     return (client, partition, at_s - 1, at_s, error)
 
 
+def marker(offset, producer, kind="abort"):
+    return batch(offset, producer, is_control=True) | {"marker": kind}
+
+
+OVERTAKEN = (batch(10), batch(11, 6), marker(12, 6), marker(13, 5))
+KAFKAJS = Case("lost-write(unexplained)", client="kafkajs:2.2.4")
 REJOINED = (("rebalance", "revoked"), ("rebalance", "assigned"))
 BY_OTHER, BY_ITSELF = {"after_ns": ns(75), "after_process": 3}, {"after_ns": ns(69)}
 LIBRARY_CASES = [
@@ -800,6 +806,26 @@ LIBRARY_CASES = [
      [{"states": HEALTHY}, {"states": (*HEALTHY, (5, 2, (1, 2, 3)))}, {"events": resumed(12, 11)},
       {"events": resumed(12, 9, *REJOINED)}, {"events": resumed(9, 8)},
       {"client": "aiokafka:0.15.0"}]),
+    ("finding-50",
+     replace(KAFKAJS, anomaly="nonmonotonic-poll(assign)", violations=one(**BY_ITSELF),
+             states=(*HEALTHY, (65, 2, (1, 2, 3)))),
+     [{"states": HEALTHY}, {"states": (*HEALTHY, (5, 2, (1, 2, 3)))},
+      {"states": (*HEALTHY, (70, 1, (1, 2)), (75, 2, (1, 2)))}, {"client": "aiokafka:0.15.0"}]),
+    *(("finding-26", replace(KAFKAJS, anomaly=anomaly, batches=OVERTAKEN),
+       [{"batches": (*OVERTAKEN[:3], marker(13, 5, "commit"))}, {"batches": OVERTAKEN[:3]},
+        {"batches": (*OVERTAKEN[:2], marker(12, 6, "commit"), marker(13, 5))},
+        {"batches": (*OVERTAKEN[:2], marker(12, 5), marker(13, 6))},
+        {"batches": (batch(9, 6), batch(10), *OVERTAKEN[2:])}, {"client": "sarama:1.62.0"}])
+      for anomaly in ("G1a(read_committed)", "dirty-read")),
+    ("finding-30", replace(KAFKAJS, unplaced=((2, 9, "info", 10),)),
+     [{"unplaced": ((1, 9, "info", 10),)}, {"unplaced": ((2, 9, "info", 9),)},
+      {"unplaced": ((2, 11, "info", 10),)}, {"unplaced": ()}, {"client": "sarama:1.62.0"}]),
+    ("finding-52", replace(KAFKAJS, unplaced=((2, 10, "ok", None),)),
+     [{"unplaced": ((2, 9, "ok", None),)}, {"unplaced": ((2, 10, "info", None),)}, {"acks": "0"},
+      {"client": "sarama:1.62.0"}]),
+    ("finding-52",
+     replace(KAFKAJS, anomaly="inconsistent-offsets(acks)", unplaced=((2, 9, "ok", 10),)),
+     [{"unplaced": ((1, 9, "ok", 10),)}, {"unplaced": ((2, 9, "ok", 9),)}]),
     ("kafkajs-598",
      Case("client-stuck(send)", one(partitions="1,4"), client="kafkajs:2.2.4",
           failed=(rejected(), rejected(4, error="UNKNOWN_PRODUCER_ID"))),

@@ -10,7 +10,7 @@ from faults.request_hold import RequestHold
 from harness.core.hit import Hit, hit_details
 from harness.core.upgrade_paths import PROTOCOL_VERSION
 from harness.core.verdict import Verdict
-from harness.history.format import EVENT_SCHEMA, SEND_SCHEMA, TXN_SCHEMA
+from harness.history.format import EVENT_SCHEMA, POLL_SCHEMA, SEND_SCHEMA, TXN_SCHEMA
 from harness.journals.reasons import LossCause, LossCode
 from harness.journals.verdict import AnomalyFinding, Report, ViolationExample
 from tests.batches import value_of
@@ -70,6 +70,8 @@ class Case:
         transactions: of clients 2 and 3, as (from, to, type).
         failed: sends as (client, partition, from, to, error).
         acked: sends to orders-1, as (client, offset).
+        unplaced: sends to orders-1 without an offset, as (client, sequence, type, offset in the
+            final read).
         events: of clients in orders-1, as (seconds, client, kind, detail, offset).
         share_writes: the arguments of `share_write` after the offset.
         upgrade: the new version, and when the restarts begin; it is finalized 10 s later.
@@ -92,10 +94,12 @@ class Case:
     transactions: tuple = TRANSACTIONS
     failed: tuple = ()
     acked: tuple = ()
+    unplaced: tuple = ()
     events: tuple = ()
     batches: tuple = ()
     lost: bool = False
     in_flight: int = 5
+    acks: str = "all"
     delete_retention_ms: int = 2000
     share_writes: tuple = ()
     upgrade: tuple | None = None
@@ -163,6 +167,12 @@ def _write_history(case, folder):
         {"process": process, "topic": "orders", "partition": 1, "offset": offset}
         for process, offset in case.acked
     ]
+    finals = []
+    for process, sequence, outcome, offset in case.unplaced:
+        record = {"topic": "orders", "partition": 1, "value": value_of(process, sequence)}
+        sends.append(record | {"process": process, "type": outcome} | times(70, 71))
+        finals += [] if offset is None else [record | {"offset": offset}]
+    _write(folder / "history/final", finals, POLL_SCHEMA)
     events = [
         {"process": process, "f": kind, "topic": "orders", "partition": 1, "detail": detail}
         | {"time_ns": round(at_s * S), "offset": offset}
@@ -197,7 +207,7 @@ def _events(case, folder):
         info=replace(
             run.info, kafka=case.kafka, client=case.client, topics=topics, cluster=cluster
         ),
-        contract=replace(run.contract, max_in_flight=case.in_flight),
+        contract=replace(run.contract, max_in_flight=case.in_flight, acks=case.acks),
         journal=(*run.journal, *parse_faults(_more_faults(case))),
         origin_ns=ORIGIN_S * S,
         group=case.group,

@@ -16,6 +16,7 @@ from verifiers.catalogue.signs import (
 )
 
 _NEW_PRODUCER = "Be ready to create a new producer"
+_LOST_SEND = ("lost-write", "inconsistent-offsets", "nonmonotonic-send(lost)")
 
 CURRENT_DEFECTS = (
     Defect(
@@ -244,6 +245,7 @@ CURRENT_DEFECTS = (
         title="KafkaJS returns aborted records",
         advice="Do not rely on KafkaJS for read_committed if several transactional producers write "
         "to one partition.",
+        signs=dict.fromkeys(("G1a", "dirty-read"), libraries.aborts_were_not_sorted),
     ),
     Defect(
         id="finding-27",
@@ -270,6 +272,7 @@ CURRENT_DEFECTS = (
         title="KafkaJS loses acknowledged records after a failed send",
         advice="Set unlimited retries on the Kafka client as well as on its producer, and create a "
         "new producer after a failed send.",
+        signs=dict.fromkeys(_LOST_SEND, libraries.failed_send_was_written),
     ),
     Defect(
         id="finding-31",
@@ -433,7 +436,10 @@ CURRENT_DEFECTS = (
         finding=50,
         title="KafkaJS repeats records after a leader change",
         advice="Skip offsets that the consumer has processed since it last joined its group.",
-        signs={"consume-repeat(committed)": libraries.fetched_from_two_leaders},
+        signs={
+            "consume-repeat(committed)": libraries.fetched_from_two_leaders,
+            "nonmonotonic-poll(assign)": libraries.polled_from_two_leaders,
+        },
     ),
     Defect(
         id="kafkajs-598",
@@ -442,5 +448,14 @@ CURRENT_DEFECTS = (
         link="https://github.com/tulios/kafkajs/issues/598",
         advice="Create a new producer after OUT_OF_ORDER_SEQUENCE_NUMBER or UNKNOWN_PRODUCER_ID.",
         signs={"client-stuck(send)": libraries.sequence_stayed_rejected},
+    ),
+    Defect(
+        id="finding-52",
+        finding=52,
+        title="KafkaJS acknowledges records that it never sends",
+        advice="Unless acks=0, treat an empty result of send() as a failure, and create a new "
+        "producer.",
+        signs=dict.fromkeys(_LOST_SEND, libraries.request_was_empty),
+        without_end={"lost-write": "The evidence is the acknowledgement of the record itself."},
     ),
 )

@@ -1,13 +1,18 @@
 """Defects of aiokafka, kafka-python and KafkaJS."""
 
+from bisect import bisect_right
 from itertools import pairwise
 from operator import itemgetter
 from typing import NamedTuple
 
+import pyarrow.compute as pc
+
 from harness.core.grouping import by_key
+from harness.core.op import producer_of
 from harness.core.version import numbers
 from harness.journals.verdict import ViolationExample
 from verifiers.catalogue.batches import leader_log, written_ns
+from verifiers.catalogue.datasets import read_rows
 from verifiers.catalogue.evidence import (
     RESPONSE_NS,
     Event,
@@ -19,6 +24,7 @@ from verifiers.catalogue.evidence import (
     number,
     once,
     place_of,
+    sender,
     shortly_before,
 )
 from verifiers.catalogue.history import (
@@ -96,6 +102,14 @@ def fetched_from_two_leaders(evidence: RunEvidence, violation: ViolationExample)
     )
 
 
+def polled_from_two_leaders(evidence: RunEvidence, violation: ViolationExample) -> Event | None:
+    """A consumer polled the record again after a change of the partition's leader."""
+    if evidence.client != "kafkajs" or (polled_ns := number(violation, "after_ns")) is None:
+        return None
+    changes = _leader_changes(evidence, place_of(violation))
+    return first(between(changes, polled_ns - RESPONSE_NS, polled_ns))
+
+
 @once
 def _leader_changes(evidence: RunEvidence, place: Place) -> list[Event]:
     return as_events(each for each in evidence.events.leader_changes if each.partition == place)
@@ -141,3 +155,84 @@ def sequence_stayed_rejected(evidence: RunEvidence, violation: ViolationExample)
     }
     own = [rejections.get(f"{violation.topic}-{each}") for each in partitions.split(",")]
     return own[0] if all(own) else None
+
+
+def aborts_were_not_sorted(evidence: RunEvidence, violation: ViolationExample) -> Event | None:
+    """The record was aborted, after another producer had written later records and aborted."""
+    place = place_of(violation)
+    log = leader_log(evidence, place) if evidence.client == "kafkajs" else None
+    batch = log.batch_at(violation.offset) if log else None
+    marker = log.markers_around(batch)[1] if log and batch else None
+    if log is None or batch is None or marker is None:
+        return None
+    aborts = _aborts(evidence, place)
+    begin, end = (bisect_right(aborts, each.base_offset) for each in (batch, marker))
+    if begin == end or aborts[end - 1] != marker.base_offset:
+        return None
+    others = filter(None, map(log.batch_at, aborts[begin : end - 1]))
+    lasts = (log.last_data_batch(each.producer_id, before=each.base_offset) for each in others)
+    is_overtaken = any(last and last.base_offset > batch.base_offset for last in lasts)
+    return Event(at_ns=violation.time_ns or 0) if is_overtaken else None
+
+
+@once
+def _aborts(evidence: RunEvidence, place: Place) -> list[int]:
+    columns = ("topic", "partition", "marker", "base_offset")
+    wanted = _is_in(place) & (pc.field("marker") == "abort")
+    batches = read_rows(evidence.run.path, "replicas/batches", columns, wanted)
+    return sorted({offset for each in batches for offset in each["base_offset"].to_pylist()})
+
+
+def failed_send_was_written(evidence: RunEvidence, violation: ViolationExample) -> Event | None:
+    """The acknowledged offset holds an earlier record of this producer, whose send had failed."""
+    earlier = _record_in_its_place(evidence, violation)
+    return earlier.event if earlier and earlier.has_failed else None
+
+
+def request_was_empty(evidence: RunEvidence, violation: ViolationExample) -> Event | None:
+    """A send succeeded without an offset: this one, or the one whose record is in its place."""
+    if evidence.client != "kafkajs" or evidence.run.contract.acks == "0":
+        return None
+    own = _sends_without_offset(evidence, place_of(violation)).get(violation.value)
+    send = own or _record_in_its_place(evidence, violation)
+    return send.event if send and not send.has_failed else None
+
+
+class _Send(NamedTuple):
+    event: Event
+    has_failed: bool
+
+
+def _record_in_its_place(evidence: RunEvidence, violation: ViolationExample) -> _Send | None:
+    if evidence.client != "kafkajs" or violation.value is None:
+        return None
+    place = place_of(violation)
+    value = _final_values(evidence, place).get(violation.offset)
+    if value is None or producer_of(value) != sender(violation) or value >= violation.value:
+        return None
+    return _sends_without_offset(evidence, place).get(value)
+
+
+@once
+def _sends_without_offset(evidence: RunEvidence, place: Place) -> dict[int | None, _Send]:
+    """Return them by value."""
+    columns = ("topic", "partition", "offset", "value", "type", "complete_ns")
+    wanted = _is_in(place) & pc.field("offset").is_null()
+    return {
+        row["value"]: _Send(Event(at_ns=row["complete_ns"]), has_failed=row["type"] != "ok")
+        for batch in read_rows(evidence.run.path, "history/send", columns, wanted)
+        for row in batch.to_pylist()
+    }
+
+
+@once
+def _final_values(evidence: RunEvidence, place: Place) -> dict[int | None, int]:
+    """Return by offset the records of the final read whose sends had no offset."""
+    columns = ("topic", "partition", "offset", "value")
+    wanted = _is_in(place) & pc.field("value").isin(list(_sends_without_offset(evidence, place)))
+    batches = read_rows(evidence.run.path, "history/final", columns, wanted)
+    return {row["offset"]: row["value"] for batch in batches for row in batch.to_pylist()}
+
+
+def _is_in(place: Place) -> pc.Expression:
+    return (pc.field("topic") == place[0]) & (pc.field("partition") == place[1])
