@@ -280,8 +280,9 @@ def stop_all(
         for client in clients:
             if not client.await_end(timeout_s=max(0.0, last_s - time.monotonic())):
                 client.hurry()
+    last_s = time.monotonic() + timeout_s
     for client in clients:
-        if not client.await_end(timeout_s=timeout_s):
+        if not client.await_end(timeout_s=max(0.0, last_s - time.monotonic())):
             client.kill_stuck()
             failures.append(
                 f"Client {client.spec.process} ({client.spec.role}) did not end within "

@@ -171,7 +171,7 @@ class ProgressWatch:
             is_late = time.monotonic() > began_s + self._context.wait_limit_s
             return is_late and not any(still.waited_s for still in self._standstills.all)
 
-        self._await_work(
+        idle = self._await_work(
             max(self.faults() / 1e9, began_s - 2 * _REPORT_S), math.inf, unless=is_futile,
             what="every client to make progress after the last healing",
         )  # fmt: skip
@@ -180,28 +180,39 @@ class ProgressWatch:
         for client in self._context.clients:
             if client.spec.process in late and client.spec.process not in self._reported:
                 self._report(client, late[client.spec.process])
+        if (unknown := idle - self._reported) and not self._context.stop.is_set():
+            self._context.note([
+                f"Client {min(unknown)} made no progress after the last healing, and the cluster "
+                "was not healthy for long enough to tell whether the client is stuck."
+            ])  # fmt: skip
         self.close()
 
     def _await_work(
         self, since_s: float, limit_s: float, *, unless: Callable[[], bool], what: str
-    ) -> None:
+    ) -> set[int]:
+        """Return the clients that still have work, and have done none of it since a time."""
         began_s = time.monotonic()
 
-        def is_decided() -> bool:
-            now_s = self._standstills.sampled_s
+        def idle() -> set[int]:
             # The records of a fault's time become tasks only once the leaders respond again.
             after_s = max(since_s, self._first_sighting_s) + _REPORT_S
-            is_current = now_s >= began_s + (0 if self._sightings >= _SIGHTINGS else _SIGHTINGS_S)
-            return is_current and not any(
-                still.since_s < after_s - 2 * still.work.pause_s and still.has_work(now_s)
+            return {
+                still.task.process
                 for still in self._standstills.all
-            )
+                if still.since_s < after_s - 2 * still.work.pause_s
+                and still.has_work(self._standstills.sampled_s)
+            }
+
+        def is_decided() -> bool:
+            waits_s = 0 if self._sightings >= _SIGHTINGS else _SIGHTINGS_S
+            return self._standstills.sampled_s >= began_s + waits_s and not idle()
 
         longest_s = max((still.work.limit_s for still in self._standstills.all), default=0.0)
         occurs(
             lambda: unless() or is_decided(), timeout_s=min(_END_LIMITS * longest_s, limit_s),
             stop=self._context.stop, what=what,
         )  # fmt: skip
+        return idle()
 
     def close(self) -> None:
         """Stop watching, and wait until the stuck clients have been killed."""

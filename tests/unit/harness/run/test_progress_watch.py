@@ -252,11 +252,13 @@ def test_a_search_waits_beyond_its_limit_only_on_a_healthy_cluster(
     Client(run, 0, "producer", "send 1")
     run.has_full_isr, run.watch._context.wait_limit_s = is_healthy, 5
     run.last(4)
+    run.watch._context.note = (notes := []).extend
 
     waited_s = run.end(monkeypatch)
 
     assert run.last(0) == stuck
     assert waited_s > 10 if is_healthy else waited_s < 6
+    assert ["was not healthy for long enough" in note for note in notes] == [True] * (not stuck)
 
 
 @pytest.mark.parametrize("is_hung", [False, True])
