@@ -780,6 +780,13 @@ def marker(offset, producer, kind="abort"):
     return batch(offset, producer, is_control=True) | {"marker": kind}
 
 
+def not_ready(at_s=12, node="coordinator-2"):
+    return (
+        f"1970-01-01 00:00:{at_s:02},163 kafka.producer.sender Going to back off and retry: "
+        f"KafkaConnectionError: Node {node} not ready after 5000 ms\n"
+    )
+
+
 OVERTAKEN = (batch(10), batch(11, 6), marker(12, 6), marker(13, 5))
 KAFKAJS = Case("lost-write(unexplained)", client="kafkajs:2.2.4")
 REJOINED = (("rebalance", "revoked"), ("rebalance", "assigned"))
@@ -826,6 +833,11 @@ LIBRARY_CASES = [
     ("finding-52",
      replace(KAFKAJS, anomaly="inconsistent-offsets(acks)", unplaced=((2, 9, "ok", 10),)),
      [{"unplaced": ((1, 9, "ok", 10),)}, {"unplaced": ((2, 9, "ok", 9),)}]),
+    ("finding-53",
+     Case("client-stuck(transaction)", one(since_ns=ns(10)), client="kafka-python:3.0.13",
+          last_words=not_ready()),
+     [{"last_words": not_ready(5)}, {"last_words": not_ready(node="2")}, {"last_words": ""},
+      {"client": "aiokafka:0.15.0"}, {"anomaly": "client-stuck(poll)"}]),
     ("kafkajs-598",
      Case("client-stuck(send)", one(partitions="1,4"), client="kafkajs:2.2.4",
           failed=(rejected(), rejected(4, error="UNKNOWN_PRODUCER_ID"))),

@@ -458,4 +458,11 @@ CURRENT_DEFECTS = (
         signs=dict.fromkeys(_LOST_SEND, libraries.request_was_empty),
         without_end={"lost-write": "The evidence is the acknowledgement of the record itself."},
     ),
+    Defect(
+        id="finding-53",
+        finding=53,
+        title="kafka-python drops a transactional request if it cannot connect to the coordinator",
+        advice="Give each transactional call your own timeout, and then create a new producer.",
+        signs={"client-stuck(transaction)": libraries.request_was_dropped},
+    ),
 )

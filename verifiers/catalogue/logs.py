@@ -40,7 +40,7 @@ def logged_about(evidence: RunEvidence, text: str, place: Place) -> list[Event]:
 
 @once
 def clients_logged(evidence: RunEvidence, text: str, process: int | None) -> list[Event]:
-    """Return librdkafka's lines that contain a text, in one client's log or (None) in all."""
+    """Return a library's lines that contain a text, in one client's log or (None) in all."""
     lines = []
     for at_ms, line in client_lines(evidence.run.path, text, process):
         lines += _of_this_run(evidence, line, at_ms, None)

@@ -2,9 +2,11 @@
 
 import re
 from collections.abc import Iterator
+from datetime import datetime
 from pathlib import Path
 
 _TIME = re.compile(r"%\d\|(\d+\.\d+)\|")
+_PYTHON_TIME = re.compile(r"\d{4}-\d\d-\d\d \d\d:\d\d:\d\d,\d{3}")
 _SEGFAULT = b"Fatal Python error: Segmentation fault"
 
 
@@ -13,8 +15,15 @@ def client_lines(run: Path, text: str, process: int | None) -> Iterator[tuple[in
     for log in run.glob(f"clients/process-{'*' if process is None else process}.log"):
         with log.open(encoding="utf-8", errors="replace") as content:
             for line in content:
-                if text in line and (stamp := _TIME.match(line)):
-                    yield round(1000 * float(stamp[1])), line
+                if text in line and (at_s := _logged_s(line)) is not None:
+                    yield round(1000 * at_s), line
+
+
+def _logged_s(line: str) -> float | None:
+    """Return the time of a line of librdkafka, or of a Python adapter, which logs in UTC."""
+    if stamp := _PYTHON_TIME.match(line):
+        return datetime.fromisoformat(f"{stamp[0]}Z").timestamp()
+    return float(stamp[1]) if (stamp := _TIME.match(line)) else None
 
 
 def crash_report(run: Path, process: int) -> bytes:

@@ -33,12 +33,14 @@ from verifiers.catalogue.history import (
     numbered_transaction,
     transaction_of,
 )
+from verifiers.catalogue.logs import clients_logged
 from verifiers.catalogue.signs.groups import commit_interval
 from verifiers.facts.timeline.late_requests import sender_of
 from verifiers.facts.timeline.returned_errors import returned_errors
 
 _ABORTABLE = ("TOPIC_AUTHORIZATION_FAILED", "GROUP_AUTHORIZATION_FAILED")
 _SEQUENCE_ERRORS = ("OUT_OF_ORDER_SEQUENCE_NUMBER", "UNKNOWN_PRODUCER_ID")
+_DROPPED = "Going to back off and retry: KafkaConnectionError: Node coordinator-"
 _FIRST_KEPT_POSITION = (3, 0)
 _CLOCK_MARGIN_NS = 5_000_000
 
@@ -84,6 +86,15 @@ def position_was_kept(evidence: RunEvidence, violation: ViolationExample) -> Eve
         if each.last_offset + 1 == each.next_offset <= violation.offset
         if repeated_ns <= each.to_ns + RESPONSE_NS
     )
+
+
+def request_was_dropped(evidence: RunEvidence, violation: ViolationExample) -> Event | None:
+    """Since its last progress, the producer failed to connect to a coordinator for a request."""
+    since_ns = number(violation, "since_ns")
+    if evidence.client != "kafka-python" or since_ns is None or violation.time_ns is None:
+        return None
+    lines = clients_logged(evidence, _DROPPED, violation.process)
+    return first(between(lines, since_ns, violation.time_ns))
 
 
 def fetched_from_two_leaders(evidence: RunEvidence, violation: ViolationExample) -> Event | None:

@@ -9,6 +9,7 @@ import queue
 import signal
 import sys
 import threading
+import time
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import Future
 from dataclasses import dataclass, field
@@ -65,6 +66,7 @@ class Server:
         """Serve requests until the input ends."""
         faulthandler.enable()
         faulthandler.register(signal.SIGQUIT)
+        logging.Formatter.converter = time.gmtime
         logging.basicConfig(level=logging.WARNING, format="%(asctime)s %(name)s %(message)s")
         threading.Thread(target=self._read_stdin, daemon=True).start()
         while True:
