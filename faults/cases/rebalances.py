@@ -19,7 +19,7 @@ def _sinks(_: Fault, app: Application) -> Mapping[str, Fault]:
     if app.spec.endpoint:
         sinks["the endpoint"] = EndpointError()
     if app.spec.output_topics and set(traffic.profile.acks) - {"0"}:
-        sinks["its topics"] = AppWriteError("unavailable")
+        sinks["of its topics"] = AppWriteError("unavailable")
     return sinks if traffic.members else {}
 
 
