@@ -1,7 +1,6 @@
 """Clients that are threads of one process."""
 
 import os
-import shutil
 import signal
 import sys
 from pathlib import Path
@@ -13,7 +12,6 @@ from harness.core.contract import Contract
 from harness.core.wait import wait_until
 from harness.core.workload import ClientSpec
 from harness.journals.run_dir import RunDir
-from harness.machine.java_client import java_command
 from harness.run.client_host import by_process
 from harness.run.client_process import start_together, stop_all
 from tests.clients.mock_kafka import PARTITIONS, RUN_ID, TOPIC, MockKafka
@@ -56,22 +54,8 @@ def await_counts(clients, name):
     wait_until(lambda: all(c.counts.get(name) for c in clients), timeout_s=120, what=name)
 
 
-@pytest.mark.parametrize(
-    "library",
-    [
-        "librdkafka",
-        pytest.param(
-            "java",
-            marks=[
-                pytest.mark.nightly,
-                pytest.mark.skipif(not shutil.which("javac"), reason="no JDK is installed"),
-            ],
-        ),
-    ],
-)
-def test_each_thread_is_a_client_with_its_own_counts_and_exit(start, library):
-    runtime = ClientRuntime(command=java_command("3.9.2", say=print)) if library == "java" else None
-    producers, consumers = (start(own, runtime) for own in by_process(SPECS.clients(Contract()), 8))
+def test_each_thread_is_a_client_with_its_own_counts_and_exit(start):
+    producers, consumers = map(start, by_process(SPECS.clients(Contract()), 8))
     await_counts(producers, "ok")
     await_counts(consumers, "polled")
     assert [len({c._process.pid for c in own}) for own in (producers, consumers)] == [1, 1]

@@ -13,6 +13,7 @@ import os
 import sys
 import threading
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from pathlib import Path
 from typing import Any, NoReturn, get_type_hints
 
@@ -42,7 +43,9 @@ def _run(run: Callable[[Any, Control], None], client: Mapping[str, Any]) -> None
     code = serve(run, kind, Path(client["settings"]), channel)
     # Collecting this client would run librdkafka's cleanup, which can block another thread.
     gc.disable()
-    os.write(client["status"], bytes([code]))
+    # The harness may have died.
+    with suppress(BrokenPipeError):
+        os.write(client["status"], bytes([code]))
     os.close(client["replies"])
 
 
