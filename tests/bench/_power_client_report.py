@@ -7,7 +7,7 @@ from harness.core.errors import UsageError
 from harness.journals.run_dir import write_atomically
 from tests.bench._client_bugs import CLIENT_BUGS
 from tests.bench._goals import Goal
-from tests.bench._power_clients import ClientResult
+from tests.bench._power_clients import ClientBench, ClientResult
 
 BEGIN, END = "<!-- Client results begin. -->", "<!-- Client results end. -->"
 _PARTS = ((False, "studied", 12), (True, "held-out", 4))
@@ -31,29 +31,36 @@ def client_goals(results: Sequence[ClientResult]) -> Iterator[Goal]:
             yield Goal(name=f"{name} client bugs found", measured=found, at_least=goal)
 
 
-def client_report(results: Sequence[ClientResult]) -> str:
-    """Return Markdown with the figure of each part, its finds, and its misses by cause."""
+def client_report(bench: ClientBench) -> str:
+    """Return Markdown with the figure of each part, and then those of other checkouts."""
     blocks = []
-    for is_held_out, name, _ in _PARTS:
-        part = [each for each in results if each.bug.is_held_out == is_held_out]
-        commits = dict.fromkeys(each.affected.commit for each in part if each.affected)
-        if not commits:
-            blocks.append(f"**The {len(part)} {name} bugs have not been measured.**")
-            continue
-        found = sum(each.outcome == "found" for each in part)
-        blocks.append(f"**{found} of {len(part)} {name} bugs found**, at {', '.join(commits)}.")
-        rows = ["| result | count | bugs |", "|---|---|---|"]
-        for outcome, text in {"found": "Found", **_MISSES}.items():
-            if ids := [f"`{each.bug.id}`" for each in part if each.outcome == outcome]:
-                rows.append(f"| {text} | {len(ids)} | {', '.join(ids)} |")
-        blocks.append("\n".join(rows))
+    for checkout in ("", *bench.other_checkouts()):
+        for is_held_out, name, _ in _PARTS:
+            part = [each for each in bench.results(checkout) if each.bug.is_held_out == is_held_out]
+            commits = dict.fromkeys(each.affected.commit for each in part if each.affected)
+            figure = f"{sum(each.outcome == 'found' for each in part)} of {len(part)} {name} bugs"
+            if commits and checkout:
+                blocks += [f"For comparison, commit {checkout} found {figure}.", _table(part)]
+            elif commits:
+                blocks += [f"**{figure} found**, at {', '.join(commits)}.", _table(part)]
+            elif not checkout:
+                blocks.append(f"**The {len(part)} {name} bugs have not been measured.**")
     return "\n\n".join(blocks)
 
 
-def write_client_report(page: Path, results: Sequence[ClientResult]) -> None:
+def _table(results: Sequence[ClientResult]) -> str:
+    """List the finds, and the misses by cause."""
+    rows = ["| result | count | bugs |", "|---|---|---|"]
+    for outcome, text in {"found": "Found", **_MISSES}.items():
+        if ids := [f"`{each.bug.id}`" for each in results if each.outcome == outcome]:
+            rows.append(f"| {text} | {len(ids)} | {', '.join(ids)} |")
+    return "\n".join(rows)
+
+
+def write_client_report(page: Path, report: str) -> None:
     """Replace the text between the page's markers."""
     head, _, rest = (page.read_text(encoding="utf-8") if page.is_file() else "").partition(BEGIN)
     _, end, tail = rest.partition(END)
     if not end:
         raise UsageError(f"{page} needs the lines {BEGIN} and {END}")
-    write_atomically(page, f"{head}{BEGIN}\n\n{client_report(results)}\n\n{END}{tail}")
+    write_atomically(page, f"{head}{BEGIN}\n\n{report}\n\n{END}{tail}")

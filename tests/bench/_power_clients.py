@@ -36,7 +36,7 @@ class ClientTrial:
     """One line of clients.jsonl.
 
     Attributes:
-        checkout: the folder of --checkout, or empty.
+        checkout: the commit of --checkout, or empty.
         run: the first run that shows `shown`, relative to the store.
         violations: those of all runs, as "anomaly(kind)".
     """
@@ -75,7 +75,7 @@ class ClientResult:
         return "also fixed" if self.fixed.shown == "found" else "found"
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@dataclass(frozen=True, kw_only=True)
 class ClientBench:
     """The benchmark's options. Trials with other options are ignored."""
 
@@ -88,22 +88,29 @@ class ClientBench:
     def trials_file(self) -> Path:
         return self.store / "clients.jsonl"
 
-    @property
-    def _series(self) -> dict[str, Any]:
-        return {"checkout": str(self.checkout or ""), "seed": self.seed, "budget_s": self.budget_s}
+    @functools.cached_property
+    def _checkout_commit(self) -> str:
+        return commit(self.checkout) if self.checkout else ""
 
-    def _latest(self) -> dict[tuple[str, Side], ClientTrial]:
-        lines = (e for e in read_lines(self.trials_file) if self._series.items() <= e.items())
-        return {(line["bug"], line["side"]): ClientTrial(**line) for line in lines}
+    def _trials(self) -> list[ClientTrial]:
+        trials = (ClientTrial(**line) for line in read_lines(self.trials_file))
+        return [each for each in trials if (each.seed, each.budget_s) == (self.seed, self.budget_s)]
 
-    def results(self) -> list[ClientResult]:
-        latest = self._latest()
+    def _latest(self, checkout: str) -> dict[tuple[str, Side], ClientTrial]:
+        return {(each.bug, each.side): each for each in self._trials() if each.checkout == checkout}
+
+    def results(self, checkout: str | None = None) -> list[ClientResult]:
+        """Return the results of that `ClientTrial.checkout`, by default those of this bench."""
+        latest = self._latest(self._checkout_commit if checkout is None else checkout)
         return [
             ClientResult(
                 bug=bug, affected=latest.get((name, "affected")), fixed=latest.get((name, "fixed"))
             )
             for name, bug in CLIENT_BUGS.items()
         ]
+
+    def other_checkouts(self) -> list[str]:
+        return list(dict.fromkeys(each.checkout for each in self._trials() if each.checkout))
 
     def measure(
         self, bugs: Sequence[ClientBug], stop: threading.Event, *, with_fixed: bool, resume: bool
@@ -132,7 +139,7 @@ class ClientBench:
     def _made(
         self, bug: ClientBug, side: Side, stop: threading.Event, *, resume: bool
     ) -> ClientTrial:
-        trial = self._latest().get((bug.id, side)) if resume else None
+        trial = self._latest(self._checkout_commit).get((bug.id, side)) if resume else None
         if trial is None:
             trial = self._trial(bug, side, stop)
             journal = Journal[Mapping[str, Any]](self.trials_file)
@@ -195,7 +202,8 @@ class ClientBench:
         if not any(fault["proven"] for run in verified for fault in run.verdict["faults"]):
             raise EnvironmentBroken(f"{what} had no confirmed fault and does not count: see {log}.")
         trial = ClientTrial(
-            bug=bug.id, side=side, **self._series, commit=commit(checkout),
+            bug=bug.id, side=side, checkout=self._checkout_commit, seed=self.seed,
+            budget_s=self.budget_s, commit=commit(checkout),
             at_utc=f"{now:%Y-%m-%d %H:%M}", elapsed_s=round(time.monotonic() - begin_s, 1),
             shown=shown_by(best), run=f"{folder.name}/{best.name}",
             verdicts=dict(Counter(run.verdict["verdict"] for run in verified)),

@@ -265,11 +265,11 @@ def _clients(given: argparse.Namespace) -> int:
                     bugs, stop, with_fixed=given.fixed_trials > 0, resume=given.resume
                 )
         interrupted = stop.is_set()
-    results = bench.results()
-    say(client_report(results))
+    report = client_report(bench)
+    say(report)
     if given.page:
-        write_client_report(given.page, results)
-    asked = [each for each in results if each.bug in bugs]
+        write_client_report(given.page, report)
+    asked = [each for each in bench.results() if each.bug in bugs]
     goals = [*client_goals(asked), Goal(name="trials without a result", measured=failed, at_most=0)]
     if given.json:
         _print_json({"bugs": [{**asdict(each), "outcome": each.outcome} for each in asked]}, goals)

@@ -91,9 +91,11 @@ def test_a_resumed_bench_runs_only_the_missing_trials_and_writes_the_page(bench,
         for release in ("2.2.7", "2.2.9")
     ]
     text = page.read_text()
-    assert "**1 of 16 studied bugs found**" in text
+    assert text.startswith(f"before\n{BEGIN}\n\n**The 16 studied bugs have not been measured.**")
+    assert "For comparison, commit unknown found 1 of 16 studied bugs." in text
     assert "| Not measured | 15 |" in text
-    assert text.endswith(f"**The 8 held-out bugs have not been measured.**\n\n{END}\nafter\n")
+    assert text.endswith(f"{END}\nafter\n")
+    assert str(tmp_path) not in (tmp_path / "clients.jsonl").read_text()
 
 
 @pytest.mark.parametrize(
