@@ -29,6 +29,7 @@ class Symptom:
         is_partial: another output has the missing inputs.
         is_calm: the same anomaly also happened without a fault.
         is_overwritten: the wrong rows were right again after further inputs.
+        is_uncommitted: in its hang, the program wrote outputs but committed no offset.
         own_stop: they were in progress when the run stopped an instance: "restart" or "heal".
         reads_from_start: the program processed inputs that were sent before it was started.
     """
@@ -40,6 +41,7 @@ class Symptom:
     is_partial: bool = False
     is_calm: bool = False
     is_overwritten: bool = False
+    is_uncommitted: bool = False
     own_stop: str = ""
     reads_from_start: bool = False
 
@@ -83,6 +85,7 @@ READ_COMMITTED = {
 """The fix for a consumer that reads aborted transactions, by library."""
 
 _GUIDE = "docs/guides/applications.md"
+_CHECKLIST = "docs/reference/checklist.md"
 _WHATEVER_THE_CASE = (
     Advice(
         anomaly="app-missing", given=lambda seen: seen.kind == "vanished", source=_GUIDE,
@@ -116,6 +119,13 @@ _WHATEVER_THE_CASE = (
         cause="The program had committed or confirmed inputs that it had not written when the run "
         "restarted it.",
         fix="Commit or confirm an input only after all of its writes have succeeded.",
+    ),
+    Advice(
+        anomaly="app-stuck", given=lambda seen: seen.is_uncommitted, source=_CHECKLIST,
+        cause="The program kept working, but no longer committed. A restart repeats all of that "
+        "work.",
+        fix="Check the result of each commit, and exit if they keep failing. If the library has "
+        "lost its coordinator, upgrade it.",
     ),
     Advice(
         anomaly=RESULT, source=SEMANTICS,
@@ -162,6 +172,11 @@ _OTHERWISE = (
         cause="The program does not continue after the fault.",
         fix="Give each call a timeout, and retry or exit after an error. If a liveness probe "
         "would restart it, use --app-liveness.",
+    ),
+    Advice(
+        anomaly="app-crash", source=_CHECKLIST,
+        cause="The program or one of its libraries has a defect, such as a nil pointer.",
+        fix="Read the stack in the instance's log. If it ends in a library, upgrade that library.",
     ),
     Advice(
         anomaly="app-duplicate", source=SEMANTICS,

@@ -25,13 +25,17 @@ STOPPED = "the run was stopped"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class InstanceChange:
-    """`is_expected` means that the harness caused the exit. 128 + n is the exit of signal n."""
+    """`is_expected` means that the harness caused the exit. 128 + n is the exit of signal n.
+
+    `crash` is the signal or the line that shows that an unexpected exit was a crash.
+    """
 
     event: Literal["started", "exited", "paused", "resumed"]
     time_ns: int
     instance: int
     exit_code: int | None = optional()
     is_expected: bool | None = optional()
+    crash: str | None = optional()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -68,18 +72,19 @@ class AppHang:
     """The program stayed up and did no work for `still_s`, so the run kills and restarts it now.
 
     `partitions` names the inputs and outputs that stood still, if others did not. It is empty if
-    only some keys did.
+    only some keys did. With `is_uncommitted`, it wrote outputs for them, but committed no offset.
     """
 
     event: Literal["hang"] = "hang"
     time_ns: int
     still_s: float
     partitions: tuple[str, ...] | None = optional()
+    is_uncommitted: bool | None = optional()
 
     def __str__(self) -> str:
         names = self.partitions
         where = "" if names is None else f" on {', '.join(names) or 'some keys'}"
-        return f"no work{where} for {self.still_s:.0f} s"
+        return f"no {'commit' if self.is_uncommitted else 'work'}{where} for {self.still_s:.0f} s"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -98,6 +98,15 @@ APPLICATIONS = (
         kinds=("unfinished", "stalled", "hung", "probed"),
     ),
     rule_set(
+        "app-crash",
+        "An instance of the program ended with a memory fault, a failed assertion or a runtime "
+        "panic.",
+        forbidden(
+            "A program may exit after an error, but only a defect makes it crash.",
+            source="docs/reference/checklist.md",
+        ),
+    ),
+    rule_set(
         "app-duplicate",
         "An output of the program has an input more than once.",
         permitted(

@@ -10,7 +10,7 @@ from harness.core.app_queries import RESULT, WRONG_SUMS
 from harness.core.fault import describe
 from harness.core.grouping import by_key
 from harness.core.verdict import Verdict
-from harness.journals.app import STOPPED
+from harness.journals.app import STOPPED, AppHang
 from harness.journals.comparison import row_lines
 from harness.journals.verdict_sections import AppCause, CaseResult
 from verifiers.report import units
@@ -69,14 +69,22 @@ def _effects(record: RunRecord, causes: Sequence[AppCause], case: str = "") -> s
     for cause in causes:
         has_own_text = cause["anomaly"] == RESULT or cause["kind"] in ("hung", "vanished")
         counts[cause["kind"] if has_own_text else cause["anomaly"]] += cause["count"]
-    stills = []
-    if record.app and counts.pop("hung", 0):
-        from_ns = next((each.from_ns for each in record.app.cases if each.name == case), 0)
-        stills = [f"{hang} without exiting" for hang in record.app.hangs if hang.time_ns > from_ns]
-    return ", ".join([*stills[:1], *(_effect(name, count) for name, count in counts.items())])
+    hangs = _hangs_since(record, case)[:1] if counts.pop("hung", 0) else []
+    stills = (f"{hang} without exiting" for hang in hangs)
+    return ", ".join([*stills, *(_effect(name, count) for name, count in counts.items())])
+
+
+def _hangs_since(record: RunRecord, case: str) -> list[AppHang]:
+    """Return the hangs that ended after a case had begun, or all of them."""
+    if record.app is None:
+        return []
+    from_ns = next((each.from_ns for each in record.app.cases if each.name == case), 0)
+    return [hang for hang in record.app.hangs if hang.time_ns > from_ns]
 
 
 def _effect(name: str, count: int) -> str:
+    if name == "app-crash":
+        return f"{units.count(count)} {'crash' if count == 1 else 'crashes'}"
     noun = "row" if name == RESULT or name in KINDS_OF_ROWS else "input"
     return f"{units.counted(count, noun)} {(_EFFECTS | KINDS_OF_ROWS).get(name, name)}"
 
@@ -155,11 +163,11 @@ def _again(record: RunRecord, names: Sequence[str]) -> list[str]:
 
 def _advice_in(record: RunRecord, case: CaseResult) -> tuple[str, ...]:
     own = CASES[case["name"]].advice if case["name"] in CASES else ()
-    return _advice(record, _causes_in(record, case), own)
+    return _advice(record, _causes_in(record, case), own, case["name"])
 
 
 def _advice(
-    record: RunRecord, causes: Sequence[AppCause], of_case: Sequence[Advice] = ()
+    record: RunRecord, causes: Sequence[AppCause], of_case: Sequence[Advice] = (), case: str = ""
 ) -> tuple[str, ...]:
     """Return the advice for the largest group of each anomaly, and for the run's own stops."""
     if record.app is None:
@@ -169,13 +177,14 @@ def _advice(
         anomaly="", spec=record.app.spec, profile=record.app.profile,
         reads_from_start=record.report.app.get("reads_from_start", False),
     )  # fmt: skip
-    advice = []
+    advice, hangs = [], _hangs_since(record, case)[: 1 if case else None]
     for (anomaly, stop), own in by_key(causes, lambda c: (c["anomaly"], c.get("own_stop"))).items():
         largest = max(own, key=lambda cause: (cause["kind"] in WRONG_SUMS, cause["count"]))
         symptom = replace(
             seen, anomaly=anomaly, own_stop=stop or "", kind=largest["kind"],
             is_partial=largest.get("is_partial", False), is_calm=anomaly in calm,
             is_overwritten=all(cause.get("is_overwritten") for cause in own),
+            is_uncommitted=all(hang.is_uncommitted for hang in hangs) and bool(hangs),
         )  # fmt: skip
         advice.append(tuple(advice_lines(symptom, of_case)))
     return tuple(line for lines in dict.fromkeys(advice) for line in lines)

@@ -35,7 +35,12 @@ def lead(record: RunRecord, name: str, finding: AnomalyFinding) -> str:
         times = f" {hangs:,} times" * (hangs > 1)
         inputs = units.counted(finding.count - hangs, "input")
         left = f", and never processed {inputs}" * (finding.count > hangs)
-        return f"The program stopped working{times}, without exiting{left}."
+        work = "committing" if all(hang.is_uncommitted for hang in record.app.hangs) else "working"
+        return f"The program stopped {work}{times}, without exiting{left}."
+    if record.app and name == "app-crash":
+        first, times = record.app.crashes[0], f" {finding.count:,} times" * (finding.count > 1)
+        log = f"app/instance-{first.instance}.log"
+        return units.visible(f"The program crashed{times}: {first.crash} ({log}).", 400)
     if record.app and name == RESULT:
         wrong = units.counted(record.report.app["result"]["wrong"], "wrong row")
         kinds = " or ".join(KINDS_OF_ROWS.get(kind, kind) for kind in finding.kinds)
@@ -155,6 +160,8 @@ def _cause(cause: AppCause, *, is_only: bool) -> str:
     if cause["was_committed"]:
         return f"Group {cause['group']} had committed past {them} when {fault}."
     subject = _SUBJECTS.get(cause["kind"], "").format(them=them)
+    if cause["anomaly"] == "app-crash":
+        subject = "An instance crashed, and was restarted"
     subject = subject or f"Group {cause['group']} committed past {them}"
     return f"{subject}. Nearest fault: {fault}." if fault else f"{subject}, with no fault nearby."
 

@@ -84,6 +84,10 @@ class AppRecord:
         return self.read is not None and not self.read.problems
 
     @property
+    def crashes(self) -> list[InstanceChange]:
+        return [change for change in self.changes if change.crash]
+
+    @property
     def launched_ns(self) -> int:
         """When its first instance was started; 0 if that is not known."""
         return min((change.time_ns for change in self.changes), default=0)

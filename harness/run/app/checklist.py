@@ -254,7 +254,7 @@ class ChecklistRun:
         if "OffsetCommit" in self._regular or self._obstacle or self._shortcut:
             return
         app, before, begin_s = self._app, self._app.traffic(), time.monotonic()
-        has_committed, hangs = "OffsetCommit" in before.requests, app.recovery.hangs
+        has_committed, hangs = "OffsetCommit" in before.requests, len(app.recovery.hangs)
 
         def has_sent(*apis: str) -> bool:
             requests = app.traffic().requests
@@ -263,7 +263,7 @@ class ChecklistRun:
         def is_decided() -> bool:
             if not has_sent("OffsetCommit") and time.monotonic() > begin_s + _AUTO_COMMIT_S:
                 self._catch_up("the previous case")
-            if self._obstacle or app.recovery.hangs > hangs:
+            if self._obstacle or len(app.recovery.hangs) > hangs:
                 return True
             # A transactional program may have auto-commit on as well.
             is_late = not has_committed or time.monotonic() > begin_s + _AUTO_COMMIT_S
@@ -275,7 +275,7 @@ class ChecklistRun:
         limit_s = _COMMIT_S if (has_committed or is_member) and not before.profile.unseen else 0
         left_s = max(0.0, end_s - begin_s)
         is_known = self._occurs(is_decided, min(limit_s, left_s), "a commit") or left_s >= limit_s
-        if app.recovery.hangs > hangs:
+        if len(app.recovery.hangs) > hangs:
             self._await_recovery("its restart")
             self._await_commit(end_s)
         elif is_known and not self._obstacle:

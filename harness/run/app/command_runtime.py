@@ -1,5 +1,6 @@
 """Runs the instances of `--app` as processes of this machine."""
 
+import os
 import shutil
 import signal as signals
 import subprocess
@@ -12,6 +13,7 @@ import psutil
 
 from harness.core.app import Signal
 from harness.processes.command import ShellCommand
+from harness.processes.crashes import OUTPUT_BYTES
 from harness.processes.masked_log import MaskedLog
 from harness.processes.program_stacks import freeze, stacks_of_frozen
 
@@ -28,6 +30,7 @@ class CommandRuntime:
         self._command, self._variables, self._folder = command, variables, folder
         self._running: dict[int, ShellCommand] = {}
         self._logs: dict[int, MaskedLog] = {}
+        self._logged_before: dict[int, int] = {}
 
     def start(self, number: int) -> None:
         if earlier := self._running.get(number):
@@ -36,6 +39,7 @@ class CommandRuntime:
         state.mkdir(parents=True, exist_ok=True)
         own = {"APP_INSTANCE": str(number), "APP_STATE_DIR": str(state), "PYTHONFAULTHANDLER": "1"}
         self._logs[number] = MaskedLog(log_file(self._folder, number))
+        self._logged_before[number] = log_file(self._folder, number).stat().st_size
         with self._logs[number].stream as log:
             self._running[number] = ShellCommand(
                 self._command, {**self._variables, **own}, stdout=log, stderr=subprocess.STDOUT
@@ -43,6 +47,12 @@ class CommandRuntime:
 
     def exit_code(self, number: int) -> int | None:
         return self._running[number].process.poll()
+
+    def last_output(self, number: int) -> bytes:
+        self._logs[number].drain()
+        with log_file(self._folder, number).open("rb") as log:
+            log.seek(max(self._logged_before[number], log.seek(0, os.SEEK_END) - OUTPUT_BYTES))
+            return log.read()
 
     def pids(self) -> list[int]:
         return [pid for command in list(self._running.values()) for pid in command.states()]

@@ -1,9 +1,12 @@
 """Finds the program's consumer groups, and samples their offsets in the input topic."""
 
+import math
 import time
-from collections.abc import Callable
+from collections import deque
+from collections.abc import Callable, Mapping
 from contextlib import suppress
-from itertools import product
+from itertools import pairwise, product
+from statistics import median
 
 from harness.cluster.admin import Admin
 from harness.cluster.kafka_python import group_ids
@@ -16,6 +19,35 @@ _REQUEST_S = 2.0
 _LIST_EVERY_S = 10.0
 MAX_GROUPS = 20
 """Each group needs its own client. A program that takes a new group at every start has many."""
+_TO_BE_REGULAR, _REMEMBERED = 4, 20
+"""How many changes of a partition's offset show that the program keeps committing it."""
+_INTERVALS, _MARGIN_NS = 3, 4_000_000_000
+"""A commit is overdue after this many of the usual intervals, and the margin."""
+
+Place = tuple[str, int]
+
+
+class CommitRhythm:
+    """When the committed offset of each input partition changed, in any group."""
+
+    def __init__(self) -> None:
+        self._changes_ns: dict[Place, deque[int]] = {}
+
+    def note(self, place: Place, time_ns: int) -> None:
+        self._changes_ns.setdefault(place, deque(maxlen=_REMEMBERED)).append(time_ns)
+
+    def forget(self) -> None:
+        self._changes_ns = {}
+
+    def overdue(self, arrival_ns: Mapping[Place, int]) -> dict[Place, int]:
+        """Return since when a commit has been due, if inputs have kept arriving for far longer."""
+        due = {}
+        for place, changes in list(self._changes_ns.items()):
+            if len(times_ns := list(changes)) >= _TO_BE_REGULAR:
+                usual_ns = round(median(after - before for before, after in pairwise(times_ns)))
+                if arrival_ns.get(place, 0) > times_ns[-1] + _INTERVALS * usual_ns + _MARGIN_NS:
+                    due[place] = times_ns[-1] + usual_ns
+        return due
 
 
 class CommitWatch:
@@ -26,7 +58,7 @@ class CommitWatch:
     ) -> None:
         self.groups: list[str] = []
         self._access, self._spec, self._record = access, spec, record
-        self._admin = admin
+        self._admin, self.rhythm, self._complete_s = admin, CommitRhythm(), -math.inf
         self._offsets: dict[tuple[str, str], dict[int, int]] = {}
         self._listed_s = 0.0
         self._others: set[str] = set()
@@ -39,14 +71,25 @@ class CommitWatch:
             self.list_groups()
         if self._spec.input == FEED:
             return
+        began_s, is_complete = time.monotonic(), len(self.groups) <= MAX_GROUPS
         for group, topic in product(self.groups[:MAX_GROUPS], self._spec.inputs):
             offsets = self._admin.group_offsets(
                 group, topic, range(self._spec.partitions), timeout_s=_REQUEST_S
             )
-            if offsets and offsets != self._offsets.get((group, topic)):
+            before = self._offsets.get((group, topic), {})
+            is_complete &= bool(offsets or not before)
+            if offsets and offsets != before:
                 self._offsets[group, topic] = offsets
                 now_ns, other = time.monotonic_ns(), None if topic == self._spec.input else topic
                 self._record(AppCommits(time_ns=now_ns, group=group, offsets=offsets, topic=other))
+                # With queries, the commits themselves show how far the program has got.
+                for partition, _ in () if self._spec.queries else offsets.items() - before.items():
+                    self.rhythm.note((topic, partition), now_ns)
+        self._complete_s = began_s if is_complete else self._complete_s
+
+    def is_current(self) -> bool:
+        """Return whether the offsets of every group have just been read."""
+        return time.monotonic() < self._complete_s + _LIST_EVERY_S
 
     def list_groups(self) -> None:
         self._listed_s = time.monotonic()
@@ -54,7 +97,7 @@ class CommitWatch:
             listed = sorted(set(group_ids(self._access)) - self._others)
             self.groups = list(dict.fromkeys([*self.groups, *listed]))
 
-    def may_get_again(self, place: tuple[str, int], offset: int | None) -> bool:
+    def may_get_again(self, place: Place, offset: int | None) -> bool:
         """Return whether the program has a group, and has not committed past an input."""
         topic, partition = place
         committed = (self._offsets.get((g, topic), {}).get(partition, -1) for g in self.groups)

@@ -9,6 +9,7 @@ from typing import Protocol
 from harness.core.app import InstanceState, Signal
 from harness.core.wait import occurs
 from harness.journals.app import AppEvent, InstanceChange
+from harness.processes.crashes import crash_of
 from harness.run.watcher import Watcher
 
 _POLL_S = 0.2
@@ -24,6 +25,9 @@ class Runtime(Protocol):
 
     def exit_code(self, number: int) -> int | None:
         """Return None while an instance that was started has any process."""
+
+    def last_output(self, number: int) -> bytes:
+        """Return what an instance that has exited printed since its start, or the end of that."""
 
     def addresses(self) -> list[str]:
         """Return the IP addresses that only its instances have."""
@@ -55,6 +59,7 @@ class InstanceSet:
 
     Attributes:
         unexpected_exits: the status of each exit that the harness did not cause.
+        crashes: counts those of them that were crashes.
         signalled_ns: when an instance last got a signal, and `exited_s` when one last exited.
     """
 
@@ -66,7 +71,7 @@ class InstanceSet:
         self._lock = threading.RLock()
         self._is_closed = False
         self.unexpected_exits: list[int] = []
-        self.signalled_ns, self.exited_s = 0, 0.0
+        self.crashes, self.signalled_ns, self.exited_s = 0, 0, 0.0
         self.watcher = Watcher("watch of the program's instances", self._restart, every_s=_POLL_S)
 
     def running(self) -> list[int]:
@@ -164,19 +169,25 @@ class InstanceSet:
         """Return whether an instance has no process, and journal its exit the first time."""
         slot = self._slots.get(number, _Slot())
         if slot.exited_s is None and (code := self._runtime.exit_code(number)) is not None:
+            crash = "" if slot.is_held else self._crash(number, code)
             # A program that fails in a loop would flood the console.
             if not slot.is_held and code != slot.exit_code:
-                self._say(f"Instance {number} exited with status {code}, and is restarted.")
+                how = "crashed" if crash else "exited"
+                self._say(f"Instance {number} {how} with status {code}, and is restarted.")
+            self.crashes += bool(crash)
             self.unexpected_exits += [] if slot.is_held else [code]
             slot.exited_s = self.exited_s = time.monotonic()
             slot.exit_code = code
             self._record(
                 InstanceChange(
                     event="exited", time_ns=time.monotonic_ns(), instance=number, exit_code=code,
-                    is_expected=slot.is_held,
+                    is_expected=slot.is_held, crash=crash or None,
                 )
             )  # fmt: skip
         return slot.exited_s is not None
+
+    def _crash(self, number: int, code: int) -> str:
+        return crash_of(code, self._runtime.last_output(number).decode(errors="replace"))
 
     def _restart(self) -> None:
         with self._lock:

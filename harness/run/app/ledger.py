@@ -236,6 +236,11 @@ class Ledger:
             needed_s = after_loss_s
         return True
 
+    @property
+    def arrival_ns(self) -> dict[tuple[str, int], int]:
+        """By input partition, when one of its inputs last arrived."""
+        return dict(self._arrival_ns)
+
     def active_since(self, time_ns: int) -> list[bool]:
         """Return for each partition whether one of its inputs has first arrived since a time."""
         return [arrival_ns > time_ns for arrival_ns in list(self._arrival_ns.values())]

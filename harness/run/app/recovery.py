@@ -3,12 +3,13 @@
 import math
 import time
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from harness.core.app import Application
 from harness.core.progress import Say
 from harness.core.wait import occurs
 from harness.journals.app import AppEvent, AppHang, stacks_name
+from harness.run.app.commits import CommitRhythm
 from harness.run.app.instances import InstanceSet
 from harness.run.app.ledger import Ledger
 from harness.run.app.throttle import Throttle
@@ -29,17 +30,18 @@ class Recovery:
     Attributes:
         can_judge: given the last acknowledgement before a wait, returns whether the cluster, the
             input and the readers of the output have all worked.
-        hangs: counts the restarts.
+        hangs: those that it has ended by a restart.
     """
 
     app: Application
     instances: InstanceSet
     ledger: Ledger
     throttle: Throttle
+    rhythm: CommitRhythm
     can_judge: Callable[[int], bool]
     record: Callable[[AppEvent], None]
     say: Say
-    hangs: int = 0
+    hangs: list[AppHang] = field(default_factory=list)
     _recovered_s: float = 0.0
 
     def wait(self, is_recovered: Callable[[], bool], limit_s: float = math.inf) -> bool:
@@ -65,14 +67,22 @@ class Recovery:
 
     def restart(self, still_s: float) -> None:
         """End a hang that has lasted for a time."""
-        self.hangs += 1
-        now_ns = time.monotonic_ns()
-        idle = self.ledger.idle_partitions(now_ns - round(still_s * 1e9))
-        names = None if idle is None else tuple(f"{topic}-{number}" for topic, number in idle)
-        hang = AppHang(time_ns=now_ns, still_s=round(still_s, 1), partitions=names)
+        ledger, now_ns = self.ledger, time.monotonic_ns()
+        since_ns = now_ns - round(still_s * 1e9)
+        idle, due_ns = ledger.idle_partitions(since_ns), self.rhythm.overdue(ledger.arrival_ns)
+        is_uncommitted = bool(due_ns) and idle == [] and not ledger.holds_back(since_ns)
+        if is_uncommitted:
+            idle = sorted(due_ns) if len(due_ns) < len(ledger.arrival_ns) else None
+            still_s = (now_ns - min(due_ns.values())) / 1e9
+        self.rhythm.forget()
+        hang = AppHang(
+            time_ns=now_ns, still_s=round(still_s, 1), is_uncommitted=is_uncommitted or None,
+            partitions=None if idle is None else tuple(f"{topic}-{n}" for topic, n in idle),
+        )  # fmt: skip
         self.say(f"The program has done {hang}, and is restarted.")
+        self.hangs.append(hang)
         self.record(hang)
-        self.instances.restart(stacks=stacks_name(self.hangs))
+        self.instances.restart(stacks=stacks_name(len(self.hangs)))
 
     def _is_hung(self, is_recovered: Callable[[], bool], still_s: float, end_s: float) -> bool:
         """Wait for the condition. Return True if instead the program stays up and is still."""

@@ -10,6 +10,7 @@ from harness.core.app import Signal
 from harness.core.input_limits import MAX_RUN_S
 from harness.core.masking import MASKS
 from harness.operations.heal_guard import HealGuard
+from harness.processes.crashes import OUTPUT_BYTES
 from harness.run.app.command_runtime import log_file
 
 _EMPTY_STATE = "find /state -mindepth 1 -delete -print | wc -l && chmod 777 /state"
@@ -26,19 +27,25 @@ class ServiceRuntime:
         self._guard = HealGuard(services.removal_command(self._names), {}, limit_s=2 * MAX_RUN_S)
         self._project.create_services(self._names)
         self._containers = [services.container(name) for name in self._names]
-        self._started: set[int] = set()
+        self._logged_before: dict[int, int] = {}
+        """The size of the log at the latest start, for each instance that has been started."""
         for number in range(len(self._names)):
             self.wipe(number)
 
     def start(self, number: int) -> None:
-        if not self._started:
+        if not self._logged_before:
             # Compose awaits its conditions on the services that started with the cluster.
             self._project.start_service(self._names[number])
-        self._started.add(number)
+        is_restart = number in self._logged_before
+        self._logged_before[number] = len(self._containers[number].log()) if is_restart else 0
         self._containers[number].start()
 
     def exit_code(self, number: int) -> int | None:
         return self._containers[number].exit_code()
+
+    def last_output(self, number: int) -> bytes:
+        output = self._containers[number].log()[self._logged_before[number] :]
+        return MASKS.apply_to_bytes(output[-OUTPUT_BYTES:])
 
     def addresses(self) -> list[str]:
         """Return those of the instances' gates. Without a gate, an address changes at a restart."""
@@ -66,7 +73,7 @@ class ServiceRuntime:
         return int(self._project.run_on_volume(volume, "/state", _EMPTY_STATE))
 
     def close(self) -> None:
-        for number in self._started:
+        for number in self._logged_before:
             self.signal(number, "SIGKILL")
             log = MASKS.apply_to_bytes(self._containers[number].log())
             log_file(self._folder, number).write_bytes(log)

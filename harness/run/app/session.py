@@ -116,7 +116,8 @@ class AppSession:
         self._throttle = Throttle(spec, self.ledger)
         self.recovery = Recovery(
             app=self, instances=self.instances, ledger=self.ledger, throttle=self._throttle,
-            can_judge=self._can_judge, record=self.record, say=context.progress.say,
+            rhythm=self._commits.rhythm, can_judge=self._can_judge, record=self.record,
+            say=context.progress.say,
         )  # fmt: skip
         self.control_failure, self.is_stalled, self.has_other_lanes = "", False, False
         self._watchers = [self.instances.watcher]
@@ -322,7 +323,10 @@ class AppSession:
 
     def _holds_back(self, since_ns: int) -> bool:
         """Until the control has passed, the program may leave keys or outputs out on purpose."""
-        return self._has_baseline and self.ledger.holds_back(since_ns)
+        return self._has_baseline and (self.ledger.holds_back(since_ns) or self._owes_commit())
+
+    def _owes_commit(self) -> bool:
+        return bool(self._commits.rhythm.overdue(self.ledger.arrival_ns))
 
     def _can_judge(self, acknowledged_ns: int) -> bool:
         """Return whether only the program can be the reason why nothing has come out for long."""
@@ -333,6 +337,7 @@ class AppSession:
             each.counts.get("dump_began_s", began_s) >= began_s and not each.counts.get("problem")
             for each in self._observers
         )
+        is_read &= self._commits.is_current() or not self._owes_commit()
         is_healthy = context.cluster.has_full_isr(context.topics) and not context.note_failures()
         return bool(is_fed) and is_read and is_healthy and not self.has_other_lanes
 

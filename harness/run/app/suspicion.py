@@ -10,6 +10,7 @@ from harness.run.app.session import AppSession
 
 _EFFECTS = {
     ("app-stuck", "hung"): "the program stopped working",
+    ("app-crash", ""): "crashes: {:,}",
     ("app-missing", "vanished"): "stored inputs that have vanished: {:,}",
     ("app-missing", ""): "inputs missing so far: {:,}",
     (RESULT, ""): "rows that differ: {:,}",
@@ -17,6 +18,7 @@ _EFFECTS = {
     ("app-disorder", ""): "inputs out of order: {:,}",
     ("app-phantom", ""): "aborted inputs passed on: {:,}",
 }
+_OF_INSTANCES = ("app-stuck", "app-crash")
 
 
 class Suspicion:
@@ -28,7 +30,7 @@ class Suspicion:
     def counts(self, until_ns: int) -> Counter[tuple[str, str]]:
         counts = _totals(self._app) - self._before
         if self._app.results:
-            counts = Counter({key: n for key, n in counts.items() if key[0] == "app-stuck"})
+            counts = Counter({key: n for key, n in counts.items() if key[0] in _OF_INSTANCES})
             counts[RESULT, ""] = self._differences().count
         elif self._app.spec.guarantee != "at-most-once":
             counts["app-missing", ""] = len(self._app.ledger.missing(self._from_ns, until_ns))
@@ -50,6 +52,7 @@ class Suspicion:
                 is_partial=2 * sum(bool(each.route) for each in missing) > len(missing),
                 is_overwritten=bool(app.results and app.results.latest.is_right),
                 own_stop="restart" if counts["app-stuck", "hung"] else "",
+                is_uncommitted=any(hang.is_uncommitted for hang in app.recovery.hangs[-1:]),
                 reads_from_start=bool(app.ledger.read_from_start),
             )  # fmt: skip
             effect = _EFFECTS[anomaly, kind].format(counts[anomaly, kind])
@@ -64,7 +67,8 @@ def _totals(app: AppSession) -> Counter[tuple[str, str]]:
     spec, oddities = app.spec, app.ledger.oddities
     return Counter(
         {
-            ("app-stuck", "hung"): 0 if spec.liveness_s else app.recovery.hangs,
+            ("app-stuck", "hung"): 0 if spec.liveness_s else len(app.recovery.hangs),
+            ("app-crash", ""): app.instances.crashes,
             ("app-missing", "vanished"): app.vanished() * (spec.guarantee != "at-most-once"),
             ("app-duplicate", ""): oddities["app-duplicate"] * (spec.guarantee != "at-least-once"),
             ("app-disorder", ""): oddities["app-disorder"] * spec.ordered,

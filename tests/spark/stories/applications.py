@@ -27,7 +27,9 @@ FORBIDDEN, PERMITTED, UNDECIDED = [("forbidden", "")], [("permitted", "")], [("u
 EXACTLY, AT_MOST = spec("exactly-once"), spec("at-most-once")
 ORDERED = spec(ordered=True)
 FOUR = inputs(0, 1, 2, 3)
-ANOMALIES = ("app-missing", "app-stuck", "app-duplicate", "app-disorder", "app-phantom")
+ANOMALIES = (
+    "app-missing", "app-stuck", "app-crash", "app-duplicate", "app-disorder", "app-phantom",
+)  # fmt: skip
 CLEAN_ELECTION = ((0, FULL), (205, (2, 3)), (208, (2, 3, 1)))
 
 
@@ -435,6 +437,13 @@ def hangs():
     yield case(
         "its liveness probe ends a hang", done, ("app-stuck", "probed", PERMITTED), more=[hang],
         meta=spec(liveness_s=90),
+    )  # fmt: skip
+    exited = {"event": "exited", "time_ns": ns(202), "instance": 1, "is_expected": False}
+    yield case("it exits after an error", done, more=[exited | {"exit_code": 1}], finds=[])
+    yield case(
+        "it crashes", done, ("app-crash", None, FORBIDDEN),
+        more=[exited | {"exit_code": 139, "crash": "SIGSEGV"}],
+        finds=[row("app-crash", None, partition=None, at_s=202, instance="1", crash="SIGSEGV")],
     )  # fmt: skip
     for when, at_s, ruling in (
         ("before", 150, [("unknown", "service-restart")]),

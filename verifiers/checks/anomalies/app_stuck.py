@@ -29,7 +29,7 @@ def app_stuck(app_absent: DataFrame, app_hangs: DataFrame) -> DataFrame:
     that keeps committing also has `app-missing`.
 
     If the program stayed up, and the run restarted it after that time, there is one row of the kind
-    "hung" instead, or "probed" with --app-liveness.
+    "hung" instead, or "probed" with --app-liveness. The same holds if only its commits stopped.
 
     Source: --app-stuck-after in docs/guides/applications.md.
     """

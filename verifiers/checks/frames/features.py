@@ -60,6 +60,12 @@ declare(
     feature=APPLICATION,
 )
 declare(
+    "app_crashes",
+    "The crashes of your program. `crash` is the signal, or the line of its log that shows it.",
+    struct(topic=TEXT, instance=INT, crash=TEXT, crashed_ns=LONG, fault_id=TEXT, fault=TEXT),
+    feature=APPLICATION,
+)
+declare(
     "app_repeats",
     "The `app_inputs` that one output has too often, or that two alternative outputs have.",
     struct(_SUSPECT_INPUT, output_topic=TEXT, kind=TEXT), feature=APPLICATION,

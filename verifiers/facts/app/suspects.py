@@ -41,6 +41,7 @@ _RUNS_SCHEMA = struct(
     stops=ArrayType(struct(at_ns=LONG, why=TEXT)), read_ns=LONG,
 )  # fmt: skip
 _HANGS_SCHEMA = struct(topic=TEXT, kind=TEXT, from_ns=LONG, until_ns=LONG)
+_CRASHES_SCHEMA = struct(topic=TEXT, instance=INT, crash=TEXT, crashed_ns=LONG)
 _VANISHED_SCHEMA = struct(vanished_topic=TEXT, topic=TEXT)
 
 
@@ -140,6 +141,18 @@ def hangs(
         for hang in app.hangs
     ]
     return _with_fault(frame_of(spark, rows, _HANGS_SCHEMA).join(runs, "topic"), F.col("from_ns"))
+
+
+def crashes(
+    spark: SparkSession, apps: Iterable[tuple[JobRun, AppRecord]], runs: DataFrame
+) -> DataFrame:
+    rows = [
+        (member.named(app.spec.input), change.instance, change.crash, change.time_ns)
+        for member, app in apps
+        for change in app.crashes
+    ]
+    crashed = frame_of(spark, rows, _CRASHES_SCHEMA).join(runs, "topic")
+    return _with_fault(crashed, F.col("crashed_ns"))
 
 
 def _is_tested() -> Column:

@@ -68,6 +68,7 @@ def application(inputs: FeatureInputs) -> FeatureFrames:
             followed, runs, suspects.pending_frame(spark, apps), vanished
         ),
         "app-stuck": suspects.hangs(spark, apps, runs),
+        "app-crash": suspects.crashes(spark, apps, runs),
         "app-duplicate": suspects.repeats(followed, runs),
         "app-disorder": suspects.disorder(ids, outputs, runs),
         "app-phantom": suspects.phantoms(followed, runs),
@@ -77,6 +78,7 @@ def application(inputs: FeatureInputs) -> FeatureFrames:
     may_have_rows = {
         "app-missing": any(t["tested"] > t["arrived"] for t in totals),
         "app-stuck": any(app.hangs for _, app in apps),
+        "app-crash": any(app.crashes for _, app in apps),
         "app-duplicate": any(t["repeated"] for t in totals),
         "app-disorder": any(app.spec.ordered for _, app in apps),
         "app-phantom": any(t["phantoms"] for t in totals),
@@ -98,6 +100,7 @@ def application(inputs: FeatureInputs) -> FeatureFrames:
             "app_outputs": outputs.where("is_final").select(*_OUTPUT_COLUMNS),
             "app_absent": rows_of("app-missing"),
             "app_hangs": rows_of("app-stuck"),
+            "app_crashes": rows_of("app-crash"),
             "app_repeats": rows_of("app-duplicate"),
             "app_disorder": rows_of("app-disorder"),
             "app_phantoms": rows_of("app-phantom"),

@@ -19,6 +19,7 @@ from harness.journals.app import (
     AppCommits,
     AppCompared,
     AppProgress,
+    InstanceChange,
     OutputsRead,
 )
 from harness.journals.records import as_json
@@ -118,6 +119,21 @@ def app_stuck(copy: RunCopy) -> InjectedChange:
     return injected(
         f"the program stopped before input {last.value}", last.violation("app-stuck", "stalled")
     )
+
+
+@injection("app-crash", feature=APPLICATION)
+def app_crash(copy: RunCopy) -> InjectedChange:
+    """Let an instance end with a segmentation fault."""
+    app = _app(copy.contents)
+    if app.crashes:
+        raise NotInjectable("the program crashed in the unchanged run")
+    time_ns = first_of(reversed(app.progress), "the program made no progress").time_ns
+    crash = InstanceChange(
+        event="exited", time_ns=time_ns, instance=0, exit_code=139, is_expected=False,
+        crash="SIGSEGV",
+    )  # fmt: skip
+    copy.edit_lines(APP_EVENTS, lambda events: [*events, crash])
+    return injected("instance 0 crashed", AnomalyRow(anomaly="app-crash", topic=app.spec.input))
 
 
 @injection(RESULT, feature=APPLICATION)

@@ -148,7 +148,8 @@ def run_cases(
             requests={api: 1 if api in once else next(sent) for api in profile.apis},
         ),
         await_caught_up=lambda _: recovers or not injector.inject.called, vanished=lambda: 0,
-        recovery=Mock(hangs=0), dependencies=lambda: ["db"], may_be_launcher=lambda: False,
+        recovery=Mock(hangs=[]), instances=Mock(crashes=0),
+        dependencies=lambda: ["db"], may_be_launcher=lambda: False,
         ledger=Mock(
             overtaken=lambda _: [], unreached=lambda _: 0, oddities=Counter(),
             missing=lambda *_: lost, read_from_start=set(),
@@ -225,7 +226,7 @@ def test_a_program_that_does_not_commit_because_it_has_stalled_is_not_exempt_fro
         def await_caught_up(_):
             # The first two waits follow its start.
             if next(waits) >= 2 and once:
-                app.recovery.hangs = 1
+                app.recovery.hangs = [Mock(is_uncommitted=None)]
                 once[:] = [] if is_cured else once
                 return is_cured
             return True
@@ -504,7 +505,7 @@ def test_a_rebalance_in_an_outage_needs_a_member_to_leave(monkeypatch, members, 
     def change(app, _):
         app.traffic = lambda: Traffic(profile=PLAIN, members=members)
         app.remove_members = lambda **_: removed
-        app.instances = Mock(running=lambda: [0, 1], since_start_s=lambda: 60)
+        app.instances = Mock(running=lambda: [0, 1], since_start_s=lambda: 60, crashes=0)
 
     monkeypatch.setattr(AppWriteError, "hits", lambda *_: ["refused"])
 

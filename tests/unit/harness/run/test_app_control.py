@@ -9,7 +9,7 @@ from harness.core.app import key_of
 from harness.core.app_traffic import AppProfile, Traffic
 from harness.core.errors import UsageError
 from harness.core.op import sequence_of
-from harness.run.app.commits import CommitWatch
+from harness.run.app.commits import CommitRhythm, CommitWatch
 from harness.run.app.recovery import Recovery
 from tests.unit.harness.run.test_app_waits import FIRST, SECOND, Simulation, batching, outbox
 
@@ -164,11 +164,12 @@ def recovered(monkeypatch, is_working, *, exits_every_s=math.inf, can_judge=True
     hangs = []
     recovery = Recovery(
         app=app, instances=instances, ledger=run.ledger, throttle=run.throttle,
-        can_judge=lambda _: can_judge, record=hangs.append, say=lambda _: None,
+        rhythm=CommitRhythm(), can_judge=lambda _: can_judge, record=hangs.append,
+        say=lambda _: None,
     )  # fmt: skip
     run.wait(fault_s - 1)
     has_recovered = recovery.wait(lambda: all(run.ledger.processed_since((fault_s + 1) * 1e9)))
-    assert len(hangs) == len(restarts) == recovery.hangs
+    assert len(hangs) == len(restarts) == len(recovery.hangs)
     return has_recovered, [round(each, -1) for each in restarts]
 
 

@@ -10,6 +10,7 @@ from harness.core.app import key_of
 from harness.core.app_traffic import AppProfile, Traffic
 from harness.core.errors import WaitTimeout
 from harness.core.op import sequence_of
+from harness.run.app.commits import CommitRhythm
 from harness.run.app.recovery import Recovery
 from harness.run.app.session import AppSession
 from tests.unit.harness.run.test_app_waits import FIRST, Simulation
@@ -38,10 +39,14 @@ class Session(AppSession):
     """
 
     def __init__(self, monkeypatch, partition_of, delay_s, *, restart_helps=True, **settings):
-        self.journal, queue = [], []
+        self.journal, queue, self._commits = [], [], SimpleNamespace(rhythm=CommitRhythm())
+        commits = settings.pop("commits", lambda *_: False)
 
         def program(values, now_s):
             is_well = now_s < FAULT_S or (self.journal and restart_helps)
+            for partition in (0, 1):
+                if abs(now_s - round(now_s)) < 0.01 and commits(round(now_s), partition):
+                    self._commits.rhythm.note(("in", partition), time.monotonic_ns())
             delays = ((value, 0 if is_well else delay_s(value, now_s)) for value in values)
             queue.extend((now_s + delay, value) for value, delay in delays if delay is not None)
             due = [value for at_s, value in queue if at_s <= now_s or is_well]
@@ -60,7 +65,8 @@ class Session(AppSession):
         )  # fmt: skip
         self.recovery = Recovery(
             app=self, instances=self.instances, ledger=run.ledger, throttle=run.throttle,
-            can_judge=lambda _: True, record=self.journal.append, say=lambda _: None,
+            rhythm=self._commits.rhythm, can_judge=lambda _: True, record=self.journal.append,
+            say=lambda _: None,
         )  # fmt: skip
         run.wait(FAULT_S + 1)
 
@@ -134,6 +140,28 @@ def test_a_program_that_keeps_working_is_not_restarted(monkeypatch, partition_of
     app.await_processing(600)
 
     assert app.journal == []
+
+
+@pytest.mark.parametrize(
+    ("commits", "hangs"),
+    [
+        pytest.param(lambda at_s, _: at_s < FAULT_S, ["no commit for"], id="they stop"),
+        pytest.param(lambda at_s, p: p or at_s < FAULT_S, ["no commit on in-0 for"], id="of one"),
+        pytest.param(lambda *_: True, [], id="they continue"),
+        pytest.param(lambda at_s, _: not FAULT_S < at_s < 90, [], id="they resume late"),
+        pytest.param(lambda at_s, _: at_s % 60 == 2, [], id="they are rare"),
+        pytest.param(lambda at_s, _: at_s < 3, [], id="they follow only an assignment"),
+    ],
+)  # fmt: skip
+def test_a_program_that_stops_its_regular_commits_has_hung(monkeypatch, commits, hangs):
+    app = Session(monkeypatch, by_key, lambda *_: 0, commits=commits)
+    app.stop.wait(10)
+
+    assert app.await_caught_up(time.monotonic_ns())
+
+    assert [str(hang).rsplit(" ", 2)[0] for hang in app.journal] == hangs
+    # The hang belongs to the fault after which the commits stopped.
+    assert all(h.time_ns / 1e9 - h.still_s == pytest.approx(FAULT_S, abs=1) for h in app.journal)
 
 
 def test_inputs_that_are_missing_without_a_fault_too_show_no_stall(monkeypatch):

@@ -1,0 +1,88 @@
+"""A crash of a program is journaled, and an exit that it has chosen is not."""
+
+import shutil
+import subprocess
+import sys
+
+import pytest
+
+from harness.core.wait import wait_until
+from harness.run.app.command_runtime import CommandRuntime
+from harness.run.app.instances import InstanceSet
+
+GO = """package main
+import ("errors"; "os"; "sync"; "runtime/debug"; "fmt")
+func dereference() { var p *int; println(*p) }
+func main() {
+    switch os.Args[1] {
+    case "nil": dereference()
+    case "group": new(sync.WaitGroup).Done()
+    case "channel": c := make(chan int); close(c); c <- 1
+    case "chosen": panic(errors.New("the write failed"))
+    case "recovered":
+        defer func() { fmt.Printf("panic: %v\\n%s", recover(), debug.Stack()); os.Exit(1) }()
+        dereference()
+    }
+}"""
+
+
+def crashes(folder, *commands):
+    """Run the commands as the starts of one instance, and return the `crash` of each exit."""
+    events, script = [], folder / "start.sh"
+    variables = {"APP_STATE_ROOT": str(folder)}
+    runtime = CommandRuntime(f"cd {folder}; ulimit -c 0; . {script}", variables, folder)
+    instances = InstanceSet(runtime, events.append, print)
+    try:
+        for command in commands:
+            script.write_text(command)
+            instances.start(0)
+            wait_until(lambda: instances.state(0) == "exited", timeout_s=60, what="its exit")
+    finally:
+        runtime.close()
+    found = [event.crash for event in events if event.event == "exited"]
+    assert instances.crashes == sum(map(bool, found))
+    return found
+
+
+def python(code):
+    return f"{sys.executable} -c 'import ctypes, os; {code}'"
+
+
+def test_a_memory_fault_and_a_failed_assertion_are_crashes(tmp_path):
+    assertion = python('getattr(ctypes.CDLL(None), "__assert_fail")(b"n > 0", b"q.c", 7, b"pop")')
+
+    fault, failed = crashes(tmp_path, python("ctypes.string_at(0)"), assertion)
+
+    assert fault == "SIGSEGV"
+    assert failed.endswith("q.c:7: pop: Assertion `n > 0' failed.")
+
+
+def test_an_exit_that_a_program_chooses_is_no_crash(tmp_path):
+    chosen = [python(code) for code in ("1 / 0", "os._exit(2)", "os.abort()")]
+
+    assert crashes(tmp_path, *chosen) == [None] * 3
+
+
+def test_the_log_of_an_earlier_start_is_no_evidence(tmp_path):
+    logged = "printf 'panic: sync: negative WaitGroup counter\\n\\ngoroutine 1 [running]:\\n'"
+
+    first, second = crashes(tmp_path, f"{logged}; exit 2", "exit 2")
+
+    assert (first, second) == ("panic: sync: negative WaitGroup counter", None)
+
+
+@pytest.mark.nightly
+@pytest.mark.skipif(not shutil.which("go"), reason="needs Go")
+def test_only_the_panics_of_the_go_runtime_are_crashes(tmp_path):
+    (tmp_path / "main.go").write_text(GO)
+    subprocess.run(["go", "build", "-o", "main", "main.go"], cwd=tmp_path, check=True)
+    commands = [f"./main {each}" for each in ("nil", "group", "channel", "chosen", "recovered")]
+
+    assert crashes(tmp_path, *commands, "go run main.go channel") == [
+        "panic: runtime error: invalid memory address or nil pointer dereference",
+        "panic: sync: negative WaitGroup counter",
+        "panic: send on closed channel",
+        None,
+        None,
+        "panic: send on closed channel",
+    ]
