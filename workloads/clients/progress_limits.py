@@ -16,8 +16,8 @@ _SENDS = 20
 """A slow producer gets the time for this many sends, or transactions that should commit."""
 _PAUSES = 4
 """After a pause, a consumer may first have to reset its position."""
-_SHARE_SESSION_S = 45.0
-"""The brokers' default for group.share.session.timeout.ms."""
+_BROKER_SESSION_MS = 45_000
+"""The brokers' default session timeout for share groups and for group.protocol=consumer."""
 
 
 def producer_limit_s(config: Config, *, rate_per_s: float, idle_s: float = 0.0) -> float:
@@ -33,14 +33,15 @@ def transactor_limit_s(config: Config, *, commits_per_s: float, open_s: float) -
 
 def consumer_limit_s(config: Config, *, is_member: bool, pause_s: float = 0.0) -> float:
     """A member also waits for a dead member's session, and for a rebalance (KIP-62, KIP-848)."""
-    timeouts = {"session.timeout.ms": SESSION_MS, **config}
+    session_ms = _BROKER_SESSION_MS if config.get("group.protocol") == "consumer" else SESSION_MS
+    timeouts = {"session.timeout.ms": session_ms, **config}
     group_s = _seconds(timeouts, "session.timeout.ms", "max.poll.interval.ms") if is_member else 0
     return _limit_s(config, group_s + _PAUSES * pause_s)
 
 
 def share_limit_s(config: Config, *, lock_s: float) -> float:
     """A dead member keeps its partitions for a session, and its records for a lock (KIP-932)."""
-    return _limit_s(config, _SHARE_SESSION_S + 2 * lock_s)
+    return _limit_s(config, _BROKER_SESSION_MS / 1000 + 2 * lock_s)
 
 
 def _limit_s(config: Config, own_s: float) -> float:
