@@ -9,8 +9,14 @@ from typing import Any, ClassVar, Literal, Self
 
 from faults.scheduling.targets import Receivers
 from faults.support.broker_errors import KINDS, BrokerError, broker_errors
-from faults.support.program_rule import ProgramRule
-from faults.support.request_proxy import Journal, ProxiedListener, ProxyFault, journal_of
+from faults.support.program_rule import OfProgram
+from faults.support.request_proxy import (
+    Journal,
+    ProxiedListener,
+    ProxyFault,
+    is_encrypted,
+    journal_of,
+)
 from harness.core.app import APP, Application
 from harness.core.cluster import Broker, Cluster, Nodes
 from harness.core.cluster_spec import ClusterSpec
@@ -20,7 +26,6 @@ from harness.core.fault import Evidence, FaultTraits, Target, fault
 from harness.core.hit import UNREACHED, Hit
 from harness.core.scenario import Scenario
 from harness.core.wait import occurs
-from harness.security.access import has_client_tls
 
 _WORKLOAD_CLIENTS = r"(producer|transactor|member|consumer)-\d+$"
 _CONTINUE_S = 2.5
@@ -51,24 +56,16 @@ class _Sweep(ProxyFault):
         return {"returned": count} if count else {}
 
     def _hit(self, entry: Mapping[str, Any]) -> Hit:
-        error = self.errors[entry["cell"]]
-        details = {key: value for key, value in entry.items() if key not in ("node", "api_key")}
+        error, hit = self.errors[entry["cell"]], ProxyFault._hit(self, entry)
         side = "after" if "after" in error.words else "to"
-        return Hit(
-            node=entry["node"],
-            at_ns=entry.get("delivered_ns", entry["hit_ns"]),
-            what=f"{error.name} response {side} {self.describe_hit(error.api, entry['client_id'])}",
-            details=details | error.details() | {"effect": "sweep"},
-        )
+        what = f"{error.name} response {side} {self.describe_hit(error.api, entry['client_id'])}"
+        return replace(hit, what=what, details={**hit.details, **error.details()})
 
 
 @dataclass(frozen=True, slots=True)
-class _ProgramSweep(_Sweep):
+class _ProgramSweep(OfProgram, _Sweep):
     def rule_settings(self) -> dict[str, Any]:
         return _Sweep.rule_settings(self) | {"senders": None}
-
-    _arm = ProgramRule._arm
-    _ports = ProgramRule._ports
 
 
 @fault("error_sweep")
@@ -116,7 +113,7 @@ class ErrorSweep:
             raise UsageError(f"error_sweep has no such errors for {self.api}: choose from {apis}.")
 
     def unmet_requirement(self, cluster: ClusterSpec) -> str | None:
-        is_hidden = has_client_tls(cluster) or "client" in cluster.internal_tls
+        is_hidden = is_encrypted("client", cluster)
         return "error_sweep must read requests: use a listener without TLS." if is_hidden else None
 
     def resolve(self, random: Random, scenario: Scenario) -> Self:

@@ -45,12 +45,13 @@ class LeaderMoves:
 
         if requested:
             occurs(is_visible, timeout_s=_VISIBLE_S, interval_s=_POLL_S, what="the new leaders")
+        shown = moved()
         for each in requested:
-            if each.change.topic_partition in moved():
+            if each.change.topic_partition in shown:
                 check = Check(time_ns=monotonic_ns(), reading=Reading(value=each.change.value))
                 self.run.cluster.operations.journal.checked(each, check)
                 self._unconfirmed.pop(each.change.topic_partition, None)
-        return moved()
+        return shown
 
     def complete(self) -> None:
         """Repeat each partition's last move if it was not seen, and wait for it."""

@@ -11,22 +11,14 @@ from harness.core.cluster_spec import ClusterSpec
 from harness.security.access import why_requests_are_unseen
 
 
-@dataclass(frozen=True, slots=True)
-class ProgramRule(ProxyFault):
-    """`settings` are those of `proxy_arm`, and `hit` describes one with {api} and {sender}."""
+class OfProgram(ProxyFault):
+    """Hits only the requests of the user's program."""
 
-    settings: Mapping[str, Any]
-    hit: str
+    __slots__ = ()
 
     def listener_on(self, cluster: ClusterSpec | None) -> ProxiedListener:
         del cluster
         return "client"
-
-    def rule_settings(self) -> dict[str, Any]:
-        return {"ms": 0, **self.settings}
-
-    def describe_hit(self, api: str | None, sender: str) -> str:
-        return self.hit.format(api=api, sender=sender)
 
     def _arm(self, cluster: Nodes, node: Broker, port: int, settings: dict[str, Any]) -> None:
         # The run has put the proxy in the program's path.
@@ -40,6 +32,20 @@ class ProgramRule(ProxyFault):
         return [
             (node, port) for node in nodes for node_id, port in ports if node_id == node.node_id
         ]
+
+
+@dataclass(frozen=True, slots=True)
+class ProgramRule(OfProgram):
+    """`settings` are those of `proxy_arm`, and `hit` describes one with {api} and {sender}."""
+
+    settings: Mapping[str, Any]
+    hit: str
+
+    def rule_settings(self) -> dict[str, Any]:
+        return {"ms": 0, **self.settings}
+
+    def describe_hit(self, api: str | None, sender: str) -> str:
+        return self.hit.format(api=api, sender=sender)
 
 
 def needs_requests(name: str, cluster: ClusterSpec) -> str | None:

@@ -14,6 +14,7 @@ from harness.core.fault import Evidence
 from harness.core.hit import Hit, hit_details
 from harness.core.kafka_apis import api_name
 from harness.core.wait import wait_until
+from harness.security.access import has_client_tls
 
 ProxiedListener = Literal["client", "replication", "controller"]
 Journal = Mapping[str, Any]
@@ -207,6 +208,10 @@ def check_listener(listener: str | None) -> None:
         raise UsageError(
             f"listener={listener!r} is invalid: choose client, replication or controller."
         )
+
+
+def is_encrypted(listener: ProxiedListener, cluster: ClusterSpec) -> bool:
+    return listener in cluster.internal_tls or (listener == "client" and has_client_tls(cluster))
 
 
 def journal_of(cluster: Nodes, victims: Sequence[Broker]) -> Journal | None:

@@ -4,7 +4,7 @@ from dataclasses import dataclass, field, replace
 from random import Random
 from typing import Any, Self
 
-from faults.support.request_proxy import ProxiedListener, ProxyFault, check_listener
+from faults.support.request_proxy import ProxiedListener, ProxyFault, check_listener, is_encrypted
 from harness.core.app import FEED
 from harness.core.cluster_spec import ClusterSpec
 from harness.core.errors import UsageError
@@ -14,7 +14,6 @@ from harness.core.registry import registered_name
 from harness.core.scenario import Scenario
 from harness.core.workload import Grouped, Sharing, transactional_ids_of
 from harness.core.workload_hooks import workload_hooks
-from harness.security.access import has_client_tls
 
 MAX_MS = 3_600_000
 _EVERY = 5
@@ -68,7 +67,7 @@ class RequestFault(ProxyFault):
 
     def unmet_requirement(self, cluster: ClusterSpec) -> str | None:
         listener = self.listener_on(cluster)
-        if listener in cluster.internal_tls or (listener == "client" and has_client_tls(cluster)):
+        if is_encrypted(listener, cluster):
             return (
                 f"{registered_name(self)} must read requests, which TLS encrypts: use a "
                 f"{listener} listener without TLS, another listener, or connection_reset."
