@@ -4,6 +4,7 @@ from types import SimpleNamespace
 
 from harness.core.app import AppSpec
 from harness.core.app_traffic import AppProfile
+from harness.journals.app import AppHang
 from verifiers.report import app_sentences
 
 SPEC = AppSpec(input="orders", outputs=("invoices",), partitions=1)
@@ -24,7 +25,8 @@ def record_with(anomaly, kinds, fault_ids, fault="partition"):
         app={"causes": causes}, anomalies={anomaly: finding},
         faults=[SimpleNamespace(id=each, name=fault) for each in fault_ids],
     )  # fmt: skip
-    app = SimpleNamespace(spec=SPEC, profile=PROFILE, cases=())
+    hangs = [AppHang(time_ns=1, still_s=90)] * kinds.get("hung", 0)
+    app = SimpleNamespace(spec=SPEC, profile=PROFILE, cases=(), hangs=hangs)
     return SimpleNamespace(app=app, report=report, command="", ruled=lambda _: [(anomaly, finding)])
 
 
