@@ -142,7 +142,9 @@ def _freeze(fault: Fault, app: Application, attempt: int) -> Fault:
     # Its open transaction hides the outputs of its successor.
     is_hidden = frozen.evicts and profile.transactional_ids
     takeover_s = _HIDDEN_TAKEOVER_S if is_hidden else profile.takeover_s + _TAKEOVER_MARGIN_S
-    return replace(frozen, instance=attempt % app.spec.instances, takeover_s=takeover_s)
+    # After the first freeze, the other instance has all partitions.
+    instance = (attempt + frozen.evicts) % app.spec.instances
+    return replace(frozen, instance=instance, takeover_s=takeover_s)
 
 
 def _missed_takeover(attempt: Attempt) -> str:

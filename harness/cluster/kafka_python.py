@@ -81,6 +81,13 @@ def group_ids(access: Access) -> list[str]:
         return [group["group_id"] for group in client.list_groups()]
 
 
+def dynamic_members(access: Access, group: str) -> list[str]:
+    """Return the ids of the dynamic members of a classic group, also of those that are joining."""
+    with _connected(access, "describe a group") as client:
+        members = client.describe_groups([group])[group]["members"]
+        return [each["member_id"] for each in members if not each.get("group_instance_id")]
+
+
 def remove_members(access: Access, group: str, member_ids: Sequence[str]) -> tuple[str, ...]:
     """Send LeaveGroup for dynamic members, and return those that were still in the group."""
     with _connected(access, "remove group members") as client:

@@ -12,7 +12,7 @@ from datetime import UTC, datetime
 from harness.app_records.finder import IdFinder
 from harness.app_records.render import Renderer
 from harness.cluster.admin import Admin
-from harness.cluster.kafka_python import remove_members
+from harness.cluster.kafka_python import dynamic_members, remove_members
 from harness.core.app import DUMP, FEED, AppSpec, BadInput
 from harness.core.app_dependencies import Dependency
 from harness.core.app_formats import AppSetup
@@ -251,10 +251,18 @@ class AppSession:
         traffic, count = self.traffic(), 0
         # The newest come last. An older id may be one that its consumer no longer uses.
         connected = [each for each in reversed(traffic.members) if each not in traffic.disconnected]
-        for group, own in by_key(connected, lambda member: member[0]).items():
+        by_group = by_key(connected, lambda member: member[0])
+        for group in dict.fromkeys(group for group, _ in traffic.members):
+            own = self.described_members(group) or [each for _, each in by_group.get(group, ())]
             with suppress(KafkaChaosError):
-                count += len(self.remove_from(group, [member for _, member in own[:per_group]]))
+                count += len(self.remove_from(group, own[:per_group])) if own else 0
         return count
+
+    def described_members(self, group: str) -> list[str]:
+        """The proxy does not know the id of a member whose first JoinGroup has no response yet."""
+        with suppress(KafkaChaosError):
+            return dynamic_members(self._context.cluster.access, group)
+        return []
 
     def remove_from(self, group: str, members: Sequence[str]) -> tuple[str, ...]:
         """Remove members from a group, and return those that were still in it."""
