@@ -306,6 +306,7 @@ _GENERAL_SETTINGS: tuple[Setting, ...] = (
             "dynamic. Repeatable."
         ),
         racks="Spread the brokers over this many racks, named a, b, c, ….",
+        port="Publish broker 1 at this port of localhost, and the others at the next ones.",
         heap_mib="Heap size of each JVM in MiB.",
         log_dirs="Number of log directories of each broker, 1 to 8.",
         disk_mib=(

@@ -51,6 +51,7 @@ from harness.core.wait import wait_until
 from harness.host.owner import owner
 from harness.machine.derived_images import ensure_cluster_image, ensure_version_images
 from harness.machine.images import ensure_agent_image
+from harness.machine.routes import is_in_use
 
 log = logging.getLogger(__name__)
 
@@ -71,6 +72,12 @@ def launch(spec: ClusterSpec, *, run: str, folder: Path, say: Say) -> DockerClus
     """
     if spec.bootstrap is not None:
         raise UsageError(f"Cannot start a cluster: the brokers at {spec.bootstrap} are external.")
+    fixed = range(spec.port, spec.port + spec.brokers + spec.spare_brokers) if spec.port else ()
+    for port in filter(is_in_use, fixed):
+        raise UsageError(
+            f"The port {port} is in use, so the program would reach another server: stop that "
+            f"server. --port {spec.port} needs one port for each broker."
+        )
     # The ports that the run chooses are free here, but the engine may be on another machine.
     attempts = stop_after_attempt(1 if spec.compose else 3)
     retrying = Retrying(retry=retry_if_exception_type(PortInUse), stop=attempts, reraise=True)

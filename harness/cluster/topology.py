@@ -264,12 +264,15 @@ def _nodes(spec: ClusterSpec, project: str, service_ports: tuple[int, ...]) -> l
     else:
         controller_ports = dict.fromkeys(spec.voter_ids, _beside(CONTROLLER_PORT, service_ports))
         start_after = ()
+    ports = dict(zip(kinds, free_ports(len(kinds)), strict=True))
+    if spec.port:
+        ports |= {n: spec.port + n - 1 for n, kind in kinds.items() if kind == "broker"}
     return [
         Node(
             node_id=node_id,
             service=_service(node_id),
             container=f"{project}-{_service(node_id)}",
-            port=port if has_zookeeper or kind == "broker" else None,
+            port=ports[node_id] if has_zookeeper or kind == "broker" else None,
             kind=kind,
             replication_port=replication_port if kind == "broker" else None,
             controller_port=controller_ports.get(node_id),
@@ -278,7 +281,7 @@ def _nodes(spec: ClusterSpec, project: str, service_ports: tuple[int, ...]) -> l
             is_spare=kind == "broker" and node_id > spec.brokers,
             service_ports=service_ports,
         )
-        for (node_id, kind), port in zip(kinds.items(), free_ports(len(kinds)), strict=True)
+        for node_id, kind in kinds.items()
     ]
 
 

@@ -484,7 +484,7 @@ def _client(
 
 _FIXED_BY_USER_CLUSTER = (
     "image", "brokers", "controllers", "metadata", "features", "heap_mib", "config", "security",
-    "sasl", "racks", "log_dirs", "disk_mib",
+    "sasl", "racks", "log_dirs", "disk_mib", "port",
 )  # fmt: skip
 _FLAGS = {"config": "broker-config", "features": "feature"}
 """The flags whose names differ from their fields."""

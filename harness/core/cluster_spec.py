@@ -110,6 +110,8 @@ class ClusterSpec:
         fake_clock: preload libfaketime into the JVMs, as `clock_jump` needs.
         samples_replicas: record each replica's offsets inside its JVM, as most invariants need.
         coverage: record which of Kafka's methods the nodes execute, with JaCoCo.
+        port: the port of broker 1 on localhost, followed by those of the others. With 0, they get
+            free ones.
         cgroup_access: has no effect; the fault agent can always mount the cgroups.
         internal_tls: which of `replication` and `controller` use TLS; read from a Compose file.
         native: a node runs Kafka's native image, which has no JVM; read from a Compose file.
@@ -154,6 +156,7 @@ class ClusterSpec:
     app_endpoint: str | None = None
     samples_replicas: bool = True
     coverage: bool = False
+    port: int = 0
 
     def __post_init__(self) -> None:
         if isinstance(self.compose, list | tuple):
@@ -186,6 +189,10 @@ class ClusterSpec:
             raise UsageError("--compose-egress needs --compose.")
         if not 0 <= self.spare_brokers <= (MAX_BROKERS if self.is_ours else 0):
             raise UsageError(f"Spare brokers: choose 0 to {MAX_BROKERS}, in a built-in cluster.")
+        if self.port and not self.is_ours:
+            raise UsageError("--port needs a built-in cluster.")
+        if self.port and not 0 < self.port <= (last := 2**16 - self.brokers - self.spare_brokers):
+            raise UsageError(f"--port {self.port}: choose 1 to {last}.")
         if self.racks and not self.is_ours:
             raise UsageError("--racks needs a built-in cluster.")
         if not 0 <= self.racks <= self.brokers:

@@ -44,7 +44,8 @@ def is_in_use(port: int) -> bool:
     # BSD systems let a socket with SO_REUSEADDR bind beside a listener on all addresses. Without
     # that option, a closed connection in TIME_WAIT would count as a listener.
     wildcards = () if sys.platform == "linux" else ("0.0.0.0", "::")  # noqa: S104 (nothing listens)
-    for host in (LOOPBACK, *wildcards):
+    # A client may resolve `localhost` to either loopback address.
+    for host in (LOOPBACK, "::1", *wildcards):
         try:
             with socket.socket(socket.AF_INET6 if ":" in host else socket.AF_INET) as probe:
                 probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
