@@ -1,17 +1,18 @@
 """Reads the dumps of a run in one format, which the control decides (docs/reference/dumps.md)."""
 
 import codecs
-import json
 import re
 from collections import Counter
-from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass, field, replace
+from collections.abc import Iterable, Sequence
+from dataclasses import replace
 from itertools import islice
 from typing import NoReturn
 
+from harness.app_records.bulk_dumps import Bulk
 from harness.app_records.columns import MAX_FIELDS
 from harness.app_records.json_dumps import JsonFormat, is_json, unique_names
 from harness.app_records.rows import Decoded
+from harness.app_records.text_dumps import FOOTER, TextFormat, is_number_text, rows_of
 from harness.app_records.text_tables import BARS, COMMAS, DIALECTS, TABS, Dialect, usual_dialect
 from harness.core.app import values_of_ids
 from harness.core.app_queries import Queries
@@ -23,10 +24,7 @@ _ADVICE = (
     "Print JSON lines, or CSV or tab-separated text with a header: psql --csv, mysql --batch, "
     "sqlite3 -json, clickhouse-client --format JSONEachRow, or mongoexport."
 )
-_NUMBER = re.compile(r"-?(0|[1-9]\d{0,37})(\.\d+)?|-?\d(\.\d+)?[eE][+-]?\d{1,3}", re.ASCII)
-_NOT_FINITE = re.compile(r"NaN|nan|-?(Infinity|Inf|inf)")
 _NO_NAME = re.compile(r"[\d\s:.+-]*|\d{4}-\d\d-\d\d.*")
-_FOOTER = re.compile(r"(?m)^\((\d+) rows?\)\s*\Z")
 _DRAWN = re.compile(
     r"(?m)^(?:\x1b\[\d*m| )*(?:[+|:]*-[-+|: ]*-[-+|: ]*-[+|:]*\s*$|[\u2500-\u257f]{2}"
     r"|-\[ RECORD |\*+ 1\. row)"
@@ -35,64 +33,6 @@ _PADDED = re.compile(r" [^\t,;|]*| .* \| .*|[^\t,;|]*[^\s,;|]  [^\t|]*| *\w+ = .
 _NOT_MYSQL = re.compile(r"(?i)clickhouse-|clickhouse (client|local)|\bto\s+stdout")
 _ESCAPED_NULL = re.compile(r"(?m)(^|\t)\\N(\t|\r?$)")
 _TYPE = re.compile(r"(U?Int|Float)\d+|String|Date(Time)?|UUID|Bool|[A-Z]\w+\(.*\)")
-
-
-@dataclass(slots=True, kw_only=True)
-class _TextFormat:
-    """Rows of cells. A cell has no type, so a column has numbers until one of its cells is not one.
-
-    Attributes:
-        header: the first line, if it has the names.
-        texts: the names of the columns that have had text.
-    """
-
-    dialect: Dialect
-    names: list[str]
-    header: str | None
-    has_footer: bool
-    texts: set[str] = field(default_factory=set)
-
-    def __str__(self) -> str:
-        header = "without a header" if self.header is None else "with a header"
-        return f"text {header}, with the columns {', '.join(self.names)}"
-
-    def read(self, text: str) -> list[Decoded]:
-        footer = _FOOTER.search(text) if self.has_footer else None
-        body = text[: footer.start()] if footer else text
-        rows = list(_rows(body, self.dialect, len(self.names)))
-        unread = [rows[0][0]] if rows and self.header not in (None, rows[0][0]) else []
-        del rows[: self.header is not None]
-        if footer and int(footer[1]) != len(rows):
-            unread.append(footer[0].strip())
-        values = [self._values(*row) for row in rows]
-        for each in filter(None, values):
-            self.texts.update(n for n in each.keys() - self.texts if not _is_number(each[n] or "0"))
-        return [
-            *((line.encode(), None) for line in unread),
-            *(
-                self._stored(each) if each else (line.encode(), None)
-                for each, (line, _) in zip(values, rows, strict=True)
-            ),
-        ]
-
-    def _values(self, line: str, cells: list[str]) -> dict[str, str | None] | None:
-        cells = [line] if len(self.names) == 1 else cells
-        if len(cells) != len(self.names):
-            return None
-        return dict(zip(self.names, map(self.dialect.text_of, cells), strict=True))
-
-    def _stored(self, values: dict[str, str | None]) -> Decoded:
-        """Numbers are stored as they were printed, so that 99.50 keeps its digits."""
-        members, decoded = [], dict[str, object](values)
-        for name, cell in values.items():
-            if not cell or name in self.texts:
-                written = json.dumps(cell)
-            else:
-                decoded[name] = int(cell) if cell.lstrip("-").isdigit() else float(cell)
-                # JSON has no NaN and no infinity, but Spark reads them from strings.
-                written = cell if cell[-1].isdigit() else f'"{json.dumps(float(cell))}"'
-            members.append(f"{json.dumps(name)}: {written}")
-        return f"{{{', '.join(members)}}}".encode(), decoded
 
 
 class DumpReader:
@@ -104,7 +44,7 @@ class DumpReader:
     def __init__(self, command: str = "", queries: Queries | None = None) -> None:
         self._command = command
         self._queries = (queries.actual or queries.where or "") if queries else ""
-        self.format: JsonFormat | _TextFormat | None = None
+        self.format: JsonFormat | TextFormat | None = None
         self._is_settled = False
         self._doubt: UsageError | None = None
 
@@ -114,10 +54,8 @@ class DumpReader:
         Raises:
             UsageError: the format is not yet decided, and this dump has none that can be read.
         """
-        is_wide = content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
-        text = content.decode("utf-16" if is_wide else "utf-8-sig", errors="replace")
-        text = text if "\n" in text else text.replace("\r", "\n")
-        if not (lines := [line for line in text.split("\n") if line.strip("\r ")]):
+        text = _text_of(content)
+        if not (lines := _filled(text.split("\n"))):
             return []
         self._doubt = None
         rows: list[Decoded] = (
@@ -134,6 +72,25 @@ class DumpReader:
         self._is_settled |= len(rows) > 1
         return rows
 
+    def read_bulk(self, content: bytes) -> Bulk | None:
+        """Return the same rows as `read`, far faster; None if it has to be called instead."""
+        text = _text_of(content)
+        try:
+            head = _filled(text.split("\n", _SAMPLE_ROWS)[:_SAMPLE_ROWS])
+            chosen = self.format or (self._format_of(text, head) if head else None)
+        except UsageError:
+            return None
+        bulk = chosen and chosen.read_bulk(text)
+        if not bulk or len(bulk.values) < 2:
+            return None
+        is_decided = self._is_settled and self.format
+        if not is_decided and (
+            _unread(bulk.samples) is not None or _width(bulk.samples) > MAX_FIELDS
+        ):
+            return None
+        self.format, self._is_settled, self._doubt = chosen, True, None
+        return bulk
+
     def settle(self) -> None:
         """End the control. Raise UsageError if its last dump could not be read."""
         doubt, self._is_settled = None if self._is_settled else self._doubt, True
@@ -141,14 +98,13 @@ class DumpReader:
             raise doubt
 
     def _decide(self, text: str, lines: Sequence[str]) -> list[Decoded]:
-        chosen = JsonFormat.of(lines, self._queries) if is_json(text) else self._text(text, lines)
+        chosen = self._format_of(text, lines)
         rows = chosen.read(text)
         if (line := _unread(rows)) is not None and isinstance(chosen, JsonFormat):
             _refuse("This line of the dump is not JSON, or is not an object", line)
         if line is not None:
             _refuse("This line of the dump does not fit its other rows", line)
-        width = max((len(each) for _, each in rows if isinstance(each, dict)), default=0)
-        if width > MAX_FIELDS:
+        if (width := _width(rows)) > MAX_FIELDS:
             raise UsageError(
                 f"The dump has {width} columns, and the limit is {MAX_FIELDS}. Print only those "
                 "that the queries read."
@@ -156,8 +112,11 @@ class DumpReader:
         self.format = chosen
         return rows
 
-    def _text(self, text: str, lines: Sequence[str]) -> _TextFormat:
-        body, footers = _FOOTER.subn("", text)
+    def _format_of(self, text: str, lines: Sequence[str]) -> JsonFormat | TextFormat:
+        return JsonFormat.of(lines, self._queries) if is_json(text) else self._text(text, lines)
+
+    def _text(self, text: str, lines: Sequence[str]) -> TextFormat:
+        body, footers = FOOTER.subn("", text)
         if not body.strip("\r\n "):
             _refuse("The dump has only a status line", lines[0])
         if _DRAWN.search("\n".join(lines[:2])) or all(map(_PADDED.fullmatch, lines)):
@@ -167,20 +126,22 @@ class DumpReader:
             dialect = replace(BARS, separator="\t")
         elif dialect is TABS and (_NOT_MYSQL.search(self._command) or _ESCAPED_NULL.search(body)):
             dialect = replace(dialect, nulls=("\\N",))
-        (line, cells), *rest = islice(_rows(body, dialect, width), 2)
+        (line, cells), *rest = islice(rows_of(body, dialect, width), 2)
         first = [dialect.text_of(cell) or "" for cell in (cells if width > 1 else [line])]
         names = [f"c{number}" for number in range(1, width + 1)]
         has_header = bool(footers) or self._is_header(first, names)
         if has_header and rest and all(_TYPE.fullmatch(n.strip('"')) for n in rest[0][1] or [""]):
             _refuse("The second line of the dump has types, and not values", rest[0][0])
-        return _TextFormat(
+        return TextFormat(
             dialect=dialect, names=unique_names(map(str.strip, first)) if has_header else names,
             header=line if has_header else None, has_footer=bool(footers),
         )  # fmt: skip
 
     def _is_header(self, cells: list[str], positions: list[str]) -> bool:
         """A row of words may be data too. Queries that read c1, c2, … and none of them say so."""
-        if any(_is_number(n) or _NO_NAME.fullmatch(n) or values_of_ids(n.encode()) for n in cells):
+        if any(
+            is_number_text(n) or _NO_NAME.fullmatch(n) or values_of_ids(n.encode()) for n in cells
+        ):
             return False
         words = set(re.findall(r"\w+", re.sub(r"'[^']*'", "", self._queries.lower())))
         is_named = (words - set(positions)) & {cell.lower() for cell in cells}
@@ -188,9 +149,23 @@ class DumpReader:
         return words.isdisjoint(positions) or bool(is_named) or is_numbered
 
 
+def _text_of(content: bytes) -> str:
+    is_wide = content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
+    text = content.decode("utf-16" if is_wide else "utf-8-sig", errors="replace")
+    return text if "\n" in text else text.replace("\r", "\n")
+
+
+def _filled(lines: Iterable[str]) -> list[str]:
+    return [line for line in lines if line.strip("\r ")]
+
+
+def _width(rows: Iterable[Decoded]) -> int:
+    return max((len(each) for _, each in rows if isinstance(each, dict)), default=0)
+
+
 def _dialect(text: str, usual: Dialect | None) -> tuple[Dialect, int]:
     """Return the dialect in which all rows have the same number of cells, and that number."""
-    rows = {each: list(islice(_rows(text, each), _SAMPLE_ROWS)) for each in DIALECTS}
+    rows = {each: list(islice(rows_of(text, each), _SAMPLE_ROWS)) for each in DIALECTS}
     widths = {each: Counter(len(cells) for _, cells in rows[each]) for each in DIALECTS}
     fitting = [each for each in DIALECTS if len(widths[each]) == 1 and max(widths[each]) > 1]
     if fitting[1:] and TABS not in fitting and usual not in fitting:
@@ -206,15 +181,6 @@ def _dialect(text: str, usual: Dialect | None) -> tuple[Dialect, int]:
             _refuse(f"This line of the dump lacks the {width} cells of its other rows", odd)
     is_csv = set(widths[COMMAS]) <= {1} and not re.search(r"\\|(?m:^NULL\r?$)", text)
     return usual or (COMMAS if is_csv else TABS), 1
-
-
-def _rows(text: str, dialect: Dialect, width: int = 0) -> Iterator[tuple[str, list[str]]]:
-    """A blank line is a row only if the dump has one column."""
-    return (row for row in dialect.rows(text) if width == 1 or row[0].strip(" "))
-
-
-def _is_number(cell: str) -> bool:
-    return bool(_NUMBER.fullmatch(cell) or _NOT_FINITE.fullmatch(cell))
 
 
 def _unread(rows: Iterable[Decoded]) -> str | None:

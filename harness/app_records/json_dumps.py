@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Any, Self
 
+from harness.app_records.bulk_dumps import Bulk, json_lines
 from harness.app_records.rows import Decoded, json_documents, plain, stored
 
 _EXTENDED: Mapping[str, Callable[[Any], object]] = {
@@ -16,6 +17,8 @@ _EXTENDED: Mapping[str, Callable[[Any], object]] = {
     "$date": lambda at: at if isinstance(at, str) else datetime.fromtimestamp(at / 1000, UTC),
 }  # fmt: skip
 """MongoDB's Extended JSON writes these values as objects with one field."""
+_ODD_SPACE = re.compile(r"\n[ \r]*[^\S \r\n]|\A[ \r]*[^\S \r\n]")
+"""Other white space than that of the bulk reader, at the start of a line."""
 
 
 def is_json(text: str) -> bool:
@@ -63,6 +66,13 @@ class JsonFormat:
             *((stored(row)[0], None) if isinstance(row, list) else stored(row) for row in rows),
             *((line.encode(), None) for line in rest.split("\n") if line.strip()),
         ]
+
+    def read_bulk(self, text: str) -> Bulk | None:
+        """Return the same rows as `read`; None if it has to be called instead."""
+        if not self.is_lines or _ODD_SPACE.search(text):
+            return None
+        decoder = json.JSONDecoder(object_pairs_hook=self._object)
+        return json_lines(text, lambda line: self._line(line, decoder))
 
     def _line(self, line: str, decoder: json.JSONDecoder) -> Decoded:
         self._is_changed = False

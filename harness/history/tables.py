@@ -4,6 +4,7 @@ import os
 from pathlib import Path
 from typing import NamedTuple
 
+import numpy as np
 import pyarrow as pa
 import pyarrow.parquet as pq
 
@@ -40,6 +41,19 @@ def table_file(run: Path, number: int) -> Path:
 def batch_of(rows: list[TableRow]) -> pa.RecordBatch:
     columns = zip(*rows, strict=True) if rows else [()] * len(TABLE_SCHEMA)
     return pa.record_batch(list(map(list, columns)), schema=TABLE_SCHEMA)
+
+
+def state_batches(partition: int, values: pa.Array, ids: pa.Array) -> list[pa.RecordBatch]:
+    """Return rows without a key or a time, whose offsets count from 0."""
+    size = len(values)
+    columns = [
+        pa.repeat(partition, size), pa.array(np.arange(size)), pa.nulls(size), pa.nulls(size),
+        values, ids, pa.array(np.zeros(size, bool)),
+    ]  # fmt: skip
+    batches: list[pa.RecordBatch] = (
+        pa.table(columns, TABLE_SCHEMA.names).cast(TABLE_SCHEMA).to_batches()
+    )
+    return batches
 
 
 def write_table(file: Path, batches: list[pa.RecordBatch]) -> None:
