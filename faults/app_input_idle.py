@@ -1,15 +1,13 @@
 """Stop the input of the user's application for a while."""
 
-import math
-import time
 from collections.abc import Sequence
 from dataclasses import dataclass
 from random import Random
 from typing import ClassVar
 
 from faults.scheduling.targets import TheApp
-from faults.support.app_instances import app_traits, application_of, occurs
-from harness.core.app import FEED, INPUTS_PAUSED, Application
+from faults.support.app_instances import QUIET_WITHIN_S, app_traits, application_of, await_quiet
+from harness.core.app import FEED, INPUTS_PAUSED
 from harness.core.cluster import Broker, Nodes
 from harness.core.errors import UsageError
 from harness.core.evidence import EvidenceLabel, EvidenceLabels
@@ -17,8 +15,6 @@ from harness.core.fault import Evidence, FaultTraits, Target, fault
 from harness.core.scenario import Scenario, Step
 from harness.core.workload_hooks import workload_hooks
 
-_QUIET_S = 2.0
-_LIMIT_S = 30.0
 _MARKERS_S = 45.0
 
 
@@ -42,7 +38,7 @@ class AppInputIdle:
 
     traits: ClassVar[FaultTraits] = app_traits("no input may be acknowledged until the heal")
     own_target: ClassVar[Target] = TheApp()
-    extra_lease_s: ClassVar[float] = _LIMIT_S + _MARKERS_S
+    extra_lease_s: ClassVar[float] = QUIET_WITHIN_S + _MARKERS_S
     evidence_labels: ClassVar[EvidenceLabels] = {
         INPUTS_PAUSED: EvidenceLabel("the input's history", "it paused after {} inputs"),
         "markers": EvidenceLabel("end offsets", "{} partitions got a marker"),
@@ -62,7 +58,7 @@ class AppInputIdle:
         del victims
         app = application_of(cluster)
         app.pause_inputs(is_paused=True)
-        is_confirmed = _await_quiet(app)
+        is_confirmed = await_quiet(app)
         count = cluster.fault_state[INPUTS_PAUSED] = app.acknowledged_inputs()
         details = {INPUTS_PAUSED: count}
         if self.marker and is_confirmed:
@@ -77,15 +73,3 @@ class AppInputIdle:
         # A program that hangs confirms no input of an HTTP feed, so the heal awaits none.
         app.pause_inputs(is_paused=False)
         return Evidence("heal", observed=not meanwhile, details={"acknowledged": meanwhile})
-
-
-def _await_quiet(app: Application) -> bool:
-    count, since_s = -1, math.inf
-
-    def is_quiet() -> bool:
-        nonlocal count, since_s
-        if (latest := app.acknowledged_inputs()) != count:
-            count, since_s = latest, time.monotonic()
-        return time.monotonic() - since_s >= _QUIET_S
-
-    return occurs(app, is_quiet, _LIMIT_S, "the last inputs to be acknowledged")

@@ -117,6 +117,7 @@ def verify(  # noqa: PLR0913 (what may be verified, and how)
     app_expect: str | None = None,
     app_actual: str | None = None,
     app_where: str | None = None,
+    app_tolerance: str | None = None,
 ) -> "Report | HistoryVerdict":
     """Verify a run folder, an op history, tool logs or lists of records. No cluster is needed.
 
@@ -140,7 +141,7 @@ def verify(  # noqa: PLR0913 (what may be verified, and how)
         subscribe: for an op history or records, rebalances may have moved consumers.
         ww_deps: for an op history, each write depends on the previous one in the log.
         say: receives progress messages.
-        app_expect, app_actual, app_where: replace the queries of a run folder.
+        app_expect, app_actual, app_where, app_tolerance: replace the queries of a run folder.
 
     Returns:
         The `verdict`, its `reasons`, and `anomalies` by name with counts and examples. With `sent`
@@ -151,7 +152,7 @@ def verify(  # noqa: PLR0913 (what may be verified, and how)
         HistoryUnreadable: the run folder's history is corrupt.
         EnvironmentBroken: there is no Java, or Spark did not start.
     """
-    queries = Queries.given(app_expect, app_actual, app_where)
+    queries = Queries.given(app_expect, app_actual, app_where, app_tolerance)
 
     def verify_history(history: "HistoryInput") -> "HistoryVerdict":
         reject_queries(queries)

@@ -6,6 +6,7 @@ from random import Random
 from typing import Any, cast
 
 from faults.app_bad_input import AppBadInput
+from faults.app_input_expiry import AppInputExpiry
 from faults.app_input_idle import AppInputIdle
 from faults.app_kill import AppKill
 from faults.app_pause import AppPause
@@ -44,6 +45,11 @@ def _without_group(_: AppSpec, profile: AppProfile) -> str:
 
 def _without_offsets(spec: AppSpec, profile: AppProfile) -> str:
     return _without_topic(spec, profile) or _without_group(spec, profile)
+
+
+def _without_commits(spec: AppSpec, profile: AppProfile) -> str:
+    commits = profile.unseen or {"OffsetCommit", "TxnOffsetCommit"} & set(profile.apis)
+    return _without_offsets(spec, profile) or ("" if commits else "the program commits no offsets")
 
 
 def _without_rebalances(spec: AppSpec, profile: AppProfile) -> str:
@@ -173,6 +179,7 @@ _WEAK_ACKS = Advice(
 _EARLY_COMMIT = Advice(
     anomaly="app-missing", given=lambda seen: seen.commits_inputs and not seen.is_partial,
     cause="An offset was committed before the output of its input was durable.", source=SEMANTICS,
+    remedy="outputs",
     fix="Turn auto-commit off, and commit only after every write has succeeded.",
     by_library={
         "librdkafka": "Set enable.auto.commit=false, and commit only after every write has "
@@ -195,8 +202,21 @@ _EARLY_RESPONSE = Advice(
     cause="The program confirmed an input before Kafka had acknowledged its record.",
     fix="Wait for the delivery report before responding, or store the input in an outbox.",
 )  # fmt: skip
+_STARTS_AT_END = Advice(
+    anomaly="app-missing", source=_CONSUMER, remedy="start",
+    given=lambda seen: not (seen.reads_from_start or seen.is_partial),
+    cause="Without a committed offset, the program skipped what was sent while it was down.",
+    fix="Set auto.offset.reset=earliest.",
+    by_library={
+        "kafka-python": 'Pass auto_offset_reset="earliest".',
+        "KafkaJS": "Pass fromBeginning: true to subscribe().",
+        "kafka-go": "Set the Reader's StartOffset to FirstOffset.",
+        "sarama": "Set Consumer.Offsets.Initial to OffsetOldest.",
+        "franz-go": "Pass kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()).",
+    },
+)  # fmt: skip
 NOT_ATOMIC = Advice(
-    anomaly="app-duplicate", source=SEMANTICS,
+    anomaly="app-duplicate", source=SEMANTICS, remedy="repeats",
     given=lambda seen: seen.commits_inputs and "TxnOffsetCommit" not in seen.profile.apis,
     cause="The output and the input's offset are not stored atomically.",
     fix="Send the offsets in the output's transaction or, in a database, use a unique key.",
@@ -250,20 +270,7 @@ _IN_ORDER = (
         fault=AppKill(after="nothing", every_instance=True), hold_s=1, family="start",
         inapplicable=_without_offsets, is_first=True,
         advice=(
-            Advice(
-                anomaly="app-missing", source=_CONSUMER,
-                given=lambda seen: not (seen.reads_from_start or seen.is_partial),
-                cause="Without a committed offset, the program skipped what was sent while it was "
-                "down.",
-                fix="Set auto.offset.reset=earliest.",
-                by_library={
-                    "kafka-python": 'Pass auto_offset_reset="earliest".',
-                    "KafkaJS": "Pass fromBeginning: true to subscribe().",
-                    "kafka-go": "Set the Reader's StartOffset to FirstOffset.",
-                    "sarama": "Set Consumer.Offsets.Initial to OffsetOldest.",
-                    "franz-go": "Pass kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()).",
-                },
-            ),
+            _STARTS_AT_END,
             Advice(
                 anomaly="app-missing", source=SEMANTICS,
                 cause="The program drops writes while it starts, or does not finish an input that "
@@ -458,6 +465,17 @@ _IN_ORDER = (
                 fix="Allow gaps between offsets, and compare the position with the end offset.",
             )
             for anomaly in ("app-stuck", "app-missing", "app-duplicate")
+        ),
+    ),
+    Case(
+        name="input-expires", what="inputs expired while the program was down",
+        fault=AppInputExpiry(), family="expiry", inapplicable=_without_commits, is_on_request=True,
+        advice=(
+            replace(
+                _STARTS_AT_END, given=lambda _: True,
+                cause="When its offset had expired, the program also skipped the inputs that were "
+                "still there.",
+            ),
         ),
     ),
 )  # fmt: skip

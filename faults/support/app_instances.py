@@ -1,5 +1,7 @@
 """The base of the faults on a user's application, and the steps that they share."""
 
+import math
+import time
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -17,6 +19,9 @@ from harness.core.wait import wait_until
 TAKEOVER_S = 50.0
 """Above 45 s, the default session timeout of consumers."""
 
+QUIET_WITHIN_S = 30.0
+
+_QUIET_S = 2.0
 _RUNNING_S = 30.0
 _SIGNAL_S = 10.0
 _STOPPED_NS = 500_000_000
@@ -144,3 +149,16 @@ def await_takeover(app: Application, since_ns: int, timeout_s: float) -> bool:
     return occurs(
         app, lambda: app.has_processed_since(since_ns), timeout_s, "other instances to take over"
     )
+
+
+def await_quiet(app: Application) -> bool:
+    """After a pause of the input, return whether the acknowledgements have stopped."""
+    count, since_s = -1, math.inf
+
+    def is_quiet() -> bool:
+        nonlocal count, since_s
+        if (latest := app.acknowledged_inputs()) != count:
+            count, since_s = latest, time.monotonic()
+        return time.monotonic() - since_s >= _QUIET_S
+
+    return occurs(app, is_quiet, QUIET_WITHIN_S, "the last inputs to be acknowledged")

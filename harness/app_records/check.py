@@ -25,6 +25,9 @@ def sample_records(formats: AppFormats) -> dict[str, InputRecord]:
     """Return the first record of each topic that has a template, or raise UsageError."""
     for path in formats.schemas.values():
         load_schema(path)
+    for path in formats.key_schemas.values():
+        if load_schema(path).source.kind != "AVRO":
+            raise UsageError(f"The schema of a key must be in Avro, and {Path(path).name} is not.")
     samples = {}
     for topic, own in formats.inputs.items():
         of_topic = f" for {topic}" if len(formats.inputs) > 1 and topic != FEED else ""

@@ -1,6 +1,8 @@
 """Infers the columns of a table from its records."""
 
+import math
 import re
+import struct
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from datetime import date, datetime
@@ -17,11 +19,15 @@ _CONTROL = re.compile("[\\x00-\\x08\\x0e-\\x1f\ufffd]")
 INTEGER = re.compile(rb"-?(0|[1-9]\d{0,17})")
 NUMBER = re.compile(rb"-?(0|[1-9]\d*)\.\d+([eE][+-]?\d+)?|-?\d[eE][+-]\d+|%b" % INTEGER.pattern)
 
+_SMALLEST, _LARGEST = 1e-30, 1e30
+_SPECIAL_DOUBLES = {struct.pack(">d", each) for each in (0.0, -0.0, math.nan, math.inf, -math.inf)}
+
 _ENCODINGS: Mapping[str, Callable[[bytes], object]] = {
     "integer": INTEGER.fullmatch,
     "number": NUMBER.fullmatch,
     "text": lambda content: not _CONTROL.search(content.decode(errors="replace")),
     "int32": lambda content: len(content) == 4,
+    "double": lambda content: len(content) == 8 and _is_usual_double(content),
     "int64": lambda content: len(content) == 8,
     "binary": lambda _: True,
 }
@@ -49,16 +55,29 @@ class Columns:
     values: list[str] = field(default_factory=lambda: list(_ENCODINGS))
     fields: dict[str, Any] = field(default_factory=dict)
     without_fields: int = 0
+    _has_only_zeros: bool = True
+
+    @property
+    def value(self) -> str:
+        """The encoding of the values. Zeros alone do not show a double."""
+        return "int64" if self.values[0] == "double" and self._has_only_zeros else self.values[0]
 
     def add(self, key: bytes | None, value: bytes | None, decoded: object) -> None:
         if key is not None:
             self.layouts = [each for each in self.layouts if _has_layout(key, *each)]
         if value is not None:
             self.values = [name for name in self.values if _ENCODINGS[name](value)]
+            self._has_only_zeros = self._has_only_zeros and not any(value)
         if isinstance(decoded, dict) and isinstance(both := _merged(self.fields, decoded), dict):
             self.fields = both
         elif value is not None:
             self.without_fields += 1
+
+
+def _is_usual_double(content: bytes) -> bool:
+    """As an integer, any of these but zero would be above 10¹⁸."""
+    (number,) = struct.unpack(">d", content)
+    return content in _SPECIAL_DOUBLES or _SMALLEST <= abs(number) <= _LARGEST
 
 
 def _has_layout(key: bytes, encoding: str, window: str) -> bool:

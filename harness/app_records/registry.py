@@ -43,10 +43,9 @@ class Registry:
         with _request("list its subjects"):
             self._client.get_subjects()
 
-    def find(self, topic: str, source: Source) -> bytes | None:
-        """Return the prefix of a topic's values if their schema is registered. Changes nothing."""
-        with _request(f"look up the schema of {topic}"):
-            subject = f"{topic}-value"
+    def find(self, subject: str, source: Source) -> bytes | None:
+        """Return the prefix of records with a schema, if a subject has it. Changes nothing."""
+        with _request(f"look up the schema of {subject}"):
             for version in sorted(_or_none(self._client.get_versions, subject) or (), reverse=True):
                 if schema_id := self._id_if_same(subject, version, source.texts, source):
                     return schema_id.to_bytes(PREFIX_BYTES) + source.position
@@ -77,6 +76,11 @@ class Registry:
         """Register the schema of a topic's values, and return their prefix."""
         with _request(f"register the schema of {topic}"):
             return schema.register(topic, sample, self._client)
+
+    def register_key(self, topic: str, source: Source) -> bytes:
+        """Register the Avro schema of a topic's keys, and return their prefix."""
+        with _request(f"register the schema of the keys of {topic}"):
+            return register_text(topic, source, self._client, "key")
 
     def decode(self, content: bytes, *, is_key: bool = False) -> object:
         """Decode a record as `Schema.decode` does.
@@ -125,12 +129,12 @@ class Registry:
             yield reference.name, referenced.schema_str
 
 
-def register_text(topic: str, source: Source, client: Any) -> bytes:  # noqa: ANN401 (confluent-kafka's)
+def register_text(topic: str, source: Source, client: Any, part: str = "value") -> bytes:  # noqa: ANN401 (confluent-kafka's)
     """Register the form of a schema that has no references, and return the records' prefix."""
     from confluent_kafka.schema_registry import Schema as RegistrySchema
 
     schema = RegistrySchema(source.texts[-1], source.kind)
-    return int(client.register_schema(f"{topic}-value", schema)).to_bytes(PREFIX_BYTES)
+    return int(client.register_schema(f"{topic}-{part}", schema)).to_bytes(PREFIX_BYTES)
 
 
 def _content(text: str) -> object:

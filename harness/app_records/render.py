@@ -1,13 +1,17 @@
 """Turns the values of a run into the input records of a program, and back."""
 
+import json
 import re
+import struct
 from collections.abc import Mapping
+from contextlib import suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from functools import cached_property
 from typing import Literal
 
 from harness.app_records import templates
+from harness.app_records.placement import partition_of
 from harness.app_records.schema import load_schema
 from harness.core.app import (
     INPUT_HEADER,
@@ -23,7 +27,9 @@ from harness.core.event_clock import EventClock
 from harness.core.op import sequence_of
 
 NO_KEY = "none"
-BINARY_INTEGER = re.compile(r"int(32|64):(.*)", re.DOTALL)
+BINARY_NUMBER = re.compile(r"(int32|int64|double):(.*)", re.DOTALL)
+_LAYOUTS = {"int32": ">i", "int64": ">q", "double": ">d"}
+"""As from Kafka's IntegerSerializer, LongSerializer and DoubleSerializer."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -64,12 +70,20 @@ class Renderer:
         if path := self._formats.schemas.get(self._topic):
             prefix = bytes.fromhex(self._formats.prefixes.get(self._topic, ""))
             content = prefix + load_schema(path).encode(text)
+        elif own.record.startswith("double:") and self._is_marked:
+            content = _field(own.record, texts, seed)
         headers = {name: _field(text, texts, seed) for name, text in self._headers.items()}
         if self._is_marked:
             headers[INPUT_HEADER] = input_mark(value)
         key = None if own.key == NO_KEY else _field(own.key, texts, seed)
+        if key is not None and (path := self._formats.key_schemas.get(self._topic)):
+            prefix = bytes.fromhex(self._formats.key_prefixes.get(self._topic, ""))
+            key = prefix + _encoded_key(key, path)
         time_ms = self.clock.time_ms(sequence_of(value)) if self.clock else 0
         return InputRecord(key=key, value=content, headers=headers, text=text, time_ms=time_ms)
+
+    def partition_of(self, key: bytes | None, value: int, partitions: int) -> int:
+        return partition_of(key, value, partitions, self._formats.partitioner)
 
     def decode(
         self, payload: bytes | None, _topic: str
@@ -104,14 +118,23 @@ def _iso(moment: datetime) -> str:
     return moment.isoformat(timespec="milliseconds").replace("+00:00", "Z")
 
 
+def _encoded_key(text: bytes, path: str) -> bytes:
+    """A key of the type string needs no quotes."""
+    schema = load_schema(path)
+    with suppress(UsageError, ValueError):
+        return schema.encode(text)
+    is_json = templates.LIKE_JSON.match(text.decode())
+    return schema.encode(text if is_json else json.dumps(text.decode()).encode())
+
+
 def _field(template: str, texts: Mapping[str, object], seed: str) -> bytes:
-    """Return a key or header. An integer is big-endian, as from Kafka's IntegerSerializer."""
+    """Return a key or header, which may be a binary number."""
     text = templates.fill(template, texts, seed)
-    if not (binary := BINARY_INTEGER.fullmatch(text)):
+    if not (binary := BINARY_NUMBER.fullmatch(text)):
         return text.encode()
+    kind, digits = binary.groups()
     try:
-        return int(binary[2]).to_bytes(int(binary[1]) // 8, signed=True)
-    except (ValueError, OverflowError) as error:
-        raise UsageError(
-            f"{template} does not give an integer of {binary[1]} bits: use {{key}} or {{number}}."
-        ) from error
+        return struct.pack(_LAYOUTS[kind], float(digits) if kind == "double" else int(digits))
+    except (ValueError, struct.error) as error:
+        what = "a number" if kind == "double" else f"an integer of {kind[3:]} bits"
+        raise UsageError(f"{template} does not give {what}: use {{key}} or {{number}}.") from error

@@ -9,6 +9,7 @@ from base64 import b64encode
 from contextlib import suppress
 from decimal import Decimal
 
+from harness.app_records.columns import WINDOW_BYTES
 from harness.app_records.registry import PREFIX_BYTES, Registry
 from harness.app_records.schema import Undecodable, load_schema, schema_module
 from harness.core.app_formats import AppFormats
@@ -47,6 +48,38 @@ class ValueDecoder:
             _, message = schema_module("protobuf").split_position(content[PREFIX_BYTES:])
             return self._schema.decode(message)
         return self._registry.decode(content, is_key=not self._is_framed)
+
+
+class KeyDecoder:
+    """Turns an Avro key into text, or into JSON. The times that Streams has appended stay.
+
+    The first key of a topic shows whether they have a schema, as an integer may seem to.
+    """
+
+    def __init__(self, formats: AppFormats, topic: str) -> None:
+        path = formats.key_schemas.get(topic)
+        self._schema = load_schema(path) if path else None
+        self._registry = Registry(formats.registry, has_names=True) if formats.registry else None
+        self._has_schema = None if self._schema or self._registry else False
+
+    def __call__(self, key: bytes | None) -> bytes | None:
+        if key is None or self._has_schema is False:
+            return key
+        for end in (len(key) - size for size in sorted(WINDOW_BYTES.values(), reverse=True)):
+            # A time in milliseconds begins with two zeros.
+            if end > 0 and all(key.startswith(b"\0\0", at) for at in range(end, len(key), 8)):
+                with suppress(Undecodable):
+                    text, self._has_schema = stored(self._decoded(key[:end]))[0], True
+                    return text + key[end:]
+        self._has_schema = bool(self._has_schema)
+        return key
+
+    def _decoded(self, key: bytes) -> object:
+        if self._registry and len(key) > PREFIX_BYTES and not key[0] and any(key[:PREFIX_BYTES]):
+            return self._registry.decode(key, is_key=True)
+        if self._schema is None:
+            raise Undecodable
+        return self._schema.decode(key)
 
 
 def plain(content: bytes) -> Decoded:

@@ -7,6 +7,7 @@ import re
 import sys
 from collections import Counter
 from collections.abc import Callable, Mapping
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 from harness.app_records.draws import DRAW, drawn
@@ -22,13 +23,16 @@ SAMPLE_RUN = "0123456789abcdef"
 ID_FORMS = ("id", "uuid", *NUMBER_FORMS)
 EVENT_TIMES = ("event_time", "event_time_ms")
 PLACEHOLDERS = (*ID_FORMS, "key", "now", "now_ms", *EVENT_TIMES)
-LIKE_JSON = re.compile(r"""[\s\[]*(?:\{+\s*(?:\\?["'“]|(?!int:|choice:)\w+\s*:|/[/*])|\[\s*")""")
+LIKE_JSON = re.compile(
+    r"""[\s\[]*(?:\{+\s*(?:\\?["'“]|(?!int:|choice:|\w+:%)\w+\s*:|/[/*])|\[\s*")"""
+)
 
 _MAX_BYTES = 900_000
 """Below Kafka's default max.message.bytes."""
 _MIN_SECRET_CHARS = 4
 _PICKLED = "pickled function:"
-_NAMES = "|".join((*PLACEHOLDERS, DRAW))
+_FORMATTED = r'(?:now|event_time):[^{}"\n]*?%[^{}"\n]*?'
+_NAMES = "|".join((*PLACEHOLDERS, DRAW, _FORMATTED))
 _KNOWN = re.compile(rf"\{{\{{ *({_NAMES}) *\}}\}}|\{{({_NAMES})\}}")
 _ANY = re.compile(r"""\{(?!KC_SECRET_) *[A-Za-z_$][\w.$-]*(?:\([^(){}]*\)|[:!|][^{}"\n]*)? *\}""")
 _SECRET_HEADER = re.compile(
@@ -44,6 +48,7 @@ Encode = Callable[[str, str], bytes]
 def placeholders_in(*templates: str) -> set[str]:
     """Return the known placeholders that are used. A function gets the id and the key."""
     names = {double or single for text in templates for double, single in _KNOWN.findall(text)}
+    names |= {name.partition(":")[0] for name in names if re.fullmatch(_FORMATTED, name)}
     return names | ({"id", "key"} if any(map(is_function, templates)) else set())
 
 
@@ -69,9 +74,22 @@ def fill(template: str, texts: Mapping[str, object], seed: str = "") -> str:
     def text_of(match: re.Match[str]) -> str:
         name = match[1] or match[2]
         uses[name] += 1
+        time, _, layout = name.partition(":")
+        if layout and time in PLACEHOLDERS:
+            return _formatted(texts[f"{time}_ms"], layout)
         return str(texts[name]) if name in PLACEHOLDERS else drawn(name, f"{seed} {uses[name]}")
 
     return _KNOWN.sub(text_of, template)
+
+
+def _formatted(time_ms: object, layout: str) -> str:
+    """Apply `strftime` in UTC. It has no code for milliseconds, and `%s` would use local time."""
+    milliseconds = time_ms if isinstance(time_ms, int) else 0
+    own = {"%s": str(milliseconds // 1000), "%3f": f"{milliseconds % 1000:03d}", "%%": "%%"}
+    if unknown := re.search(r"%(?![aAbBdfHIjmMpSyYzZFTs]|3f).?", layout.replace("%%", "")):
+        raise UsageError(f"{unknown[0]} is no code of a time: write, for example, %Y-%m-%d %T.%3f.")
+    moment = datetime.fromtimestamp(0, UTC) + timedelta(milliseconds=milliseconds)
+    return moment.strftime(re.sub(r"%(s|3f|%)", lambda code: own[code[0]], layout))
 
 
 def stored_header(name: str, template: object) -> str:

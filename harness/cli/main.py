@@ -27,6 +27,7 @@ from harness.cli.options import (
     DEFAULT_STORE,
     AppActual,
     AppExpect,
+    AppTolerance,
     AppWhere,
     Archived,
     Exact,
@@ -194,11 +195,12 @@ def verify(
     app_expect: AppExpect = None,
     app_actual: AppActual = None,
     app_where: AppWhere = None,
+    app_tolerance: AppTolerance = None,
 ) -> None:
     """Verify run folders, op histories or the logs of Kafka's tools. Needs no cluster."""
     from harness.cli.verify import run_self_test, verify_paths, worst_exit_code
 
-    paths, queries = paths or [], Queries.given(app_expect, app_actual, app_where)
+    paths, queries = paths or [], Queries.given(app_expect, app_actual, app_where, app_tolerance)
     if self_test:
         if queries:
             raise UsageError("--self-test uses the queries of the run: leave out the others.")

@@ -153,6 +153,10 @@ AppActual = Annotated[
 AppWhere = Annotated[
     str | None, option("--app-where", help="Replace the run's filter.", metavar="CONDITION")
 ]
+AppTolerance = Annotated[
+    str | None,
+    option("--app-tolerance", help="Replace the run's tolerance.", metavar="[COLUMN=]AMOUNT,…"),
+]
 SelfTest = Annotated[
     bool,
     typer.Option(

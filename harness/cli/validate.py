@@ -141,13 +141,16 @@ def _print_untried(scenario: Scenario, app: AppSpec, seed: int) -> dict[str, str
 
 def _print_expected(app: AppSpec, formats: AppFormats) -> dict[str, list[str]]:
     """Check any queries, and print and return the first rows that they expect of sample inputs."""
+    from harness.journals.comparison import CONSOLE_ROWS
     from harness.journals.output_checks import check_line
     from harness.run.app.comparer import check_queries
 
     if app.queries is None:
         return {}
     result = check_queries(app, formats)
-    rows = [": ".join(filter(None, (row["row"], row["expected"]))) for row in result.rows]
+    rows = [
+        ": ".join(filter(None, (row["row"], row["expected"]))) for row in result.rows[:CONSOLE_ROWS]
+    ]
     console.say(f"The queries are valid. For sample inputs they expect {result.expected:,} rows:")
     for row in rows or ["Warning: a run stops if its first inputs give no row either."]:
         console.say(f"- {row}")

@@ -3,6 +3,7 @@
 import logging
 import time
 from collections.abc import Callable, Collection, Mapping, Sequence
+from contextlib import closing, suppress
 from functools import partial
 from typing import Any, TypeVar
 
@@ -72,6 +73,7 @@ _REFRESH_TIMEOUT_S = 1.0  # high watermarks are polled once a second
 _MAX_FAILED_POLLS = 3  # after more polls without any response, the client is replaced
 _CONTROLLER_TIMEOUT_S = 10.0  # the controller may have moved, so the request is repeated
 _DESCRIBE_TIMEOUT_S = 5.0  # librdkafka can miss that the broker it waits for has come up
+_EMPTY_GROUP_S = 90.0
 _REGISTRATION_S = 5.0  # time for a new registration to reach the controller and every broker
 
 
@@ -155,6 +157,25 @@ class Admin:
             for offset in offsets
             if offset.error is None and offset.offset >= 0
         }
+
+    def set_group_offsets(self, group: str, topic: str, offsets: Mapping[int, int]) -> None:
+        """Wait until a group has no member, and commit for it."""
+        wanted = [TopicPartition(topic, partition, offset) for partition, offset in offsets.items()]
+
+        def is_committed() -> bool:
+            with closing(Consumer({**self._config, "group.id": group}, logger=log)) as consumer:
+                with suppress(KafkaException):
+                    consumer.commit(offsets=wanted, asynchronous=False)
+                return self.group_offsets(group, topic, offsets) == offsets
+
+        wait_until(
+            is_committed, timeout_s=_EMPTY_GROUP_S, interval_s=1, what=f"{group} to be empty"
+        )
+
+    def topic_names(self) -> list[str]:
+        """Return the topics that are not Kafka's own; none if no broker responds."""
+        metadata = self._metadata()
+        return sorted(name for name in metadata.topics if name[:2] != "__") if metadata else []
 
     def create_topic(self, topic: TopicSpec, *, timeout_s: float = 30.0) -> None:
         """Create a topic, and check that its configuration took effect."""

@@ -48,6 +48,9 @@ INSTANCES = "instances"
 INPUTS_PAUSED = "inputs_paused"
 """A key in the evidence of a fault during which the run sends no input."""
 
+EXPIRED = "expired"
+"""The key of the number of deleted inputs, in the evidence of `app_input_expiry`."""
+
 ENDPOINT_STATUSES = (401, 429)
 """The default of `--app-endpoint-status`."""
 
@@ -220,6 +223,22 @@ class Instances(Protocol):
         """Empty the state directory of an instance; return the number of entries removed."""
 
 
+class Expiry(Protocol):
+    """Deletes records of the first input topic. No input may be sent during a call."""
+
+    def is_committed(self) -> bool:
+        """Return whether the program has committed every input. Later ones will expire."""
+
+    def save(self) -> None:
+        """Keep what the verifier needs of the inputs so far."""
+
+    def delete(self) -> int:
+        """Delete all inputs; return how many have expired, or 0 if that was not confirmed."""
+
+    def skip(self) -> None:
+        """Commit the start of the log for the program, which must be down."""
+
+
 class Application(Protocol):
     """A running program, as its faults see it.
 
@@ -242,6 +261,9 @@ class Application(Protocol):
 
     @property
     def endpoint(self) -> Endpoint | None: ...
+
+    @property
+    def expiry(self) -> Expiry: ...
 
     def dependencies(self) -> list[str]:
         """Return the services that it has connected to, apart from Kafka and the registry."""

@@ -4,9 +4,10 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 
 from harness.core.app import DUMP, FEED, AppSpec
-from harness.core.app_queries import LIKE_ANOMALY, RESULT, UNREADABLE, WRONG_SUMS
+from harness.core.app_queries import LIKE_ANOMALY, RESULT, UNREADABLE
 from harness.core.app_traffic import AppProfile
 from harness.core.client_fixes import upgrade_advice_for_program
+from harness.core.frameworks import FRAMEWORKS, Remedy, framework_of
 
 SEMANTICS = "Kafka's documentation, Message Delivery Semantics"
 _LIBRARIES = {
@@ -29,6 +30,7 @@ class Symptom:
         is_partial: another output has the missing inputs.
         is_calm: the same anomaly also happened without a fault.
         is_overwritten: the wrong rows were right again after further inputs.
+        is_reset: the wrong rows have started from zero, or from an earlier value.
         is_uncommitted: in its hang, the program wrote outputs but committed no offset.
         own_stop: they were in progress when the run stopped an instance: "restart" or "heal".
         reads_from_start: the program processed inputs that were sent before it was started.
@@ -41,6 +43,7 @@ class Symptom:
     is_partial: bool = False
     is_calm: bool = False
     is_overwritten: bool = False
+    is_reset: bool = False
     is_uncommitted: bool = False
     own_stop: str = ""
     reads_from_start: bool = False
@@ -49,6 +52,10 @@ class Symptom:
     def library(self) -> str:
         names = " ".join(self.profile.libraries)
         return next((f for f, parts in _LIBRARIES.items() if any(p in names for p in parts)), "")
+
+    @property
+    def framework(self) -> str:
+        return self.profile.framework or framework_of([self.spec.command or ""])
 
     @property
     def commits_inputs(self) -> bool:
@@ -65,6 +72,7 @@ class Advice:
         by_library: replaces the fix for "librdkafka", "Java", "kafka-python", "KafkaJS",
             "kafka-go", "sarama" or "franz-go".
         given: whether the advice fits a `Symptom`.
+        remedy: which fix of a known framework replaces both.
     """
 
     anomaly: str
@@ -73,6 +81,7 @@ class Advice:
     source: str = ""
     by_library: Mapping[str, str] = field(default_factory=dict)
     given: Callable[[Symptom], bool] = lambda _: True
+    remedy: Remedy | None = None
 
 
 READ_COMMITTED = {
@@ -128,22 +137,37 @@ _WHATEVER_THE_CASE = (
         "lost its coordinator, upgrade it.",
     ),
     Advice(
-        anomaly=RESULT, source=SEMANTICS,
+        anomaly=RESULT, source=SEMANTICS, remedy="outputs",
         given=lambda seen: seen.is_overwritten and seen.kind != UNREADABLE,
         cause="The latest output of these rows was lost, or replaced by an older one. Their next "
         "input made them right again, so the program's state was intact.",
         fix="Save the state and the offsets only after every write has succeeded, and let no "
         "instance write once it has lost its partitions.",
     ),
-)  # fmt: skip
-_STATE = Advice(
-    anomaly=RESULT, source=SEMANTICS, given=lambda seen: seen.kind in WRONG_SUMS,
-    cause="The program's state and its input offsets were not saved or restored together, so "
-    "inputs were counted twice or not at all.",
-    fix="Store the offsets in the same transaction or checkpoint as the state, and resume from "
-    "them. In Kafka Streams, set processing.guarantee=exactly_once_v2.",
+    Advice(
+        anomaly=RESULT, source=SEMANTICS, remedy="state", given=lambda seen: seen.is_reset,
+        cause="These rows started again from zero, or from an earlier value. The program lost its "
+        "state, but not its input offsets.",
+        fix="Keep the state in a durable store, save it together with the offsets, and restore "
+        "both whenever a partition is assigned.",
+    ),
+    Advice(
+        anomaly=RESULT, source=SEMANTICS, remedy="repeats",
+        given=lambda seen: seen.kind == "too-high",
+        cause="These rows stayed too high. The program processed inputs again that its state "
+        "already included.",
+        fix="Store the offsets in the same transaction or checkpoint as the state, and resume from "
+        "them.",
+    ),
 )  # fmt: skip
 _OTHERWISE = (
+    Advice(
+        anomaly=RESULT, source=SEMANTICS, remedy="outputs",
+        given=lambda seen: seen.kind == "too-low",
+        cause="These rows stayed too low, but did not start again from zero. The program moved "
+        "past inputs that its saved state did not include.",
+        fix="Commit an offset only after the state that includes its input is durable.",
+    ),
     Advice(
         anomaly=RESULT, source="docs/reference/queries.md",
         given=lambda seen: seen.kind == UNREADABLE,
@@ -151,7 +175,7 @@ _OTHERWISE = (
         fix="Write each record in one piece, and send errors to a topic of their own.",
     ),
     Advice(
-        anomaly=RESULT, source=SEMANTICS,
+        anomaly=RESULT, source=SEMANTICS, remedy="repeats",
         cause="The program processed inputs again or skipped them, and so wrote another result.",
         fix="Let the result depend only on the inputs, and write it in one transaction with their "
         "offsets.",
@@ -163,7 +187,7 @@ _OTHERWISE = (
         "again. Or publish from an outbox table.",
     ),
     Advice(
-        anomaly="app-missing", source=SEMANTICS,
+        anomaly="app-missing", source=SEMANTICS, remedy="outputs",
         cause="The program treated inputs as done before their outputs were durable.",
         fix="Mark, commit or confirm an input only after all of its writes have succeeded.",
     ),
@@ -179,7 +203,7 @@ _OTHERWISE = (
         fix="Read the stack in the instance's log. If it ends in a library, upgrade that library.",
     ),
     Advice(
-        anomaly="app-duplicate", source=SEMANTICS,
+        anomaly="app-duplicate", source=SEMANTICS, remedy="repeats",
         cause="The program processed inputs again, and its writes are not idempotent.",
         fix="Write the output and the offset in one transaction, or deduplicate by an id.",
     ),
@@ -206,10 +230,18 @@ def advice_lines(symptom: Symptom, of_case: Iterable[Advice] = ()) -> list[str]:
     """Return the first advice that fits, for display. A case's own comes before general advice."""
     if symptom.anomaly == RESULT and symptom.kind in LIKE_ANOMALY:
         symptom = replace(symptom, anomaly=LIKE_ANOMALY[symptom.kind], kind="")
-    for advice in (*_WHATEVER_THE_CASE, *of_case, _STATE, *_OTHERWISE):
+    if (symptom.anomaly, symptom.kind) == (RESULT, "too-low"):
+        # Such rows lack inputs, for the same reasons as an output of ids would.
+        of_case = [
+            replace(each, anomaly=RESULT) if each.anomaly == "app-missing" else each
+            for each in of_case
+        ]
+    for advice in (*_WHATEVER_THE_CASE, *of_case, *_OTHERWISE):
         if advice.anomaly == symptom.anomaly and advice.given(symptom):
-            fix = advice.by_library.get(symptom.library, advice.fix)
-            source = f" ({advice.source})" if advice.source else ""
+            fix, source = advice.by_library.get(symptom.library, advice.fix), advice.source
+            if advice.remedy and (framework := FRAMEWORKS.get(symptom.framework)):
+                fix, source = framework.fixes[advice.remedy], symptom.framework
+            source = f" ({source})" if source else ""
             upgrades = upgrade_advice_for_program(symptom.anomaly, symptom.profile.libraries)
             return [f"likely cause: {advice.cause}", f"usual fix: {fix}{source}", *upgrades]
     return []

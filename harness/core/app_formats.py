@@ -2,12 +2,15 @@
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from typing import Any, Self
+from typing import Any, Literal, Self
 
 from harness.core.event_clock import EventClock
 
 DEFAULT_RECORD = '{"id": "{id}", "key": "{key}"}'
 DEFAULT_KEY = "{key}"
+
+Partitioner = Literal["murmur2", "crc32", "fnv1a", "fnv1a-reference"]
+DEFAULT_PARTITIONER: Partitioner = "murmur2"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -36,6 +39,8 @@ class AppFormats:
         prefixes: in hexadecimal, the bytes before each value that name its registered schema.
         seed: the run's, for the placeholders with seeded values.
         clock: None if the inputs have no event time.
+        partitioner: None unless the user has chosen one.
+        key_schemas, key_prefixes: the same as `schemas` and `prefixes`, for keys.
     """
 
     inputs: Mapping[str, InputFormat] = field(default_factory=dict)
@@ -46,6 +51,9 @@ class AppFormats:
     prefixes: Mapping[str, str] = field(default_factory=dict)
     seed: int = 0
     clock: EventClock | None = None
+    partitioner: Partitioner | None = None
+    key_schemas: Mapping[str, str] = field(default_factory=dict)
+    key_prefixes: Mapping[str, str] = field(default_factory=dict)
 
     @classmethod
     def of(cls, document: Mapping[str, Any]) -> Self:

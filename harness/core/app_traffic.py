@@ -24,6 +24,7 @@ class AppProfile:
     Attributes:
         unseen: why its requests cannot be read. Only `groups` is known then, from the brokers.
         libraries: names with versions, as the clients report them (KIP-511).
+        framework: a name in `harness.core.frameworks`, if its requests show one.
         session_timeout_s, transaction_timeout_s: the longest of any client.
     """
 
@@ -37,6 +38,7 @@ class AppProfile:
     session_timeout_s: float | None = None
     transaction_timeout_s: float | None = None
     apis: tuple[str, ...] = ()
+    framework: str = ""
 
     @property
     def is_member(self) -> bool:
@@ -54,7 +56,7 @@ class AppProfile:
             return " · ".join([f"settings not seen ({self.unseen})", *groups])
         idempotence = " and ".join("on" if each else "off" for each in self.idempotence)
         parts = (
-            ", ".join(self.libraries) or "library not seen",
+            ", ".join(filter(None, (self.framework, *self.libraries))) or "library not seen",
             self.acks and f"acks={' and '.join(self.acks)}",
             "transactions"
             if self.transactional_ids
@@ -72,6 +74,7 @@ class Traffic:
 
     Attributes:
         requests: the number so far by API, and `writes` that of Produce requests by node id.
+        reads: that of Fetch and ListOffsets requests by API, topic or topic id, and partition.
         members: the group and id of each dynamic member that was seen.
         disconnected: those whose connection has closed.
     """
@@ -81,6 +84,7 @@ class Traffic:
     writes: Mapping[int, int] = field(default_factory=dict)
     disconnected: tuple[tuple[str, str], ...] = ()
     members: tuple[tuple[str, str], ...] = ()
+    reads: Mapping[tuple[str, str, int], int] = field(default_factory=dict)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -191,6 +191,19 @@ class BadInputs:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class InputsExpired:
+    """The run deletes the first input before the offsets `ends`, by partition.
+
+    The program had committed the offsets `firsts`, so the records from there on have expired.
+    """
+
+    event: Literal["expired"] = "expired"
+    time_ns: int
+    firsts: Mapping[int, int]
+    ends: Mapping[int, int]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class OutputsRead:
     """The final read of the outputs. `problems` is empty if each was read to its end."""
 
@@ -216,6 +229,7 @@ class TableCut:
     Attributes:
         ends: by partition, the offset after the last row. Each dump has a partition of its own, and
             so has each state of the feed or the endpoint.
+        starts: by partition, the offset of the first row, if the program skipped earlier ones.
         unknown: how many more rows are inputs of a feed that it has not confirmed.
         key, window, value, fields, without_fields: as in `harness.app_records.columns.Columns`.
             Release 1.2.0 did not write the last.
@@ -229,6 +243,7 @@ class TableCut:
     value: str
     fields: Mapping[str, Any]
     without_fields: int | None = optional()
+    starts: Mapping[int, int] | None = optional()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -239,6 +254,7 @@ class AppCompared:
         closing_ms: the event time of the inputs that have closed the windows.
         still_s: for how long the differences had stayed the same, on a healthy cluster.
         problems: why the `tables` are incomplete, or the program may not have caught up.
+        is_of_start: it repeats the control, with the inputs that the program skipped at its start.
     """
 
     event: Literal["compared"] = "compared"
@@ -247,6 +263,7 @@ class AppCompared:
     closing_ms: int | None = optional()
     still_s: float = 0.0
     problems: tuple[str, ...] = ()
+    is_of_start: bool | None = optional()
 
 
 AppEvent = (
@@ -262,6 +279,7 @@ AppEvent = (
     | AppCase
     | MembersRemoved
     | BadInputs
+    | InputsExpired
     | OutputsRead
     | Unreplicated
     | AppCompared

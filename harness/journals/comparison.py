@@ -1,14 +1,16 @@
 """The messages between a run and the process that executes the user's queries for it."""
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
 from harness.core.app import AppSpec
 from harness.core.app_outputs import output_text
-from harness.core.app_queries import UNREADABLE
+from harness.core.app_queries import ROUNDING_FIX, UNREADABLE, Queries
 from harness.core.text import visible
 from harness.journals.app import AppCompared
 from harness.journals.verdict_sections import DifferentRow, OutputCheck
+
+CONSOLE_ROWS = 5
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -20,6 +22,7 @@ class Request:
         tests_queries: do not compare, but damage the outputs and return `Response.outputs`.
         is_sample: the inputs are samples, and the outputs are empty.
         is_next: the previous request was the last one of its comparison.
+        readings: changes whenever the topics are read again from their start.
     """
 
     folder: str
@@ -29,6 +32,7 @@ class Request:
     tests_queries: bool = False
     is_sample: bool = False
     is_next: bool = False
+    readings: int = 0
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -39,6 +43,8 @@ class Response:
         count, digest, rows: their number, a hash of all, and the first ones.
         expected: the number of expected rows.
         is_right: no difference of an earlier comparison is left either.
+        is_reset: most of them have started from zero.
+        rounded: without any of them, the first rows that 32-bit floats could explain.
         error: why a query failed.
         outputs: what the queries notice in each output.
         warnings: about names that a query may have confused.
@@ -49,6 +55,8 @@ class Response:
     rows: Sequence[DifferentRow] = ()
     expected: int = 0
     is_right: bool = True
+    is_reset: bool = False
+    rounded: Sequence[DifferentRow] = ()
     error: str = ""
     outputs: Sequence[OutputCheck] = ()
     warnings: Sequence[str] = ()
@@ -63,6 +71,11 @@ class Response:
             return "\n".join([self.error, *nothing])
         if not self.expected:
             return f"{flag} gives no row for {inputs:,} inputs, so the run would prove nothing."
+        if self.rounded:
+            return "\n  ".join([
+                "Without any fault, rows differ by no more than the rounding of 32-bit floats.",
+                *row_lines(self.rounded), ROUNDING_FIX,
+            ])  # fmt: skip
         if not self.count:
             return ""
         if unreadable := [row for row in self.rows if row["kind"] == UNREADABLE]:
@@ -71,28 +84,35 @@ class Response:
                 f"queries read its fields: {visible(unreadable[0]['actual'])}\n  If the output "
                 "mixes formats on purpose, read the fields with get_json_object(value, '$.name')."
             )
-        windows = (
-            "leave out the inputs that close them: WHERE NOT is_closing"
-            if spec.close_windows_s
-            else "give --app-close-windows"
-        )
         return "\n".join([
             f"Without any fault, {self.count:,} rows differ from the {self.expected:,} that {flag} "
             f"gives for {inputs:,} inputs. The queries do not describe this program.",
             *(f"  {line}" for line in (*row_lines(self.rows), *map(str.strip, nothing))),
             *(f"  {line}" for line in self.warnings),
-            "  The program must read its input from the beginning, and start with an empty result.",
-            *[f"  If it writes only closed windows, {windows}."] * (flag == "--app-expect"),
+            *(f"  {line}" for line in self._hints(spec)),
         ])  # fmt: skip
+
+    def _hints(self, spec: AppSpec) -> Iterator[str]:
+        kinds, expect = {row["kind"] for row in self.rows}, (spec.queries or Queries()).expect
+        if kinds & {"unexpected", "too-high"}:
+            yield "The program must start with an empty result."
+        if expect and "missing" in kinds and not spec.close_windows_s:
+            yield "If it writes only closed windows, give --app-close-windows."
+        if expect and spec.close_windows_s and "is_closing" not in expect.lower():
+            yield "Leave out the inputs that close the windows: WHERE NOT is_closing."
+        if expect and all("." in row["difference"] for row in self.rows):
+            yield "If the program rounds its fractions, give --app-tolerance."
+        if spec.side_inputs and kinds & {"missing", "different"}:
+            yield "Reference data is written first, so the program must read it from the beginning."
 
 
 def row_lines(rows: Sequence[DifferentRow]) -> list[str]:
-    """Return differences for display."""
+    """Return the first differences for display."""
     return [
         visible(
             f"{row['row'] or 'the result'}: expected {row['expected']}, actual {row['actual']}"
             + (f", difference {row['difference']}" if row["difference"] else ""),
             600,
         )
-        for row in rows
+        for row in rows[:CONSOLE_ROWS]
     ]

@@ -191,7 +191,7 @@ class AppCause(_Section):
 
     `group` has committed past them, and `was_committed` means that it had when the fault hit.
     `missing_from` and `pending_in` are the details of `app-missing`. `own_stop`, `is_partial`,
-    `is_calm` and `is_overwritten` are as in `harness.core.app_advice.Symptom`.
+    `is_calm`, `is_overwritten` and `is_reset` are as in `harness.core.app_advice.Symptom`.
     """
 
     anomaly: str
@@ -207,6 +207,7 @@ class AppCause(_Section):
     is_partial: NotRequired[bool]
     is_calm: NotRequired[bool]
     is_overwritten: NotRequired[bool]
+    is_reset: NotRequired[bool]
 
 
 class CaseResult(_Section):
@@ -252,13 +253,16 @@ class ResultSection(_Section):
     """What the `queries` gave in a number of `comparisons`.
 
     The last one `expected` that many rows. Of all rows, `wrong` had a difference that the guarantee
-    does not permit, and `rows` are some from the first comparison that had any.
+    does not permit, and `left` still had it at the end. `wrong_at_ns` are the comparisons that
+    found new ones, and `rows` are some from the first case or comparison that had any.
     """
 
     queries: Mapping[str, str]
     comparisons: int
     expected: int
     wrong: int
+    left: NotRequired[int]
+    wrong_at_ns: NotRequired[Sequence[int]]
     rows: Sequence[DifferentRow]
     outputs: NotRequired[Sequence[OutputCheck]]
 

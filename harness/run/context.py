@@ -44,14 +44,15 @@ class Phases:
         self._entries: list[PhaseInfo] = []
 
     @contextmanager
-    def __call__(self, name: str) -> Iterator[None]:
-        """Run the block as the named phase."""
+    def __call__(self, name: str, waits_for: str = "") -> Iterator[None]:
+        """Run the block as the named phase, which reports what it `waits_for` if it takes long."""
+        waits_for = waits_for or _WAITS_FOR.get(name, "")
         place = len(self._entries)
         self._entries.append(PhaseInfo(name=name, from_ns=time.monotonic_ns()))
         self._progress.phase(name)
         self._run_dir.update(phases=self._entries)
         try:
-            with waiting_for(_WAITS_FOR[name]) if name in _WAITS_FOR else nullcontext():
+            with waiting_for(waits_for) if waits_for else nullcontext():
                 yield
         finally:
             self._entries[place] = replace(self._entries[place], to_ns=time.monotonic_ns())

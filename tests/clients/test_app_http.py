@@ -213,6 +213,6 @@ def test_a_secret_that_overlaps_an_id_does_not_destroy_it(tmp_path, masks, form)
 def test_the_error_for_a_silent_endpoint_says_that_reads_do_not_count(output):
     spec = AppSpec(input=FEED, outputs=(output,), partitions=1)
 
-    lines = readiness.observations(spec, Ledger(spec), None, ())
+    lines = readiness.observations(spec, Ledger(spec), None, (), {})
 
     assert ("serves GET" in " ".join(lines)) == (output == ENDPOINT)

@@ -129,3 +129,21 @@ def test_bad_inputs_await_only_partitions_with_inputs(
     ]
     assert len(written) == len(bad) == count
     assert misplaced(kafka, bad) == []
+
+
+@pytest.mark.parametrize(
+    ("partitioner", "of_librdkafka"),
+    [("murmur2", "murmur2"), ("crc32", "consistent"), ("fnv1a", "fnv1a")],
+)
+def test_each_partitioner_places_keys_as_librdkafka_does(kafka, partitioner, of_librdkafka):
+    producer = Producer({"bootstrap.servers": kafka.bootstrap, "partitioner": of_librdkafka})
+    placed = {}
+    for key in (b"customer-%d" % n for n in range(200)):
+        producer.produce(
+            TOPIC,
+            key=key,
+            on_delivery=lambda _, sent: placed.update({sent.key(): sent.partition()}),
+        )
+
+    assert not producer.flush(30)
+    assert placed == {key: partition_of(key, 0, PARTITIONS, partitioner) for key in placed}

@@ -1,5 +1,6 @@
 """Rule sets for a user's application, which is judged by its `--guarantee`."""
 
+from harness.core.app_queries import ROUNDING, ROUNDING_FIX
 from verifiers.oracle.causes import Cause
 from verifiers.oracle.circumstances import Condition
 from verifiers.oracle.machine import busy_machine
@@ -102,7 +103,7 @@ APPLICATIONS = (
         "An instance of the program ended with a memory fault, a failed assertion or a runtime "
         "panic.",
         forbidden(
-            "A program may exit after an error, but only a defect makes it crash.",
+            "A program may exit after an error, but it must not crash.",
             source="docs/reference/checklist.md",
         ),
     ),
@@ -145,6 +146,11 @@ APPLICATIONS = (
             source=_JOURNAL,
         ),
         undecided(
+            f"No case is to blame for so small a difference. {ROUNDING_FIX}",
+            ROUNDING,
+            source="docs/reference/queries.md",
+        ),
+        undecided(
             "They did not last for --app-stuck-after. Repeat the run with these queries.",
             "unfinished",
             source=_JOURNAL,
@@ -159,7 +165,7 @@ APPLICATIONS = (
         ),
         kinds=(
             *("unconfirmed", "repeated", "unfinished", "too-high", "too-low", "different"),
-            *("missing", "unexpected"),
+            *("missing", "unexpected", ROUNDING),
         ),
     ),
     rule_set(

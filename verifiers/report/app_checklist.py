@@ -12,7 +12,8 @@ from harness.core.grouping import by_key
 from harness.core.verdict import Verdict
 from harness.journals.app import STOPPED, AppHang
 from harness.journals.comparison import row_lines
-from harness.journals.verdict_sections import AppCause, CaseResult
+from harness.journals.verdict import AnomalyFinding
+from harness.journals.verdict_sections import AppCause, CaseResult, DifferentRow
 from verifiers.report import units
 from verifiers.report.model import RunRecord
 from verifiers.verdict.app_cases import ruled
@@ -31,7 +32,7 @@ _EFFECTS = {
 KINDS_OF_ROWS = {
     "too-high": "too high", "too-low": "too low", "different": "with other values",
     "missing": "missing", "unexpected": "not expected", "repeated": "repeated",
-    "unreadable": "unreadable",
+    "unreadable": "unreadable", "rounding": "rounded",
 }  # fmt: skip
 _OWN_STOPS = {
     "heal": "when the run ended the case by sending SIGTERM to the added instance",
@@ -89,8 +90,8 @@ def _effect(name: str, count: int) -> str:
     return f"{units.counted(count, noun)} {(_EFFECTS | KINDS_OF_ROWS).get(name, name)}"
 
 
-def explanation(record: RunRecord) -> list[str]:
-    """Return each failure with its cause and fix, and how to repeat the cases.
+def explanation(record: RunRecord, *, has_rows: bool = True) -> list[str]:
+    """Return each failure with its cause and fix, the first wrong rows, and how to repeat it.
 
     Cases with the same advice share it.
     """
@@ -104,12 +105,30 @@ def explanation(record: RunRecord) -> list[str]:
     if rest := unexplained(record, [c for c in _forbidden(record) if c["anomaly"] == RESULT]):
         lines.append(f"After the random faults: {_effects(record, rest)}.")
         lines += general_advice(record, rest)
-    if (result := record.report.app.get("result")) and record.report.verdict is not Verdict.VALID:
-        # They are those of the first failure.
-        lines[1:1] = [f"  {line}." for line in row_lines(result["rows"])]
+    if has_rows:
+        lines[1:1] = [f"  {line}." for line in row_lines(wrong_rows(record))]
     unconfirmed = dict(_unconfirmed(record))
     lines += [f"Case {name} is unconfirmed: {text}." for name, text in unconfirmed.items()]
     return lines + _again(record, [*(case["name"] for case in failed), *unconfirmed])
+
+
+def wrong_rows(record: RunRecord) -> Sequence[DifferentRow]:
+    """Return the first rows of the first case or comparison that failed."""
+    result = record.report.app.get("result")
+    return result["rows"] if result and record.report.verdict is not Verdict.VALID else ()
+
+
+def example_rows(record: RunRecord, finding: AnomalyFinding) -> list[dict[str, str]]:
+    """Return the examples of `app-result` as rows, each with the name of its `case`."""
+    names = {fault_id: case["name"] for case in cases(record) for fault_id in case["faults"]}
+    return [
+        {
+            **each.detail,
+            "kind": each.kind or "",
+            "case": names.get(each.detail.get("fault_id", ""), ""),
+        }
+        for each in finding.examples
+    ]
 
 
 def explain(record: RunRecord, case: CaseResult) -> list[str]:
@@ -179,15 +198,25 @@ def _advice(
     )  # fmt: skip
     advice, hangs = [], _hangs_since(record, case)[: 1 if case else None]
     for (anomaly, stop), own in by_key(causes, lambda c: (c["anomaly"], c.get("own_stop"))).items():
-        largest = max(own, key=lambda cause: (cause["kind"] in WRONG_SUMS, cause["count"]))
+        largest = max(
+            own, key=lambda c: (not c.get("is_overwritten"), c["kind"] in WRONG_SUMS, c["count"])
+        )
         symptom = replace(
-            seen, anomaly=anomaly, own_stop=stop or "", kind=largest["kind"],
+            seen, anomaly=anomaly, own_stop=stop or "", kind=_kind_of(largest, own),
+            is_reset=largest.get("is_reset", False),
             is_partial=largest.get("is_partial", False), is_calm=anomaly in calm,
             is_overwritten=all(cause.get("is_overwritten") for cause in own),
             is_uncommitted=all(hang.is_uncommitted for hang in hangs) and bool(hangs),
         )  # fmt: skip
         advice.append(tuple(advice_lines(symptom, of_case)))
     return tuple(line for lines in dict.fromkeys(advice) for line in lines)
+
+
+def _kind_of(largest: AppCause, causes: Sequence[AppCause]) -> str:
+    """With negative inputs, one cause makes some sums too high and others too low."""
+    others = (c for c in causes if c["kind"] in WRONG_SUMS and c["kind"] != largest["kind"])
+    is_mixed = 2 * sum(cause["count"] for cause in others) > largest["count"]
+    return "different" if largest["kind"] in WRONG_SUMS and is_mixed else largest["kind"]
 
 
 def by_state(record: RunRecord) -> list[str]:

@@ -7,9 +7,10 @@ from operator import attrgetter
 from harness.core.grouping import by_key
 from harness.journals.lanes import TimeBin
 from verifiers.report import units
+from verifiers.report.app_checklist import cases, detail
 from verifiers.report.model import Lag, Lanes, RunRecord
 from verifiers.report.quantity_lanes import lag_lane, latency_lane
-from verifiers.report.svg import Drawing, Label, TimeAxis, box, path
+from verifiers.report.svg import RIGHT, Drawing, Label, TimeAxis, box, path, text_width, tiers
 from verifiers.run_folder.app import AppRecord
 
 _ROW = 15.0
@@ -30,6 +31,64 @@ def app_lanes(record: RunRecord, axis: TimeAxis) -> list[Drawing]:
         latency.name, latency.described = "end to end", "time from a send to its first output"
         lanes.append(latency)
     return lanes
+
+
+def case_lanes(record: RunRecord, axis: TimeAxis) -> list[Drawing]:
+    """Return the cases that were tried, and the comparisons of the queries."""
+    app = record.app
+    lanes = [_cases_lane(record, app, axis)] if app and cases(record) else []
+    return lanes + ([_comparisons_lane(record, app, axis)] if app and app.comparisons else [])
+
+
+def _cases_lane(record: RunRecord, app: AppRecord, axis: TimeAxis) -> Drawing:
+    """A failed case has a row of its own, in which its name always fits."""
+    began_s = {fault.result.id: fault.from_s for fault in record.faults}
+    spans = []
+    for case, result in zip(app.cases, cases(record), strict=False):
+        from_s = began_s.get(case.faults[0]) if case.faults else None
+        to_s = record.at_s(app.calm_ns[0] if case is app.first_case else case.time_ns)
+        if from_s is not None and to_s is not None:
+            spans.append((axis.x(from_s), axis.x(max(from_s, to_s)), result))
+    failed = [span for span in spans if span[2]["state"] == "failed"]
+    widths = [text_width(f"{result['name']} failed") for _, _, result in failed]
+    rows = tiers([(x0 - w, x1 + w) for (x0, x1, _), w in zip(failed, widths, strict=True)])
+    lane = Drawing(
+        name="cases", note=f"{len(failed)} of {len(spans)} failed",
+        height=max(28.0, 22.0 + _ROW * (max(rows, default=-1) + 1)), described="the cases in turn",
+    )  # fmt: skip
+    for number, (x0, x1, result) in enumerate(spans):
+        title = " ".join([f"{result['name']}: {result['state']}.", detail(record, result)])
+        kind = "extent forbidden" if result["state"] == "failed" else f"phase p{number % 2}"
+        lane.stretched.append(path(kind, [box(x0, x1, 2, 16)], units.visible(title.strip())))
+        if result["state"] != "failed":
+            label = Label(text=result["name"], x0=x0, x1=x1, y=13.5, kind="small")
+            lane.placed.append(label.markup(keep_hidden=True))
+    for (x0, x1, result), row in zip(failed, rows, strict=True):
+        y = 20 + _ROW * row
+        lane.stretched.append(path("extent forbidden", [box(x0, x1, y + 4, 4)]))
+        label = Label(
+            text=f"{result['name']} failed", x0=x0, x1=x1, y=y + 10, limit=RIGHT - 2, inside=False,
+            before=True,
+        )  # fmt: skip
+        lane.placed.append(label.markup(keep_hidden=True))
+    return lane
+
+
+def _comparisons_lane(record: RunRecord, app: AppRecord, axis: TimeAxis) -> Drawing:
+    wrong_at_ns = record.report.app.get("result", {}).get("wrong_at_ns", ())
+    lane = Drawing(
+        name="comparisons", note="red: new wrong rows", height=28,
+        described="when the results were compared, with the input paused",
+    )  # fmt: skip
+    for number, each in enumerate(app.comparisons):
+        to_s, is_wrong = record.at_s(each.time_ns) or 0.0, each.time_ns in wrong_at_ns
+        x1 = axis.x(to_s)
+        what = f"new wrong rows, unchanged for {each.still_s:g} s" if is_wrong else "nothing new"
+        title = f"{'comparison' if number else 'control'} at {units.instant(to_s)}: "
+        title += "incomplete" if each.problems else what
+        shape = box(min(x1 - 2, axis.x(to_s - each.still_s)), x1, 6, 16)
+        lane.stretched.append(path("extent forbidden" if is_wrong else "member", [shape], title))
+    return lane
 
 
 def _instances_lane(record: RunRecord, app: AppRecord, axis: TimeAxis) -> Drawing:

@@ -2,7 +2,7 @@
 
 from collections import Counter
 
-from harness.core.app import FEED, AppSpec
+from harness.core.app import EXPIRED, FEED, AppSpec
 from harness.core.app_outputs import output_text, rule_text
 from harness.core.app_queries import RESULT
 from harness.journals.output_checks import check_line
@@ -42,10 +42,14 @@ def lead(record: RunRecord, name: str, finding: AnomalyFinding) -> str:
         log = f"app/instance-{first.instance}.log"
         return units.visible(f"The program crashed{times}: {first.crash} ({log}).", 400)
     if record.app and name == RESULT:
-        wrong = units.counted(record.report.app["result"]["wrong"], "wrong row")
-        kinds = " or ".join(KINDS_OF_ROWS.get(kind, kind) for kind in finding.kinds)
-        inputs = _inputs(record.app.spec, record.report.app["inputs"])
-        return units.visible(f"The result of {inputs} had {wrong} ({kinds}).")
+        result, inputs = (
+            record.report.app["result"],
+            _inputs(record.app.spec, record.report.app["inputs"]),
+        )
+        wrong, kinds = result["wrong"], " or ".join(KINDS_OF_ROWS.get(k, k) for k in finding.kinds)
+        rows = f"{units.count(wrong)} of {units.counted(max(wrong, result['expected']), 'row')}"
+        later = " Later inputs made them right again." * (result.get("left") == 0)
+        return units.visible(f"The result of {inputs} was wrong in {rows} ({kinds}).{later}")
     if record.app is None or name not in _OF_INPUTS or "output-lost" in finding.kinds:
         return ""
     spec = record.app.spec
@@ -88,7 +92,7 @@ def _inputs(spec: AppSpec, count: int) -> str:
     return f"{units.count(count)} {spec.input}" if is_plural else records
 
 
-def causes(record: RunRecord) -> list[str]:
+def causes(record: RunRecord, *, has_rows: bool = True) -> list[str]:
     """Explain the cases, and the most frequent other violations of the worst forbidden anomaly."""
     own = [cause for worst in record.ruled("forbidden")[:1] for cause in _causes_of(record, *worst)]
     pending = Counter[str]()
@@ -100,7 +104,7 @@ def causes(record: RunRecord) -> list[str]:
     others = sorted(
         unexplained(record, own), key=lambda cause: (-cause["count"], len(cause["fault_id"] or ""))
     )
-    lines = [*explanation(record)]
+    lines = [*explanation(record, has_rows=has_rows)]
     lines += [_cause(cause, is_only=len(own) == 1) for cause in others[:_MAX_CAUSES]]
     lines += general_advice(record, others)
     lines += [
@@ -124,6 +128,7 @@ def notes(record: RunRecord) -> list[str]:
         lines += [
             units.visible(f"app-{name}: {' '.join(sql.split())}.", 1000) for name, sql in queries
         ]
+    lines += _expiries(record)
     if record.app and (single := record.app.unreplicated):
         kinds = {
             "Kafka can lose their records": single.topics,
@@ -135,6 +140,18 @@ def notes(record: RunRecord) -> list[str]:
             if names
         ]
     return lines
+
+
+def _expiries(record: RunRecord) -> list[str]:
+    """Return what the program did when its inputs had expired, which no verdict shows."""
+    return [
+        f"{units.counted(count, 'input')} expired while the program was down. It "
+        + ("refused to continue until the run moved its offsets." if refused else
+           "skipped them without stopping.")
+        for fault in record.faults
+        if (count := fault.seen("inject").get("details", {}).get(EXPIRED))
+        if (refused := fault.seen("heal").get("details", {}).get("refused")) is not None
+    ]  # fmt: skip
 
 
 def _output_rule(record: RunRecord) -> list[str]:

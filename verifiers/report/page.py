@@ -8,6 +8,7 @@ from typing import Any
 from markupsafe import Markup
 
 from harness.core.app import is_app_anomaly
+from harness.core.app_queries import RESULT
 from harness.core.op import producer_of, sequence_of
 from harness.core.registry import first_sentence
 from harness.journals.verdict import RULINGS, AnomalyFinding
@@ -24,7 +25,7 @@ from verifiers.report import (
     sentences,
     units,
 )
-from verifiers.report.app_lanes import app_lanes
+from verifiers.report.app_lanes import app_lanes, case_lanes
 from verifiers.report.cleanup import cleanup_lane
 from verifiers.report.error_table import error_line, error_rows
 from verifiers.report.hits import hits_lane
@@ -70,7 +71,8 @@ def render(record: RunRecord) -> str:
         mark=sentences.SYMBOLS[record.report.verdict],
         headline=sentences.headline(record),
         fault_summary=sentences.fault_summary(record),
-        app_causes=app_sentences.causes(record)[:_MAX_CAUSES],
+        app_causes=app_sentences.causes(record, has_rows=False)[:_MAX_CAUSES],
+        wrong_rows=app_checklist.wrong_rows(record),
         cases=[(case, app_checklist.detail(record, case)) for case in app_checklist.cases(record)],
         errors=error_rows(record.report.error_table),
         error_line=error_line(record.report.error_table),
@@ -157,10 +159,10 @@ def _lanes(record: RunRecord, axis: TimeAxis, order: list[Partition]) -> dict[st
     above = [interval_lanes.phases_lane(record, axis)] if record.phases else []
     if record.script:
         above.append(interval_lanes.script_lane(record.script, axis))
-    above += interval_lanes.fault_lanes(record, axis)
-    if hits := hits_lane(record, axis):
-        above.append(hits)
-    above += app_lanes(record, axis)
+    faults = [*interval_lanes.fault_lanes(record, axis), *filter(None, [hits_lane(record, axis)])]
+    # A case has its own name for its faults, and shows its failure.
+    has_cases = bool(app_checklist.cases(record))
+    above += [*case_lanes(record, axis), *([] if has_cases else faults), *app_lanes(record, axis)]
     if record.pauses:
         above.append(interval_lanes.pauses_lane(record.pauses, axis))
     partitions: list[Markup] = []
@@ -171,7 +173,8 @@ def _lanes(record: RunRecord, axis: TimeAxis, order: list[Partition]) -> dict[st
             break
         left -= len(lane)
         partitions.append(lane)
-    below = [interval_lanes.group_lane(record.group, axis)] if record.group else []
+    below = faults * has_cases
+    below += [interval_lanes.group_lane(record.group, axis)] if record.group else []
     if record.lanes is not None:
         below += [
             quantity_lanes.sends_lane(record.lanes, axis),
@@ -186,6 +189,7 @@ def _lanes(record: RunRecord, axis: TimeAxis, order: list[Partition]) -> dict[st
     marks = [
         interval_lanes.anomaly_lane(record, name, anomaly, axis)
         for name, anomaly in record.findings
+        if name != RESULT
     ]
     return {
         "scale": quantity_lanes.scale(axis),
@@ -253,6 +257,7 @@ def _card(record: RunRecord, name: str, anomaly: AnomalyFinding) -> dict[str, An
     ]
     first, rest = examples[:_EXAMPLES_OPEN], examples[_EXAMPLES_OPEN:]
     summary = sentences.finding(name, anomaly)
+    first, rest = ([], []) if name == RESULT else (first, rest)
     # A permitted anomaly is no violation, and searching the history takes time.
     is_traced = anomaly.examples and not anomaly.permitted
     trace = input_history if is_app_anomaly(name) else record_history
@@ -260,6 +265,7 @@ def _card(record: RunRecord, name: str, anomaly: AnomalyFinding) -> dict[str, An
     defects = {each.id: each for each in record.report.known_defects if each.anomaly == name}
     return {
         "name": name, "anomaly": anomaly, "summary": summary, "first": first, "rest": rest,
+        "rows": app_checklist.example_rows(record, anomaly) if name == RESULT else [],
         "anchor": interval_lanes.card_anchor(record, name, anomaly),
         "defects": list(defects.values()) if anomaly.forbidden else [],
         "possible": [each for each in record.report.possible_defects if each.anomaly == name],

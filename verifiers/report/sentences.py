@@ -5,6 +5,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from harness.core.app import FEED
+from harness.core.app_queries import RESULT
 from harness.core.client_fixes import upgrade_advice
 from harness.core.evidence import format_details, format_value
 from harness.core.grouping import by_key
@@ -115,7 +116,8 @@ def finding(name: str, anomaly: AnomalyFinding) -> str:
 def anomaly_list(anomalies: Sequence[tuple[str, AnomalyFinding]], *, limit: int) -> str:
     """List anomalies with their counts and rulings: duplicate ×3 (permitted)."""
     listed = ", ".join(
-        f"{name} ×{units.count(anomaly.count)} ({_RULINGS[anomaly.ruling]})"
+        # A row of a result may differ in several cases, so the headline counts the rows.
+        f"{name}{f' ×{units.count(anomaly.count)}' * (name != RESULT)} ({_RULINGS[anomaly.ruling]})"
         for name, anomaly in anomalies[:limit]
     )
     return f"{listed} and {len(anomalies) - limit} more" if len(anomalies) > limit else listed

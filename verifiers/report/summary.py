@@ -4,6 +4,7 @@ import shlex
 from collections.abc import Iterator
 
 from harness.core.app import is_app_anomaly
+from harness.core.app_queries import RESULT
 from harness.core.grouping import by_key
 from harness.core.verdict import Verdict
 from harness.journals.app import stacks_name
@@ -45,8 +46,10 @@ def console_lines(record: RunRecord) -> list[str]:
     lines += _truncated(
         [f"  {line}" for line in _fault_lines(record)], 3 if is_invalid else 6, "faults"
     )
-    anomalies = [_anomaly_line(record, *named) for named in report.anomalies.items()]
-    lines += _truncated(anomalies or [_nothing_found(record)], 4, "anomalies")
+    # The first line counts the wrong rows. Each of them may differ in several cases.
+    listed = (e for e in report.anomalies.items() if not (e[0] == RESULT and e[1].forbidden))
+    anomalies = [_anomaly_line(record, *named) for named in listed]
+    lines += _truncated(anomalies, 4, "anomalies") if report.anomalies else [_nothing_found(record)]
     lines += [f"  {line}" for line in _stacks(record)]
     lines += _truncated([f"    {cause}" for cause in sentences.loss_causes(record)], 2, "causes")
     if report.verdict is Verdict.VALID and not record.app and (checks := invariants_line(record)):

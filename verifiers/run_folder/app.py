@@ -21,6 +21,7 @@ from harness.journals.app import (
     AppReady,
     AppSeen,
     BadInputs,
+    InputsExpired,
     InstanceChange,
     OutputsRead,
     Unreplicated,
@@ -50,6 +51,7 @@ class AppRecord:
     profile: AppProfile = _NOT_RECORDED
     cases: Sequence[AppCase] = ()
     bad_inputs: Sequence[BadInputs] = ()
+    expired: Sequence[InputsExpired] = ()
     awaited: AppAwaited | None = None
     read: OutputsRead | None = None
     unreplicated: Unreplicated | None = None
@@ -72,6 +74,7 @@ class AppRecord:
             profile=next((seen.profile for seen in reversed(every(AppSeen))), _NOT_RECORDED),
             cases=every(AppCase),
             bad_inputs=every(BadInputs),
+            expired=every(InputsExpired),
             awaited=next(iter(every(AppAwaited)), None),
             read=next(iter(every(OutputsRead)), None),
             unreplicated=next(iter(every(Unreplicated)), None),
@@ -110,8 +113,25 @@ class AppRecord:
 
     def skipped_by_reader(self, topic: str, partition: int) -> int:
         """Count the committed records of `app_bad_input` in a partition."""
-        committed = (each.partitions for each in self.bad_inputs if each.kind != "aborted")
-        return sum(each.count(partition) for each in committed) if topic == self.spec.input else 0
+        deleted_ns = max((each.time_ns for each in self.expired), default=0)
+        left = (
+            e.partitions for e in self.bad_inputs if e.kind != "aborted" and e.time_ns > deleted_ns
+        )
+        return sum(each.count(partition) for each in left) if topic == self.spec.input else 0
+
+    def deleted_before(self, topic: str, partition: int) -> int:
+        """Return the offset up to which the run has deleted a partition."""
+        ends = (each.ends.get(partition, 0) for each in self.expired if topic == self.spec.input)
+        return max(ends, default=0)
+
+    def deleted_after_commit(self) -> list[tuple[int, int, int]]:
+        """Return each partition, start and end of the deleted inputs that did not expire."""
+        starts = [{}, *(each.ends for each in self.expired)]
+        return [
+            (partition, before.get(partition, 0), first)
+            for before, each in zip(starts, self.expired, strict=False)
+            for partition, first in each.firsts.items()
+        ]
 
     def commits_of(self, topic: str) -> list[AppCommits]:
         return [line for line in self.commits if (line.topic or self.spec.input) == topic]

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator, Mapping, Sequence
 
+from harness.core.app_queries import RESULT
 from harness.core.hit import has_missed
 from harness.core.verdict import Verdict
 from harness.journals.reasons import LossCause, ReasonCode, VerdictReason
@@ -106,7 +107,9 @@ def _anomaly_reasons(run: RunInput, findings: Mapping[str, AnomalyFinding]) -> l
                 code = ReasonCode.FORBIDDEN_ANOMALY
                 kafka = versions.running(first_ns) if versions.restarts else None
                 times = f"{count:,} time{'s' * (count != 1)}{f' on Kafka {kafka}' if kafka else ''}"
-                text = f"{name} was found {times}{others}: {part.why}"
+                # A row of a result may differ in several cases, so the report counts the rows.
+                counted = "" if name == RESULT else f" {times}{others}"
+                text = f"{name} was found{counted}: {part.why}"
                 forbidden.append(
                     VerdictReason(code=code, text=text, anomaly=name, at_s=at_s, kafka=kafka)
                 )

@@ -4,7 +4,6 @@ from dataclasses import replace
 
 from confluent_kafka import KafkaError, Producer
 
-from harness.app_records.placement import partition_of
 from harness.app_records.render import Renderer
 from harness.core.errors import ClusterBroken
 from harness.core.event_clock import EventClock
@@ -63,7 +62,7 @@ class AppInputs:
         self, produce: Produce, topic: str, render: Renderer, value: int, report: Produce
     ) -> None:
         record = render(value)
-        partition = self.last_partition = partition_of(record.key, value, self._partitions)
+        partition = self.last_partition = render.partition_of(record.key, value, self._partitions)
         optional = {"headers": record.headers or None, "timestamp": record.time_ms}
         produce(topic, record.value, record.key, partition, report, **optional)
 

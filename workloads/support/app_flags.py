@@ -24,9 +24,14 @@ APP_FLAGS = (
     ),
     Flag(
         "app_key",
-        "Template of an input's key, none, or a binary integer such as int64:{number}. "
+        "Template of an input's key, none, or a binary number such as int64:{number}. "
         "Default: {key}.",
         metavar="TEMPLATE",
+    ),
+    Flag("app_key_schema", "Encode the key by this Avro schema.", metavar="FILE[#NAME]"),
+    Flag(
+        "app_partitioner",
+        "How keys are placed in the input's partitions. Default: murmur2, as in Java.",
     ),
     Flag("app_header", "A header of each input. Repeatable.", metavar="NAME=TEMPLATE"),
     Flag(
@@ -43,7 +48,11 @@ APP_FLAGS = (
     Flag("app_topic_record", "--app-record for one topic.", metavar="TOPIC=TEMPLATE"),
     Flag("app_topic_key", "--app-key for one topic.", metavar="TOPIC=TEMPLATE"),
     Flag("app_topic_header", "--app-header for one topic.", metavar="TOPIC/NAME=TEMPLATE"),
-    Flag("app_topic_schema", "--app-schema for one input or output.", metavar="TOPIC=FILE"),
+    Flag(
+        "app_topic_schema",
+        "--app-schema for one input or output, or for its keys.",
+        metavar="TOPIC[/key]=FILE",
+    ),
     Flag(
         "app_joined",
         "Inputs that get a record with the id of each record of the first input.",
@@ -94,6 +103,16 @@ APP_FLAGS = (
         "app_where",
         "Instead of both queries, for a filter: exactly the inputs that match must come out.",
         metavar="CONDITION",
+    ),
+    Flag(
+        "app_tolerance",
+        "By how much a fraction, or a named column, may differ: 0.01, 0.1% or total=0.01,….",
+        metavar="[COLUMN=]AMOUNT,…",
+    ),
+    Flag(
+        "app_event_gap",
+        "Let the event time jump by this much after every 960 inputs, so that sessions end.",
+        field="app_event_gap_s",
     ),
     Flag(
         "app_close_windows",

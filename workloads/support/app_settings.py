@@ -27,7 +27,14 @@ from harness.core.app import (
     Guarantee,
 )
 from harness.core.app_dependencies import AUTO_ENDPOINT, require_error_status
-from harness.core.app_formats import DEFAULT_KEY, DEFAULT_RECORD, AppFormats, AppSetup, InputFormat
+from harness.core.app_formats import (
+    DEFAULT_KEY,
+    DEFAULT_RECORD,
+    AppFormats,
+    AppSetup,
+    InputFormat,
+    Partitioner,
+)
 from harness.core.app_outputs import parse_rule
 from harness.core.app_queries import Queries, table_name
 from harness.core.command_secrets import hide_passwords
@@ -43,6 +50,8 @@ _MAX_INSTANCES = 16
 _MAX_INPUTS = 8
 _TOPIC = re.compile(r"(?!\.\.?$|__)[A-Za-z0-9._-]{1,249}")
 _URL = re.compile(r"https?://\S+")
+_KEY = "/key"
+"""After a topic in --app-topic-schema, it names the schema of the keys."""
 _NO_TOPIC = "kafka-chaos-app"
 """The topic that faults aim at if the run names none of the program's."""
 
@@ -90,6 +99,10 @@ class AppSettings(Load):
     app_actual: str | None = None
     app_where: str | None = None
     app_close_windows_s: float | None = None
+    app_tolerance: str | None = None
+    app_partitioner: Partitioner | None = None
+    app_event_gap_s: float | None = None
+    app_key_schema: str | None = None
 
     def __post_init__(self) -> None:
         self.reject_beyond(app_instances=(1, _MAX_INSTANCES), partitions=(1, KEYS))
@@ -98,7 +111,7 @@ class AppSettings(Load):
             raise UsageError("An application needs a --rate above 0 records/s.")
         if min(self.app_ready_within_s, self.app_stuck_after_s) <= 0:
             raise UsageError("--app-ready-within and --app-stuck-after must be above 0 s.")
-        for flag in ("outage", "liveness", "close-windows"):
+        for flag in ("outage", "liveness", "close-windows", "event-gap"):
             seconds = getattr(self, f"app_{flag.replace('-', '_')}_s")
             if seconds is not None and seconds <= 0:
                 raise UsageError(f"--app-{flag} must be above 0 s.")
@@ -133,6 +146,8 @@ class AppSettings(Load):
             },
             "app_record": stored_record(self.app_record, is_line=is_line),
             "app_schema": self.app_schema and os.path.abspath(self.app_schema),
+            "app_key_schema": self.app_key_schema and os.path.abspath(self.app_key_schema),
+            "app_tolerance": None if self.app_tolerance is None else str(self.app_tolerance),
         }
 
     @property
@@ -156,11 +171,18 @@ class AppSettings(Load):
     def formats(self) -> AppFormats:
         inputs = {topic: self._format_of(topic) for topic in self.input_topics or (FEED,)}
         schemas = dict.fromkeys(inputs, self.app_schema) if self.app_schema else {}
+        key_schemas = dict.fromkeys(inputs, self.app_key_schema) if self.app_key_schema else {}
+        for name, path in dict(self.app_topic_schema).items():
+            (key_schemas if name.endswith(_KEY) else schemas)[name.removesuffix(_KEY)] = path
         used = placeholders_in(*(text for own in inputs.values() for text in own.templates))
+        has_clock = self.app_close_windows_s or self.app_event_gap_s or used & set(EVENT_TIMES)
+        gap_ms = round(1000 * (self.app_event_gap_s or 0))
         return AppFormats(
-            clock=EventClock() if self.app_close_windows_s or used & set(EVENT_TIMES) else None,
+            clock=EventClock(gap_ms=gap_ms) if has_clock else None,
             inputs=inputs,
-            schemas=schemas | dict(self.app_topic_schema),
+            schemas=schemas,
+            key_schemas=key_schemas,
+            partitioner=self.app_partitioner,
             producers=self.producers * len(self._numbered_inputs()),
             may_register=self.app_register_schemas,
         )
@@ -215,7 +237,9 @@ class AppSettings(Load):
             spread_inputs=tuple(
                 topic for topic in inputs if placeholders_in(self._format_of(topic).key) - {"key"}
             ),
-            queries=Queries.given(self.app_expect, self.app_actual, self.app_where),
+            queries=Queries.given(
+                self.app_expect, self.app_actual, self.app_where, self.app_tolerance
+            ),
             close_windows_s=self.app_close_windows_s,
         )
 
@@ -299,6 +323,8 @@ class AppSettings(Load):
 
     def check_records(self) -> None:
         """Raise UsageError unless the settings of the records fit the inputs and each other."""
+        if self.app_partitioner is not None:
+            self.reject_unlisted(app_partitioner=get_args(Partitioner))
         self._check_queries()
         formats = self.formats
         first = next(iter(formats.inputs.values()))
@@ -316,8 +342,12 @@ class AppSettings(Load):
             raise UsageError(
                 f"A run has at most {_MAX_INPUTS} inputs and {UNUSED_PRODUCER} producers."
             )
-        if self.app_feed and self.app_key != DEFAULT_KEY:
-            raise UsageError("The inputs of --app-feed have no key: leave out --app-key.")
+        of_keys = {
+            "--app-key": self.app_key != DEFAULT_KEY, "--app-key-schema": self.app_key_schema,
+            "--app-partitioner": self.app_partitioner,
+        }  # fmt: skip
+        for flag in (flag for flag, is_given in of_keys.items() if is_given and self.app_feed):
+            raise UsageError(f"The inputs of --app-feed have no key: leave out {flag}.")
         if self.app_feed and not self.feed_url and (first.headers or self.app_schema):
             raise UsageError("A feed command gets lines: leave out --app-header and --app-schema.")
         for topic, own in formats.inputs.items():
@@ -331,7 +361,7 @@ class AppSettings(Load):
         for part in ("record", "key", "header", "schema"):
             known = (*self.input_topics, *(self.output_topics if part == "schema" else ()))
             for name in dict(getattr(self, f"app_topic_{part}")):
-                topic, _, header = name.partition("/")
+                topic, _, header = name.removesuffix(_KEY * (part == "schema")).partition("/")
                 if topic not in known or bool(header) != (part == "header"):
                     form = "TOPIC/NAME" if part == "header" else "TOPIC"
                     raise UsageError(

@@ -12,7 +12,7 @@ from harness.core.schedule import Checklist
 from harness.core.workload_hooks import workload_hooks
 from harness.run.app.checklist import run_checklist
 from harness.run.app.comparer import check_queries
-from harness.run.app.session import AppSession
+from harness.run.app.session import STARTING, AppSession
 from harness.run.context import RunContext
 from harness.run.nemesis import plan
 from harness.run.scenario_run import ScenarioRun
@@ -53,9 +53,9 @@ class AppRun(ScenarioRun):
             if all(step.at_s < used_s for step in steps):
                 return
         else:
-            with context.phase("steady"):
+            with context.phase("steady", STARTING):
                 app.launch(scenario.workload.clients(self.contract))
-                app.await_first_output()
+                app.begin_inputs()
                 app.finish_start(is_hit=any(fault_traits(step.fault).hits_app for step in steps))
         if not app.control_failure:
             app.ledger.forget_arrived()

@@ -26,8 +26,6 @@ def why_untried(
         "not tried" if hidden else "not reached",
         f"its requests are not seen ({profile.unseen})",
     )
-    if case.is_first and spec.queries:
-        return "not applicable", "the control must confirm the queries before any fault"
     if case.is_first and profile.unseen and spec.input != FEED:
         return unseen
     if reason := case.inapplicable(spec, profile):

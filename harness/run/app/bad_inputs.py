@@ -7,7 +7,6 @@ from uuid import uuid4
 from confluent_kafka import OFFSET_END, Consumer, KafkaException, Message, Producer, TopicPartition
 
 from harness.app_records.numbers import UNUSED_PRODUCER, UNUSED_VALUES
-from harness.app_records.placement import partition_of
 from harness.app_records.render import Renderer
 from harness.cluster.admin import CLIENT_CONFIG, Admin
 from harness.cluster.empty_transaction import commit_empty_transaction
@@ -49,7 +48,7 @@ def send_bad_inputs(kind: BadInput, spec: AppSpec, access: Access, render: Rende
                 value = value_of(UNUSED_PRODUCER, sequence_of(value or 0) % UNUSED_VALUES)
                 unsent = render(value)
                 content, key, headers = unsent.value, unsent.key, dict(unsent.headers)
-                partition = partition_of(key, value, spec.partitions)
+                partition = render.partition_of(key, value, spec.partitions)
             producer.produce(
                 spec.input, _MALFORMED if kind == "malformed" else content, key, partition,
                 headers=[*headers.items(), (BAD_INPUT_HEADER, kind.encode())],
@@ -83,7 +82,7 @@ def write_markers(spec: AppSpec, access: Access) -> int:
 def _next_inputs(spec: AppSpec, config: dict[str, Any], render: Renderer) -> list[Any]:
     """Return a new input of each partition that gets one. The keys may leave some empty."""
     values = range(0, KEYS * KEY_BURST, KEY_BURST)
-    used = {partition_of(render(value).key, value, spec.partitions) for value in values}
+    used = {render.partition_of(render(value).key, value, spec.partitions) for value in values}
     consumer = Consumer({**config, "group.id": "kafka-chaos", "enable.auto.commit": False})
     inputs: dict[int, Any] = {}
 

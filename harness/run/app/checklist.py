@@ -24,7 +24,7 @@ from harness.journals.app import STOPPED, AppCase
 from harness.journals.fault_table import FaultJournal
 from harness.run.app.applicability import Untried, why_untried
 from harness.run.app.dead_members import DeadMembers
-from harness.run.app.session import AppSession
+from harness.run.app.session import STARTING, AppSession
 from harness.run.app.suspicion import Suspicion
 from harness.run.context import RunContext
 from harness.run.injector import Active, Header, Injector
@@ -102,7 +102,7 @@ def run_checklist(
         remove = DeadMembers(app).remove
         start(Watcher("removal of dead members", remove, every_s=_POLL_S))
         checklist = ChecklistRun(scenario, schedule, steps, app, context, injector)
-        with context.phase("steady"):
+        with context.phase("steady", STARTING):
             checklist.start_program()
         start(Watcher("watch of the clients", check_clients, every_s=1.0))
         with context.phase("faults"):
@@ -137,22 +137,21 @@ class ChecklistRun:
         first = next((each for each in self._cases if each.case.is_first), None)
         clients, suspicion = scenario.workload.clients(scenario.contract), Suspicion(app, from_ns)
         skipped = active = None
-        if first and app.routes.ports and app.spec.input != FEED and not app.results:
+        if first and app.routes.ports and app.spec.input != FEED:
             gate = app.watch.block_commits()
             try:
                 app.launch(clients)
-                app.await_first_output(unless=lambda: bool(gate.journal().get("blocked")))
-                self._occurs(lambda: app.ledger.arrived, _FIRST_OUTPUT_S, "the first output")
-                skipped = self._first_skipped(first)
+                has_begun = self._await_work(lambda: bool(gate.journal().get("blocked")))
+                skipped = self._first_skipped(first, has_begun=has_begun)
                 active = None if skipped else self._inject(first, first.step.fault, (THE_APP,))
             finally:
                 gate.disarm()
         else:
             app.launch(clients)
-            app.await_first_output()
+            app.begin_inputs()
             skipped = self._first_skipped(first) if first else None
         missed = self._end_first(first, active) if first and active else "its fault failed"
-        app.await_first_output()
+        app.begin_inputs()
         before = app.traffic()
         app.finish_start(is_hit=True)
         # A listener may commit only when it gets a partition, and a sink write only a status.
@@ -182,11 +181,21 @@ class ChecklistRun:
         is_over = self._obstacle or self._shortcut or self._app.stop.is_set()
         return math.inf if is_over else time.monotonic() - begin_s
 
-    def _first_skipped(self, first: _Tried) -> Untried | None:
+    def _await_work(self, is_committing: Callable[[], bool]) -> bool:
+        """Return whether the program has begun to work before it has tried to commit."""
+        app = self._app
+        if app.waits_for_reads:
+            app.await_first_output(unless=lambda: is_committing() or app.reads.has_begun())
+            return not is_committing()
+        app.await_first_output(unless=is_committing)
+        self._occurs(lambda: app.ledger.arrived, _FIRST_OUTPUT_S, "the first output")
+        return bool(app.ledger.arrived or app.traffic().profile.acks)
+
+    def _first_skipped(self, first: _Tried, *, has_begun: bool = True) -> Untried | None:
         app, profile = self._app, self._app.traffic().profile
         if untried := why_untried(first.case, self._scenario, app.spec, profile):
             return untried
-        if not app.ledger.arrived and not profile.acks:
+        if not has_begun:
             return "not applicable", "the program commits before it writes anything"
         if app.may_be_launcher() or app.stop.is_set():
             return "not tried", "no process of the program had connected"
@@ -194,11 +203,16 @@ class ChecklistRun:
 
     def _end_first(self, first: _Tried, active: Active) -> str:
         """Restart the program; return why the case was missed, or ""."""
+        app = self._app
         # The program had begun to work, so it must not skip what is sent from now on.
-        self._app.mark_ready()
-        pause(first.step.hold_s, self._app.stop)
+        app.start_producers()
+        app.mark_ready()
+        pause(first.step.hold_s, app.stop)
+        if app.results:
+            app.results.note_early_inputs()
+            app.follow_reads()
         missed = self._heal(active)
-        self._app.await_first_output()
+        app.begin_inputs()
         self._await_recovery(first.case.name)
         return missed
 

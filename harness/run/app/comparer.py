@@ -98,11 +98,12 @@ def _sample(file: Path, name: str, formats: AppFormats) -> Table:
         table.replace(())
         return table
     render, decode = Renderer(formats, name, SAMPLE_RUN), rows.ValueDecoder(formats, name)
+    decode_key = rows.KeyDecoder(formats, name)
     records = list(map(render, range(CLOSING_INPUTS)))
     table.replace(
-        table.row(None if name == FEED else each.key, decode(each.value), [value])._replace(
-            time_ms=each.time_ms
-        )
+        table.row(
+            None if name == FEED else decode_key(each.key), decode(each.value), [value]
+        )._replace(time_ms=each.time_ms)
         for value, each in enumerate(records)
     )
     return table

@@ -21,7 +21,7 @@ from harness.core.app import KEY_BURST, KEYS, AppSpec, key_of
 from harness.core.app_outputs import OutputRule, bits_of
 from harness.core.op import OpType, producer_of
 from harness.history.format import SEND_TYPES, read_frames
-from harness.journals.app import AppEvent
+from harness.journals.app import AppEvent, InputsExpired
 
 _OK = SEND_TYPES.index(OpType.OK)
 _EVERY_KEY = KEYS * KEY_BURST
@@ -105,7 +105,14 @@ class Ledger:
             self._positions |= dict.fromkeys(files, 0)
 
     def note(self, event: AppEvent) -> None:
-        """Take a line of the journal. Ids show the progress without them."""
+        """Take a line of the journal."""
+        if isinstance(event, InputsExpired):
+            with self._lock:
+                self.refresh()
+                for value, each in list(self._waiting.items()):
+                    topic, partition = each.place
+                    if topic == self._spec.input and (each.offset or 0) >= event.firsts[partition]:
+                        del self._waiting[value]
 
     def refresh(self) -> None:
         """Read what the clients have recorded since the last call."""

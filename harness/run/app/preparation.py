@@ -2,20 +2,21 @@
 
 import subprocess
 from collections.abc import Mapping
-from contextlib import closing
+from contextlib import closing, suppress
 from dataclasses import replace
 from pathlib import Path
 
 from confluent_kafka import Producer
 
-from harness.app_records.placement import partition_of
 from harness.app_records.registry import Registry
 from harness.app_records.render import Renderer
 from harness.app_records.schema import load_schema
 from harness.cluster.admin import CLIENT_CONFIG
+from harness.cluster.coordinator_socket import GROUP, TRANSACTION, coordinator_socket
 from harness.core.app import FEED, KEY_BURST, KEYS, AppSpec
 from harness.core.app_formats import AppFormats
 from harness.core.errors import ClusterBroken, UsageError
+from harness.core.version import FIRST_IDEMPOTENCE, numbers
 from harness.core.wait import occurs
 from harness.processes.command import ShellCommand
 from harness.processes.masked_log import MaskedLog
@@ -24,6 +25,7 @@ from harness.run.context import RunContext
 
 _SETUP_S = 600.0
 _WRITE_S = 60.0
+_COORDINATOR_S = 10.0
 
 
 def run_setup(text: str, variables: Mapping[str, str], file: Path, context: RunContext) -> None:
@@ -77,25 +79,57 @@ def register_schemas(
     Only a registry that `is_own`, a service of the run, is changed without --app-register-schemas.
     """
 
-    def prefix_of(topic: str, path: str) -> bytes:
+    def prefix_of(topic: str, part: str, path: str) -> bytes:
         schema = load_schema(path)
-        if not is_own and (prefix := registry.find(topic, schema.source)):
+        if not is_own and (prefix := registry.find(f"{topic}-{part}", schema.source)):
             return prefix
         if not (is_own or formats.may_register):
             raise UsageError(
-                f"The subject {topic}-value has no version with the schema in {path}. The registry "
-                "is not a service of the run, so nothing was registered. Give the file of a "
-                "registered version, or permit a lasting new version: --app-register-schemas."
+                f"The subject {topic}-{part} has no version with the schema in {path}. The "
+                "registry is not a service of the run, so nothing was registered. Give the file of "
+                "a registered version, or permit a lasting new version: --app-register-schemas."
             )
+        if part == "key":
+            return registry.register_key(topic, schema.source)
         return registry.register(topic, schema, Renderer(formats, topic, run_id)(0).text)
 
     with closing(Registry(url)) as registry:
-        prefixes = {
-            topic: prefix_of(topic, path).hex()
-            for topic, path in formats.schemas.items()
-            if topic in formats.inputs and topic != FEED
-        }
-    return replace(formats, registry=url, prefixes=prefixes)
+        prefixes, key_prefixes = (
+            {
+                topic: prefix_of(topic, part, path).hex()
+                for topic, path in schemas.items()
+                if topic in formats.inputs and topic != FEED
+            }
+            for part, schemas in (("value", formats.schemas), ("key", formats.key_schemas))
+        )
+    return replace(formats, registry=url, prefixes=prefixes, key_prefixes=key_prefixes)
+
+
+def create_internal_topics(context: RunContext) -> None:
+    """Kafka creates them at the first request for a coordinator, which fails meanwhile.
+
+    A production cluster has had them for long, and some programs do not survive that error.
+    """
+    cluster = context.cluster
+    if cluster.spec.bootstrap is not None or () < numbers(cluster.spec.kafka) < FIRST_IDEMPOTENCE:
+        return
+    addresses, security = list(cluster.admin.addresses().values()), cluster.access.security()
+
+    def has_coordinator(key_type: int) -> bool:
+        with suppress(OSError):
+            coordinator_socket(
+                "kafka-chaos", key_type, addresses=addresses, security=security,
+                timeout_s=_COORDINATOR_S,
+            ).close()  # fmt: skip
+            return True
+        return False
+
+    # The brokers of a Compose file may be too few for the topic of the transactions.
+    types = (GROUP,) if cluster.spec.has_compose_brokers else (GROUP, TRANSACTION)
+    occurs(
+        lambda: all([has_coordinator(each) for each in types]), timeout_s=_COORDINATOR_S,
+        stop=context.stop, what="Kafka's internal topics",
+    )  # fmt: skip
 
 
 def write_reference_data(spec: AppSpec, formats: AppFormats, context: RunContext) -> None:
@@ -113,7 +147,7 @@ def write_reference_data(spec: AppSpec, formats: AppFormats, context: RunContext
                 topic,
                 record.value,
                 record.key,
-                partition_of(record.key, value, spec.partitions),
+                render.partition_of(record.key, value, spec.partitions),
                 # A join by event time must find it before the first input.
                 timestamp=formats.clock.origin_ms - 1 if formats.clock else 0,
                 headers=[*record.headers.items()],

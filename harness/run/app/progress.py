@@ -40,6 +40,7 @@ class ProgressLedger(Ledger):
         self._takeover_s = 0.0
 
     def note(self, event: AppEvent) -> None:
+        super().note(event)
         with self._lock:
             if isinstance(event, AppCommits):
                 for number, offset in event.offsets.items():

@@ -1,7 +1,7 @@
 """Explains why a program has produced no output for its first inputs."""
 
 from collections import Counter
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 
 from harness.core.app import ENDPOINT, FEED, AppSpec
@@ -20,14 +20,18 @@ _LINE_CHARS = 300
 
 
 def observations(
-    spec: AppSpec, ledger: Ledger, commits: CommitWatch, exit_codes: Sequence[int]
+    spec: AppSpec,
+    ledger: Ledger,
+    commits: CommitWatch,
+    exit_codes: Sequence[int],
+    requests: Mapping[str, int],
 ) -> Iterator[str]:
     """Yield what was seen of the program, in the order in which data flows through it."""
     for code, count in Counter(exit_codes).items():
         why = ": the shell could not run a command" if code in CANNOT_RUN else ""
         yield f"It exited {count:,} time{'s' * (count != 1)} with status {code}{why}."
     if spec.input != FEED:
-        yield _groups(spec, commits)
+        yield _groups(spec, commits, requests)
     elif not ledger.acknowledged:
         yield (
             "The feed confirmed no record. A URL must respond with 2xx. A command must print each "
@@ -54,21 +58,25 @@ def not_connected(others: Iterable[Address], waited_s: float) -> list[str]:
     peers = ", ".join(f"{host}:{port}" for host, port in sorted(others)[:_PEERS])
     return [
         f"The program did not connect to the run's brokers within {waited_s:.0f} s, so it was "
-        "stopped. It must take their addresses from KAFKA_BOOTSTRAP_SERVERS or {bootstrap}. If it "
-        "only starts slowly, raise --app-ready-within.",
+        "stopped. It must take their addresses from KAFKA_BOOTSTRAP_SERVERS or {bootstrap}. If its "
+        "source has localhost:9092, give --port 9092. If it only starts slowly, raise "
+        "--app-ready-within.",
         *([f"  It connected to {peers}."] if peers else []),
     ]
 
 
-def _groups(spec: AppSpec, commits: CommitWatch) -> str:
+def _groups(spec: AppSpec, commits: CommitWatch, requests: Mapping[str, int]) -> str:
     if commits.committing:
         return f"The group {', '.join(commits.committing)} has committed offsets of {spec.input}."
     if commits.groups:
         names = ", ".join(commits.groups)
         return f"The group {names} joined, but has committed no offset of {spec.input}."
+    if requests:
+        fetched = "fetched records" if "Fetch" in requests else "has not fetched any record"
+        return f"It connected to the brokers, and {fetched}. It joined no consumer group."
     return (
-        "No consumer group joined. The program must connect to the brokers in "
-        "KAFKA_BOOTSTRAP_SERVERS."
+        "No consumer group joined, and no request was seen. The program must connect to the "
+        "brokers in KAFKA_BOOTSTRAP_SERVERS."
     )
 
 

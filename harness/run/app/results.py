@@ -2,7 +2,7 @@
 
 import math
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from pathlib import Path
@@ -10,7 +10,7 @@ from pathlib import Path
 from harness.app_records.dumps import DumpReader
 from harness.core.app import DUMP, ENDPOINT, FEED, STUCK_AFTER_S, Application
 from harness.core.app_formats import AppFormats
-from harness.core.errors import ClusterBroken, UsageError
+from harness.core.errors import ClusterBroken, NotInjected, UsageError
 from harness.core.event_clock import CLOSING_INPUTS
 from harness.core.wait import occurs, pause
 from harness.core.workload import ClientSpec
@@ -69,7 +69,12 @@ class ResultWatch:
     _problem: str = ""
     _has_failed: bool = False
     _is_ended: bool = False
+    _is_of_start: bool = False
     _slowest_s: float = 0.0
+    _readings: int = 0
+    _early_ends: dict[str, dict[int, int]] = field(default_factory=dict)
+    _starts: dict[str, dict[int, int]] = field(default_factory=dict)
+    _saved: tuple[str, ...] = ()
 
     def prepared(self, client: ClientSpec) -> ClientSpec:
         """Return a client with the file in which it keeps the feed or the dump for a table."""
@@ -88,33 +93,73 @@ class ResultWatch:
     def dump_file(self) -> Path:
         return self.feed_file.with_name("dump.log")
 
+    @property
+    def is_overwritten(self) -> bool:
+        """Whether later inputs have made the rows of `last_wrong` right again."""
+        return self.latest.is_right and not (self.last_wrong and self.last_wrong[0].is_of_start)
+
     def close(self) -> None:
         self._comparer.close()
         self.feed_file.unlink(missing_ok=True)
         self.dump_file.unlink(missing_ok=True)
 
-    def control(self) -> Control:
-        """Compare after a calm period, or raise UsageError."""
-        spec, from_ns = self.app.spec, time.monotonic_ns()
+    def note_early_inputs(self) -> None:
+        """Pause the input, and note what was sent while the program was down at its start."""
+        spec, cluster = self.app.spec, self.context.cluster
+        self._drain()
+        joined = (name for name, own in self.formats.inputs.items() if own.is_joined)
+        self._early_ends = {name: cluster.log_ends(name) for name in (*spec.inputs, *joined)}
+
+    def save_input(self) -> None:
+        """Copy the first input before the run deletes it. It is never read again."""
+        self._saved = (self.app.spec.input,)
+        if problem := self._read(self.app.spec.input):
+            raise NotInjected(problem)
+
+    def control(self, check_program: Callable[[], None] = lambda: None) -> Control:
+        """Compare after a calm period, or raise UsageError, as `check_program` may."""
+        from_ns = time.monotonic_ns()
         pause(CALM_S, self.app.stop)
-        self._open_tables(spec.tables)
+        self._open_tables(self.app.spec.tables)
+        self.end_input()
+        try:
+            self._confirm_queries(check_program)
+            if self._starts:
+                self._compare_start()
+        finally:
+            self._resume()
+        now_ns = time.monotonic_ns()
+        baseline = AppBaseline(time_ns=now_ns, from_ns=from_ns, until_ns=now_ns, rule=())
+        return Control(baseline=baseline, total=self.ledger.acknowledged, lost=0, repeated=0)
+
+    def _compare_start(self) -> None:
+        """The control was right only without the early inputs, so wait for those too."""
+        control, starts, self._starts = self.latest, self._starts, {}
+        self._is_of_start = True
+        self._wait(None)
+        self._is_of_start = self.ledger.is_in_doubt = False
+        if self.latest.count:
+            # The other cases are tried without them.
+            self.latest, self._starts = control, starts
+
+    def _confirm_queries(self, check_program: Callable[[], None]) -> None:
+        spec = self.app.spec
         is_raised = spec.stuck_after_s > STUCK_AFTER_S
-        self.compare(spec.stuck_after_s if is_raised else min(spec.stuck_after_s, LOST_S))
+        self._wait(spec.stuck_after_s if is_raised else min(spec.stuck_after_s, LOST_S))
+        # What it finds would explain rows that differ.
+        check_program()
         problems = self.compared.problems
         problem = " ".join(problems) or self.latest.control_problem(self.compared, spec)
         problem = problem or self._test_queries()
         self._control = self.compared
         if problem and not self.app.stop.is_set():
             flags = "--app-where" if spec.queries and spec.queries.where else "--app-expect"
-            hint = (
-                f"Try another query with: kafka-chaos verify {self.context.run_dir.path} {flags} …"
-            )
+            flags = "--app-tolerance" if self.latest.rounded else flags
+            folder = self.context.run_dir.path
+            hint = f"Try again without a cluster: kafka-chaos verify {folder} {flags} …"
             if self._dumps.format:
                 hint = f"The dump was read as {self._dumps.format}.\n  {hint}"
             raise UsageError(problem if problems else f"{problem}\n  {hint}")
-        now_ns = time.monotonic_ns()
-        baseline = AppBaseline(time_ns=now_ns, from_ns=from_ns, until_ns=now_ns, rule=())
-        return Control(baseline=baseline, total=self.ledger.acknowledged, lost=0, repeated=0)
 
     def _test_queries(self) -> str:
         """Print which damage to the control's outputs they notice; return a problem, or ""."""
@@ -147,12 +192,12 @@ class ResultWatch:
             self.is_held = True
             self.app.pause_inputs(is_paused=True)
 
-    def compare(self, limit_s: float | None = None) -> None:
+    def compare(self) -> None:
         """Compare without input, and resume it."""
         was_held = self.is_held
         self.end_input()
         try:
-            self._wait(limit_s, right_s=_HELD_S * was_held)
+            self._wait(None, right_s=_HELD_S * was_held)
         finally:
             self._resume()
         if was_held and self.latest.count:
@@ -164,11 +209,10 @@ class ResultWatch:
         self._is_ended = self.is_held = False
         self.app.pause_inputs(is_paused=False)
 
-    def end_input(self) -> None:
-        """Pause the input, and close the open windows."""
-        spec, ledger, clock = self.app.spec, self.ledger, self.formats.clock
+    def _drain(self) -> int:
+        """Pause the input, and return the number of acknowledged inputs once it stays the same."""
         self.app.pause_inputs(is_paused=True)
-        count, since_s, self._problem, self._is_ended = -1, math.inf, "", True
+        count, since_s = -1, math.inf
 
         def is_drained() -> bool:
             nonlocal count, since_s
@@ -177,6 +221,13 @@ class ResultWatch:
             return time.monotonic() >= since_s + _QUIET_S
 
         self._occurs(is_drained, _DRAIN_S, "the last inputs to be acknowledged")
+        return count
+
+    def end_input(self) -> None:
+        """Pause the input, and close the open windows."""
+        spec, ledger, clock = self.app.spec, self.ledger, self.formats.clock
+        self._problem, self._is_ended = "", True
+        count = self._drain()
         if spec.close_windows_s and clock:
             clock = clock.after_jump(spec.close_windows_s, ledger.last_sequence)
             self.formats, self._closing_ms = replace(self.formats, clock=clock), clock.floor_ms
@@ -199,7 +250,8 @@ class ResultWatch:
         )  # fmt: skip
 
     def _open_tables(self, names: tuple[str, ...]) -> None:
-        for name in names:
+        self._readings += 1
+        for name in (name for name in names if name not in self._saved):
             file = table_file(self.context.run_dir.path, self.app.spec.tables.index(name))
             self._tables[name] = (
                 Table(file, self.formats, self.context.run_id, self._dumps)
@@ -251,6 +303,8 @@ class ResultWatch:
             self.compared = replace(self.compared, still_s=still_s, problems=problems)
             # The rows of unconfirmed inputs are not waited for, but they may be late too.
             is_doubtful = any(cut.unknown for cut in self.compared.tables.values())
+            # So may a tiny input that looks like rounding.
+            is_doubtful |= bool(latest.rounded)
             needed_s = max(right_s, _AGAIN_S * is_doubtful) if is_right else limit_s
             return any((has_failed, self._problem, not problems and still_s >= needed_s))
 
@@ -260,20 +314,34 @@ class ResultWatch:
 
     def _compare_once(self, *, is_next: bool) -> None:
         problems = tuple(filter(None, [self._problem, *map(self._read, self._tables)]))
-        cuts, before = {name: each.cut() for name, each in self._tables.items()}, self.compared
-        self.compared = AppCompared(
-            time_ns=time.monotonic_ns(), tables=cuts, closing_ms=self._closing_ms, problems=problems
-        )
-        # The rows of a dump change in place.
-        if is_next or cuts != before.tables or DUMP in cuts:
-            request = replace(self._request(), is_next=is_next)
-            self.latest = self._comparer.compare(request, self.context.stop)
+        before = self.compared
+
+        def compare(starts: Mapping[str, Mapping[int, int]]) -> None:
+            cuts = {n: replace(own.cut(), starts=starts.get(n)) for n, own in self._tables.items()}
+            self.compared = AppCompared(
+                time_ns=time.monotonic_ns(), tables=cuts, closing_ms=self._closing_ms,
+                problems=problems, is_of_start=self._is_of_start or None,
+            )  # fmt: skip
+            # The rows of a dump change in place.
+            if is_next or cuts != before.tables or DUMP in cuts or starts is not self._starts:
+                request = replace(self._request(), is_next=is_next and starts is self._starts)
+                self.latest = self._comparer.compare(request, self.context.stop)
+
+        compare(self._starts)
+        if self._control is None and self._early_ends and self.latest.count:
+            whole = self.compared, self.latest
+            compare(self._early_ends)
+            if self.latest.count or self.latest.error or not self.latest.expected:
+                self.compared, self.latest = whole
+            else:
+                self._starts = self._early_ends
 
     def _request(self) -> Request:
         folder = str(self.context.run_dir.path.resolve())
         return Request(
-            folder=folder, spec=self.app.spec, compared=self.compared, control=self._control
-        )
+            folder=folder, spec=self.app.spec, compared=self.compared, control=self._control,
+            readings=self._readings,
+        )  # fmt: skip
 
     def _read(self, name: str) -> str:
         """Bring a table up to date; return why it is incomplete, or ""."""

@@ -19,7 +19,6 @@ from harness.core.app_formats import AppSetup
 from harness.core.app_outputs import rule_text
 from harness.core.app_traffic import Traffic
 from harness.core.errors import KafkaChaosError, UsageError, WaitTimeout
-from harness.core.event_clock import EventClock
 from harness.core.grouping import by_key
 from harness.core.wait import StopOf, occurs, pause
 from harness.core.workload import ClientSpec
@@ -41,10 +40,13 @@ from harness.run.app.command_runtime import CommandRuntime, log_file
 from harness.run.app.commits import MAX_GROUPS, CommitWatch
 from harness.run.app.connections import ConnectionWatch
 from harness.run.app.control import Control, observe_control
+from harness.run.app.expiry import InputExpiry
 from harness.run.app.final_read import read_outputs
+from harness.run.app.first_reads import FirstReads
 from harness.run.app.instances import InstanceSet
 from harness.run.app.ledger import Input, Ledger
 from harness.run.app.other_topics import OtherTopics
+from harness.run.app.partitioning import reject_other_partitioner
 from harness.run.app.progress import ProgressLedger
 from harness.run.app.recovery import Recovery
 from harness.run.app.results import ResultWatch
@@ -54,6 +56,9 @@ from harness.run.app.traffic import TrafficWatch
 from harness.run.client_process import ClientProcess
 from harness.run.context import RunContext
 from harness.run.watcher import Watcher
+
+STARTING = "the program to start and pass the control"
+"""What a run waits for before its faults."""
 
 _POLL_S = 0.25
 _PROGRESS_EVERY_S = 1.0
@@ -96,7 +101,7 @@ class AppSession:
         (self._folder / "state").mkdir(parents=True)
         context.spoils_cluster = True
         around = self._around = Surroundings(spec, setup, context, self._folder)
-        clock = setup.formats.clock and EventClock.starting(datetime.now(UTC))
+        clock = setup.formats.clock and setup.formats.clock.starting(datetime.now(UTC))
         self.endpoint = around.endpoint
         self._formats = replace(setup.formats, seed=context.seed, clock=clock)
         self._journal = APP_EVENTS.open(context.run_dir.path)
@@ -105,11 +110,6 @@ class AppSession:
         self._commits = CommitWatch(context.cluster.access, admin, spec, self.record)
         self._other_topics = OtherTopics(spec, context, admin)
         self.instances = InstanceSet(runtime, self.record, context.progress.say)
-        limit_s = _OVERRUN * duration_s + _OVERRUN_S
-        self.watch = TrafficWatch(
-            context.cluster, admin, runtime.addresses(), limit_s, context.run_id
-        )
-        self.routes = self.watch.routes
         self._connections = None
         if isinstance(runtime, CommandRuntime) and (brokers := admin.addresses()):
             self._connections = ConnectionWatch(runtime.pids, brokers.values())
@@ -123,10 +123,18 @@ class AppSession:
         self._watchers = [self.instances.watcher]
         self._observers: list[ClientProcess] = []
         self._producers: list[ClientProcess] = []
+        self._unstarted: list[ClientSpec] = []
         self._reported_s = 0.0
         self._has_been_idle = self._has_baseline = False
         context.at_end.append(self._close)
         self._prepare()
+        # The requests of --app-setup are not the program's.
+        limit_s = _OVERRUN * duration_s + _OVERRUN_S
+        self.watch = TrafficWatch(
+            context.cluster, admin, runtime.addresses(), limit_s, context.run_id
+        )
+        self.routes = self.watch.routes
+        self.expiry = InputExpiry(spec, context, self._commits, self.record, self._save_inputs)
         self.results: ResultWatch | None = None
         if isinstance(self.ledger, ProgressLedger):
             self.results = ResultWatch(
@@ -142,6 +150,7 @@ class AppSession:
 
     def _prepare(self) -> None:
         context, url = self._context, self._around.registry_url
+        preparation.create_internal_topics(context)
         if url:
             preparation.await_registry(url, self.spec, context)
         if command := self._setup.command:
@@ -154,35 +163,71 @@ class AppSession:
             )
         preparation.write_reference_data(self.spec, self._formats, context)
 
+    @property
+    def waits_for_reads(self) -> bool:
+        """Without ids, no input may be sent until it is certain that the program will read it."""
+        return self.results is not None and self.spec.input != FEED
+
     def launch(self, clients: Sequence[ClientSpec]) -> None:
-        """Start the program and the clients. `await_first_output` and `finish_start` follow."""
+        """Start the program and the clients. `begin_inputs` and `finish_start` follow."""
         context, spec = self._context, self.spec
         context.progress.say(f"Starting {spec.instances} × {spec.command or spec.service}")
-        producers = [client for client in clients if client.role == "producer"]
-        if spec.input != FEED:
+        self._unstarted = [client for client in clients if client.role == "producer"]
+        if spec.input != FEED and not self.waits_for_reads:
             # If these first inputs come out, the program reads its topics from their start.
-            self._producers = self._start_clients(producers)
-            occurs(
-                lambda: all(each.counts.get("ok") or each.failure() for each in self._producers),
-                timeout_s=_FIRST_INPUTS_S, stop=context.stop, what="the first inputs",
-            )  # fmt: skip
+            self.start_producers()
         self.ledger.launched_ns = time.monotonic_ns()
+        self.follow_reads()
         for number in range(spec.instances):
             self.instances.start(number)
         if self._setup.feed_url and self._around.is_program(self._setup.feed_url):
             # The program itself confirms each input.
             self._require_from_now()
-        self._producers = self._producers or self._start_clients(producers)
-        others = self._start_clients([client for client in clients if client not in producers])
+        if spec.input == FEED:
+            self.start_producers()
+        others = self._start_clients([client for client in clients if client.role != "producer"])
         self._observers = [client for client in others if client.spec.role == "observer"]
-        self.ledger.follow(client.history for client in (*self._producers, *self._observers))
-        self._throttle.take(self._producers)
+        self.ledger.follow(client.history for client in self._observers)
         self._watchers += [
             Watcher("watch of the program's output", self._follow, every_s=_POLL_S),
             Watcher("watch of the program's offsets", self._commits.sample, every_s=1.0),
         ]
         for watcher in self._watchers:
             watcher.start()
+
+    def follow_reads(self) -> None:
+        """Call this before the instances start."""
+        self.reads = FirstReads(self.spec, self.watch, lambda: self._commits.groups)
+
+    def begin_inputs(self) -> None:
+        """Send inputs once the program is ready for them, and wait for its first output."""
+        if self.waits_for_reads and not self.ledger.arrived:
+            self.await_first_output(unless=self.reads.has_begun)
+            occurs(
+                self.reads.is_settled, timeout_s=_LONGEST_JOIN_S, interval_s=_POLL_S,
+                stop=self.stop, what="the program's instances to divide the partitions",
+            )  # fmt: skip
+        if self.waits_for_reads:
+            self.start_producers()
+            self.pause_inputs(is_paused=False)
+        self.await_first_output()
+
+    def start_producers(self) -> None:
+        """Later calls do nothing."""
+        if not self._unstarted:
+            return
+        self._producers, self._unstarted = self._start_clients(self._unstarted), []
+        self.ledger.follow(client.history for client in self._producers)
+        self._throttle.take(self._producers)
+        if self.spec.input != FEED:
+            occurs(
+                lambda: all(each.counts.get("ok") or each.failure() for each in self._producers),
+                timeout_s=_FIRST_INPUTS_S, stop=self._context.stop, what="the first inputs",
+            )  # fmt: skip
+
+    def _save_inputs(self) -> None:
+        if self.results:
+            self.results.save_input()
 
     def _start_clients(self, clients: Sequence[ClientSpec]) -> list[ClientProcess]:
         shared = {
@@ -392,10 +437,12 @@ class AppSession:
             pause(min(_LATE_INSTANCE_S, 1 + self.startup_s / 2), context.stop)
             self.await_members()
         context.progress.say("Control: a calm period, without any fault")
-        control = self.results.control() if self.results else observe_control(
+        control = self.results.control(self._check_placement) if self.results else observe_control(
             self.spec, ledger, self.stop, await_past=self.await_caught_up,
             count_lost=self._count_lost,
         )  # fmt: skip
+        if not self.results and self.spec.guarantee == "exactly-once":
+            self._check_placement()
         for doubt in filter(None, (each.counts.get("doubt") for each in self._observers)):
             raise UsageError(doubt)
         self.record(control.baseline)
@@ -412,6 +459,15 @@ class AppSession:
             is_repeated = bool(may_repeat) or probes.repeats_inputs(control)
             probes.reject_redundant_instances(self, ledger, profile.groups, is_repeated=is_repeated)
         return control
+
+    def _check_placement(self) -> None:
+        def is_read(topic: str) -> bool:
+            return bool(self.watch.reads_of(topic)) or not self.routes.ports
+
+        # Other topics of running brokers are not the program's.
+        is_own = self._context.cluster.spec.bootstrap is None
+        if self._formats.partitioner is None and self.spec.input != FEED and is_own:
+            reject_other_partitioner(self.spec, self._context, is_read)
 
     def _count_lost(self, missing: dict[int, Input]) -> int:
         """Count the inputs that are neither uncommitted nor in another topic, as for a retry."""
@@ -455,7 +511,8 @@ class AppSession:
         if self.ledger.arrived or context.stop.is_set() or unless():
             return
         self._commits.list_groups()
-        seen = [*readiness.observations(self.spec, self.ledger, self._commits, exits)]
+        requests = self.traffic().requests
+        seen = [*readiness.observations(self.spec, self.ledger, self._commits, exits, requests)]
         seen += [text for each in self._observers if (text := each.counts.get("problem"))]
         self.instances.close()
         logs = [log_file(self._folder, 0)]

@@ -6,7 +6,9 @@ from itertools import islice
 from pathlib import Path
 from typing import Any
 
+import numpy as np
 import pyarrow as pa
+import pyarrow.compute as pc
 
 from harness.app_records import rows as decoding
 from harness.app_records.columns import Columns
@@ -16,16 +18,22 @@ from harness.app_records.requests import request_rows
 from harness.app_records.templates import ID_FORMS, id_as, placeholders_in
 from harness.core.app import BAD_INPUT_HEADER
 from harness.core.app_formats import AppFormats
-from harness.history.tables import TableRow, batch_of, write_table
+from harness.history.tables import TableRow, batch_of, state_batches, write_table
 from harness.journals.app import TableCut
 from harness.run.app.topic_reader import TopicReader
 from harness.run.context import RunContext
 
 _BATCH_ROWS = 50_000
+_ID_MARK = r"(?i)kc[0-9a-f]{8}p|6b63-?4c05|\x05"
+_MAY_BE_ID = rf"{_ID_MARK}|\d{{10,}}"
+"""Each id has one match, or else a {number} may have one more."""
 
 
 class Table:
     """The rows of one file. Ids are stored in the form that the first template gives them."""
+
+    bulk_bytes = 100_000
+    """A dump of this size is read in bulk."""
 
     def __init__(
         self, file: Path, formats: AppFormats, run_id: str, dumps: DumpReader | None = None
@@ -43,7 +51,7 @@ class Table:
         (key, window), columns = self.columns.layouts[0], self.columns
         return TableCut(
             rows=self._rows - self._unknown, unknown=self._unknown, ends=dict(self._ends), key=key,
-            window=window, value=columns.values[0], fields=columns.fields,
+            window=window, value=columns.value, fields=columns.fields,
             without_fields=columns.without_fields,
         )  # fmt: skip
 
@@ -53,14 +61,19 @@ class Table:
         """Return a row without its place, and note its columns."""
         content, decoded = value or (None, None)
         self.columns.add(key, content, decoded)
-        texts = [id_as(self._id_form, self._run_id, each, self._formats.producers) for each in ids]
-        return TableRow(0, 0, None, key, content, texts)
+        return TableRow(0, 0, None, key, content, self._id_texts(ids))
+
+    def _id_texts(self, ids: Iterable[int]) -> list[str]:
+        return [id_as(self._id_form, self._run_id, each, self._formats.producers) for each in ids]
 
     def replace(self, rows: Iterable[TableRow]) -> None:
         """Store the current state of a dump, the feed or the endpoint."""
         del self._batches[self._kept :]
         self._rows = self._unknown = 0
         self._append(row._replace(partition=self._state, offset=n) for n, row in enumerate(rows))
+        self._write_state()
+
+    def _write_state(self) -> None:
         self._ends = {self._state: self._rows}
         write_table(self._file, self._batches)
 
@@ -80,8 +93,36 @@ class Table:
 
     def take_dump(self, content: bytes) -> None:
         """Raises UsageError in the control, if the dump has no format that can be read."""
-        values = self._dumps.read(content)
-        self.replace(self.row(None, each, self.finder.in_text(each[0])) for each in values)
+        bulk = self._dumps.read_bulk(content) if len(content) >= self.bulk_bytes else None
+        if bulk is None:
+            values = self._dumps.read(content)
+            self.replace(self.row(None, each, self.finder.in_text(each[0])) for each in values)
+            return
+        for value, decoded in bulk.samples:
+            self.columns.add(None, value, decoded)
+        self._batches[self._kept :] = state_batches(
+            self._state, bulk.values, self._ids(bulk.values)
+        )
+        self._rows, self._unknown = len(bulk.values), 0
+        self._write_state()
+
+    def _ids(self, values: pa.Array) -> pa.Array:
+        """Return the ids of each line. Arrow finds a single one that has the form of the table."""
+        texts = values.cast(pa.large_string())
+        sample = id_as(self._id_form, self._run_id, 0, self._formats.producers)
+        pattern = {"id": rf"{sample[:11]}\d\dn", "uuid": rf"{sample[:21]}\d\d-00"}.get(
+            self._id_form
+        )
+        counts = pc.count_substring_regex(texts, _MAY_BE_ID if self.finder.forms else _ID_MARK)
+        first = pc.extract_regex(texts, rf"(?P<id>{pattern or '$^'}\d{{10}})").flatten()[0]
+        is_single = pc.and_(pc.equal(counts, 1), pc.is_valid(first))
+        is_odd = pc.and_not(pc.greater(counts, 0), is_single)
+        ends = np.concatenate([[0], np.cumsum(is_single.to_numpy(zero_copy_only=False))])
+        singles = pa.ListArray.from_arrays(ends, first.filter(is_single).cast(pa.string()))
+        odd = [self._id_texts(self.finder.in_text(v)) for v in values.filter(is_odd).to_pylist()]
+        places = np.arange(len(values))
+        places[is_odd.to_numpy(zero_copy_only=False)] = len(values) + np.arange(len(odd))
+        return pa.concat_arrays([singles, pa.array(odd, singles.type)]).take(places)
 
     def take_requests(self, log: bytes) -> None:
         self.replace(self.row(*each) for each in request_rows(log.split(b"\n")[:-1], self.finder))
@@ -103,6 +144,7 @@ class TopicTable(Table):
         self._topic, self._context = topic, context
         self._reader = TopicReader(topic, context)
         self._decode = decoding.ValueDecoder(formats, topic)
+        self._decode_key = decoding.KeyDecoder(formats, topic)
 
     def read(self) -> str:
         """Add the new records; return why some may be missing, or ""."""
@@ -130,6 +172,7 @@ class TopicTable(Table):
 
     def _row_of(self, message: Any) -> TableRow:  # noqa: ANN401 (the client's type)
         value = None if message.value() is None else self._decode(message.value())
-        return self.row(message.key(), value, self.finder.in_record(message))._replace(
+        key = self._decode_key(message.key())
+        return self.row(key, value, self.finder.in_record(message))._replace(
             partition=message.partition(), offset=message.offset(), time_ms=message.timestamp()[1]
         )

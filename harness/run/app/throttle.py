@@ -40,7 +40,8 @@ class Throttle:
         self._lock = threading.Lock()
 
     def take(self, producers: Sequence[ClientProcess]) -> None:
-        self._producers = producers
+        """The producers begin at the low rate."""
+        self._producers, self.full_since_ns = producers, None
         self._limit = _BACKLOG_S * sum(each.spec.settings["rate_per_s"] for each in producers)
 
     def follow_backlog(self) -> None:

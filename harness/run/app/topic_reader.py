@@ -35,6 +35,8 @@ class TopicReader:
         context, read_s = self._context, time.monotonic()
         own = {"group.id": "kafka-chaos", "enable.auto.commit": False, "enable.partition.eof": True}
         config = {**CLIENT_CONFIG, **context.cluster.access.config(), "fetch.wait.max.ms": 50}
+        # Inputs may have expired since the last read.
+        config["auto.offset.reset"] = "earliest"
         consumer = Consumer({**config, **own})
         try:
             starts = ((n, self.positions.get(n, OFFSET_BEGINNING)) for n in unread)

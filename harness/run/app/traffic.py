@@ -1,6 +1,7 @@
 """Puts the request proxy in the program's path, and reads what it sees."""
 
 import re
+from collections import Counter
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from typing import Any
@@ -10,6 +11,7 @@ from harness.cluster.admin import Admin
 from harness.core.app_traffic import AppProfile, ProgramRoutes, Traffic, client_prefix
 from harness.core.cluster import Cluster, Lease
 from harness.core.errors import KafkaChaosError
+from harness.core.frameworks import framework_of
 from harness.core.kafka_apis import api_key, api_name
 from harness.security.access import why_requests_are_unseen
 
@@ -62,7 +64,8 @@ class TrafficWatch:
         self, cluster: Cluster, admin: Admin, addresses: Sequence[str], limit_s: float, run_id: str
     ) -> None:
         self.routes = ProgramRoutes()
-        self._cluster, self._limit_s = cluster, limit_s
+        self._cluster, self._admin, self._limit_s = cluster, admin, limit_s
+        self._topic_ids: dict[str, str | None] = {}
         self._rule: ProxyRule | None = None
         unseen = why_requests_are_unseen(cluster.spec)
         if not unseen:
@@ -86,6 +89,18 @@ class TrafficWatch:
         if census and census["apis"]:
             self._latest = traffic_of(census)
         return self._latest
+
+    def reads_of(self, topic: str) -> dict[tuple[str, int], int]:
+        """Return the number of the program's read requests for a topic, by API and partition."""
+        if not (reads := self.sample().reads):
+            return {}
+        topic_id = self._topic_ids[topic] = self._topic_ids.get(topic) or self._admin.topic_id(
+            topic
+        )
+        own = Counter[tuple[str, int]]()
+        for (api, name, partition), count in reads.items():
+            own[api, partition] += count if name in (topic, topic_id) else 0
+        return +own
 
     def block_commits(self) -> ProxyRule:
         settings = {"effect": "cut_off", "blocked_keys": list(map(api_key, _COMMITS))}
@@ -118,7 +133,10 @@ def traffic_of(census: Mapping[str, Any]) -> Traffic:
     requests = {api_name(int(key)): count for key, count in census["apis"].items()}
     by_id = {match[0] for match in map(_NAMED_BY_CLIENT_ID.search, values("client_id")) if match}
     by_id |= {"kafkajs"} if _KAFKAJS_ASSIGNOR in values("assignor") else set()
+    reads = {(api_name(key), topic, n): count for key, topic, n, count in census.get("reads", ())}
+    names = (name for field in ("client_id", "group", "assignor") for name in values(field))
     profile = AppProfile(
+        framework=framework_of([*names, *requests, *(topic for _, topic, _ in reads)]),
         libraries=tuple(sorted(values("library") or by_id)),
         acks=tuple(sorted("all" if acks < 0 else str(acks) for acks in values("acks"))),
         idempotence=tuple(sorted(values("idempotence"))),
@@ -132,6 +150,7 @@ def traffic_of(census: Mapping[str, Any]) -> Traffic:
     return Traffic(
         profile=profile,
         requests=requests,
+        reads=reads,
         writes={int(node): count for node, count in census["writes"].items()},
         disconnected=tuple((group, member) for group, member in census["disconnected"]),
         members=tuple((group, member) for group, member in census.get("members", ())),

@@ -74,6 +74,8 @@ STORIES = (
             ("long before it", unclean(10, 20), FORBIDDEN),
         )
     ),
+    case("a sum in 32-bit floats", ([3.00001], WAITED), expected=("rounding", UNDECIDED)),
+    case("a sum that is further off", ([3.0001], WAITED), expected=("too-high", FORBIDDEN)),
     case("a repeated row", ([3, 3], WAITED), expected=("repeated", PERMITTED)),
     case(
         "a repeated row under exactly-once", ([3, 3], WAITED), expected=("repeated", FORBIDDEN),

@@ -74,6 +74,28 @@ def test_the_requests_of_a_consumer_show_its_settings(fetch, join):
     assert traffic.profile.apis == ("ApiVersions", "Fetch", "JoinGroup")
 
 
+@pytest.mark.parametrize(
+    ("api", "version", "before", "after"),
+    [
+        (1, 4, 17, 12),
+        (1, 11, 25, 24),
+        (1, 12, 25, 29),
+        (1, 17, 21, 29),
+        (2, 1, 4, 8),
+        (2, 7, 5, 13),
+    ],
+)
+def test_a_read_request_shows_its_partitions(api, version, before, after):
+    has_ids, is_flexible = (api, version) == (1, 17), version >= (12 if api == 1 else 6)
+    partitions = (number.to_bytes(4) + bytes(after) for number in (0, 3))
+    topic = b"\xff" * 16 if has_ids else "orders"
+
+    traffic = seen(frame(api, version, is_flexible, bytes(before), (1,), topic, (2,), *partitions))
+
+    place = "Fetch" if api == 1 else "ListOffsets", "_" * 21 + "w" if has_ids else "orders"
+    assert traffic.reads == {(*place, 0): 1, (*place, 3): 1}
+
+
 def test_libraries_that_do_not_report_their_name_are_recognised():
     join = ("g", struct.pack(">ii", 30_000, 0), "", None, "consumer", (1,))
     census = {"apis": {}, "writes": {}, "disconnected": []}

@@ -95,6 +95,7 @@ def test_the_traits_of_the_faults_are_these() -> None:
         "app_stop",
         "app_wipe",
         "app_bad_input",
+        "app_input_expiry",
         "app_input_idle",
         "app_write_error",
         "endpoint_error",

@@ -18,17 +18,20 @@ from verifiers.facts.causes.time_limits import overdue
         "repeated": ("expected row was repeated", "expected rows were repeated"),
         "unconfirmed": ("difference may come from inputs with an unknown outcome", "differences "
                         "may come from inputs with an unknown outcome"),
+        "rounding": ("row differs by no more than the rounding of 32-bit floats", "rows differ by "
+                     "no more than the rounding of 32-bit floats"),
         "unfinished": ("difference may have been a delay", "differences may have been delays"),
     },
 )  # fmt: skip
 def app_result(app_wrong_rows: DataFrame) -> DataFrame:
     """Find the rows in which `--app-actual` differs from `--app-expect`, or `--app-where` fails.
 
-    One row per difference, at the first comparison that has it. A sum that goes further wrong has
-    another one. The first matching kind applies:
+    One row per difference, at the first comparison that has it. A sum that goes further wrong in
+    a later case has another one. The first matching kind applies:
 
     - unconfirmed: inputs that the feed has not confirmed would change the expected row.
     - repeated: an expected row is there too often.
+    - rounding: the actual fraction fits in 32 bits, and is within 0.0015 % of the expected one.
     - unfinished: it did not last for --app-stuck-after.
     - unreadable: an output record is broken, or has other types than in the control.
     - too-high, too-low, different: an aggregate or a fraction has another value.

@@ -52,15 +52,20 @@ class Output:
     input_topics: list[str]
 
 
-def sent(batch: pa.RecordBatch, topics: Sequence[str]) -> Evidence:
+def sent(batch: pa.RecordBatch, topics: Mapping[str, Sequence[tuple[int, int, int]]]) -> Evidence:
+    """`topics` has the ranges that the run has deleted, whose sends stand for their final read."""
     columns = _columns(batch, "value", "partition", "invoke_ns", "complete_ns")
     # The send of a killed producer may have no start.
     invoke_ns = columns["invoke_ns"]
     columns["invoke_ns"] = np.where(invoke_ns == NULL, columns["complete_ns"], invoke_ns)
     code, names = codes(batch, "type")
     columns["outcome"] = np.array([TYPES.index(each) for each in names.to_pylist()], np.int64)[code]
-    for topic, rows in _topics(batch, topics):
+    for topic, rows in _topics(batch, list(topics)):
         yield topic, taken(columns, rows)
+        for partition, start, end in topics[topic]:
+            places = _columns(batch, "value", "partition", "offset")
+            is_within = (start <= places["offset"]) & (places["offset"] < end)
+            yield topic, taken(places, rows & is_within & (places["partition"] == partition))
 
 
 def logged(batch: pa.RecordBatch, topics: Sequence[str]) -> Evidence:

@@ -84,9 +84,15 @@ def packed_ids(history: History, members: Sequence[JobRun], *, rows: int) -> Dat
         history = replace(history, sends=history.sends.unionByName(history.fed))
     outputs = {output.topic: output for output in _outputs_of(members)}
     topics = [m.named(topic) for m in members if m.run.app for topic in m.run.app.spec.inputs]
+    deleted = {topic: list[tuple[int, int, int]]() for topic in topics} | {
+        m.named(app.spec.input): app.deleted_after_commit() for m in members if (app := m.run.app)
+    }
     tasks, place = 1 + rows // ROWS_PER_TASK, ("topic", "value", "partition")
     sources = {
-        "send": ((*place, "type", "invoke_ns", "complete_ns"), partial(arrays.sent, topics=topics)),
+        "send": (
+            (*place, "offset", "type", "invoke_ns", "complete_ns"),
+            partial(arrays.sent, topics=deleted),
+        ),
         "final": ((*place, "offset", "problem"), partial(arrays.logged, topics=topics)),
         "output": (
             ("topic", "ids", "is_final", "time_ns"),

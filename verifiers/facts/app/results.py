@@ -6,7 +6,7 @@ from dataclasses import asdict, dataclass
 from pyspark.sql import DataFrame, SparkSession, Window
 from pyspark.sql import functions as F
 
-from harness.core.app_queries import Queries
+from harness.core.app_queries import UNREADABLE, Queries
 from harness.core.errors import HistoryUnreadable, UsageError
 from harness.history.tables import table_file
 from harness.journals.app import AppCompared
@@ -14,6 +14,7 @@ from harness.journals.output_checks import why_blind
 from harness.journals.verdict_sections import ResultSection
 from verifiers.facts.causes.app import Suspect
 from verifiers.facts.causes.window import END_NS, S
+from verifiers.facts.results.changes import since
 from verifiers.facts.results.damage import check_outputs
 from verifiers.facts.results.queries import Outcome, ResultQueries, first_rows, summary
 from verifiers.run_folder.app import AppRecord
@@ -26,12 +27,13 @@ from verifiers.spark.plans import in_session, union
 from verifiers.spark.session import tuned
 
 _POINT = struct(
-    point=INT, since_ns=LONG, time_ns=LONG, still_ns=LONG, fault_id=TEXT, fault=TEXT
+    point=INT, since_ns=LONG, time_ns=LONG, still_ns=LONG, fault_id=TEXT, fault=TEXT,
+    is_of_start=BOOL,
 )  # fmt: skip
 WRONG_ROWS_SCHEMA = struct(
     topic=TEXT, row=TEXT, kind=TEXT, expected=TEXT, actual=TEXT, difference=TEXT, since_ns=LONG,
     time_ns=LONG, read_ns=LONG, limit_s=DOUBLE, has_lasted=BOOL, fault_id=TEXT, fault=TEXT,
-    is_overwritten=BOOL,
+    is_overwritten=BOOL, is_reset=BOOL,
 )  # fmt: skip
 
 
@@ -46,7 +48,7 @@ class Results:
 
 
 def compare_results(
-    spark: SparkSession, member: JobRun, app: AppRecord, suspects: Sequence[Suspect]
+    spark: SparkSession, member: JobRun, app: AppRecord, suspects: Sequence[Suspect], *, exact: bool
 ) -> Results:
     """Raises UsageError if the queries fail in the control, or differ there.
 
@@ -57,6 +59,7 @@ def compare_results(
     if app.comparisons and not set(files) <= set(large.within(files[0].parent, ".parquet")):
         raise HistoryUnreadable(f"{files[0].parent} lacks a table: restore it, or run again.")
     queries = ResultQueries(spark, spec, [storage.spark_name(large.name(file)) for file in files])
+    queries.parsed = None if exact else queries.parsed
     last = app.comparisons[-1].tables if app.comparisons else {}
     with tuned(queries.spark, rows=sum(cut.rows for cut in last.values())):
         outcomes, problems = _outcomes(queries, app)
@@ -75,10 +78,15 @@ def compare_results(
         if not all(each.differences.isEmpty() for _, each in outcomes):
             rows = _attributed(queries, app, outcomes, suspects).localCheckpoint()
             wrong = rows.where(queries.is_forbidden() & (F.col("kind") != "unfinished"))
-            section["wrong"] = wrong.select("row").distinct().count()
+            left = F.count_distinct(F.when(F.col("is_left") | F.col("is_of_start"), F.col("row")))
+            totals = wrong.agg(
+                F.count_distinct("row"), left, F.sort_array(F.collect_set("time_ns"))
+            )
+            section["wrong"], section["left"], section["wrong_at_ns"] = totals.collect()[0]
             shown = wrong if section["wrong"] else rows
-            first = shown.agg(F.min("point")).collect()[0][0]
-            section["rows"] = first_rows(shown.where(F.col("point") == first))
+            point, case = shown.agg(F.min(F.struct("point", "fault_id"))).collect()[0][0]
+            is_first = F.col("fault_id") == case if case else F.col("point") == point
+            section["rows"] = first_rows(shown.where(is_first))
             rows = rows.withColumn("topic", F.lit(member.named(spec.input)))
             rows = in_session(spark, rows.select(*WRONG_ROWS_SCHEMA.names))
     if outcomes and not section["expected"]:
@@ -96,7 +104,7 @@ def _outcomes(
     control, *later = app.comparisons
     outcomes, problems = [(control, queries.compare(control))], list[str]()
     rows, expected = outcomes[0][1].differences, outcomes[0][1].expected
-    result = summary(rows.where(queries.is_forbidden()), expected)
+    result = summary(rows.where(queries.is_forbidden()), expected, rows)
     if problem := result.control_problem(control, app.spec):
         raise UsageError(problem)
     for compared in later:
@@ -122,21 +130,21 @@ def _attributed(
     It is certain if it has lasted for --app-stuck-after. Once one has, the run waits less, and a
     difference is also certain if its row is still wrong in the last comparison.
     """
-    times_ns = [compared.time_ns for compared, _ in outcomes]
-    points = [
-        (
-            n,
-            times_ns[n - 1] if n else 0,
-            at_ns,
-            round(outcomes[n][0].still_s * S),
-            *_case(suspects, at_ns),
+    times_ns, first_case = [compared.time_ns for compared, _ in outcomes], app.first_case
+    points, numbered, earlier = [], [], None
+    for number, (compared, outcome) in enumerate(outcomes):
+        is_of_start = bool(compared.is_of_start)
+        case = _case(
+            suspects, first_case.from_ns if first_case and is_of_start else compared.time_ns
         )
-        for n, at_ns in enumerate(times_ns)
-    ]
-    numbered = (
-        each.differences.withColumn("point", F.lit(n)) for n, (_, each) in enumerate(outcomes)
-    )
-    rows = union(list(numbered)).join(F.broadcast(frame_of(queries.spark, points, _POINT)), "point")
+        since_ns = times_ns[number - 1] if number and not is_of_start else 0
+        points.append(
+            (number, since_ns, compared.time_ns, round(compared.still_s * S), *case, is_of_start)
+        )
+        own = since(queries, outcome.differences, compared, earlier)
+        numbered.append(own.withColumn("point", F.lit(number)))
+        earlier = earlier if is_of_start else (compared, own)
+    rows = union(numbered).join(F.broadcast(frame_of(queries.spark, points, _POINT)), "point")
     same, point = Window.partitionBy("row", "signature"), F.col("point")
     count, first, last = (each(point).over(same) for each in (F.collect_set, F.min, F.max))
     later_ns = F.max("time_ns").over(same) - F.col("time_ns")
@@ -146,13 +154,14 @@ def _attributed(
             "is_new": point == first,
             "has_lasted": lasted_ns >= round(app.spec.stuck_after_s * S),
             "is_overwritten": (point < len(outcomes) - 1)
+            & ~F.col("is_of_start")
             & ~F.array_contains(F.collect_set(point).over(Window.partitionBy("row")), point + 1),
             "is_left": F.max(point).over(Window.partitionBy("row")) == len(outcomes) - 1,
         }
     ).where("is_new")
     has_failed = not rows.where(queries.is_forbidden() & F.col("has_lasted")).isEmpty()
     is_certain = F.col("has_lasted") | (F.col("is_left") & F.lit(has_failed))
-    return rows.withColumns(
+    rows = rows.withColumns(
         {
             "kind": F.when(queries.is_forbidden() & ~is_certain, "unfinished").otherwise(
                 F.col("kind")
@@ -161,6 +170,13 @@ def _attributed(
             "limit_s": F.lit(float(app.spec.stuck_after_s)),
         }
     )
+    # A case has two comparisons, and a row that goes wrong in both still counts once.
+    is_counted = queries.is_forbidden() & ~F.col("kind").isin("unfinished", UNREADABLE)
+    in_case = Window.partitionBy("row", "fault_id", is_counted)
+    is_last = (point == F.max(point).over(in_case)) | ~is_counted | F.col("fault_id").isNull()
+    return rows.withColumns(
+        {"is_last": is_last, "is_reset": F.bool_or("is_reset").over(in_case)}
+    ).where("is_last")
 
 
 def _case(suspects: Sequence[Suspect], at_ns: int) -> tuple[str | None, str | None]:

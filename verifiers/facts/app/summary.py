@@ -31,6 +31,7 @@ _TRAITS = {
     "is_partial": False,
     "is_calm": False,
     "is_overwritten": False,
+    "is_reset": False,
 }
 """The columns by which violations are grouped, each with its value in a frame without it."""
 _SAMPLE_NS = 2 * S
@@ -101,6 +102,7 @@ def section(
     """Return one run's section, given its rows of `group_violations`."""
     totals = counted.totals
     missing = sum(row["count"] for row in groups if row["anomaly"] == "app-missing")
+    expired = sum(sum(each.ends.values()) - sum(each.firsts.values()) for each in app.expired)
     by_id = {suspect.fault_id: suspect for suspect in suspects}
     causes = [
         _cause(member, app, rows, by_id.get(rows[0]["fault_id"]))
@@ -116,7 +118,7 @@ def section(
         "by_output": {name: counted.by_output[name] for name in app.spec.outputs},
         "repeated": totals["repeated"],
         "not_due": max(0, totals["tested"] - totals["arrived"] - missing),
-        "lost_by_kafka": totals["lost_by_kafka"],
+        "lost_by_kafka": max(0, totals["lost_by_kafka"] - expired),
         "causes": sorted(causes, key=lambda cause: (-cause["count"], cause["fault_id"] or "")),
         "settings": as_json(app.profile),
         "latencies": counted.latency,
@@ -150,4 +152,5 @@ def _cause(
         "is_partial": rows[0]["is_partial"],
         "is_calm": rows[0]["is_calm"],
         "is_overwritten": rows[0]["is_overwritten"],
+        "is_reset": rows[0]["is_reset"],
     }

@@ -40,7 +40,10 @@ def application(inputs: FeatureInputs) -> FeatureFrames:
     apps = [(member, app) for member in members if (app := member.run.app)]
     faults = {m.number: causes.suspects(inputs.events[m.number], app) for m, app in apps}
     queried = [(member, app) for member, app in apps if app.spec.queries]
-    results = {m.number: compare_results(spark, m, app, faults[m.number]) for m, app in queried}
+    results = {
+        m.number: compare_results(spark, m, app, faults[m.number], exact=inputs.exact)
+        for m, app in queried
+    }
     wrong = [each.rows for each in results.values() if each.rows is not None]
     outputs = recorded_outputs(spark, inputs.history, members)
     packed = keep(packed_ids(inputs.history, members, rows=inputs.rows))

@@ -68,7 +68,8 @@ def _are_noticed(
         numbers = F.explode(F.sequence(F.lit(0), F.lit(len(copies))))
         expected = expected.select(numbers.alias(_COPY), "*")
     actual = _numbered([actual, *(queries.actual(control, each) for each in damages)])
-    rows = planned_differences(expected, actual, {number + 1 for number in queries.aggregated})
+    aggregated = {number + 1 for number in queries.aggregated}
+    rows = planned_differences(expected, actual, aggregated, queries.tolerances)
     number, rest = (F.regexp_extract("row", r"(?s)=(\d+)(.*)", group) for group in (1, 2))
     digest = F.struct(F.count("*"), F.bit_xor(F.xxhash64(rest, "signature")))
     try:

@@ -1,6 +1,7 @@
 """Finds the rows in which two results differ. Their order does not matter, but repeats do."""
 
-from collections.abc import Collection, Sequence
+import math
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from functools import reduce
 from operator import and_
@@ -9,14 +10,23 @@ from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 from pyspark.sql import types as T
 
+from harness.core.app_queries import FLOAT_ERROR, ROUNDING, Tolerance
 from harness.core.errors import UsageError
 from verifiers.spark.arrow import frame_of
-from verifiers.spark.columns import TEXT, struct
+from verifiers.spark.columns import DOUBLE, TEXT, struct
 
+_NUMBERS = T.ArrayType(struct(expected=DOUBLE, delta=DOUBLE, slack=DOUBLE))
 DIFFERENCE_SCHEMA = struct(
-    row=TEXT, kind=TEXT, expected=TEXT, actual=TEXT, difference=TEXT, signature=TEXT
-)
-"""A wrong sum keeps its `signature` while further inputs are added correctly."""
+    row=TEXT, kind=TEXT, expected=TEXT, actual=TEXT, difference=TEXT, signature=TEXT,
+    numbers=_NUMBERS,
+)  # fmt: skip
+"""A wrong sum keeps its `signature` while further inputs are added correctly.
+
+`numbers` has the numeric values of a row that is in both results. Rounding alone can change a
+`delta` by its `slack`.
+"""
+
+Tolerances = Mapping[str, Tolerance]
 
 _DIGITS, _RELATIVE = 6, 1e-11
 """The order of a sum changes the last digits of a fraction."""
@@ -38,6 +48,7 @@ class _Pair:
     is_value: bool
     is_nested: bool
     may_fail: bool
+    tolerance: Tolerance | None
 
     @property
     def unconverted(self) -> str:
@@ -49,16 +60,19 @@ class _Pair:
 
 
 def differences(
-    expected: DataFrame, actual: DataFrame, aggregated: Collection[int]
+    expected: DataFrame,
+    actual: DataFrame,
+    aggregated: Collection[int],
+    tolerances: Tolerances | None = None,
 ) -> tuple[DataFrame, int]:
     """Return the differences in DIFFERENCE_SCHEMA, and the number of expected rows. Runs a job.
 
     Rows that differ only in `aggregated` columns or in fractions are shown as one.
 
     Raises:
-        UsageError: the results do not have the same columns.
+        UsageError: the results do not have the same columns, or a tolerance fits none.
     """
-    pairs, counts = _counted(expected, actual, aggregated)
+    pairs, counts = _counted(expected, actual, aggregated, tolerances or {})
     grouped = _grouped(counts, pairs).localCheckpoint()
     total, differing = grouped.agg(F.sum("rows"), F.count("k")).collect()[0]
     if not differing:
@@ -67,28 +81,36 @@ def differences(
 
 
 def planned_differences(
-    expected: DataFrame, actual: DataFrame, aggregated: Collection[int]
+    expected: DataFrame, actual: DataFrame, aggregated: Collection[int], tolerances: Tolerances
 ) -> DataFrame:
     """Return the rows of `differences` without running a job."""
-    pairs, counts = _counted(expected, actual, aggregated)
+    pairs, counts = _counted(expected, actual, aggregated, tolerances)
     return _described(_matched(_grouped(counts, pairs), counts, pairs), pairs)
 
 
 def _counted(
-    expected: DataFrame, actual: DataFrame, aggregated: Collection[int]
+    expected: DataFrame, actual: DataFrame, aggregated: Collection[int], tolerances: Tolerances
 ) -> tuple[list[_Pair], DataFrame]:
     """Return each distinct row, with how often it is expected, `e`, and is there, `a`."""
     actual, pairs = _in_order(actual, expected.columns), list[_Pair]()
     for number, both in enumerate(zip(expected.schema, actual.schema, strict=True)):
         types = [each.dataType for each in both]
         kind = _common(*types)
+        own = tolerances.get(both[0].name.lower())
         pair = _Pair(
             name=both[0].name, field=f"c{number}", type=kind,
-            is_value=number in aggregated or kind == "double",
+            is_value=number in aggregated or kind == "double" or own is not None,
+            tolerance=own or (tolerances.get("") if kind == "double" else None),
             is_nested=all(isinstance(each, _NESTED) for each in types),
             may_fail=kind != "string" and any(isinstance(each, T.StringType) for each in types),
         )  # fmt: skip
         pairs.append(pair)
+    numbers = [pair.name.lower() for pair in pairs if pair.is_number]
+    for name in sorted(tolerances.keys() - {"", *numbers}):
+        raise UsageError(
+            f"--app-tolerance names {name}, but the columns of --app-expect with numbers are: "
+            f"{', '.join(numbers) or 'none'}."
+        )
     rows = _converted(expected, pairs, 1).union(_converted(actual, pairs, 0))
     counts = F.sum("e").alias("e"), F.sum(1 - F.col("e")).alias("a")
     return pairs, rows.groupBy(*_fields(pairs)).agg(*counts)
@@ -122,7 +144,7 @@ def _matched(grouped: DataFrame, counts: DataFrame, pairs: Sequence[_Pair]) -> D
     zipped = F.zip_with("lacking", "unexpected", lambda x, y: F.struct(x.alias("x"), y.alias("y")))
     repeats = F.transform("repeated", lambda x: F.struct(x.alias("x"), x.alias("y")))
     rows = grouped.select("k", F.inline(F.concat(zipped, repeats)))
-    if all(pair.type != "double" for pair in pairs):
+    if all(pair.type != "double" and not pair.tolerance for pair in pairs):
         return rows
     # A copy of a right row may have been rounded to another fraction than that row.
     present = counts.where("e > 0 AND a >= e").groupBy(_key(pairs).alias("k"))
@@ -186,12 +208,35 @@ def _rounded(column: Column, own: T.DataType) -> Column:
     return F.round(column, _DIGITS) if isinstance(own, T.DoubleType | T.FloatType) else column
 
 
-def _is_close(x: Column, y: Column, pair: _Pair) -> Column:
-    left, right = x[pair.field], y[pair.field]
-    is_same = left.eqNullSafe(right)
-    if pair.type == "double":
-        is_near = F.abs(left - right) <= 1.5 * 10**-_DIGITS + _RELATIVE * F.abs(left)
-        is_same = F.coalesce(is_same | is_near, F.lit(False))
+def _delta(x: Column, y: Column, pair: _Pair) -> Column:
+    exact = pair.type if pair.type == "double" else "decimal(38,0)"
+    return F.try_subtract(y[pair.field].cast(exact), x[pair.field].cast(exact))
+
+
+def _permitted(x: Column, pair: _Pair) -> Column:
+    """Return by how much a number may differ from the expected one."""
+    own, size = pair.tolerance or Tolerance(), F.abs(x[pair.field].cast("double"))
+    amount, share = (1.5 * 10**-_DIGITS, _RELATIVE) if pair.type == "double" else (0.0, 0.0)
+    return amount + own.amount + (share + own.share) * size
+
+
+def _float_error(x: Column, y: Column, pair: _Pair) -> Column:
+    """Return how far rounding may have moved a number that fits in 32 bits; else 0."""
+    if pair.type != "double":
+        return F.lit(0.0)
+    narrow = y[pair.field].cast("float")
+    # A program prints either the shortest text of its float, or that of the same double.
+    forms = (F.round(each.cast("double"), _DIGITS) for each in (narrow, narrow.cast("string")))
+    return F.when(y[pair.field].isin(*forms), FLOAT_ERROR * F.abs(x[pair.field])).otherwise(0.0)
+
+
+def _is_close(x: Column, y: Column, pair: _Pair, more: Column | None = None) -> Column:
+    is_same = x[pair.field].eqNullSafe(y[pair.field])
+    if pair.type == "double" or pair.tolerance:
+        # In Spark, NaN equals itself and exceeds infinity.
+        distance = F.abs(_delta(x, y, pair))
+        limit = _permitted(x, pair) if more is None else _permitted(x, pair) + more
+        is_same = F.coalesce(is_same | ((distance <= limit) & (distance < math.inf)), F.lit(False))
     if pair.may_fail:
         is_same &= x[pair.unconverted].isNull() & y[pair.unconverted].isNull()
     return is_same
@@ -209,9 +254,14 @@ def _described(rows: DataFrame, pairs: Sequence[_Pair]) -> DataFrame:
     numbers = [pair for pair in values if pair.is_number]
 
     def delta(pair: _Pair) -> Column:
-        exact = pair.type if pair.type == "double" else "decimal(38,0)"
-        change = y[pair.field].cast(exact) - x[pair.field].cast(exact)
-        return F.when(~_is_close(x, y, pair), F.round(change, _DIGITS))
+        return F.when(~_is_close(x, y, pair), F.round(_delta(x, y, pair), _DIGITS))
+
+    def is_rounded(pair: _Pair) -> Column:
+        return _is_close(x, y, pair, _float_error(x, y, pair))
+
+    def number(pair: _Pair) -> Column:
+        slack = 2 * _permitted(x, pair) + _float_error(x, y, pair)
+        return F.struct(x[pair.field].cast("double"), _delta(x, y, pair).cast("double"), slack)
 
     def side(entry: Column, count: Column) -> Column:
         times = F.when(count == 1, "once").otherwise(F.concat(count, F.lit(" times")))
@@ -226,35 +276,57 @@ def _described(rows: DataFrame, pairs: Sequence[_Pair]) -> DataFrame:
     # A rounded fraction may stand for the expected one.
     a = F.when(is_same & (y["e"] == 0), a + x["a"]).otherwise(a)
     first = F.coalesce(
-        *(delta(pair).cast("double") for pair in numbers), F.lit(None).cast("double")
+        *(F.when(~is_rounded(pair), delta(pair)).cast("double") for pair in numbers),
+        F.lit(None).cast("double"),
     )
+    is_rounding = reduce(and_, map(is_rounded, values), is_paired & (e == y["a"] + x["a"]))
     kind = (
         F.when(x.isNull(), "unexpected")
         .when(y.isNull() | (is_same & (a < e)), "missing")
         .when(is_same, F.when(a > e, "repeated"))
+        .when(is_rounding, ROUNDING)
         .when(first > 0, "too-high")
         .when(first < 0, "too-low")
         .otherwise("different")
     )
-    deltas = F.concat_ws(", ", *(_signed(delta(pair)) for pair in numbers))
+    labels = (F.lit(f"{pair.name} " * (len(values) > 1)) for pair in numbers)
+    deltas = F.concat_ws(
+        ", ",
+        *(F.concat(label, _signed(delta(p))) for label, p in zip(labels, numbers, strict=True)),
+    )
     by_count = F.concat(_signed(a - e), F.when(F.abs(a - e) == 1, " row").otherwise(" rows"))
     difference = F.when(is_paired & ~is_same, deltas).otherwise(by_count)
     expected, actual = side(x, e), side(F.coalesce(y, x), a)
     return rows.select(
         _text(F.col("k"), keys).alias("row"), kind.alias("kind"), expected.alias("expected"),
         actual.alias("actual"), difference.alias("difference"),
-        F.when(difference == "", actual).otherwise(difference).alias("signature"),
+        F.when(kind == ROUNDING, kind).when(difference == "", actual).otherwise(difference)
+        .alias("signature"),
+        F.when(is_paired & ~is_same, F.array(*map(number, numbers)).cast(_NUMBERS))
+        .otherwise(F.array()).alias("numbers"),
     ).where("kind IS NOT NULL")  # fmt: skip
 
 
 def _text(entry: Column, pairs: Sequence[_Pair]) -> Column:
     def cell(pair: _Pair) -> Column:
         quoted = [F.concat(F.lit('"'), entry[pair.unconverted], F.lit('"'))] * pair.may_fail
-        shown = F.coalesce(entry[pair.field].cast("string"), *quoted, F.lit("null"))
+        own = entry[pair.field]
+        shown = F.coalesce(
+            _plain(own) if pair.type == "double" else own.cast("string"), *quoted, F.lit("null")
+        )
         return F.concat(F.lit(f"{pair.name}="), shown)
 
     return F.concat_ws(", ", *map(cell, pairs))
 
 
 def _signed(number: Column) -> Column:
-    return F.concat(F.when(number > 0, "+").otherwise(""), number.cast("string"))
+    return F.concat(F.when(number > 0, "+").otherwise(""), _plain(number))
+
+
+def _plain(number: Column) -> Column:
+    """Return a number as text, without an exponent unless it is huge."""
+    text = number.cast("string")
+    digits = F.regexp_replace(
+        text.try_cast(f"decimal(38,{_DIGITS})").cast("string"), r"0{1,5}$", ""
+    )
+    return F.coalesce(F.when(text.contains("E"), digits), text)

@@ -16,6 +16,10 @@ _CLAUSES = {
     "WithUnresolvedIdentifier": "IDENTIFIER",
     "Sample": "TABLESAMPLE",
 }
+_WITHOUT_NAMES = (
+    "UnresolvedStar", "NaturalJoin", "UnresolvedSubqueryColumnAliases", "Pivot", "Unpivot",
+)  # fmt: skip
+"""These read columns that the query does not name."""
 _CLOCK_LITERAL = re.compile(r"""(?i)\b(date|timestamp\w*)\s*['"](now|today|tomorrow|yesterday)""")
 
 
@@ -77,7 +81,7 @@ def inspect_query(spark: SparkSession, flag: str, query: str, known: Collection[
         elif kind in ("UnresolvedAttribute", "UsingJoin"):
             parts = node.usingColumns() if kind == "UsingJoin" else node.nameParts()
             columns.update(parts.mkString("\0").lower().split("\0"))
-        stars += kind.startswith(("UnresolvedStar", "NaturalJoin"))
+        stars += kind.startswith(_WITHOUT_NAMES)
         # The star of count(*) stands for no column.
         stars -= kind == "UnresolvedFunction" and node.toString().lower() == "'count(*)"
     for name in sorted(read - {*known, *(each for each in defined if "`" not in each)}):

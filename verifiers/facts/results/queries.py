@@ -6,9 +6,9 @@ from dataclasses import dataclass, replace
 from pyspark.sql import Column, DataFrame, SparkSession, Window
 from pyspark.sql import functions as F
 
-from harness.core.app import FEED, AppSpec
+from harness.core.app import DUMP, ENDPOINT, FEED, AppSpec
 from harness.core.app_outputs import output_text
-from harness.core.app_queries import UNREADABLE, Queries, table_name
+from harness.core.app_queries import ROUNDING, UNREADABLE, Queries, table_name
 from harness.core.errors import UsageError
 from harness.journals.app import AppCompared
 from harness.journals.comparison import Response
@@ -16,6 +16,7 @@ from harness.journals.verdict_sections import DifferentRow
 from verifiers.facts.results import tables
 from verifiers.facts.results.differences import DIFFERENCE_SCHEMA, differences
 from verifiers.facts.results.errors import QueryError, failure_of
+from verifiers.facts.results.parsed import UNNAMED_COLUMN, ParsedTopics
 from verifiers.facts.results.plans import Reads, aggregated_columns, check_repeatable, inspect_query
 from verifiers.facts.results.unreadable import unreadable_records, with_control_types
 from verifiers.spark.arrow import frame_of
@@ -28,7 +29,7 @@ _SETTINGS = {
     # Each broadcast is a job of its own, which takes longer than a short join.
     "spark.sql.autoBroadcastJoinThreshold": "-1",
 }
-_SHOWN_ROWS = 5
+_SHOWN_ROWS = 12
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -54,6 +55,7 @@ class ResultQueries:
 
     Attributes:
         aggregated: after a comparison, the positions of the result's aggregated columns.
+        parsed: what earlier comparisons have left of long topics. None reads them again.
     """
 
     def __init__(self, spark: SparkSession, spec: AppSpec, files: Sequence[str]) -> None:
@@ -63,18 +65,29 @@ class ResultQueries:
         self.aggregated: set[int] = set()
         self._files = dict(zip(spec.tables, files, strict=True))
         self._views, self._queries = tables.view_names(spec), spec.queries or Queries()
+        self.tolerances = self._queries.tolerances()
+        self.parsed: ParsedTopics | None = ParsedTopics(self.spark)
         self._reads: dict[str, Reads] = {}
 
     def is_forbidden(self) -> Column:
         """Return whether a difference can count against the program."""
         permitted = ["repeated"] if self.spec.guarantee == "at-least-once" else []
-        return ~F.col("kind").isin("unconfirmed", *permitted)
+        return ~F.col("kind").isin("unconfirmed", ROUNDING, *permitted)
 
     def compare(self, compared: AppCompared, control: AppCompared | None = None) -> Outcome:
         """Return the differences. With `control`, the outputs must still have its types.
 
         A row that the inputs with an unknown outcome can change has the kind "unconfirmed".
         """
+        try:
+            return self._compare(compared, control)
+        except QueryError as error:
+            if self.parsed is None or UNNAMED_COLUMN not in error.reason:
+                raise
+        self.parsed = None
+        return self._compare(compared, control)
+
+    def _compare(self, compared: AppCompared, control: AppCompared | None) -> Outcome:
         if self._queries.where is not None:
             with failure_of("--app-where"):
                 rows, count = differences(*self._filtered(compared, None), ())
@@ -173,7 +186,7 @@ class ResultQueries:
         expected, actual = self.results(compared)
         with failure_of("A query"):
             aggregated = self.aggregated = self.aggregated or aggregated_columns(expected)
-            rows, count = differences(expected, actual, aggregated)
+            rows, count = differences(expected, actual, aggregated, self.tolerances)
             unknown = compared.tables[FEED].unknown if FEED in compared.tables else 0
             if unknown and not rows.isEmpty():
                 others = (self.expected(compared, None, some) for some in _subsets(unknown))
@@ -191,7 +204,8 @@ class ResultQueries:
         with failure_of("--app-expect"):
             count = differences(expected, expected, ())[1]
         reason = error.reason.partition(". ")[0]
-        row = "the output", UNREADABLE, "values that --app-actual can convert", reason, "", reason
+        wanted = "values that --app-actual can convert"
+        row = "the output", UNREADABLE, wanted, reason, "", reason, list[object]()
         return frame_of(self.spark, [row], DIFFERENCE_SCHEMA), count
 
     def _stored(self, name: str, compared: AppCompared, damaged: Damaged | None) -> DataFrame:
@@ -199,12 +213,28 @@ class ResultQueries:
         return damaged.change(rows) if damaged and damaged.table == name else rows
 
     def _view(
-        self, text: str, compared: AppCompared, damaged: Damaged | None, unknown: Column | None
+        self,
+        text: str,
+        reads: Reads,
+        compared: AppCompared,
+        damaged: Damaged | None,
+        unknown: Column | None,
     ) -> DataFrame:
         name, view = self._views[text]
-        rows = self._stored(name, compared, damaged)
+        file, cut, rows = (
+            self._files[name],
+            compared.tables[name],
+            self._stored(name, compared, damaged),
+        )
+        # The other tables do not grow: each comparison has rows of its own.
+        is_topic = name not in (FEED, DUMP, ENDPOINT) and not damaged
+        parsed = self.parsed if is_topic and self.parsed and self.parsed.applies_to(cut) else None
         if view == "latest":
-            rows = tables.latest(rows)
+            rows = tables.latest(
+                parsed.last_records(file, cut) if parsed else tables.last_records(rows)
+            )
+        elif parsed:
+            rows = parsed.typed_rows(file, cut, reads)
         elif view == "unconfirmed":
             rows = rows.where("is_unknown")
         elif name == FEED and unknown is not None:
@@ -212,7 +242,7 @@ class ResultQueries:
             rows = rows.withColumn("rank", rank).where(~F.col("is_unknown") | unknown)
         elif name == FEED:
             rows = rows.where("NOT is_unknown")
-        return tables.decoded(rows, compared.tables[name], compared.closing_ms)
+        return tables.decoded(rows, cut, compared.closing_ms)
 
     def _query(
         self,
@@ -231,7 +261,7 @@ class ResultQueries:
                 # A name that the query defines must not find a table of Spark's catalogue either.
                 view = self.spark.range(0)
                 if name in self._views:
-                    view = self._view(name, compared, damaged, unknown)
+                    view = self._view(name, reads, compared, damaged, unknown)
                 view.createOrReplaceTempView(f"`{name}`")
             result = self.spark.sql(_bare(text))
         check_repeatable(flag, text, result)
@@ -287,8 +317,13 @@ def _subsets(count: int) -> Iterator[Column]:
         yield F.col("rank").bitwiseAND(1 << bit) > 0
 
 
-def summary(rows: DataFrame, expected: int) -> Response:
+def summary(rows: DataFrame, expected: int, rounded: DataFrame | None = None) -> Response:
+    """Describe the forbidden `rows` or, if there is none, the `rounded` ones among all."""
     count, digest = rows.agg(F.count("*"), F.bit_xor(F.xxhash64("row", "signature"))).collect()[0]
+    if not count and rounded is not None:
+        return Response(
+            expected=expected, rounded=first_rows(rounded.where(F.col("kind") == ROUNDING))
+        )
     first = first_rows(rows) if count else ()
     return Response(count=count, digest=digest or 0, rows=first, expected=expected)
 

@@ -1,5 +1,6 @@
 """The tables that a user's queries read."""
 
+import math
 import re
 from collections.abc import Mapping
 from typing import Any
@@ -16,6 +17,11 @@ from harness.history.tables import TABLE_SCHEMA
 from harness.journals.app import TableCut
 from verifiers.spark.places import packed_place
 from verifiers.spark.session import FEW_ROWS, is_short
+
+FIELDS = "(fields)"
+"""The column with the fields of a value that has been parsed."""
+KEY_COLUMNS = [f"{p}{name}" for name in ("key", "window_start", "window_end") for p in ("", "_")]
+"""Those that derive from the key."""
 
 _TYPES: Mapping[str, T.DataType] = {
     "boolean": T.BooleanType(), "long": T.LongType(), "double": T.DoubleType(),
@@ -37,25 +43,39 @@ def view_names(spec: AppSpec) -> dict[str, tuple[str, str]]:
 
 def stored_rows(spark: SparkSession, file: str, cut: TableCut) -> DataFrame:
     """Return the rows of a file that belong to one comparison."""
-    ends = F.create_map(*(F.lit(number) for entry in cut.ends.items() for number in entry))
-    is_within = F.col("offset") < F.try_element_at(ends, F.col("partition").cast("long"))
-    rows = spark.read.schema(from_arrow_schema(TABLE_SCHEMA)).parquet(file)
-    rows = rows.where(is_within if cut.ends else F.lit(False))
+    rows = spark.read.schema(from_arrow_schema(TABLE_SCHEMA)).parquet(file).where(is_within(cut))
     # A single partition is grouped and joined without a shuffle.
     return rows.coalesce(1) if is_short(spark) else rows
 
 
-def latest(rows: DataFrame) -> DataFrame:
-    """Return the last row of each key, unless it is a tombstone. Times order the partitions."""
+def is_within(cut: TableCut) -> Column:
+    """Return a condition with which Parquet's reader can skip whole row groups."""
+    starts = cut.starts or {}
+    ranges = (
+        f"(partition = {number} AND offset >= {starts.get(number, 0)} AND offset < {end})"
+        for number, end in cut.ends.items()
+    )
+    return F.expr(" OR ".join(ranges) or "false")
+
+
+def last_records(rows: DataFrame) -> DataFrame:
+    """Return the last row of each key in each partition."""
     place = packed_place()
     last = rows.groupBy("partition", "key").agg(F.max(place).alias("last")).select("last")
     if not is_short(rows.sparkSession) and (last := last.localCheckpoint()).count() < FEW_ROWS:
         last = F.broadcast(last)
+    return rows.join(last, place == F.col("last"), "semi")
+
+
+def latest(last: DataFrame) -> DataFrame:
+    """Return the newest of the `last_records` of each key, unless it is a tombstone."""
     newest = Window.partitionBy("key").orderBy(F.desc("time_ms"), "partition")
-    ranked = rows.join(last, place == F.col("last"), "semi").withColumn(
-        "rank", F.row_number().over(newest)
-    )
+    ranked = last.withColumn("rank", F.row_number().over(newest))
     return ranked.where("rank = 1 AND value IS NOT NULL")
+
+
+def parsed_fields(cut: TableCut) -> Column:
+    return F.from_json(F.col("value").cast("string"), spark_type(cut.fields))
 
 
 def decoded(rows: DataFrame, cut: TableCut, closing_ms: int | None) -> DataFrame:
@@ -78,9 +98,9 @@ def decoded(rows: DataFrame, cut: TableCut, closing_ms: int | None) -> DataFrame
     others = {name: column for name, column in named.items() if name not in taken}
     if not cut.fields:
         return rows.select(*(column.alias(name) for name, column in others.items()))
-    fields = F.from_json(F.col("value").cast("string"), spark_type(cut.fields))
-    parsed = rows.select(fields.alias("(fields)"), *(c.alias(name) for name, c in others.items()))
-    return parsed.select("`(fields)`.*", *others)
+    fields = F.col(f"`{FIELDS}`") if FIELDS in rows.columns else parsed_fields(cut)
+    parsed = rows.select(fields.alias(FIELDS), *(c.alias(name) for name, c in others.items()))
+    return parsed.select(f"`{FIELDS}`.*", *others)
 
 
 def scalar(content: Column, encoding: str) -> Column:
@@ -89,8 +109,22 @@ def scalar(content: Column, encoding: str) -> Column:
         number = F.conv(F.hex(content), 16, -10).cast("long")
         number = number if encoding == "int64" else F.shiftright(F.shiftleft(number, 32), 32)
         return F.when(F.length(content) == (8 if encoding == "int64" else 4), number)
+    if encoding == "double":
+        return _double(scalar(content, "int64"))
     types = {"integer": "long", "number": "double", "text": "string"}
     return content.cast("string").try_cast(types[encoding]) if encoding in types else content
+
+
+def _double(bits: Column) -> Column:
+    """Return the number that has these bits in IEEE 754. Each step is exact."""
+    exponent, fraction = F.shiftright(bits, 52).bitwiseAND(0x7FF), bits.bitwiseAND((1 << 52) - 1)
+    size = (
+        F.when(exponent == 0, fraction * F.pow(F.lit(2.0), -1074))
+        .when(exponent < 0x7FF, (fraction + (1 << 52)) * F.pow(F.lit(2.0), exponent - 1075))
+        .when(fraction == 0, math.inf)
+        .when(fraction > 0, math.nan)
+    )
+    return F.when(bits < 0, -size).otherwise(size)
 
 
 def decoded_key(cut: TableCut) -> Column:

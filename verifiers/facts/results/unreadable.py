@@ -16,9 +16,9 @@ from harness.core.app import DUMP, ENDPOINT
 from harness.core.app_queries import UNREADABLE, table_name
 from harness.journals.app import TableCut
 from verifiers.facts.results import tables
+from verifiers.facts.results.differences import DIFFERENCE_SCHEMA
 from verifiers.facts.results.plans import Reads
 
-_KEY_COLUMNS = [f"{p}{name}" for name in ("key", "window_start", "window_end") for p in ("", "_")]
 _CORRUPT = "(corrupt)"
 _STRICT = {"allowSingleQuotes": "false", "columnNameOfCorruptRecord": _CORRUPT}
 _SHOWN_CHARS = 120
@@ -39,8 +39,10 @@ def with_control_types(table: str, cut: TableCut, control: TableCut, reads: Read
         else cut.fields.get(name, known)
         for name, known in control.fields.items()
     }
-    key = control if reads.has_column(*_KEY_COLUMNS) else cut
+    key = control if reads.has_column(*tables.KEY_COLUMNS) else cut
     is_kept = reads.has_column("value", "_value") and not (fields or cut.value == "number")
+    # Zeros alone look like integers.
+    is_kept &= (control.value, cut.value) != ("int64", "double")
     value = control.value if is_kept else cut.value
     return replace(cut, key=key.key, window=key.window, value=value, fields=fields)
 
@@ -83,6 +85,7 @@ def unreadable_records(
         F.lit(f"a record of {table_name(name)}").alias("row"), F.lit(UNREADABLE).alias("kind"),
         F.lit("the format and the types of the other records").alias("expected"),
         record.alias("actual"), F.lit("").alias("difference"), record.alias("signature"),
+        F.array().cast(DIFFERENCE_SCHEMA["numbers"].dataType).alias("numbers"),
     ).distinct()  # fmt: skip
 
 

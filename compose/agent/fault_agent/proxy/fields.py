@@ -1,11 +1,12 @@
 """Read a client's settings from the first bytes of its requests (kafka.apache.org/protocol)."""
 
+from base64 import urlsafe_b64encode
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 
 from fault_agent.proxy.framing import RESPONSE_HEAD_BYTES
 
-PRODUCE = 0
+PRODUCE, _FETCH, _LIST_OFFSETS = 0, 1, 2
 
 Fields = Iterator[tuple[str, str | int | None]]
 
@@ -123,7 +124,7 @@ def _init_producer_id(body: Reader) -> Fields:
 
 _PARSERS: dict[int, tuple[int, Callable[[Reader], Fields]]] = {
     PRODUCE: (9, _produce),
-    1: (12, _fetch),
+    _FETCH: (12, _fetch),
     8: (8, _group),  # OffsetCommit
     11: (6, _join_group),
     12: (4, _heartbeat),
@@ -146,3 +147,29 @@ def fields_of(api_key: int, head: bytes) -> dict[str, str | int]:
             pairs = parse(Reader(head, first_flexible))
             fields.update((name, value) for name, value in pairs if value is not None)
     return fields
+
+
+def partitions_read(api_key: int, head: bytes) -> Iterator[tuple[str, int]]:
+    """Yield the topic, or else its id, and each partition in the first bytes of a read request."""
+    if api_key not in (_FETCH, _LIST_OFFSETS):
+        return
+    with suppress(EOFError):
+        body = Reader(head, 12 if api_key == _FETCH else 6)
+        version = body.version
+        if api_key == _FETCH:
+            before = 8 + 4 * (version < 15) + 4 * (version >= 3) + (version >= 4)
+            before += 8 * (version >= 7)
+            after = 12 + 8 * (version >= 5) + 4 * (version >= 9) + 4 * (version >= 12)
+        else:
+            before, after = 4 + (version >= 2), 8 + 4 * (version >= 4 or version == 0)
+        body.take(before)
+        for _ in range(body.length()):
+            if api_key == _FETCH and version >= 13:
+                topic = urlsafe_b64encode(body.take(_UUID_BYTES)).decode().rstrip("=")
+            else:
+                topic = body.text() or ""
+            for _ in range(body.length()):
+                yield topic, body.number(4)
+                body.take(after)
+                body.skip_tags()
+            body.skip_tags()

@@ -1,6 +1,7 @@
 """Seeded placeholders, the event time, and the columns that records and dumps get."""
 
 import json
+import struct
 from dataclasses import replace
 from datetime import UTC, datetime
 
@@ -59,7 +60,7 @@ def test_the_event_time_advances_and_is_the_timestamp_of_the_record():
 
 
 def test_the_inputs_that_close_windows_share_a_time_after_all_earlier_ones():
-    clock = EventClock.starting(datetime(2027, 1, 2, 15, 40, tzinfo=UTC))
+    clock = EventClock().starting(datetime(2027, 1, 2, 15, 40, tzinfo=UTC))
 
     later = clock.after_jump(60, last_sequence=5000)
 
@@ -82,6 +83,11 @@ def test_the_inputs_that_close_windows_share_a_time_after_all_earlier_ones():
         ({"app_ordered": True}, "follows ids"),
         ({"app_output": "dump", "app_dump": "cat out"}, "two tables named dump"),
         ({"app_expect": None, "app_actual": None, "app_close_windows": "1m"}, "needs --app-expect"),
+        ({"app_record": "{event_time:%Y-%L}"}, "%L is no code"),
+        *(({"app_tolerance": t}, "write an amount") for t in ("", "-1", "n=", "1,2", "100%", "1,")),
+        (FILTER | {"app_tolerance": "1"}, "--app-tolerance needs"),
+        ({"app_partitioner": "sticky"}, "crc32"),
+        ({"port": 65535}, "choose 1 to 65533"),
         (FILTER | {"app_record": "x"}, "{id}"),
         (FILTER | {"app_output": "a,b"}, "--app-require"),
     ],
@@ -149,3 +155,66 @@ def test_a_registered_protobuf_schema_gives_the_names_of_fields_and_enums():
     text = 'syntax = "proto3"; import "a/state.proto"; message A {} message B { State state = 1; }'
 
     assert registered_decoder(text, imported)(b"\x02\x02\x08\x01") == {"state": "PAID"}
+
+
+@pytest.mark.parametrize(
+    ("layout", "text"),
+    [
+        ("%Y-%m-%dT%H:%M:%S.%z", "2027-01-15T08:00:01.+0000"),
+        ("%s.%3f", "1800000001.230"),
+        ("%d %b, 100%%s", "15 Jan, 100%s"),
+    ],
+)
+def test_the_event_time_has_a_format(layout, text):
+    record = renderer(f"{{event_time:{layout}}}")(123)
+
+    assert (record.value.decode(), record.time_ms) == (text, 1_800_000_001_230)
+
+
+def test_the_event_time_has_a_gap_after_every_key_was_used_twice():
+    render = renderer("{event_time_ms}", app_event_gap="5m")
+
+    times_ms = [int(render(value).value) for value in (0, 959, 960, 961)]
+
+    assert [each - times_ms[0] for each in times_ms] == [0, 9_590, 309_600, 309_610]
+
+
+@pytest.mark.parametrize(
+    ("layout", "numbers", "encoding"),
+    [
+        (">d", [0, 8.25, -7.1, float("nan")], "double"),
+        (">q", [0, 0], "int64"),
+        (">q", [0, -1], "int64"),
+        (">q", [9 * 10**15], "int64"),
+    ],
+)
+def test_a_binary_double_is_told_from_an_integer(layout, numbers, encoding):
+    columns = Columns()
+    for number in numbers:
+        columns.add(None, struct.pack(layout, number), None)
+
+    assert columns.value == encoding
+
+
+def test_an_input_may_be_a_binary_double():
+    assert renderer("double:{key}.5")(4).value == struct.pack(">d", 1.5)
+
+
+@pytest.mark.parametrize(
+    ("schema", "key", "encoded", "text"),
+    [
+        ("string", "{key}", b"\x021", b"1"),
+        ("long", "{key}", b"\x02", b"1"),
+        (
+            {"type": "record", "name": "K", "fields": [{"name": "id", "type": "string"}]},
+            '{"id": "c{key}"}', b"\x04c1", b'{"id": "c1"}',
+        ),
+    ],
+)  # fmt: skip
+def test_an_avro_key_is_encoded_and_read_again(tmp_path, schema, key, encoded, text):
+    (path := tmp_path / "key.avsc").write_text(json.dumps(schema))
+    flags = {"app_key": key, "app_key_schema": str(path), "app_topic_schema": [f"out/key={path}"]}
+    decode = rows.KeyDecoder(scenario_of(FLAGS | flags).workload.formats, "out")
+
+    assert renderer("x", **flags)(4).key == encoded
+    assert (decode(encoded), decode(encoded + TIME)) == (text, text + TIME)

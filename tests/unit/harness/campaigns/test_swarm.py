@@ -94,6 +94,7 @@ def test_every_built_in_fault_can_be_chosen_except_three():
         "service_kill",
         "service_pause",
         "app_bad_input",
+        "app_input_expiry",
         "app_input_idle",
         "app_write_error",
     }

@@ -44,6 +44,7 @@ ON_REQUEST = {
     "duplicate-input",
     "aborted-input",
     "malformed-input",
+    "input-expires",
     "idle-input",
     "idle-after-marker",
 }
@@ -350,7 +351,7 @@ def test_bad_inputs_count_only_if_they_were_acknowledged(written):
 def test_idleness_counts_only_with_every_marker_and_without_inputs(
     monkeypatch, markers, sent_in_hold, observed
 ):
-    monkeypatch.setattr("faults.app_input_idle._QUIET_S", 0)
+    monkeypatch.setattr("faults.support.app_instances._QUIET_S", 0)
     app = Mock(spec=None, stop=threading.Event(), write_markers=lambda: markers)
     app.spec = SimpleNamespace(inputs=("orders", "customers"), partitions=3)
     cluster, fault = SimpleNamespace(fault_state={APP: app}), kafka_chaos.AppInputIdle(marker=True)

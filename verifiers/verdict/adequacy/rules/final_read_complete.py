@@ -143,4 +143,6 @@ def _unaccounted(evidence: RunEvidence, fates: Mapping[str, int]) -> Iterator[st
 
 def _may_delete(evidence: RunEvidence) -> bool:
     # A claim's script may call DeleteRecords, and its expectations check what must remain.
-    return evidence.is_claim or may_delete_records(evidence.run)
+    run, app = evidence.run, evidence.run.app
+    is_expired = app and all(e.low <= app.deleted_before(e.topic, e.partition) for e in run.ends)
+    return evidence.is_claim or may_delete_records(run) or bool(is_expired)

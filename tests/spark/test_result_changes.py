@@ -1,0 +1,146 @@
+"""Tolerances, rounding, what changed between comparisons, and tables that are parsed once."""
+
+import math
+import struct
+from dataclasses import replace
+
+import pytest
+
+from harness.core.app_queries import Queries
+from harness.core.errors import UsageError
+from tests.spark.result_runs import queries_on
+from verifiers.facts.results.changes import since
+from verifiers.facts.results.parsed import ParsedTopics
+from verifiers.spark.session import tuned
+
+SUMS = "SELECT who, sum(n) AS n, sum(x) AS x FROM orders GROUP BY who", "SELECT who, n, x FROM out"
+
+
+def rows(*numbers):
+    return [{"who": who, "n": n, "x": x} for who, (n, x) in enumerate(numbers)]
+
+
+@pytest.fixture
+def compared(spark, tmp_path):
+    """Return the rows of each comparison, given the inputs and the outputs of each."""
+
+    def compare(*states, queries=SUMS, tolerance=None, columns=("row", "kind", "difference")):
+        given = Queries(expect=queries[0], actual=queries[1], tolerance=tolerance)
+        tables = ({"orders": orders, "out": out} for orders, out in states)
+        (own, comparisons), earlier, found = queries_on(spark, tmp_path, given, *tables), None, []
+        with tuned(own.spark, rows=1):
+            for each in comparisons:
+                earlier = each, since(own, own.compare(each).differences, each, earlier)
+                found.append(sorted(map(tuple, earlier[1].select(*columns).collect())))
+        return found
+
+    return compare
+
+
+@pytest.mark.parametrize(
+    ("tolerance", "wrong"),
+    [
+        ("0.5", [("who=1", "too-high", "x +0.6"), ("who=2", "too-low", "n -1")]),
+        ("1%", [("who=2", "too-low", "n -1")]),
+        ("N=1, 0.5", [("who=1", "too-high", "x +0.6")]),
+    ],
+)
+def test_a_tolerance_applies_to_fractions_and_to_the_columns_that_it_names(
+    compared, tolerance, wrong
+):
+    state = rows(*[(500, 100.0)] * 3), rows((500, 100.5), (500, 100.6), (499, 100.0))
+
+    assert compared(state, tolerance=tolerance) == [wrong]
+
+
+def test_a_tolerance_for_an_unknown_column_is_refused(compared):
+    with pytest.raises(UsageError, match=r"names total, but the columns .* are: who, n, x"):
+        compared((rows((1, 1.0)), rows((1, 1.0))), tolerance="total=1")
+
+
+def test_only_a_small_difference_in_a_32_bit_float_is_rounding(compared):
+    expected = rows(*[(1, 17223199.0)] * 3, (1, 3000.1), (1, 3000.1), (1, math.inf))
+    narrow = struct.unpack("f", struct.pack("f", 3000.1003))[0]
+    actual = rows((1, 17223200.0), (2, 17223200.0), (1, 17222900.0), (1, narrow), (1, 3000.10001))
+
+    assert compared((expected, [*actual, {"who": 5, "n": 1, "x": 2.0}])) == [
+        [
+            ("who=0", "rounding", "x +1.0"),
+            ("who=1", "too-high", "n +1, x +1.0"),
+            ("who=2", "too-low", "x -299.0"),
+            ("who=3", "rounding", "x +0.000342"),
+            ("who=4", "too-high", "x +0.00001"),
+            ("who=5", "too-low", "x -Infinity"),
+        ]
+    ]
+
+
+def test_a_wrong_row_that_drifts_keeps_its_signature_until_it_loses_more(compared):
+    states = [(rows((1, 2e7)), rows((1, 2e7 - lost))) for lost in (1000, 1002, 1004, 3000)]
+
+    first, second, third, last = compared(*states, columns=["signature"])
+
+    assert first == second == third != last
+
+
+def test_a_sum_that_starts_again_is_told_from_one_that_lacks_some_inputs(compared):
+    before, after = rows(*[(100, 0.0)] * 4), rows(*[(300, 0.0)] * 3, (110, 0.0), (50, 0.0))
+    actual = rows((200, 0.0), (280, 0.0), (60, 0.0), (100, 0.0), (10, 0.0))
+
+    _, found = compared((before, before), (after, actual), columns=["is_reset"])
+
+    assert found == [(False,)] * 3 + [(True,)] * 2
+
+
+def test_a_binary_double_is_read_exactly(compared):
+    numbers = [8.25, -7.1, 0.0, 1e-9, 3e15, math.inf]
+    out = [(b"%d" % who, struct.pack(">d", x)) for who, x in enumerate(numbers)]
+    orders = [{"who": who, "x": str(x)} for who, x in enumerate(numbers)]
+    queries = "SELECT who, string(double(x)) FROM orders", "SELECT key, string(value) FROM out"
+
+    assert compared((orders, out), queries=queries) == [[]]
+
+
+ORDERS = [
+    (b"%d" % (n % 3), value, {"time_ms": n})
+    for n, value in enumerate([
+        {"who": 1, "n": 5, "at": {"day": 1}}, b"broken", None, {"who": 2, "n": 7, "Who": 3},
+        b'{"who": 1, "n": 2} x', {"who": 2, "n": 0.5}, {"who": "x", "tags": [1]}, None,
+    ])
+]  # fmt: skip
+
+
+@pytest.mark.parametrize(
+    "expect",
+    [
+        "SELECT key, sum(n), max(at.day), count(tags) FROM orders GROUP BY key",
+        "SELECT string(value), n, offset, timestamp FROM orders",
+        "SELECT key, n, time FROM (SELECT key, n, timestamp AS time FROM latest_orders)",
+        "SELECT count(n) FROM (TABLE orders) HAVING count(key) > 0",
+    ],
+)
+def test_a_topic_that_is_parsed_once_gives_the_same_rows(spark, tmp_path, expect):
+    given = Queries(expect=expect, actual="SELECT 1 FROM out")
+    own, (whole,) = queries_on(spark, tmp_path, given, {"orders": ORDERS, "out": []})
+    cut, results = whole.tables["orders"], []
+    cuts = [replace(cut, ends={0: end}) for end in (2, 5, 5, 8, 4)] + [replace(cut, starts={0: 3})]
+
+    with tuned(own.spark, rows=1):
+        for parsed in (None, ParsedTopics(own.spark, min_rows=0)):
+            own.parsed = parsed
+            comparisons = (replace(whole, tables={**whole.tables, "orders": each}) for each in cuts)
+            results.append([sorted(map(str, own.expected(each).collect())) for each in comparisons])
+
+    assert results[0] == results[1]
+    assert results[0][0] != results[0][3]
+
+
+def test_a_query_that_reads_columns_without_naming_them_is_compared_too(spark, tmp_path):
+    union = "SELECT count(n) FROM (TABLE orders UNION TABLE orders)"
+    given = Queries(expect=union, actual="SELECT n FROM out")
+    tables = {"orders": rows((1, 1.0), (1, 2.0)), "out": [{"n": 2}]}
+    own, (compared,) = queries_on(spark, tmp_path, given, tables)
+    own.parsed = ParsedTopics(own.spark, min_rows=0)
+
+    with tuned(own.spark, rows=1):
+        assert own.compare(compared).differences.isEmpty()

@@ -1,0 +1,63 @@
+"""The cause of wrong rows follows from the evidence, and the fix from the framework."""
+
+from typing import get_args
+
+import pytest
+
+from harness.core.app import AppSpec
+from harness.core.app_advice import Symptom, advice_lines
+from harness.core.app_case import CASES
+from harness.core.app_traffic import AppProfile
+from harness.core.frameworks import FRAMEWORKS, Remedy, framework_of
+
+
+def advice(case="sigterm", command="./sums", profile=None, **evidence):
+    spec = AppSpec(command=command, input="in", outputs=("out",), partitions=1)
+    symptom = Symptom(anomaly="app-result", spec=spec, profile=profile or AppProfile(), **evidence)
+    return " ".join(advice_lines(symptom, CASES[case].advice))
+
+
+@pytest.mark.parametrize(
+    ("evidence", "cause", "remedy"),
+    [
+        ({"kind": "too-low", "is_overwritten": True}, "latest output", "outputs"),
+        ({"kind": "too-high"}, "processed inputs again", "repeats"),
+        ({"kind": "too-low", "is_reset": True}, "lost its state", "state"),
+        ({"kind": "too-low"}, "did not start again from zero", "outputs"),
+        ({"kind": "too-low", "case": "kill-before-first-commit"}, "while it was down", "start"),
+    ],
+)
+def test_each_cause_has_a_fix_in_general_and_in_each_framework(evidence, cause, remedy):
+    general = advice(**evidence)
+
+    assert cause in general
+    assert not any(name in general for name in FRAMEWORKS)
+    for name, framework in FRAMEWORKS.items():
+        assert framework.fixes.keys() == set(get_args(Remedy))
+        assert framework.fixes[remedy] in advice(profile=AppProfile(framework=name), **evidence)
+
+
+def test_rows_that_lack_inputs_get_the_advice_of_their_case():
+    assert "Set acks=all" in advice(
+        "leader-deposed", profile=AppProfile(acks=("1",)), kind="too-low"
+    )
+
+
+def test_the_command_shows_a_framework_whose_requests_do_not():
+    assert "(Bytewax)" in advice(command="python -m bytewax.run flow", kind="too-high")
+
+
+@pytest.mark.parametrize(
+    ("text", "framework"),
+    [
+        ("sums-9f3-StreamThread-1-consumer", "Kafka Streams"),
+        ("sums-enumerator-admin-client", "Flink"),
+        ("consumer-spark-kafka-source-1f-executor-2", "Spark"),
+        ("changelog__sums--orders--default", "Quix Streams"),
+        ("faust-0.11.3", "Faust"),
+        ("goka-processor-sums", "Goka"),
+        *((text, "") for text in ("rdkafka", "streams", "upstream", "gokart", "faustino")),
+    ],
+)
+def test_a_framework_is_recognised_by_its_own_names(text, framework):
+    assert framework_of([text]) == framework

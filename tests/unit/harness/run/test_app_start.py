@@ -1,0 +1,73 @@
+"""When a program is ready for its first input, and whether it uses another partitioner."""
+
+import time
+from types import SimpleNamespace
+
+import pytest
+
+from harness.app_records.placement import HASHES, partition_of
+from harness.core.app import AppSpec
+from harness.core.app_traffic import AppProfile, Traffic
+from harness.run.app.first_reads import FirstReads
+from harness.run.app.partitioning import other_partitioners
+
+KEYS = [b"customer-%d" % n for n in range(20)]
+
+
+def ready_after_s(monkeypatch, requests, *, instances=1, is_seen=True):
+    """`requests` has the time, the API and the partition of each. One at 0 s is an earlier one."""
+    now = SimpleNamespace(s=0.0)
+    monkeypatch.setattr(time, "monotonic", lambda: now.s)
+
+    def sent():
+        own = [request[1:] for request in requests if request[0] <= now.s]
+        return {each: own.count(each) for each in own}
+
+    def sample():
+        return Traffic(profile=AppProfile(), requests={api: n for (api, _), n in sent().items()})
+
+    watch = SimpleNamespace(
+        routes=SimpleNamespace(ports=[1] * is_seen), sample=sample,
+        reads_of=lambda _: {each: n for each, n in sent().items() if each[0] != "JoinGroup"},
+    )  # fmt: skip
+    spec = AppSpec(input="in", outputs=("out",), partitions=2, instances=instances)
+    reads = FirstReads(spec, watch, list)
+    while not reads.is_settled():
+        now.s += 0.5
+    return now.s
+
+
+BOTH = [(2, "Fetch", 0), (2, "Fetch", 1)]
+
+
+@pytest.mark.parametrize(
+    ("requests", "settings", "expected_s"),
+    [
+        pytest.param(BOTH, {}, 2, id="it fetches every partition"),
+        pytest.param([(2, "Fetch", 0), (7, "Fetch", 1)], {}, 7, id="one is late"),
+        pytest.param([(0, "Fetch", 1), (2, "Fetch", 0), (7, "Fetch", 1)], {}, 7, id="a restart"),
+        pytest.param([(2, "ListOffsets", 0), (2, "ListOffsets", 1)], {}, 12, id="it only lists"),
+        pytest.param(BOTH, {"instances": 2}, 4, id="another instance may come"),
+        pytest.param([*BOTH, (3, "JoinGroup", 0)], {"instances": 2}, 6.5, id="one has come"),
+        pytest.param([], {}, 60, id="it never reads"),
+        pytest.param([], {"is_seen": False}, 30, id="its requests are hidden"),
+    ],
+)
+def test_no_input_is_sent_until_the_program_reads(monkeypatch, requests, settings, expected_s):
+    assert ready_after_s(monkeypatch, requests, **settings) == expected_s
+
+
+@pytest.mark.parametrize("partitioner", HASHES)
+def test_the_partitions_of_the_keys_show_the_partitioner(partitioner):
+    placed = {key: partition_of(key, 0, 6, partitioner) for key in KEYS}
+
+    assert other_partitioners(placed, 6) == [partitioner] * (partitioner != "murmur2")
+
+
+@pytest.mark.parametrize(
+    "placed",
+    [dict.fromkeys(KEYS, 0), {key: partition_of(key, 0, 6, "crc32") for key in KEYS[:3]}],
+    ids=["no hash fits", "there are few keys"],
+)
+def test_other_placements_show_none(placed):
+    assert other_partitioners(placed, 6) == []
