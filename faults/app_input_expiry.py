@@ -35,9 +35,10 @@ class AppInputExpiry:
     """Stop the program, and delete the inputs that are sent meanwhile; heal by restarting it.
 
     Models an outage that is longer than the retention. The program's committed offsets are then out
-    of range. It may skip the deleted inputs, or refuse to continue, but it must process those that
-    were sent after them. If it refuses, the heal moves its offsets to the start of the log, as an
-    operator would.
+    of range. It may skip the deleted inputs, or refuse to continue by exiting, but it must process
+    those that were sent after them. If it refuses, the heal moves its offsets to the start of the
+    log, as an operator would. If it stays up without working, it has hung, unless `--app-liveness`
+    says that a probe would end it.
 
     Evidence: the leaders report the new start offsets, and the program then processes new inputs.
 
@@ -98,7 +99,8 @@ class AppInputExpiry:
         evidence = AppFault().heal(cluster, victims)
         if since_ns is None:
             return evidence
-        if _continues(app, since_ns):
+        starts = _starts(app)
+        if _continues(app, since_ns) or (_starts(app) == starts and not app.spec.liveness_s):
             return replace(evidence, details={**evidence.details, "refused": False})
         take_down(cluster, cluster.fault_state[INSTANCES])
         app.remove_members()
@@ -120,12 +122,15 @@ def _send_every_key(app: Application) -> None:
     occurs(app, lambda: app.acknowledged_inputs() >= due, _SEND_S, "an input of every key")
 
 
+def _starts(app: Application) -> list[int]:
+    return [app.instances.starts(number) for number in range(app.spec.instances)]
+
+
 def _continues(app: Application, since_ns: int) -> bool:
-    numbers = range(app.spec.instances)
-    before = [app.instances.starts(number) for number in numbers]
+    before = _starts(app)
 
     def is_decided() -> bool:
-        starts = (app.instances.starts(number) - before[number] for number in numbers)
+        starts = (now - then for now, then in zip(_starts(app), before, strict=True))
         return app.has_processed_since(since_ns) or max(starts) >= _REFUSALS
 
     limit_s = app.spec.stuck_after_s + app.startup_s

@@ -65,7 +65,9 @@ class KeyDecoder:
     def __call__(self, key: bytes | None) -> bytes | None:
         if key is None or self._has_schema is False:
             return key
-        for end in (len(key) - size for size in sorted(WINDOW_BYTES.values(), reverse=True)):
+        ends = [len(key) - size for size in sorted(WINDOW_BYTES.values(), reverse=True)]
+        # The zeros of a registry's prefix look like a time too.
+        for end in sorted(ends, key=lambda end: bool(self._registry) and end <= PREFIX_BYTES):
             # A time in milliseconds begins with two zeros.
             if end > 0 and all(key.startswith(b"\0\0", at) for at in range(end, len(key), 8)):
                 with suppress(Undecodable):

@@ -3,11 +3,11 @@
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 
-from harness.core.app import DUMP, FEED, AppSpec
+from harness.core.app import DUMP, ENDPOINT, FEED, AppSpec
 from harness.core.app_queries import LIKE_ANOMALY, RESULT, UNREADABLE
 from harness.core.app_traffic import AppProfile
 from harness.core.client_fixes import upgrade_advice_for_program
-from harness.core.frameworks import FRAMEWORKS, Remedy, framework_of
+from harness.core.frameworks import FRAMEWORKS, Framework, Remedy, framework_of
 
 SEMANTICS = "Kafka's documentation, Message Delivery Semantics"
 _LIBRARIES = {
@@ -228,6 +228,12 @@ _OTHERWISE = (
 
 def advice_lines(symptom: Symptom, of_case: Iterable[Advice] = ()) -> list[str]:
     """Return the first advice that fits, for display. A case's own comes before general advice."""
+    of_case = list(of_case)
+    # Inputs that a start has skipped can make a row too high as well, as in an average.
+    may_be_skipped = symptom.anomaly == RESULT and not (
+        symptom.is_reset or symptom.kind in (UNREADABLE, *LIKE_ANOMALY)
+    )
+    first = [replace(a, anomaly=RESULT) for a in of_case if may_be_skipped and a.remedy == "start"]
     if symptom.anomaly == RESULT and symptom.kind in LIKE_ANOMALY:
         symptom = replace(symptom, anomaly=LIKE_ANOMALY[symptom.kind], kind="")
     if (symptom.anomaly, symptom.kind) == (RESULT, "too-low"):
@@ -236,12 +242,20 @@ def advice_lines(symptom: Symptom, of_case: Iterable[Advice] = ()) -> list[str]:
             replace(each, anomaly=RESULT) if each.anomaly == "app-missing" else each
             for each in of_case
         ]
-    for advice in (*_WHATEVER_THE_CASE, *of_case, *_OTHERWISE):
+    for advice in (*first, *_WHATEVER_THE_CASE, *of_case, *_OTHERWISE):
         if advice.anomaly == symptom.anomaly and advice.given(symptom):
             fix, source = advice.by_library.get(symptom.library, advice.fix), advice.source
-            if advice.remedy and (framework := FRAMEWORKS.get(symptom.framework)):
+            framework = FRAMEWORKS.get(symptom.framework)
+            if framework and advice.remedy and _may_help(framework, advice.remedy, symptom):
                 fix, source = framework.fixes[advice.remedy], symptom.framework
             source = f" ({source})" if source else ""
             upgrades = upgrade_advice_for_program(symptom.anomaly, symptom.profile.libraries)
             return [f"likely cause: {advice.cause}", f"usual fix: {fix}{source}", *upgrades]
     return []
+
+
+def _may_help(framework: Framework, remedy: Remedy, symptom: Symptom) -> bool:
+    """Kafka's transactions help only a program that lacks them, and only with its topics."""
+    is_outside = not {DUMP, ENDPOINT}.isdisjoint(symptom.spec.outputs)
+    is_used = "TxnOffsetCommit" in symptom.profile.apis
+    return remedy not in framework.by_transactions or not (is_outside or is_used)

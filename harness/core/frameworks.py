@@ -11,10 +11,14 @@ Remedy = Literal["repeats", "state", "outputs", "start"]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Framework:
-    """`marks` matches a client id, group, assignor or topic of the framework, or its command."""
+    """`marks` matches a client id, group, assignor or topic of the framework, or its command.
+
+    `by_transactions` names the fixes that turn Kafka's transactions on.
+    """
 
     marks: str
     fixes: Mapping[Remedy, str]
+    by_transactions: tuple[Remedy, ...] = ()
 
 
 _STREAMS_EOS = "Set processing.guarantee=exactly_once_v2."
@@ -23,6 +27,7 @@ _QUIX_EOS = 'Pass processing_guarantee="exactly-once" to Application.'
 FRAMEWORKS: Mapping[str, Framework] = {
     "Kafka Streams": Framework(
         marks=r"^stream$|-StreamThread-\d|^StreamsGroupHeartbeat$",
+        by_transactions=("repeats", "outputs"),
         fixes={
             "repeats": _STREAMS_EOS,
             "outputs": _STREAMS_EOS,
@@ -56,6 +61,7 @@ FRAMEWORKS: Mapping[str, Framework] = {
     ),
     "Quix Streams": Framework(
         marks=r"^quixstreams-|^(changelog|repartition)__",
+        by_transactions=("repeats", "outputs"),
         fixes={
             "repeats": _QUIX_EOS,
             "outputs": f"{_QUIX_EOS} Write with to_topic() or a sink, which a checkpoint flushes.",
@@ -66,8 +72,8 @@ FRAMEWORKS: Mapping[str, Framework] = {
     "Faust": Framework(
         marks=r"^faust($|-\d)|\bfaust -A\b",
         fixes={
-            "repeats": 'Pass processing_guarantee="exactly_once" to App, or store the offset of '
-            "the last event with each value, and skip older events.",
+            "repeats": "Store the offset of the last event with each value of the table, and skip "
+            "an event whose offset is not above it.",
             "outputs": "Wait for the delivery before the agent takes its next event: "
             "await (await topic.send(…)).",
             "state": "Keep the state in an app.Table, and assign each changed value to it again.",

@@ -1,7 +1,7 @@
 """app.jsonl: the instances, progress and committed offsets of a user's application."""
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, Literal, get_args
 
 from harness.core.app_outputs import OutputRule
@@ -255,6 +255,7 @@ class AppCompared:
         still_s: for how long the differences had stayed the same, on a healthy cluster.
         problems: why the `tables` are incomplete, or the program may not have caught up.
         is_of_start: it repeats the control, with the inputs that the program skipped at its start.
+        early_ends: in a control that failed, where the inputs that it may have skipped end.
     """
 
     event: Literal["compared"] = "compared"
@@ -264,6 +265,12 @@ class AppCompared:
     still_s: float = 0.0
     problems: tuple[str, ...] = ()
     is_of_start: bool | None = optional()
+    early_ends: Mapping[str, Mapping[int, int]] | None = optional()
+
+    def from_on(self, starts: Mapping[str, Mapping[int, int]]) -> "AppCompared":
+        """Return the comparison without the rows below these offsets, by table and partition."""
+        cuts = {name: replace(cut, starts=starts.get(name)) for name, cut in self.tables.items()}
+        return replace(self, tables=cuts)
 
 
 AppEvent = (

@@ -11,6 +11,7 @@ import pytest
 
 from harness.app_records.finder import IdFinder
 from harness.app_records.numbers import NUMBER_FORMS
+from harness.app_records.rows import KeyDecoder
 from harness.app_records.schema import load_schema
 from harness.cli.settings import scenario_of
 from harness.core.app_formats import AppFormats, InputFormat
@@ -198,3 +199,13 @@ def test_an_unknown_schema_id_is_an_error_only_in_a_value(registry):
     assert finder.in_record(output(window, framed + b"%d" % number)) == [5]
     with pytest.raises(UsageError, match="does not have the schema 0"):
         finder.in_record(output(None, window))
+
+
+@pytest.mark.parametrize("text", [b"1", b"100", b"1000", b"customer-100"])
+@pytest.mark.parametrize("window", [b"", (1_800_000_000_000).to_bytes(8)], ids=["plain", "window"])
+def test_the_prefix_of_a_key_is_not_taken_for_a_time(tmp_path, registry, text, window):
+    (path := tmp_path / "key.avsc").write_text('"string"')
+    registry.add("out-key", '"string"')["id"] = 1
+    decode = KeyDecoder(AppFormats(registry=registry.url, key_schemas={"out": str(path)}), "out")
+
+    assert decode((1).to_bytes(5) + bytes([2 * len(text)]) + text + window) == text + window

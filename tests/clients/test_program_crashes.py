@@ -7,6 +7,7 @@ import sys
 import pytest
 
 from harness.core.wait import wait_until
+from harness.processes.crashes import crash_of
 from harness.run.app.command_runtime import CommandRuntime
 from harness.run.app.instances import InstanceSet
 
@@ -61,6 +62,21 @@ def test_an_exit_that_a_program_chooses_is_no_crash(tmp_path):
     chosen = [python(code) for code in ("1 / 0", "os._exit(2)", "os.abort()")]
 
     assert crashes(tmp_path, *chosen) == [None] * 3
+
+
+@pytest.mark.parametrize(
+    ("exit_code", "output", "is_crash"),
+    [
+        (2, "SIGSEGV: segmentation violation\nPC=0x7f m=3\nsignal arrived during cgo\n", True),
+        (134, "Assertion failed: n > 0 (q.c: pop: 7)\n", True),
+        (139, "A write failed.\n", True),
+        (139, "Unhandled exception. ProduceException\n   at Main()\n", False),
+        (139, "terminate called after throwing an instance of 'error'\n", False),
+    ],
+    ids=["cgo", "musl", "fault", "dotnet-in-a-container", "c++-in-a-container"],
+)
+def test_the_last_output_tells_a_crash_from_an_abort(exit_code, output, is_crash):
+    assert bool(crash_of(exit_code, output)) is is_crash
 
 
 def test_the_log_of_an_earlier_start_is_no_evidence(tmp_path):

@@ -11,6 +11,7 @@ from harness.core.errors import UsageError
 from tests.spark.result_runs import queries_on
 from verifiers.facts.results.changes import since
 from verifiers.facts.results.parsed import ParsedTopics
+from verifiers.facts.results.plans import inspect_query
 from verifiers.spark.session import tuned
 
 SUMS = "SELECT who, sum(n) AS n, sum(x) AS x FROM orders GROUP BY who", "SELECT who, n, x FROM out"
@@ -53,6 +54,15 @@ def test_a_tolerance_applies_to_fractions_and_to_the_columns_that_it_names(
     assert compared(state, tolerance=tolerance) == [wrong]
 
 
+@pytest.mark.parametrize(("last", "is_right"), [([11.0], True), ([12.0], False), ([], False)])
+def test_several_values_of_a_key_may_be_rounded_to_the_same_one(compared, last, is_right):
+    orders = [{"who": 1, "x": x} for x in (10.0, 10.2, 10.4, 10.6)]
+    out = [{"who": 1, "x": x} for x in (10.0, 10.0, 10.0, *last)]
+    queries = "SELECT who, x FROM orders", "SELECT who, x FROM out"
+
+    assert (compared((orders, out), queries=queries, tolerance="0.5") == [[]]) is is_right
+
+
 def test_a_tolerance_for_an_unknown_column_is_refused(compared):
     with pytest.raises(UsageError, match=r"names total, but the columns .* are: who, n, x"):
         compared((rows((1, 1.0)), rows((1, 1.0))), tolerance="total=1")
@@ -61,13 +71,13 @@ def test_a_tolerance_for_an_unknown_column_is_refused(compared):
 def test_only_a_small_difference_in_a_32_bit_float_is_rounding(compared):
     expected = rows(*[(1, 17223199.0)] * 3, (1, 3000.1), (1, 3000.1), (1, math.inf))
     narrow = struct.unpack("f", struct.pack("f", 3000.1003))[0]
-    actual = rows((1, 17223200.0), (2, 17223200.0), (1, 17222900.0), (1, narrow), (1, 3000.10001))
+    actual = rows((1, 17223200.0), (2, 17223200.0), (1, 17218900.0), (1, narrow), (1, 3000.10001))
 
     assert compared((expected, [*actual, {"who": 5, "n": 1, "x": 2.0}])) == [
         [
             ("who=0", "rounding", "x +1.0"),
             ("who=1", "too-high", "n +1, x +1.0"),
-            ("who=2", "too-low", "x -299.0"),
+            ("who=2", "too-low", "x -4299.0"),
             ("who=3", "rounding", "x +0.000342"),
             ("who=4", "too-high", "x +0.00001"),
             ("who=5", "too-low", "x -Infinity"),
@@ -76,7 +86,7 @@ def test_only_a_small_difference_in_a_32_bit_float_is_rounding(compared):
 
 
 def test_a_wrong_row_that_drifts_keeps_its_signature_until_it_loses_more(compared):
-    states = [(rows((1, 2e7)), rows((1, 2e7 - lost))) for lost in (1000, 1002, 1004, 3000)]
+    states = [(rows((1, 2e7)), rows((1, 2e7 - lost))) for lost in (10_000, 10_002, 10_004, 30_000)]
 
     first, second, third, last = compared(*states, columns=["signature"])
 
@@ -90,6 +100,12 @@ def test_a_sum_that_starts_again_is_told_from_one_that_lacks_some_inputs(compare
     _, found = compared((before, before), (after, actual), columns=["is_reset"])
 
     assert found == [(False,)] * 3 + [(True,)] * 2
+
+
+def test_a_sum_that_lacks_far_more_than_it_had_has_not_started_again(compared):
+    states = (rows((100, 0.0)), rows((100, 0.0))), (rows((400, 0.0)), rows((110, 0.0)))
+
+    assert compared(*states, columns=["is_reset"])[1] == [(False,)]
 
 
 def test_a_binary_double_is_read_exactly(compared):
@@ -117,6 +133,7 @@ ORDERS = [
         "SELECT string(value), n, offset, timestamp FROM orders",
         "SELECT key, n, time FROM (SELECT key, n, timestamp AS time FROM latest_orders)",
         "SELECT count(n) FROM (TABLE orders) HAVING count(key) > 0",
+        "SELECT first(n), last(n), last(offset), collect_list(n) FROM orders",
     ],
 )
 def test_a_topic_that_is_parsed_once_gives_the_same_rows(spark, tmp_path, expect):
@@ -144,3 +161,14 @@ def test_a_query_that_reads_columns_without_naming_them_is_compared_too(spark, t
 
     with tuned(own.spark, rows=1):
         assert own.compare(compared).differences.isEmpty()
+
+
+@pytest.mark.parametrize(
+    ("selected", "is_ordered"),
+    [("last(n)", True), ("FIRST(n IGNORE NULLS)", True), ("any_value(n)", True),
+     ("array_agg(n)", True), ("max(n) AS last", False)],
+)  # fmt: skip
+def test_a_query_that_depends_on_the_order_of_rows_is_recognised(spark, selected, is_ordered):
+    reads = inspect_query(spark, "--app-expect", f"SELECT {selected} FROM orders", ["orders"])
+
+    assert reads.is_ordered is is_ordered

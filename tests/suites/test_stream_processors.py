@@ -14,8 +14,9 @@ from tests.suites.test_services import states
 
 pytestmark = [pytest.mark.docker, pytest.mark.nightly]
 
-PROGRAM = shlex.join(
-    [sys.executable, str(Path(__file__).with_name("programs") / "table_totals.py")]
+PROGRAM, CAUTIOUS = (
+    shlex.join([sys.executable, str(Path(__file__).with_name("programs") / name)])
+    for name in ("table_totals.py", "cautious.py")
 )
 SETTINGS = (
     "--app-input", "orders", "--app-output", "totals", "--app-instances", "1",
@@ -79,13 +80,9 @@ def test_a_lost_state_is_told_from_lost_inputs(tmp_path):
 
 
 def test_a_program_may_refuse_to_skip_expired_inputs(tmp_path):
-    program = shlex.join(
-        [sys.executable, str(Path(__file__).with_name("programs") / "cautious.py")]
-    )
-
     done = execute(
-        *CLI, "run", "--app", program, *SETTINGS[:2], "--app-output", "copies", "--store", tmp_path,
-        "--app-cases", "sigterm,input-expires",
+        *CLI, "run", "--app", CAUTIOUS, *SETTINGS[:2], "--app-output", "copies",
+        "--store", tmp_path, "--app-cases", "sigterm,input-expires",
     )  # fmt: skip
 
     report = verdict_of(done, tmp_path)
@@ -93,3 +90,25 @@ def test_a_program_may_refuse_to_skip_expired_inputs(tmp_path):
     assert "It refused to continue" in console_of(done)
     # The inputs from before the deletion were checked too.
     assert report.app["inputs"] > report.counts.final
+
+
+def test_a_program_that_stays_up_without_working_has_not_refused(tmp_path):
+    done = execute(
+        *CLI, "run", "--app", f"{CAUTIOUS} ignore-errors", *SETTINGS[:2], "--app-output", "copies",
+        "--store", tmp_path, "--app-cases", "input-expires", "--app-stuck-after", "8s",
+    )  # fmt: skip
+
+    assert states(verdict_of(done, tmp_path, "app-stuck")) == {"input-expires": "failed"}
+
+
+def test_a_result_that_later_inputs_overwrite_does_not_pass_the_start(tmp_path):
+    done = execute(
+        *CLI, "run", "--app", CAUTIOUS, *SETTINGS[:2], *SETTINGS[4:10], "--app-output", "copies",
+        "--store", tmp_path, "--app-expect", "SELECT key, cents FROM latest_orders",
+        "--app-actual", "SELECT key, cents FROM latest_copies",
+        "--app-cases", "kill-before-first-commit,sigterm",
+    )  # fmt: skip
+
+    assert states(verdict_of(done, tmp_path)) == {
+        "kill-before-first-commit": "not applicable", "sigterm": "passed",
+    }  # fmt: skip

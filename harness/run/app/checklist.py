@@ -10,7 +10,7 @@ from functools import partial
 from itertools import product
 from random import Random
 
-from harness.core.app import FEED, INPUTS_PAUSED, THE_APP
+from harness.core.app import EXPIRED, FEED, INPUTS_PAUSED, THE_APP
 from harness.core.app_case import Attempt, Case
 from harness.core.app_traffic import AppProfile
 from harness.core.cluster import Broker
@@ -160,6 +160,8 @@ class ChecklistRun:
             self._shortcut = "the control failed"
         if first:
             # Only now is it known which outputs are required, and that they work without a fault.
+            if not (skipped or missed) and app.results and app.results.hides_start:
+                skipped = "not applicable", "later inputs overwrite what a loss would change"
             result = skipped or ("not reached" if missed else "reached", missed)
             self._record(first, result, from_ns, suspicion)
 
@@ -392,7 +394,7 @@ class ChecklistRun:
         )  # fmt: skip
         missed = case.during(attempt)
         self._pause(tried, hold_s / 2, hits)
-        if INPUTS_PAUSED not in attempt.details:
+        if INPUTS_PAUSED not in attempt.details or EXPIRED in attempt.details:
             app.hold_inputs()
         self._pause(tried, hold_s / 2, hits)
         return missed

@@ -5,7 +5,7 @@ import time
 from collections import deque
 from collections.abc import Callable, Mapping
 from contextlib import suppress
-from itertools import pairwise, product
+from itertools import product
 from statistics import median
 
 from harness.cluster.admin import Admin
@@ -19,8 +19,8 @@ _REQUEST_S = 2.0
 _LIST_EVERY_S = 10.0
 MAX_GROUPS = 20
 """Each group needs its own client. A program that takes a new group at every start has many."""
-_TO_BE_REGULAR, _REMEMBERED = 4, 20
-"""How many changes of a partition's offset show that the program keeps committing it."""
+_TO_BE_REGULAR, _REMEMBERED = 3, 20
+"""How many intervals between its commits show that the program keeps committing a partition."""
 _INTERVALS, _MARGIN_NS = 3, 4_000_000_000
 """A commit is overdue after this many of the usual intervals, and the margin."""
 
@@ -28,25 +28,37 @@ Place = tuple[str, int]
 
 
 class CommitRhythm:
-    """When the committed offset of each input partition changed, in any group."""
+    """When the committed offset of each input partition changed, in any group.
+
+    A program may commit only when it loses a partition. The next owner then fetches the offset, so
+    an interval counts only if the program has sent no OffsetFetch during it.
+    """
 
     def __init__(self) -> None:
-        self._changes_ns: dict[Place, deque[int]] = {}
+        self._latest: dict[Place, tuple[int, int | None]] = {}
+        self._intervals_ns: dict[Place, deque[int]] = {}
 
-    def note(self, place: Place, time_ns: int) -> None:
-        self._changes_ns.setdefault(place, deque(maxlen=_REMEMBERED)).append(time_ns)
+    def note(
+        self, place: Place, time_ns: int, fetches: tuple[int | None, int | None] = (0, 0)
+    ) -> None:
+        """`fetches` counts those requests before and after the commit, if they can be seen."""
+        last_ns, earlier = self._latest.get(place, (0, None))
+        if earlier is not None and earlier == fetches[1]:
+            own = self._intervals_ns.setdefault(place, deque(maxlen=_REMEMBERED))
+            own.append(time_ns - last_ns)
+        self._latest[place] = time_ns, fetches[0]
 
     def forget(self) -> None:
-        self._changes_ns = {}
+        self._latest, self._intervals_ns = {}, {}
 
     def overdue(self, arrival_ns: Mapping[Place, int]) -> dict[Place, int]:
         """Return since when a commit has been due, if inputs have kept arriving for far longer."""
         due = {}
-        for place, changes in list(self._changes_ns.items()):
-            if len(times_ns := list(changes)) >= _TO_BE_REGULAR:
-                usual_ns = round(median(after - before for before, after in pairwise(times_ns)))
-                if arrival_ns.get(place, 0) > times_ns[-1] + _INTERVALS * usual_ns + _MARGIN_NS:
-                    due[place] = times_ns[-1] + usual_ns
+        for place, (last_ns, _) in list(self._latest.items()):
+            if len(intervals_ns := list(self._intervals_ns.get(place, ()))) >= _TO_BE_REGULAR:
+                usual_ns = round(median(intervals_ns))
+                if arrival_ns.get(place, 0) > last_ns + _INTERVALS * usual_ns + _MARGIN_NS:
+                    due[place] = last_ns + usual_ns
         return due
 
 
@@ -61,17 +73,22 @@ class CommitWatch:
         self._admin, self.rhythm, self._complete_s = admin, CommitRhythm(), -math.inf
         self._offsets: dict[tuple[str, str], dict[int, int]] = {}
         self._listed_s = 0.0
+        self._fetches: deque[int | None] = deque([None], maxlen=2)
         self._others: set[str] = set()
         with suppress(KafkaChaosError):
             self._others = set(group_ids(access))
 
-    def sample(self) -> None:
-        """Journal the offsets that have changed. A broker that does not respond is skipped."""
+    def sample(self, count_fetches: Callable[[], int | None]) -> None:
+        """Journal the offsets that have changed. A broker that does not respond is skipped.
+
+        `count_fetches` returns the number of the program's OffsetFetch requests, if it is known.
+        """
         if not self._offsets or time.monotonic() > self._listed_s + _LIST_EVERY_S:
             self.list_groups()
         if self._spec.input == FEED:
             return
         began_s, is_complete = time.monotonic(), len(self.groups) <= MAX_GROUPS
+        changed = list[tuple[Place, int]]()
         for group, topic in product(self.groups[:MAX_GROUPS], self._spec.inputs):
             offsets = self._admin.group_offsets(
                 group, topic, range(self._spec.partitions), timeout_s=_REQUEST_S
@@ -82,10 +99,15 @@ class CommitWatch:
                 self._offsets[group, topic] = offsets
                 now_ns, other = time.monotonic_ns(), None if topic == self._spec.input else topic
                 self._record(AppCommits(time_ns=now_ns, group=group, offsets=offsets, topic=other))
-                # With queries, the commits themselves show how far the program has got.
-                for partition, _ in () if self._spec.queries else offsets.items() - before.items():
-                    self.rhythm.note((topic, partition), now_ns)
+                changed += [((topic, n), now_ns) for n, _ in offsets.items() - before.items()]
         self._complete_s = began_s if is_complete else self._complete_s
+        # With queries, the commits themselves show how far the program has got.
+        if not self._spec.queries:
+            # The older count is from before the previous sample, which lacked these commits.
+            fetches = self._fetches[0], count_fetches()
+            for place, time_ns in changed:
+                self.rhythm.note(place, time_ns, fetches)
+            self._fetches += [fetches[1]] if is_complete else []
 
     def is_current(self) -> bool:
         """Return whether the offsets of every group have just been read."""

@@ -53,7 +53,10 @@ class InputExpiry:
     def skip(self) -> None:
         admin = Admin(self._cluster.access)
         for group in self._commits.committing:
-            admin.set_group_offsets(group, self._topic, self._ends)
+            own = admin.group_offsets(group, self._topic, list(self._ends), timeout_s=_REQUEST_S)
+            # The program may have moved on in some partitions.
+            if expired := {n: end for n, end in self._ends.items() if own.get(n, -1) < end}:
+                admin.set_group_offsets(group, self._topic, expired)
 
     def _try_to_delete(self) -> bool:
         starts, security = dict[int, int](), self._cluster.access.security()

@@ -18,10 +18,13 @@ _KEYS = 4
 """With fewer keys, a partitioner would often fit by chance."""
 
 
-def reject_other_partitioner(
-    spec: AppSpec, context: RunContext, is_read: Callable[[str], bool]
+def check_partitioner(
+    spec: AppSpec, context: RunContext, is_read: Callable[[str], bool], *, is_certain: bool
 ) -> None:
-    """Raise UsageError if a topic that the program reads has the inputs' keys elsewhere."""
+    """Raise UsageError if a topic that the program reads has the inputs' keys elsewhere.
+
+    Unless it `is_certain` who reads the topic, only print a note.
+    """
     cluster, given = context.cluster, (*spec.inputs, *spec.side_inputs)
     own = [name for name in cluster.admin.topic_names() if name not in given and is_read(name)]
     keys = {key for topic in given if own for key in _placed(topic, context)}
@@ -29,6 +32,12 @@ def reject_other_partitioner(
         placed = _placed(topic, context)
         is_alike = cluster.partition_count(topic) == spec.partitions and keys & placed.keys()
         if is_alike and (others := other_partitioners(placed, spec.partitions)):
+            if not is_certain:
+                context.progress.say(
+                    f"The program places the keys of '{topic}' by {others[0]}. If it restores its "
+                    f"state from that topic, give --app-partitioner {others[0]}."
+                )
+                return
             raise UsageError(
                 f"The program places the keys of '{topic}' by {others[0]}, and reads that topic "
                 f"again. The run has placed its inputs by {DEFAULT_PARTITIONER}, so the program "

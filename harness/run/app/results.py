@@ -46,6 +46,7 @@ class ResultWatch:
         latest: the result of the latest comparison, and `compared` its line in the journal.
         last_wrong: the latest comparison that found new differences, with its result.
         is_held: a fault has stopped the input until the next comparison.
+        hides_start: the control is right with the early inputs, and also without them.
     """
 
     app: Application
@@ -60,6 +61,7 @@ class ResultWatch:
     compared: AppCompared = field(default_factory=lambda: AppCompared(time_ns=0, tables={}))
     last_wrong: tuple[AppCompared, Response] | None = None
     is_held: bool = False
+    hides_start: bool = False
     _may_hold: bool = False
     _control: AppCompared | None = None
     _comparer: Comparer = field(default_factory=Comparer)
@@ -126,11 +128,21 @@ class ResultWatch:
             self._confirm_queries(check_program)
             if self._starts:
                 self._compare_start()
+            elif self._early_ends and not self.app.stop.is_set():
+                self.hides_start = self._is_right_without_start()
         finally:
             self._resume()
         now_ns = time.monotonic_ns()
         baseline = AppBaseline(time_ns=now_ns, from_ns=from_ns, until_ns=now_ns, rule=())
         return Control(baseline=baseline, total=self.ledger.acknowledged, lost=0, repeated=0)
+
+    def _is_right_without_start(self) -> bool:
+        request, stop = self._request(), self.context.stop
+        later = replace(request, compared=self.compared.from_on(self._early_ends))
+        is_right = self._comparer.compare(later, stop).is_right
+        # The comparer relates the next comparison to its last one.
+        self._comparer.compare(request, stop)
+        return is_right
 
     def _compare_start(self) -> None:
         """The control was right only without the early inputs, so wait for those too."""
@@ -317,11 +329,12 @@ class ResultWatch:
         before = self.compared
 
         def compare(starts: Mapping[str, Mapping[int, int]]) -> None:
-            cuts = {n: replace(own.cut(), starts=starts.get(n)) for n, own in self._tables.items()}
             self.compared = AppCompared(
-                time_ns=time.monotonic_ns(), tables=cuts, closing_ms=self._closing_ms,
-                problems=problems, is_of_start=self._is_of_start or None,
-            )  # fmt: skip
+                time_ns=time.monotonic_ns(), tables={n: t.cut() for n, t in self._tables.items()},
+                closing_ms=self._closing_ms, problems=problems,
+                is_of_start=self._is_of_start or None,
+            ).from_on(starts)  # fmt: skip
+            cuts = self.compared.tables
             # The rows of a dump change in place.
             if is_next or cuts != before.tables or DUMP in cuts or starts is not self._starts:
                 request = replace(self._request(), is_next=is_next and starts is self._starts)
@@ -333,6 +346,7 @@ class ResultWatch:
             compare(self._early_ends)
             if self.latest.count or self.latest.error or not self.latest.expected:
                 self.compared, self.latest = whole
+                self.compared = replace(self.compared, early_ends=self._early_ends)
             else:
                 self._starts = self._early_ends
 

@@ -46,7 +46,7 @@ from harness.run.app.first_reads import FirstReads
 from harness.run.app.instances import InstanceSet
 from harness.run.app.ledger import Input, Ledger
 from harness.run.app.other_topics import OtherTopics
-from harness.run.app.partitioning import reject_other_partitioner
+from harness.run.app.partitioning import check_partitioner
 from harness.run.app.progress import ProgressLedger
 from harness.run.app.recovery import Recovery
 from harness.run.app.results import ResultWatch
@@ -190,10 +190,17 @@ class AppSession:
         self.ledger.follow(client.history for client in self._observers)
         self._watchers += [
             Watcher("watch of the program's output", self._follow, every_s=_POLL_S),
-            Watcher("watch of the program's offsets", self._commits.sample, every_s=1.0),
+            Watcher("watch of the program's offsets", self._sample_commits, every_s=1.0),
         ]
         for watcher in self._watchers:
             watcher.start()
+
+    def _sample_commits(self) -> None:
+        def count_fetches() -> int | None:
+            traffic = self.watch.sample()
+            return None if traffic.profile.unseen else traffic.requests.get("OffsetFetch", 0)
+
+        self._commits.sample(count_fetches)
 
     def follow_reads(self) -> None:
         """Call this before the instances start."""
@@ -467,7 +474,9 @@ class AppSession:
         # Other topics of running brokers are not the program's.
         is_own = self._context.cluster.spec.bootstrap is None
         if self._formats.partitioner is None and self.spec.input != FEED and is_own:
-            reject_other_partitioner(self.spec, self._context, is_read)
+            # A dump's requests look like the program's.
+            is_certain = bool(self.routes.ports) and DUMP not in self.spec.outputs
+            check_partitioner(self.spec, self._context, is_read, is_certain=is_certain)
 
     def _count_lost(self, missing: dict[int, Input]) -> int:
         """Count the inputs that are neither uncommitted nor in another topic, as for a retry."""

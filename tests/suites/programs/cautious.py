@@ -1,4 +1,7 @@
-"""Copies `orders` to `copies`, and exits if an offset that it has committed has expired."""
+"""Copies `orders` to `copies`, and exits if an offset that it has committed has expired.
+
+With the argument `ignore-errors`, it stays up instead.
+"""
 
 import os
 import sys
@@ -21,6 +24,7 @@ def resume(_consumer, assigned):
 consumer.subscribe(["orders"], on_assign=resume)
 while True:
     orders = consumer.consume(500, 0.1)
+    orders = [each for each in orders if not (each.error() and "ignore-errors" in sys.argv)]
     for order in orders:
         if order.error():
             sys.exit(str(order.error()))

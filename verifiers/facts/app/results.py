@@ -102,11 +102,7 @@ def _outcomes(
     if not app.comparisons or app.comparisons[0].problems:
         return [], ["The control did not confirm the queries."]
     control, *later = app.comparisons
-    outcomes, problems = [(control, queries.compare(control))], list[str]()
-    rows, expected = outcomes[0][1].differences, outcomes[0][1].expected
-    result = summary(rows.where(queries.is_forbidden()), expected, rows)
-    if problem := result.control_problem(control, app.spec):
-        raise UsageError(problem)
+    outcomes, problems = [_control(queries, app, control)], list[str]()
     for compared in later:
         problems += compared.problems
         try:
@@ -117,6 +113,24 @@ def _outcomes(
     if app.awaited is None or app.comparisons[-1].time_ns < app.awaited.due_ns:
         problems.append("There was no comparison after the end of the load.")
     return outcomes, list(dict.fromkeys(problems))
+
+
+def _control(
+    queries: ResultQueries, app: AppRecord, control: AppCompared
+) -> tuple[AppCompared, Outcome]:
+    """Raises UsageError if it differs, even without the inputs that a start may have skipped."""
+    problems = []
+    for compared in (
+        control,
+        *([control.from_on(control.early_ends)] if control.early_ends else []),
+    ):
+        outcome = queries.compare(compared)
+        rows = outcome.differences
+        result = summary(rows.where(queries.is_forbidden()), outcome.expected, rows)
+        problems.append(result.control_problem(compared, app.spec))
+        if not problems[-1]:
+            return compared, outcome
+    raise UsageError(problems[0])
 
 
 def _attributed(

@@ -8,8 +8,8 @@ from verifiers.facts.results.differences import DIFFERENCE_SCHEMA, differences
 from verifiers.facts.results.errors import failure_of
 from verifiers.facts.results.queries import ResultQueries
 
-_LOST_SHARE = 0.9
-"""A program that has lost its state reads its uncommitted inputs again, so a little is left."""
+_LOST_SHARES = 0.9, 1.5
+"""A lost state is about what a row had before: less what is read again, plus later inputs."""
 
 
 def since(
@@ -64,7 +64,8 @@ def _is_reset() -> Column:
         back = F.coalesce(F.get("back", place)["delta"], F.lit(0.0))
         error = F.coalesce(F.get(F.get("before", 0)["numbers"], place)["delta"], F.lit(0.0))
         had, has = number["expected"] + back + error, number["expected"] + number["delta"]
-        is_lost = (has < had - number["slack"]) | (error - number["delta"] >= _LOST_SHARE * had)
+        has_lost_all = (error - number["delta"]).between(*(share * had for share in _LOST_SHARES))
+        is_lost = (has < had - number["slack"]) | has_lost_all
         return (number["delta"] < 0) & (back <= 0) & (had > 0) & is_lost
 
     return F.exists(F.transform("numbers", is_reset), lambda is_: is_)

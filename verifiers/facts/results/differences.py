@@ -113,7 +113,26 @@ def _counted(
         )
     rows = _converted(expected, pairs, 1).union(_converted(actual, pairs, 0))
     counts = F.sum("e").alias("e"), F.sum(1 - F.col("e")).alias("a")
-    return pairs, rows.groupBy(*_fields(pairs)).agg(*counts)
+    counted = rows.groupBy(*_fields(pairs)).agg(*counts)
+    return pairs, _tolerated(counted, pairs) if any(p.tolerance for p in pairs) else counted
+
+
+def _tolerated(counts: DataFrame, pairs: Sequence[_Pair]) -> DataFrame:
+    """Make the counts of a key equal if its values, in order, are all close to the expected ones.
+
+    Several expected values may have been rounded to the same one, so equal ones need not be pairs.
+    """
+
+    def values(count: str) -> Column:
+        copies = F.array_repeat(_entry(pairs), F.col(count).cast("int"))
+        return F.sort_array(F.flatten(F.collect_list(copies))).alias(f"all_{count}")
+
+    are_close = F.zip_with("all_e", "all_a", lambda x, y: _are_close(x, y, pairs))
+    keys = counts.groupBy(_key(pairs).alias("k")).agg(values("e"), values("a"))
+    right = keys.select("k", F.forall(are_close, lambda is_: is_).alias("is_right"))
+    rows = counts.withColumn("k", _key(pairs)).join(right, "k", "left")
+    rows = rows.withColumn("a", F.expr("if(is_right, e, a)")).drop("k", "is_right")
+    return rows.where("e + a > 0")
 
 
 def _fields(pairs: Sequence[_Pair]) -> list[str]:

@@ -21,6 +21,11 @@ _WITHOUT_NAMES = (
 )  # fmt: skip
 """These read columns that the query does not name."""
 _CLOCK_LITERAL = re.compile(r"""(?i)\b(date|timestamp\w*)\s*['"](now|today|tomorrow|yesterday)""")
+_ORDERED = (
+    "first", "first_value", "last", "last_value", "any_value", "collect_list", "collect_set",
+    "array_agg", "listagg", "string_agg", "First", "Last", "AnyValue", "GlobalLimit",
+)  # fmt: skip
+"""Functions, and nodes that the parser itself creates."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -31,11 +36,13 @@ class Reads:
         tables: those that it reads or defines.
         columns: those of columns and of their fields.
         has_star: it also reads columns without naming them.
+        is_ordered: its result may depend on the order in which the rows are read.
     """
 
     tables: frozenset[str]
     columns: frozenset[str]
     has_star: bool
+    is_ordered: bool = False
 
     def has_column(self, *names: str) -> bool:
         """Return whether it may read one of these columns."""
@@ -72,6 +79,7 @@ def inspect_query(spark: SparkSession, flag: str, query: str, known: Collection[
     """
     parsed = spark._jsparkSession.sessionState().sqlParser().parseQuery(query)
     read, defined, columns, stars = set[str](), set[str](), set[str](), 0
+    is_ordered = False
     for kind, node in _nodes(spark, parsed):
         _check_permitted(flag, kind, node)
         if kind == "UnresolvedRelation":
@@ -81,6 +89,8 @@ def inspect_query(spark: SparkSession, flag: str, query: str, known: Collection[
         elif kind in ("UnresolvedAttribute", "UsingJoin"):
             parts = node.usingColumns() if kind == "UsingJoin" else node.nameParts()
             columns.update(parts.mkString("\0").lower().split("\0"))
+        own = node.nameParts().last().lower() if kind == "UnresolvedFunction" else kind
+        is_ordered |= own in _ORDERED
         stars += kind.startswith(_WITHOUT_NAMES)
         # The star of count(*) stands for no column.
         stars -= kind == "UnresolvedFunction" and node.toString().lower() == "'count(*)"
@@ -89,7 +99,12 @@ def inspect_query(spark: SparkSession, flag: str, query: str, known: Collection[
             f"{flag} reads `{name}`, which is not a table of the run. Those are "
             f"{', '.join(known)}. Put a name with a dot in backticks."
         )
-    return Reads(tables=frozenset(read), columns=frozenset(columns), has_star=stars > 0)
+    return Reads(
+        tables=frozenset(read),
+        columns=frozenset(columns),
+        has_star=stars > 0,
+        is_ordered=is_ordered,
+    )
 
 
 def _check_permitted(flag: str, kind: str, node: Any) -> None:  # noqa: ANN401 (a Java object)

@@ -227,7 +227,7 @@ class ResultQueries:
             self._stored(name, compared, damaged),
         )
         # The other tables do not grow: each comparison has rows of its own.
-        is_topic = name not in (FEED, DUMP, ENDPOINT) and not damaged
+        is_topic = name not in (FEED, DUMP, ENDPOINT) and not (damaged or reads.is_ordered)
         parsed = self.parsed if is_topic and self.parsed and self.parsed.applies_to(cut) else None
         if view == "latest":
             rows = tables.latest(

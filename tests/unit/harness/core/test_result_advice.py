@@ -4,15 +4,15 @@ from typing import get_args
 
 import pytest
 
-from harness.core.app import AppSpec
+from harness.core.app import DUMP, AppSpec
 from harness.core.app_advice import Symptom, advice_lines
 from harness.core.app_case import CASES
 from harness.core.app_traffic import AppProfile
 from harness.core.frameworks import FRAMEWORKS, Remedy, framework_of
 
 
-def advice(case="sigterm", command="./sums", profile=None, **evidence):
-    spec = AppSpec(command=command, input="in", outputs=("out",), partitions=1)
+def advice(case="sigterm", command="./sums", profile=None, output="out", **evidence):
+    spec = AppSpec(command=command, input="in", outputs=(output,), partitions=1)
     symptom = Symptom(anomaly="app-result", spec=spec, profile=profile or AppProfile(), **evidence)
     return " ".join(advice_lines(symptom, CASES[case].advice))
 
@@ -41,6 +41,19 @@ def test_rows_that_lack_inputs_get_the_advice_of_their_case():
     assert "Set acks=all" in advice(
         "leader-deposed", profile=AppProfile(acks=("1",)), kind="too-low"
     )
+
+
+@pytest.mark.parametrize("case", ["kill-before-first-commit", "input-expires"])
+@pytest.mark.parametrize("kind", ["too-high", "too-low", "different"])
+def test_skipped_inputs_explain_any_wrong_value(case, kind):
+    assert "auto.offset.reset=earliest" in advice(case, kind=kind, is_overwritten=True)
+
+
+@pytest.mark.parametrize(("output", "apis"), [(DUMP, ()), ("out", ("TxnOffsetCommit",))])
+def test_transactions_are_not_advised_where_they_cannot_help(output, apis):
+    profile = AppProfile(framework="Kafka Streams", apis=apis)
+
+    assert "exactly_once_v2" not in advice(profile=profile, output=output, kind="too-high")
 
 
 def test_the_command_shows_a_framework_whose_requests_do_not():

@@ -194,3 +194,16 @@ def test_no_random_fault_begins_while_the_program_is_stalled(monkeypatch):
             app.await_processing(600)
 
     assert len(app.journal) == 1
+
+
+@pytest.mark.parametrize(
+    ("fetches", "is_overdue"),
+    [(lambda _: (5, 5), True), (lambda n: (n, n + 1), False), (lambda _: (None, None), False)],
+    ids=["regular", "at-rebalances", "unseen"],
+)
+def test_only_commits_between_rebalances_have_a_rhythm(fetches, is_overdue):
+    rhythm = CommitRhythm()
+    for number in range(6):
+        rhythm.note(("in", 0), number * 10**9, fetches(number))
+
+    assert bool(rhythm.overdue({("in", 0): 60 * 10**9})) is is_overdue
