@@ -112,3 +112,14 @@ def test_a_result_that_later_inputs_overwrite_does_not_pass_the_start(tmp_path):
     assert states(verdict_of(done, tmp_path)) == {
         "kill-before-first-commit": "not applicable", "sigterm": "passed",
     }  # fmt: skip
+
+
+def test_a_program_that_stops_committing_has_hung(tmp_path):
+    done = execute(
+        *CLI, "run", "--app", f"{CAUTIOUS} stop-committing", *SETTINGS[:2], *SETTINGS[4:6],
+        "--app-output", "copies", "--store", tmp_path, "--app-cases", "leader-deposed",
+        "--app-stuck-after", "8s",
+    )  # fmt: skip
+
+    verdict_of(done, tmp_path, "app-stuck")
+    assert "no longer committed" in console_of(done)

@@ -56,9 +56,9 @@ def _cases_lane(record: RunRecord, app: AppRecord, axis: TimeAxis) -> Drawing:
         name="cases", note=f"{len(failed)} of {len(spans)} failed",
         height=max(28.0, 22.0 + _ROW * (max(rows, default=-1) + 1)), described="the cases in turn",
     )  # fmt: skip
-    for number, (x0, x1, result) in enumerate(spans):
+    for x0, x1, result in spans:
         title = " ".join([f"{result['name']}: {result['state']}.", detail(record, result)])
-        kind = "extent forbidden" if result["state"] == "failed" else f"phase p{number % 2}"
+        kind = "extent forbidden" if result["state"] == "failed" else "phase p1"
         lane.stretched.append(path(kind, [box(x0, x1, 2, 16)], units.visible(title.strip())))
         if result["state"] != "failed":
             label = Label(text=result["name"], x0=x0, x1=x1, y=13.5, kind="small")

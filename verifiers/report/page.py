@@ -163,8 +163,8 @@ def _lanes(record: RunRecord, axis: TimeAxis, order: list[Partition]) -> dict[st
     # A case has its own name for its faults, and shows its failure.
     has_cases = bool(app_checklist.cases(record))
     above += [*case_lanes(record, axis), *([] if has_cases else faults), *app_lanes(record, axis)]
-    if record.pauses:
-        above.append(interval_lanes.pauses_lane(record.pauses, axis))
+    pauses = [interval_lanes.pauses_lane(record.pauses, axis)] if record.pauses else []
+    above += [] if record.app else pauses
     partitions: list[Markup] = []
     left = _LANES_BUDGET_BYTES
     for key in order:
@@ -173,7 +173,7 @@ def _lanes(record: RunRecord, axis: TimeAxis, order: list[Partition]) -> dict[st
             break
         left -= len(lane)
         partitions.append(lane)
-    below = faults * has_cases
+    below = faults * has_cases + pauses * bool(record.app)
     below += [interval_lanes.group_lane(record.group, axis)] if record.group else []
     if record.lanes is not None:
         below += [

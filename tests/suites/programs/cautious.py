@@ -1,10 +1,12 @@
 """Copies `orders` to `copies`, and exits if an offset that it has committed has expired.
 
-With the argument `ignore-errors`, it stays up instead.
+With the argument `ignore-errors`, it stays up instead. With `stop-committing`, it commits only for
+its first ten seconds.
 """
 
 import os
 import sys
+import time
 
 from confluent_kafka import Consumer, Producer
 
@@ -22,6 +24,7 @@ def resume(_consumer, assigned):
 
 
 consumer.subscribe(["orders"], on_assign=resume)
+last_commit_s = time.monotonic() + (10 if "stop-committing" in sys.argv else 1e9)
 while True:
     orders = consumer.consume(500, 0.1)
     orders = [each for each in orders if not (each.error() and "ignore-errors" in sys.argv)]
@@ -32,5 +35,5 @@ while True:
             "copies", order.value(), order.key(), on_delivery=lambda e, _: e and os._exit(1)
         )
     producer.flush()
-    if orders:
+    if orders and time.monotonic() < last_commit_s:
         consumer.commit(asynchronous=False)
