@@ -31,6 +31,7 @@ class Symptom:
         is_calm: the same anomaly also happened without a fault.
         is_overwritten: the wrong rows were right again after further inputs.
         is_reset: the wrong rows have started from zero, or from an earlier value.
+        has_hung: the program also stopped working in that case.
         is_uncommitted: in its hang, the program wrote outputs but committed no offset.
         own_stop: they were in progress when the run stopped an instance: "restart" or "heal".
         reads_from_start: the program processed inputs that were sent before it was started.
@@ -44,6 +45,7 @@ class Symptom:
     is_calm: bool = False
     is_overwritten: bool = False
     is_reset: bool = False
+    has_hung: bool = False
     is_uncommitted: bool = False
     own_stop: str = ""
     reads_from_start: bool = False
@@ -228,6 +230,8 @@ _OTHERWISE = (
 
 def advice_lines(symptom: Symptom, of_case: Iterable[Advice] = ()) -> list[str]:
     """Return the first advice that fits, for display. A case's own comes before general advice."""
+    if symptom.anomaly == RESULT and symptom.has_hung and symptom.is_overwritten:
+        return ["likely cause: These rows waited for the program, and were right after its hang."]
     of_case = list(of_case)
     # Inputs that a start has skipped can make a row too high as well, as in an average.
     may_be_skipped = symptom.anomaly == RESULT and not (

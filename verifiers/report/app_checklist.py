@@ -206,6 +206,7 @@ def _advice(
             is_reset=largest.get("is_reset", False),
             is_partial=largest.get("is_partial", False), is_calm=anomaly in calm,
             is_overwritten=all(cause.get("is_overwritten") for cause in own),
+            has_hung=any(cause["anomaly"] == "app-stuck" for cause in causes),
             is_uncommitted=all(hang.is_uncommitted for hang in hangs) and bool(hangs),
         )  # fmt: skip
         advice.append(tuple(advice_lines(symptom, of_case)))

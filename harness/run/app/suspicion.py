@@ -53,6 +53,7 @@ class Suspicion:
                 is_overwritten=bool(app.results and app.results.is_overwritten),
                 is_reset=self._differences().is_reset,
                 own_stop="restart" if counts["app-stuck", "hung"] else "",
+                has_hung=bool(counts["app-stuck", "hung"]),
                 is_uncommitted=any(hang.is_uncommitted for hang in app.recovery.hangs[-1:]),
                 reads_from_start=bool(app.ledger.read_from_start),
             )  # fmt: skip

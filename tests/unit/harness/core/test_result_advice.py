@@ -56,6 +56,11 @@ def test_transactions_are_not_advised_where_they_cannot_help(output, apis):
     assert "exactly_once_v2" not in advice(profile=profile, output=output, kind="too-high")
 
 
+def test_a_hang_explains_only_the_rows_that_were_right_after_it():
+    assert "after its hang" in advice(kind="missing", has_hung=True, is_overwritten=True)
+    assert "after its hang" not in advice(kind="missing", has_hung=True)
+
+
 def test_the_command_shows_a_framework_whose_requests_do_not():
     assert "(Bytewax)" in advice(command="python -m bytewax.run flow", kind="too-high")
 
