@@ -9,6 +9,7 @@ import pytest
 from harness.core.app_queries import Queries
 from harness.core.errors import UsageError
 from tests.spark.result_runs import queries_on
+from verifiers.facts.app.results import _totals
 from verifiers.facts.results.changes import since
 from verifiers.facts.results.parsed import ParsedTopics
 from verifiers.facts.results.plans import inspect_query
@@ -172,3 +173,10 @@ def test_a_query_that_depends_on_the_order_of_rows_is_recognised(spark, selected
     reads = inspect_query(spark, "--app-expect", f"SELECT {selected} FROM orders", ["orders"])
 
     assert reads.is_ordered is is_ordered
+
+
+def test_each_wrong_row_of_a_key_counts_once(spark):
+    found = [("a", 1, True)] * 3 + [("a", 2, True)] * 2 + [("b", 2, False)]
+    wrong = spark.createDataFrame(found, "row string, time_ns long, is_left boolean")
+
+    assert tuple(_totals(wrong.selectExpr("*", "false AS is_of_start"))) == (4, 3, [1, 2])

@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from dataclasses import asdict, dataclass
 
-from pyspark.sql import DataFrame, SparkSession, Window
+from pyspark.sql import DataFrame, Row, SparkSession, Window
 from pyspark.sql import functions as F
 
 from harness.core.app_queries import UNREADABLE, Queries
@@ -78,11 +78,7 @@ def compare_results(
         if not all(each.differences.isEmpty() for _, each in outcomes):
             rows = _attributed(queries, app, outcomes, suspects).localCheckpoint()
             wrong = rows.where(queries.is_forbidden() & (F.col("kind") != "unfinished"))
-            left = F.count_distinct(F.when(F.col("is_left") | F.col("is_of_start"), F.col("row")))
-            totals = wrong.agg(
-                F.count_distinct("row"), left, F.sort_array(F.collect_set("time_ns"))
-            )
-            section["wrong"], section["left"], section["wrong_at_ns"] = totals.collect()[0]
+            section["wrong"], section["left"], section["wrong_at_ns"] = _totals(wrong)
             shown = wrong if section["wrong"] else rows
             point, case = shown.agg(F.min(F.struct("point", "fault_id"))).collect()[0][0]
             is_first = F.col("fault_id") == case if case else F.col("point") == point
@@ -93,6 +89,22 @@ def compare_results(
         problems.append("The expected result is empty.")
     inputs = sum(last[name].rows for name in spec.inputs if name in last)
     return Results(rows=rows, section=section, inputs=inputs, problems=problems)
+
+
+def _totals(wrong: DataFrame) -> Row:
+    """Return how many rows were wrong, how many of them stayed so, and the times.
+
+    A key may have several rows. Each counts once, however many comparisons found it.
+    """
+    is_left = F.bool_or(F.col("is_left") | F.col("is_of_start")).alias("is_left")
+    found = wrong.groupBy("row", "time_ns").agg(F.count("*").alias("rows"), is_left)
+    keys = found.groupBy("row").agg(
+        F.max("rows").alias("rows"), F.bool_or("is_left").alias("is_left"),
+        F.collect_list("time_ns").alias("times"),
+    )  # fmt: skip
+    counts = (F.expr(f"coalesce(sum({each}), 0)") for each in ("rows", "if(is_left, rows, 0)"))
+    times = F.sort_array(F.array_distinct(F.flatten(F.collect_list("times"))))
+    return keys.agg(*counts, times).collect()[0]
 
 
 def _outcomes(
