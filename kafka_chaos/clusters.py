@@ -8,8 +8,8 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from random import Random
 
-from harness.cluster.docker_cluster import DockerCluster
-from harness.cluster.launch import launch as start_cluster
+from harness.cluster.docker.docker_cluster import DockerCluster
+from harness.cluster.docker.launch import launch as start_cluster
 from harness.core.cluster import Broker, Cluster, Lease
 from harness.core.cluster_spec import ClusterSpec
 from harness.core.errors import NotInjected, WaitTimeout

@@ -26,7 +26,7 @@ from kafka_chaos.deprecated_pytest import (
 if TYPE_CHECKING:
     from harness.campaigns.shared.single_run import RunResult
     from harness.campaigns.shared.warm_runs import WarmRuns
-    from harness.cluster.docker_cluster import DockerCluster
+    from harness.cluster.docker.docker_cluster import DockerCluster
     from harness.cluster.pool import ClusterPool
     from harness.core.cluster_spec import ClusterSpec
     from harness.journals.claim import ClaimResult

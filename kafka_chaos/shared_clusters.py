@@ -4,7 +4,7 @@ import threading
 from contextlib import ExitStack
 from pathlib import Path
 
-from harness.cluster.docker_cluster import PROBE_TOPIC, DockerCluster
+from harness.cluster.docker.docker_cluster import PROBE_TOPIC, DockerCluster
 from harness.configuration.descriptions import split_calls
 from harness.configuration.overrides import Overrides, configure
 from harness.core.cluster_spec import ClusterSpec

@@ -3,7 +3,7 @@
 import subprocess
 from pathlib import Path
 
-from harness.cluster.security import _certificates
+from harness.cluster.docker.security import _certificates
 
 STORE_PASSWORD, KEY_PASSWORD = "store-hush-17", "key-hush-18"
 

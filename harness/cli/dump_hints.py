@@ -9,8 +9,8 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 
 from harness.cli.scenario_file import FILL_IN
-from harness.cluster.compose_files.broker_config import read_mounted
-from harness.cluster.compose_files.services import Service, command_of, image_name
+from harness.cluster.docker.compose_files.broker_config import read_mounted
+from harness.cluster.docker.compose_files.services import Service, command_of, image_name
 
 # One search returns at most 10,000 documents, so it scrolls. The images have curl, but no jq.
 _SCROLL = (

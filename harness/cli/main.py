@@ -340,7 +340,7 @@ def doctor(
 
 def heal() -> None:
     """Heal all active faults, including those of runs in progress."""
-    from harness.cluster import cleanup
+    from harness.cluster.docker import cleanup
 
     healed = cleanup.heal(say=console.say)
     console.say(f"{len(healed):,} healed." if healed else "No faults were active.")
@@ -352,7 +352,7 @@ def clean(
     ] = False,
 ) -> None:
     """Remove the containers, networks and volumes that runs left behind."""
-    from harness.cluster import cleanup
+    from harness.cluster.docker import cleanup
 
     done = cleanup.clean(everything=everything, say=console.say)
     console.say(

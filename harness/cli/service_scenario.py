@@ -14,10 +14,15 @@ import yaml
 from harness.app_records.schema_files import files_below
 from harness.cli.dump_hints import dump_command
 from harness.cli.scenario_file import FILL_IN
-from harness.cluster.compose_files.app_service import AppService, instance_service
-from harness.cluster.compose_files.read import ComposeFile, read_compose_file
-from harness.cluster.compose_files.service_urls import is_registry, urls_in
-from harness.cluster.compose_files.services import Service, Services, is_own_address, services_at
+from harness.cluster.docker.compose_files.app_service import AppService, instance_service
+from harness.cluster.docker.compose_files.read import ComposeFile, read_compose_file
+from harness.cluster.docker.compose_files.service_urls import is_registry, urls_in
+from harness.cluster.docker.compose_files.services import (
+    Service,
+    Services,
+    is_own_address,
+    services_at,
+)
 from harness.core.errors import UsageError
 from harness.core.passwords import is_secret_name
 

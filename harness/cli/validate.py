@@ -15,8 +15,8 @@ from harness.cli.nightly import explicit_flags
 from harness.cli.options import Json, experiment
 from harness.cli.scenario_file import is_scenario_file
 from harness.cli.sources import ConfiguredCommand
-from harness.cluster.compose_files.nodes import ServiceNode
-from harness.cluster.compose_files.read import ComposeFile, read_compose_cluster
+from harness.cluster.docker.compose_files.nodes import ServiceNode
+from harness.cluster.docker.compose_files.read import ComposeFile, read_compose_cluster
 from harness.configuration.stated_contract import source_lines
 from harness.configuration.versions import reject_misspelt_versions
 from harness.core.app import FEED, INPUT_HEADER, AppSpec
@@ -81,7 +81,7 @@ def _validate_night(path: Path, context: typer.Context) -> None:
 @experiment
 def validate(scenario: Scenario, seed: int, as_json: Json = False) -> None:
     """Check a scenario, night or Compose file and client settings without starting a cluster."""
-    from harness.cluster.compose_files.preview import planned_changes
+    from harness.cluster.docker.compose_files.preview import planned_changes
     from harness.run.nemesis import plan
 
     spec = scenario.cluster

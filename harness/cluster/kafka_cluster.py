@@ -11,14 +11,13 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any, Self
 
-from harness.cluster.admin import Admin
-from harness.cluster.app_services import AppServices
-from harness.cluster.broker_metadata import BrokerMetadata
-from harness.cluster.links import probe_listeners
-from harness.cluster.metadata import MetadataSource, Shortfall, Watermark
 from harness.cluster.operation_undo import BrokerProcess
 from harness.cluster.operations_admin import ClusterState, OperationsAdmin
-from harness.cluster.zookeeper import ZooKeeper
+from harness.cluster.protocol.admin import Admin
+from harness.cluster.protocol.broker_metadata import BrokerMetadata
+from harness.cluster.protocol.listener_probes import probe_listeners
+from harness.cluster.protocol.metadata import MetadataSource, Shortfall, Watermark
+from harness.cluster.protocol.zookeeper import ZooKeeper
 from harness.core.cluster import Address, Answer, Broker, Lease, TopicSpec
 from harness.core.cluster_spec import ClusterSpec
 from harness.core.errors import ClusterBroken, UsageError, WaitTimeout
@@ -45,9 +44,6 @@ class KafkaCluster(ClusterAliases, FaultMethodAliases, ABC):
     `place_on` restricts replicas to these brokers; if empty, Kafka chooses. `timing_s` holds the
     duration of each startup and shutdown step.
     """
-
-    services: AppServices | None = None
-    """The other services of the user's Compose file; None if the cluster has no such file."""
 
     def __init__(
         self,

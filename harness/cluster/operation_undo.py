@@ -12,7 +12,7 @@ from dataclasses import asdict, dataclass
 from docker.errors import NotFound
 
 from harness.cluster.agent import Agent
-from harness.cluster.change_admin import ChangeAdmin
+from harness.cluster.protocol.change_admin import ChangeAdmin
 from harness.core.changes import Change
 from harness.core.errors import KafkaChaosError
 from harness.core.wait import wait_until

@@ -10,12 +10,12 @@ from random import Random
 
 from confluent_kafka import Producer
 
-from harness.cluster.admin import CLIENT_CONFIG
-from harness.cluster.broker_admin import BrokerAdmin
-from harness.cluster.change_admin import ChangeAdmin
-from harness.cluster.commit_probe import CommitProbe
 from harness.cluster.operation_undo import BrokerProcess, UndoRequest
-from harness.cluster.tenant import Tenant
+from harness.cluster.protocol.admin import CLIENT_CONFIG
+from harness.cluster.protocol.broker_admin import BrokerAdmin
+from harness.cluster.protocol.change_admin import ChangeAdmin
+from harness.cluster.protocol.commit_probe import CommitProbe
+from harness.cluster.protocol.tenant import Tenant
 from harness.core.changes import Change
 from harness.core.cluster import TopicSpec
 from harness.core.cluster_spec import ClusterSpec

@@ -34,6 +34,9 @@ class OutsideCluster(KafkaCluster):
     less evidence than one in containers, and the `save_*` methods write nothing.
     """
 
+    services = None
+    """It has no Compose file, and so no other services."""
+
     def __init__(self, spec: ClusterSpec, folder: Path) -> None:
         access = Access(str(spec.bootstrap), spec.client_config)
         super().__init__(spec, folder, access=access, admin_access=access)

@@ -9,10 +9,10 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from functools import partial
 
-from harness.cluster.docker_cluster import PROBE_TOPIC, DockerCluster
-from harness.cluster.launch import launch
+from harness.cluster.docker.docker_cluster import PROBE_TOPIC, DockerCluster
+from harness.cluster.docker.launch import launch
+from harness.cluster.docker.reset import reset
 from harness.cluster.outside_cluster import OutsideCluster, connect
-from harness.cluster.reset import reset
 from harness.core.cluster_spec import ClusterSpec
 from harness.core.errors import KafkaChaosError
 from harness.core.progress import Say

@@ -7,8 +7,8 @@ from dataclasses import replace
 from faults.app_scale import AppScale
 from harness.app_records.numbers import NUMBER_FORMS
 from harness.app_records.templates import placeholders_in
-from harness.cluster.compose_files.read import ComposeFile, read_compose_cluster
-from harness.cluster.compose_files.services import services_at
+from harness.cluster.docker.compose_files.read import ComposeFile, read_compose_cluster
+from harness.cluster.docker.compose_files.services import services_at
 from harness.core.app import AppSpec
 from harness.core.cluster_needs import cluster_to_start
 from harness.core.errors import UsageError

@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping
 
-from harness.cluster.compose_files.read import ComposeFile
+from harness.cluster.docker.compose_files.read import ComposeFile
 from harness.core.scenario import Scenario
 from harness.inputs.client_overrides import Pairs
 

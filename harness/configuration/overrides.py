@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import Any
 
 from harness.app_records.check import sample_records
-from harness.cluster.compose_files.read import ComposeFile, read_compose_cluster
+from harness.cluster.docker.compose_files.read import ComposeFile, read_compose_cluster
 from harness.configuration.app_checklist import APP_SCENARIO, choose_plan
 from harness.configuration.app_settings import check_app, names_app, with_app_faults
 from harness.configuration.broker_defaults import overridden_defaults

@@ -9,7 +9,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
-from harness.cluster.compose_files.read import ComposeFile
+from harness.cluster.docker.compose_files.read import ComposeFile
 from harness.configuration.field_values import field_values
 from harness.core.contract import Contract, ContractSource
 from harness.core.errors import UsageError

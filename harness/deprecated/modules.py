@@ -39,7 +39,7 @@ REMOVED_MODULES: Mapping[str, Mapping[str, str]] = {
     "harness.seen": _moved("harness.lab.recorded", Seen="RecordedRun", SeenBatch="RecordedBatch"),
     "harness.sight": _moved("harness.lab.clients", "await_precondition POLL_S WAIT_S")
     | _moved("harness.lab.lab", "letter"),
-    "harness.docker_cluster": _moved("harness.cluster.docker_cluster", "DockerCluster"),
+    "harness.docker_cluster": _moved("harness.cluster.docker.docker_cluster", "DockerCluster"),
     "verifiers.checking.story": _moved(
         "verifiers.checks.details",
         send_story="send_details",

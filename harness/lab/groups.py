@@ -5,8 +5,8 @@ from collections.abc import Callable, Mapping
 from dataclasses import asdict, dataclass
 from typing import Any, Literal
 
-from harness.cluster.run_container import RunContainer
-from harness.cluster.topology import REPLICATION_PORT
+from harness.cluster.docker.run_container import RunContainer
+from harness.cluster.node import REPLICATION_PORT
 from harness.core.cluster import Broker
 from harness.core.coordinators import OFFSETS_TOPIC, coordinating_partition
 from harness.core.errors import ClusterBroken, PreconditionUnmet, WaitTimeout

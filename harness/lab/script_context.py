@@ -4,7 +4,7 @@ import time
 from collections.abc import Callable
 from typing import Any, cast
 
-from harness.cluster.docker_cluster import DockerCluster
+from harness.cluster.docker.docker_cluster import DockerCluster
 from harness.core.cluster import Broker
 from harness.core.cluster_spec import FIRST_CONTROLLER, FIRST_ZOOKEEPER
 from harness.core.errors import PreconditionUnmet

@@ -8,7 +8,7 @@ from random import Random
 from confluent_kafka import Consumer, KafkaException, TopicPartition
 
 from faults.scheduling.targets import TransactionCoordinatorOf
-from harness.cluster.admin import CLIENT_CONFIG
+from harness.cluster.protocol.admin import CLIENT_CONFIG
 from harness.core.cluster import Broker
 from harness.core.errors import PreconditionUnmet
 from harness.core.wait import wait_until

@@ -9,9 +9,9 @@ from functools import partial
 
 from confluent_kafka import OFFSET_END, Consumer, TopicPartition
 
-from harness.cluster.admin import CLIENT_CONFIG
-from harness.cluster.broker_metadata import BrokerMetadata
 from harness.cluster.pool import RunCluster
+from harness.cluster.protocol.admin import CLIENT_CONFIG
+from harness.cluster.protocol.broker_metadata import BrokerMetadata
 from harness.core.cluster import Broker
 from harness.core.coordinators import TRANSACTIONS_TOPIC
 from harness.core.errors import KafkaChaosError

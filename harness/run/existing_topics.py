@@ -4,8 +4,8 @@ from collections.abc import Sequence
 
 from confluent_kafka import KafkaError
 
-from harness.cluster.admin_requests import error_code
 from harness.cluster.pool import RunCluster
+from harness.cluster.protocol.admin_requests import error_code
 from harness.core.cluster import TopicSpec
 from harness.core.errors import UsageError
 from harness.core.progress import Say

@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Protocol
 
-from harness.cluster.admin import Admin
+from harness.cluster.protocol.admin import Admin
 from harness.core.workload import Grouped
 
 

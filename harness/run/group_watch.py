@@ -21,8 +21,8 @@ from typing import Any, NoReturn
 from confluent_kafka import KafkaException
 from confluent_kafka.admin import AdminClient
 
-from harness.cluster.admin import CLIENT_CONFIG
-from harness.cluster.share_groups import describe_share_group
+from harness.cluster.protocol.admin import CLIENT_CONFIG
+from harness.cluster.protocol.share_groups import describe_share_group
 from harness.core.wait import pause
 from harness.run.watcher import Watcher
 from harness.security.access import Access

@@ -5,8 +5,8 @@ from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from random import Random
 
-from harness.cluster.log_offsets import EARLIEST, LATEST, LogOffsets
 from harness.cluster.pool import RunCluster
+from harness.cluster.protocol.log_offsets import EARLIEST, LATEST, LogOffsets
 from harness.core.cluster import TopicSpec
 from harness.journals.log_starts import LogStart, LogStartEvent
 from harness.journals.run_dir import Journal

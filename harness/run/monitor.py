@@ -4,7 +4,7 @@ import time
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
-from harness.cluster.metadata import MetadataSource
+from harness.cluster.protocol.metadata import MetadataSource
 from harness.core.view import PartitionState
 from harness.journals.internal_topics import INTERNAL_TOPICS
 from harness.journals.run_dir import Journal

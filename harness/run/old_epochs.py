@@ -5,7 +5,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, nullcontext, suppress
 from dataclasses import replace
 
-from harness.cluster.producer_epochs import LAST_EPOCH, raise_epoch
+from harness.cluster.protocol.producer_epochs import LAST_EPOCH, raise_epoch
 from harness.core.changes import Change
 from harness.core.coordinators import (
     TRANSACTIONS_TOPIC,

@@ -14,8 +14,8 @@ from importlib import metadata
 from pathlib import Path
 from typing import Any, Literal
 
-from harness.cluster.metadata import Shortfall
 from harness.cluster.pool import ClusterPool, RunCluster
+from harness.cluster.protocol.metadata import Shortfall
 from harness.core.client_library import ClientRuntime
 from harness.core.cluster import TopicSpec
 from harness.core.cluster_spec import ClusterSpec

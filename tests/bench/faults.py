@@ -13,8 +13,8 @@ from pathlib import Path
 
 from faults.gc_pause import logged_pauses_s, start_collections
 from faults.support.checks import await_answers
-from harness.cluster.docker_cluster import DockerCluster
-from harness.cluster.launch import launch
+from harness.cluster.docker.docker_cluster import DockerCluster
+from harness.cluster.docker.launch import launch
 from harness.core.cluster import Broker, Lease
 from harness.core.cluster_spec import ClusterSpec
 from harness.core.wait import wait_until

@@ -17,7 +17,7 @@ from confluent_kafka import Producer
 
 from faults.connection_reset import ConnectionReset
 from harness.cli.console import say
-from harness.cluster.docker_cluster import DockerCluster
+from harness.cluster.docker.docker_cluster import DockerCluster
 from harness.core.cluster import Lease, TopicSpec
 from harness.core.cluster_spec import ClusterSpec
 from kafka_chaos import launch

@@ -23,7 +23,7 @@ from typing import Self
 from confluent_kafka import KafkaError, Message, Producer
 from confluent_kafka.admin import AdminClient, NewTopic
 
-from harness.cluster.launch import launch
+from harness.cluster.docker.launch import launch
 from harness.core.cluster_spec import ClusterSpec
 from harness.core.contract import Contract
 from harness.core.wait import wait_until

@@ -12,7 +12,7 @@ import tempfile
 import time
 from pathlib import Path
 
-from harness.cluster.launch import launch
+from harness.cluster.docker.launch import launch
 from harness.core.cluster_spec import ClusterSpec
 from harness.host.cache import cache_folder
 from harness.machine.images import broker_image, ensure_broker_image, image_exists

@@ -29,7 +29,7 @@ from statistics import median
 
 from confluent_kafka.admin import AdminClient, NewTopic
 
-from harness.cluster.launch import launch
+from harness.cluster.docker.launch import launch
 from harness.core.cluster_spec import ClusterSpec
 from harness.core.contract import Contract
 from harness.core.errors import EnvironmentBroken

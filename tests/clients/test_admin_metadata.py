@@ -1,6 +1,6 @@
 """The admin client against brokers that create topics automatically, which is Kafka's default."""
 
-from harness.cluster.admin import Admin
+from harness.cluster.protocol.admin import Admin
 from harness.security.access import Access
 from tests.clients.mock_kafka import PARTITIONS, TOPIC, MockKafka
 

@@ -10,7 +10,7 @@ from typing import cast
 import pyarrow.parquet as pq
 import pytest
 
-from harness.cluster.docker_cluster import DockerCluster
+from harness.cluster.docker.docker_cluster import DockerCluster
 from harness.core.client_library import ClientLibrary
 from harness.core.contract import Contract
 from harness.core.errors import EnvironmentBroken

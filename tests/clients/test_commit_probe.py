@@ -3,7 +3,7 @@
 import pytest
 from confluent_kafka import Consumer, KafkaError, TopicPartition
 
-from harness.cluster.commit_probe import CommitProbe
+from harness.cluster.protocol.commit_probe import CommitProbe
 from tests.clients.mock_kafka import TOPIC, mock_run
 from verifiers.facts.timeline.probed_commits import probes_behind
 

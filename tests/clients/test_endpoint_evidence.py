@@ -9,7 +9,7 @@ import urllib3
 
 from harness.app_records import requests
 from harness.app_records.templates import SAMPLE_RUN
-from harness.cluster.compose_files.redaction import add_secrets
+from harness.cluster.docker.compose_files.redaction import add_secrets
 from harness.core.app import id_of
 from harness.core.app_formats import AppFormats, InputFormat
 from harness.core.masking import Masks

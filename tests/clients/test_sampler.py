@@ -8,9 +8,9 @@ from typing import Any, cast
 
 import pytest
 
-from harness.cluster.admin import Admin
-from harness.cluster.docker_cluster import DockerCluster
-from harness.cluster.metadata import ReplicaEnd, Watermark
+from harness.cluster.docker.docker_cluster import DockerCluster
+from harness.cluster.protocol.admin import Admin
+from harness.cluster.protocol.metadata import ReplicaEnd, Watermark
 from harness.core.cluster import Broker
 from harness.core.errors import ClusterBroken
 from harness.core.view import Partition, PartitionState

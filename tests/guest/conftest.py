@@ -7,11 +7,11 @@ from dataclasses import replace
 import pytest
 import yaml
 
-from harness.cluster.compose_files.mount_copies import MountCopies
-from harness.cluster.containers import ComposeProject
-from harness.cluster.docker_cluster import DockerCluster
-from harness.cluster.loop_disks import create_disks, disk_labels
-from harness.cluster.topology import labels, render
+from harness.cluster.docker.compose_files.mount_copies import MountCopies
+from harness.cluster.docker.containers import ComposeProject
+from harness.cluster.docker.docker_cluster import DockerCluster
+from harness.cluster.docker.loop_disks import create_disks, disk_labels
+from harness.cluster.docker.topology import labels, render
 from harness.core.cluster_spec import ClusterSpec
 from harness.core.wait import wait_until
 from harness.host.owner import owner

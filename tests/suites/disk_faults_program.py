@@ -7,9 +7,9 @@ import sys
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from harness.cluster.compose_files.mount_copies import MountCopies
-from harness.cluster.containers import ComposeProject
-from harness.cluster.docker_cluster import DockerCluster
+from harness.cluster.docker.compose_files.mount_copies import MountCopies
+from harness.cluster.docker.containers import ComposeProject
+from harness.cluster.docker.docker_cluster import DockerCluster
 from harness.core.cluster import Lease
 
 LEASE_S = 20

@@ -3,7 +3,7 @@
 import time
 from contextlib import closing
 
-from harness.cluster.broker_socket import BrokerSocket
+from harness.cluster.protocol.broker_socket import BrokerSocket
 from tests.suites.witnesses import in_network_of, shell
 
 API_VERSIONS = 18

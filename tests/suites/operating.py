@@ -11,9 +11,9 @@ from pathlib import Path
 from confluent_kafka import Producer
 from confluent_kafka.admin import AdminClient, ConfigResource, ConfigSource, ResourceType
 
-from harness.cluster.compose_files.mount_copies import MountCopies
-from harness.cluster.containers import ComposeProject
-from harness.cluster.docker_cluster import DockerCluster
+from harness.cluster.docker.compose_files.mount_copies import MountCopies
+from harness.cluster.docker.containers import ComposeProject
+from harness.cluster.docker.docker_cluster import DockerCluster
 from harness.core.cluster import Broker, Lease
 from harness.core.fault import Fault
 from harness.core.wait import wait_until

@@ -17,7 +17,7 @@ from faults.disk_slow import DiskSlow
 from faults.disk_stall import DiskStall
 from faults.disk_wipe import DiskWipe
 from faults.power_loss import PowerLoss
-from harness.cluster.launch import launch
+from harness.cluster.docker.launch import launch
 from harness.core.cluster import Lease, TopicSpec
 from harness.core.cluster_spec import ClusterSpec
 from harness.core.wait import wait_until

@@ -21,8 +21,8 @@ from faults.partition import Partition
 from faults.pause_at import PauseAt
 from faults.power_loss import PowerLoss, truncate_logs
 from faults.response_drop import ResponseDrop
-from harness.cluster.docker_cluster import DockerCluster
-from harness.cluster.launch import launch
+from harness.cluster.docker.docker_cluster import DockerCluster
+from harness.cluster.docker.launch import launch
 from harness.core.cluster import Broker, ClientDirection, Direction, Lease, TopicSpec
 from harness.core.cluster_spec import ClusterSpec
 from harness.core.errors import ClusterBroken, WaitTimeout

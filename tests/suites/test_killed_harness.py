@@ -11,7 +11,7 @@ import psutil
 import pytest
 
 from harness.cluster.agent import Agent
-from harness.cluster.cleanup import AGENT_LABEL
+from harness.cluster.docker.cleanup import AGENT_LABEL
 from harness.core.verdict import Verdict
 from harness.core.wait import occurs, pause, wait_until
 from tests.suites.leftovers import labels_of, left_behind

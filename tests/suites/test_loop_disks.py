@@ -4,8 +4,8 @@ import docker
 import pytest
 
 from faults.disk_stall import DiskStall
-from harness.cluster.cleanup import clean
-from harness.cluster.launch import launch
+from harness.cluster.docker.cleanup import clean
+from harness.cluster.docker.launch import launch
 from harness.core.cluster import Lease
 from harness.core.cluster_spec import ClusterSpec
 from harness.core.errors import ClusterBroken, EnvironmentBroken

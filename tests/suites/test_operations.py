@@ -12,9 +12,9 @@ from faults.operations.broker_replace import BrokerReplace
 from faults.operations.config_change import ConfigChange
 from faults.operations.leader_election import LeaderElection
 from faults.operations.reassign import Reassign
-from harness.cluster.change_admin import ChangeAdmin
-from harness.cluster.docker_cluster import DockerCluster
+from harness.cluster.docker.docker_cluster import DockerCluster
 from harness.cluster.outside_cluster import connect
+from harness.cluster.protocol.change_admin import ChangeAdmin
 from harness.core.changes import Change
 from harness.core.cluster import Broker, Lease, TopicSpec
 from harness.core.cluster_spec import ClusterSpec

@@ -12,7 +12,7 @@ from typing import Any
 
 import pytest
 
-from harness.cluster.docker_cluster import DockerCluster
+from harness.cluster.docker.docker_cluster import DockerCluster
 from harness.core.wait import wait_until
 from kafka_chaos import ClusterSpec, launch
 
@@ -109,7 +109,7 @@ def test_lost_records_are_found(cluster: DockerCluster, tmp_path: Path) -> None:
     script, flag = tmp_path / "replace_topic.py", tmp_path / "flag"
     script.write_text(
         "from kafka_chaos import TopicSpec\n"
-        "from harness.cluster.admin import Admin\n"
+        "from harness.cluster.protocol.admin import Admin\n"
         "from harness.security.access import Access\n"
         "from harness.core.wait import wait_until\n"
         f"admin = Admin(Access({cluster.bootstrap!r}))\n"

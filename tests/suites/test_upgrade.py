@@ -13,8 +13,8 @@ from faults.operations.rolling_restart import RollingRestart
 from faults.operations.upgrade import Upgrade
 from faults.scheduling.targets import AllBrokers
 from faults.support.node_version import running_version, version_of
-from harness.cluster import cleanup
 from harness.cluster.agent import Agent
+from harness.cluster.docker import cleanup
 from harness.core.cluster import Lease
 from harness.core.cluster_spec import ClusterSpec
 from harness.core.distribution import read_distribution

@@ -8,7 +8,7 @@ from random import Random
 
 import pytest
 
-from harness.cluster.topology import REPLICATION_PORT
+from harness.cluster.node import REPLICATION_PORT
 from kafka_chaos import (
     BrokerKill,
     Chaos,

@@ -9,8 +9,8 @@ import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
 from confluent_kafka.admin import ResourceType
 
-from harness.cluster import kafka_python
-from harness.cluster.reset import reset
+from harness.cluster.docker.reset import reset
+from harness.cluster.protocol import kafka_python
 from harness.core.cluster import TopicSpec
 from harness.core.errors import ClusterBroken
 from harness.core.verdict import Verdict

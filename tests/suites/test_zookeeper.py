@@ -14,8 +14,8 @@ from faults.link import Link
 from faults.partition import Partition
 from faults.power_loss import PowerLoss
 from harness.campaigns.shared.single_run import RunResult
-from harness.cluster.docker_cluster import DockerCluster
-from harness.cluster.launch import launch
+from harness.cluster.docker.docker_cluster import DockerCluster
+from harness.cluster.docker.launch import launch
 from harness.core.cluster import Answer, Broker, Lease, TopicSpec
 from harness.core.cluster_spec import ClusterSpec
 from harness.core.errors import UsageError

@@ -17,7 +17,7 @@ from confluent_kafka import (
     TopicPartition,
 )
 
-from harness.cluster.docker_cluster import DockerCluster
+from harness.cluster.docker.docker_cluster import DockerCluster
 from harness.core.cluster import Broker
 from harness.core.wait import wait_until
 

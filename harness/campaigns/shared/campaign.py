@@ -27,7 +27,7 @@ from harness.campaigns.shared.resume import (
 from harness.campaigns.shared.shard import WHOLE, Shard
 from harness.campaigns.shared.stored_passwords import with_placeholders
 from harness.campaigns.shared.verification_queue import Interpret, VerificationQueue
-from harness.cluster import cleanup
+from harness.cluster.docker import cleanup
 from harness.cluster.pool import ClusterPool
 from harness.core.errors import (
     ClusterBroken,

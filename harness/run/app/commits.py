@@ -8,8 +8,8 @@ from contextlib import suppress
 from itertools import product
 from statistics import median
 
-from harness.cluster.admin import Admin
-from harness.cluster.kafka_python import group_ids
+from harness.cluster.protocol.admin import Admin
+from harness.cluster.protocol.kafka_python import group_ids
 from harness.core.app import FEED, AppSpec
 from harness.core.errors import KafkaChaosError
 from harness.journals.app import AppCommits, AppEvent

@@ -11,7 +11,7 @@ from pathlib import Path
 from harness.app_records.finder import IdFinder
 from harness.app_records.requests import masked_request
 from harness.app_records.templates import SAMPLE_RUN
-from harness.cluster.run_container import RunContainer
+from harness.cluster.docker.run_container import RunContainer
 from harness.core.app_dependencies import UNAVAILABLE, EndpointMode, EndpointState
 from harness.core.app_formats import AppFormats
 from harness.core.errors import ClusterBroken

@@ -3,8 +3,8 @@
 import time
 from collections.abc import Callable
 
-from harness.cluster.admin import Admin
-from harness.cluster.log_offsets import EARLIEST, LogOffsets
+from harness.cluster.protocol.admin import Admin
+from harness.cluster.protocol.log_offsets import EARLIEST, LogOffsets
 from harness.core.app import AppSpec
 from harness.core.errors import ClusterBroken
 from harness.core.wait import occurs

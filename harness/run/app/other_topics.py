@@ -4,7 +4,7 @@ import time
 from collections.abc import Iterator, Sequence
 
 from harness.app_records.finder import IdFinder
-from harness.cluster.admin import Admin
+from harness.cluster.protocol.admin import Admin
 from harness.core.app import AppSpec
 from harness.core.errors import ClusterBroken
 from harness.core.grouping import by_key

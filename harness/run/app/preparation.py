@@ -11,8 +11,8 @@ from confluent_kafka import Producer
 from harness.app_records.registry import Registry
 from harness.app_records.render import Renderer
 from harness.app_records.schema import load_schema
-from harness.cluster.admin import CLIENT_CONFIG
-from harness.cluster.coordinator_socket import GROUP, TRANSACTION, coordinator_socket
+from harness.cluster.protocol.admin import CLIENT_CONFIG
+from harness.cluster.protocol.coordinator_socket import GROUP, TRANSACTION, coordinator_socket
 from harness.core.app import FEED, KEY_BURST, KEYS, AppSpec
 from harness.core.app_formats import AppFormats
 from harness.core.errors import ClusterBroken, UsageError

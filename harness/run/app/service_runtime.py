@@ -3,9 +3,9 @@
 from collections.abc import Sequence
 from pathlib import Path
 
-from harness.cluster.app_services import AppServices
-from harness.cluster.compose_files.app_service import instance_service, state_volume
-from harness.cluster.containers import NodeContainer
+from harness.cluster.docker.app_services import AppServices
+from harness.cluster.docker.compose_files.app_service import instance_service, state_volume
+from harness.cluster.docker.containers import NodeContainer
 from harness.core.app import Signal
 from harness.core.input_limits import MAX_RUN_S
 from harness.core.masking import MASKS

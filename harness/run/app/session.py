@@ -11,8 +11,8 @@ from datetime import UTC, datetime
 
 from harness.app_records.finder import IdFinder
 from harness.app_records.render import Renderer
-from harness.cluster.admin import Admin
-from harness.cluster.kafka_python import dynamic_members, remove_members
+from harness.cluster.protocol.admin import Admin
+from harness.cluster.protocol.kafka_python import dynamic_members, remove_members
 from harness.core.app import DUMP, FEED, AppSpec, BadInput
 from harness.core.app_dependencies import Dependency
 from harness.core.app_formats import AppSetup

@@ -7,12 +7,12 @@ from pathlib import Path
 from urllib.parse import urlsplit
 
 from harness.app_records.finder import IdFinder
-from harness.cluster.app_services import AppServices
-from harness.cluster.compose_files.read import read_compose_cluster
-from harness.cluster.compose_files.service_urls import is_registry, registry_url
-from harness.cluster.compose_files.services import services_at
-from harness.cluster.containers import NodeContainer
-from harness.cluster.service_dependency import ServiceDependency
+from harness.cluster.docker.app_services import AppServices
+from harness.cluster.docker.compose_files.read import read_compose_cluster
+from harness.cluster.docker.compose_files.service_urls import is_registry, registry_url
+from harness.cluster.docker.compose_files.services import services_at
+from harness.cluster.docker.containers import NodeContainer
+from harness.cluster.docker.service_dependency import ServiceDependency
 from harness.core.app import AppSpec
 from harness.core.app_dependencies import ENDPOINT_SERVICE, RELAY_GREETING
 from harness.core.app_formats import AppSetup

@@ -5,7 +5,7 @@ from collections.abc import Iterator, Mapping
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, Message, TopicPartition
 
-from harness.cluster.admin import CLIENT_CONFIG
+from harness.cluster.protocol.admin import CLIENT_CONFIG
 from harness.run.context import RunContext
 
 _POLL_RECORDS, _POLL_S = 5_000, 0.05

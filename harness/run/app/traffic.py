@@ -7,7 +7,7 @@ from contextlib import suppress
 from typing import Any
 from uuid import uuid4
 
-from harness.cluster.admin import Admin
+from harness.cluster.protocol.admin import Admin
 from harness.core.app_traffic import AppProfile, ProgramRoutes, Traffic, client_prefix
 from harness.core.cluster import Cluster, Lease
 from harness.core.errors import KafkaChaosError

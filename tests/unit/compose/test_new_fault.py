@@ -102,7 +102,7 @@ fault_agent.__path__.append(str(folder / "agent"))
 
 from fault_agent import leases, program, registry, watch
 from harness.cluster.agent import Agent
-from harness.cluster.docker_cluster import DockerCluster
+from harness.cluster.docker.docker_cluster import DockerCluster
 from harness.configuration.fault_reference import updated_page
 from harness.configuration.overrides import Overrides, configure
 from harness.core.cluster import Broker, Lease

@@ -14,12 +14,12 @@ from faults.operations.add_partitions import AddPartitions
 from faults.operations.broker_replace import BrokerReplace
 from faults.operations.reassign import Reassign
 from faults.scheduling.targets import AllBrokers, BrokerOfId, LeaderOf
-from harness.cluster.admin import CLIENT_CONFIG
-from harness.cluster.kafka_python import client_config, conflicting
+from harness.cluster.docker.security import make_security
+from harness.cluster.docker.topology import render
 from harness.cluster.operation_undo import BrokerProcess, UndoRequest, undo
 from harness.cluster.operations_admin import ClusterState, OperationsAdmin
-from harness.cluster.security import make_security
-from harness.cluster.topology import render
+from harness.cluster.protocol.admin import CLIENT_CONFIG
+from harness.cluster.protocol.kafka_python import client_config, conflicting
 from harness.configuration.overrides import Overrides, configure
 from harness.core.changes import Change
 from harness.core.cluster import TopicSpec

@@ -7,7 +7,7 @@ import pytest
 import yaml
 
 from faults.scheduling.racks import Rack
-from harness.cluster.topology import render
+from harness.cluster.docker.topology import render
 from harness.configuration.overrides import Overrides, configure
 from harness.core.cluster_spec import ClusterSpec
 from harness.core.errors import UsageError

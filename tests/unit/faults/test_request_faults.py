@@ -12,8 +12,8 @@ from faults.response_drop import ResponseDrop
 from faults.scheduling.targets import Receivers
 from harness.campaigns.narrowing.shrink import _with_steps
 from harness.cli.scenario_file import read_scenario_file, scenario_text
-from harness.cluster.compose_files.nodes import ServiceNode
-from harness.cluster.compose_files.read import ComposeFile
+from harness.cluster.docker.compose_files.nodes import ServiceNode
+from harness.cluster.docker.compose_files.read import ComposeFile
 from harness.configuration.overrides import Overrides, configure, repeated
 from harness.core.cluster import Broker
 from harness.core.cluster_spec import ClusterSpec

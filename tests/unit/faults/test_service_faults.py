@@ -9,7 +9,7 @@ from faults.service_cut import ServiceCut
 from faults.service_kill import ServiceKill
 from faults.service_pause import ServicePause
 from faults.support import dependencies
-from harness.cluster.service_dependency import sockets_in
+from harness.cluster.docker.service_dependency import sockets_in
 from harness.core.app import APP
 from harness.core.cluster import Answer, Lease
 from harness.core.errors import NotInjected

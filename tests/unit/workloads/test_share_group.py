@@ -7,7 +7,7 @@ from types import SimpleNamespace
 import pytest
 
 from faults.scheduling.targets import ShareCoordinatorOf
-from harness.cluster.share_groups import parse_description
+from harness.cluster.protocol.share_groups import parse_description
 from harness.configuration.overrides import Overrides, configure
 from harness.core.coordinators import SHARE_TOPIC, coordinating_partition
 from harness.core.errors import UsageError

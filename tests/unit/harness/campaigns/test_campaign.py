@@ -23,7 +23,7 @@ from harness.campaigns.shared.campaign import (
 )
 from harness.campaigns.shared.scenario_result import ScenarioResult, scenario_cell
 from harness.campaigns.shared.verification_queue import VerificationQueue, _verify_in_worker
-from harness.cluster import cleanup
+from harness.cluster.docker import cleanup
 from harness.configuration.overrides import Overrides, configure
 from harness.core.errors import (
     ClusterBroken,

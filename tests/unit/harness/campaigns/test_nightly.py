@@ -14,7 +14,7 @@ from harness.campaigns.nightly.known_findings import Known, KnownFindings
 from harness.campaigns.nightly.run_log import CONTROL
 from harness.campaigns.shared.campaign import Session
 from harness.campaigns.shared.scenario_result import AnomalyCount, ScenarioResult
-from harness.cluster import cleanup
+from harness.cluster.docker import cleanup
 from harness.configuration.overrides import Overrides, configure
 from harness.core.errors import ClusterBroken, EnvironmentBroken, KafkaChaosError, UsageError
 from harness.core.verdict import Verdict

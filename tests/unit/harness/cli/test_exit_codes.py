@@ -296,7 +296,7 @@ def test_a_failed_heal_exits_with_5(
     def fail(**_: Any) -> None:
         raise HealFailed("The agent of run x did not answer.")
 
-    monkeypatch.setattr(f"harness.cluster.cleanup.{command}", fail)
+    monkeypatch.setattr(f"harness.cluster.docker.cleanup.{command}", fail)
 
     code, _, err = invoke(command)
 

@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 from confluent_kafka import KafkaError, KafkaException
 
-import harness.cluster.admin
-from harness.cluster.admin import Admin
+import harness.cluster.protocol.admin
+from harness.cluster.protocol.admin import Admin
 from harness.core.cluster import TopicSpec
 from harness.core.errors import ClusterBroken, UsageError
 from harness.security.access import Access
@@ -51,7 +51,7 @@ def test_a_topic_is_created_only_once_the_controller_is_known(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     young = _YoungCluster(-1, None, 3, 2)
-    monkeypatch.setattr(harness.cluster.admin, "AdminClient", lambda *_, **__: young)
+    monkeypatch.setattr(harness.cluster.protocol.admin, "AdminClient", lambda *_, **__: young)
 
     Admin(NOWHERE).create_topic(TopicSpec(name="t", partitions=1, replication_factor=1))
 
@@ -75,7 +75,7 @@ def test_topic_creation_is_retried_after_a_retriable_error(
     monkeypatch: pytest.MonkeyPatch, refuses: list[int]
 ) -> None:
     young = _YoungCluster(*[1] * 5, refuses=refuses)
-    monkeypatch.setattr(harness.cluster.admin, "AdminClient", lambda *_, **__: young)
+    monkeypatch.setattr(harness.cluster.protocol.admin, "AdminClient", lambda *_, **__: young)
 
     Admin(NOWHERE).create_topic(TopicSpec(name="t", partitions=1, replication_factor=2))
 
@@ -88,7 +88,7 @@ def test_a_broker_that_not_every_other_knows_yet_is_waited_for(
     del instant_time
     young = _YoungCluster(*[1] * 9, refuses=[KafkaError.INVALID_REPLICATION_FACTOR])
     young.brokers = chain([1] * 4, repeat(2))
-    monkeypatch.setattr(harness.cluster.admin, "AdminClient", lambda *_, **__: young)
+    monkeypatch.setattr(harness.cluster.protocol.admin, "AdminClient", lambda *_, **__: young)
 
     Admin(NOWHERE).create_topic(TopicSpec(name="t", partitions=1, replication_factor=2))
 
@@ -103,7 +103,7 @@ def test_an_invalid_topic_is_not_retried(
 ) -> None:
     del instant_time
     young = _YoungCluster(*[1] * 500, refuses=[refusal] * 2)
-    monkeypatch.setattr(harness.cluster.admin, "AdminClient", lambda *_, **__: young)
+    monkeypatch.setattr(harness.cluster.protocol.admin, "AdminClient", lambda *_, **__: young)
 
     with pytest.raises(UsageError, match="rejected the request to create topic 't'"):
         Admin(NOWHERE).create_topic(TopicSpec(name="t", partitions=1, replication_factor=3))
@@ -122,7 +122,9 @@ def test_topics_are_deleted_where_brokers_do_so_by_default(
             asked.extend(topics)
             return {topic: SimpleNamespace(result=lambda timeout: None) for topic in topics}
 
-    monkeypatch.setattr(harness.cluster.admin, "AdminClient", lambda *_, **__: Deleting(1, 1))
+    monkeypatch.setattr(
+        harness.cluster.protocol.admin, "AdminClient", lambda *_, **__: Deleting(1, 1)
+    )
 
     Admin(NOWHERE, kafka=kafka).delete_topics(["a", "b"])
 
@@ -157,7 +159,7 @@ def test_the_end_offset_is_requested_from_the_new_leader(
     monkeypatch: pytest.MonkeyPatch, code: int
 ) -> None:
     moving = _MovingLeader(KafkaError(code), 7)
-    monkeypatch.setattr(harness.cluster.admin, "AdminClient", lambda *_, **__: moving)
+    monkeypatch.setattr(harness.cluster.protocol.admin, "AdminClient", lambda *_, **__: moving)
 
     assert Admin(NOWHERE).end_offset("t", 0) == 7
 
@@ -173,14 +175,14 @@ def test_describe_configs_is_retried_after_a_lost_connection(
     lost = KafkaError(code)
     entry = SimpleNamespace(value="2")
     forgetful = Forgetful(lost, lost, {"min.insync.replicas": entry})
-    monkeypatch.setattr(harness.cluster.admin, "AdminClient", lambda *_, **__: forgetful)
+    monkeypatch.setattr(harness.cluster.protocol.admin, "AdminClient", lambda *_, **__: forgetful)
 
     assert Admin(NOWHERE).broker_config(1) == {"min.insync.replicas": "2"}
 
 
 def test_an_unavailable_end_offset_is_an_error(monkeypatch: pytest.MonkeyPatch) -> None:
     closed = _MovingLeader(KafkaError(KafkaError.TOPIC_AUTHORIZATION_FAILED))
-    monkeypatch.setattr(harness.cluster.admin, "AdminClient", lambda *_, **__: closed)
+    monkeypatch.setattr(harness.cluster.protocol.admin, "AdminClient", lambda *_, **__: closed)
 
     with pytest.raises(ClusterBroken, match="failed to return the end offset of t-0"):
         Admin(NOWHERE).end_offset("t", 0)
@@ -220,7 +222,7 @@ def test_metadata_is_refreshed_before_a_retry_after_a_leader_change(
     moved: tuple[int, ...], told: int, refreshed: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     leaders = _Leaders(moved)
-    monkeypatch.setattr(harness.cluster.admin, "AdminClient", lambda *_, **__: leaders)
+    monkeypatch.setattr(harness.cluster.protocol.admin, "AdminClient", lambda *_, **__: leaders)
 
     found = Admin(NOWHERE).high_watermarks(PLACES)
 
@@ -237,7 +239,7 @@ def test_a_client_that_no_leader_answers_any_more_is_replaced(
         made.append(_Leaders(() if made else (0, 1)))
         return made[-1]
 
-    monkeypatch.setattr(harness.cluster.admin, "AdminClient", client)
+    monkeypatch.setattr(harness.cluster.protocol.admin, "AdminClient", client)
     admin = Admin(NOWHERE)
 
     told = [len(admin.high_watermarks(PLACES)) for _ in range(6)]

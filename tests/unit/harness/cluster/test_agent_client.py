@@ -15,7 +15,7 @@ from docker.models.containers import Container
 
 from harness.cluster.agent import Agent
 from harness.cluster.agent_channel import AgentChannel
-from harness.cluster.docker_cluster import DockerCluster
+from harness.cluster.docker.docker_cluster import DockerCluster
 from harness.core.cluster import Broker, Lease
 from harness.core.errors import ClusterBroken
 from tests.unit.agent_stream import agent_stream, frame, hijacked

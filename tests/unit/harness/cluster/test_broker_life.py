@@ -2,7 +2,7 @@
 
 import pytest
 
-from harness.cluster.logs import shuts_down
+from harness.cluster.evidence.logs import shuts_down
 
 _AT = "[2026-11-25 19:26:15,372] INFO"
 _STARTED_2016 = (

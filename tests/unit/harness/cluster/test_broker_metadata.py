@@ -8,7 +8,7 @@ from contextlib import closing, contextmanager
 
 import pytest
 
-from harness.cluster.broker_metadata import BrokerMetadata
+from harness.cluster.protocol.broker_metadata import BrokerMetadata
 from harness.core.view import PartitionState
 
 OLD, NEW = (0, 10, 2), (4, 3)

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from harness.cluster import cleanup, private_folder
+from harness.cluster.docker import cleanup, private_folder
 from harness.core.errors import HealFailed
 from harness.host.owner import owner as own_identity
 from tests.unit.fake_engine import PROJECT, FakeEngine, FakeObject

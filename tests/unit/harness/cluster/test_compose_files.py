@@ -11,13 +11,13 @@ import pytest
 import yaml
 
 from harness.cli.night_file import read_night
-from harness.cluster.compose_files.adapt import adapt_compose_file
-from harness.cluster.compose_files.broker_config import read_properties
-from harness.cluster.compose_files.client_listener import ClientSecurity
-from harness.cluster.compose_files.mounts import Copy
-from harness.cluster.compose_files.nodes import find_nodes
-from harness.cluster.compose_files.preview import planned_changes
-from harness.cluster.compose_files.read import read_compose_cluster, read_compose_file
+from harness.cluster.docker.compose_files.adapt import adapt_compose_file
+from harness.cluster.docker.compose_files.broker_config import read_properties
+from harness.cluster.docker.compose_files.client_listener import ClientSecurity
+from harness.cluster.docker.compose_files.mounts import Copy
+from harness.cluster.docker.compose_files.nodes import find_nodes
+from harness.cluster.docker.compose_files.preview import planned_changes
+from harness.cluster.docker.compose_files.read import read_compose_cluster, read_compose_file
 from harness.configuration.overrides import Overrides, configure
 from harness.core.cluster_spec import ClusterSpec
 from harness.core.errors import UsageError

@@ -5,11 +5,11 @@ import shutil
 import pytest
 import yaml
 
-from harness.cluster.compose_files.adapt import adapt_compose_file
-from harness.cluster.compose_files.broker_config import read_properties
-from harness.cluster.compose_files.mounts import Copy
-from harness.cluster.compose_files.networks import MASQUERADE, extra_hosts
-from harness.cluster.compose_files.read import read_compose_file
+from harness.cluster.docker.compose_files.adapt import adapt_compose_file
+from harness.cluster.docker.compose_files.broker_config import read_properties
+from harness.cluster.docker.compose_files.mounts import Copy
+from harness.cluster.docker.compose_files.networks import MASQUERADE, extra_hosts
+from harness.cluster.docker.compose_files.read import read_compose_file
 from harness.core.errors import UsageError
 
 pytestmark = pytest.mark.skipif(not shutil.which("docker"), reason="needs docker compose")

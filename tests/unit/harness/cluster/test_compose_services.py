@@ -6,11 +6,11 @@ import shutil
 import pytest
 import yaml
 
-from harness.cluster.compose_files.app_service import AppService
-from harness.cluster.compose_files.egress import filter_script
-from harness.cluster.compose_files.preview import planned_changes
-from harness.cluster.compose_files.redaction import without_variables
-from harness.cluster.compose_files.stages import DEPENDENCIES
+from harness.cluster.docker.compose_files.app_service import AppService
+from harness.cluster.docker.compose_files.egress import filter_script
+from harness.cluster.docker.compose_files.preview import planned_changes
+from harness.cluster.docker.compose_files.redaction import without_variables
+from harness.cluster.docker.compose_files.stages import DEPENDENCIES
 from harness.core.errors import UsageError
 from tests.unit.harness.cluster.test_compose_files import (
     ZOOKEEPER,

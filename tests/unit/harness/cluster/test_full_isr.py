@@ -4,8 +4,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from harness.cluster.admin import Admin
 from harness.cluster.outside_cluster import OutsideCluster
+from harness.cluster.protocol.admin import Admin
 from harness.core.changes import Change
 from harness.core.cluster import TopicSpec
 from harness.core.cluster_spec import ClusterSpec
@@ -19,7 +19,7 @@ def view(*isr, topic="orders"):
 @pytest.fixture
 def cluster_with(tmp_path, monkeypatch):
     """Return a cluster with these views by broker, whose admin clients see a full ISR."""
-    monkeypatch.setattr("harness.cluster.admin.AdminClient", lambda *_, **__: None)
+    monkeypatch.setattr("harness.cluster.protocol.admin.AdminClient", lambda *_, **__: None)
     responses = {
         "addresses": dict.fromkeys((1, 2), ("127.0.0.1", 1)), "broker_ids": {1, 2},
         "broker_config": {}, "partitions": view(1, 2),

@@ -10,10 +10,11 @@ from typing import Any, cast
 
 import pytest
 
-from harness.cluster import launch
-from harness.cluster.docker_cluster import DockerCluster
-from harness.cluster.logs import ClusterLogs
-from harness.cluster.topology import Node, Topology
+from harness.cluster.docker import launch
+from harness.cluster.docker.docker_cluster import DockerCluster
+from harness.cluster.docker.topology import Topology
+from harness.cluster.evidence.logs import ClusterLogs
+from harness.cluster.node import Node
 from harness.core.cluster import Answer, Broker, NodeLayout
 from harness.core.cluster_spec import ClusterSpec
 from harness.core.errors import ClusterBroken, WaitTimeout

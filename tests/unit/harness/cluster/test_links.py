@@ -9,9 +9,10 @@ from typing import Any, cast
 import pytest
 from docker.models.containers import Container
 
-from harness.cluster.containers import NodeContainer
-from harness.cluster.links import Rule, client_rule, link_rules, probe_listeners, request_rules
-from harness.cluster.topology import Node
+from harness.cluster.docker.containers import NodeContainer
+from harness.cluster.docker.links import Rule, client_rule, link_rules, request_rules
+from harness.cluster.node import Node
+from harness.cluster.protocol.listener_probes import probe_listeners
 from harness.core.cluster import Answer, ClientDirection, Direction
 from harness.core.errors import ClusterBroken
 

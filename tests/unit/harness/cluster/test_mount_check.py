@@ -6,8 +6,8 @@ from types import SimpleNamespace
 import pytest
 
 from faults.power_loss import truncate_logs
-from harness.cluster.docker_cluster import DockerCluster
-from harness.cluster.mount_check import RunStorage
+from harness.cluster.docker.docker_cluster import DockerCluster
+from harness.cluster.docker.mount_check import RunStorage
 from harness.core.cluster import Broker
 from harness.core.errors import ClusterBroken
 

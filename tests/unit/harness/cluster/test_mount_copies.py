@@ -7,9 +7,9 @@ from types import SimpleNamespace
 
 import pytest
 
-from harness.cluster.compose_files import copy_program
-from harness.cluster.compose_files.copy_program import CopyRequest
-from harness.cluster.compose_files.mount_upload import readable_listing, upload
+from harness.cluster.docker.compose_files import copy_program
+from harness.cluster.docker.compose_files.copy_program import CopyRequest
+from harness.cluster.docker.compose_files.mount_upload import readable_listing, upload
 
 SEGMENT = f"{0:020}.log"
 

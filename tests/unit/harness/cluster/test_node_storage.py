@@ -2,9 +2,9 @@
 
 import pytest
 
-from harness.cluster import cleanup
-from harness.cluster.loop_disks import DISKS_LABEL
-from harness.cluster.topology import render
+from harness.cluster.docker import cleanup
+from harness.cluster.docker.loop_disks import DISKS_LABEL
+from harness.cluster.docker.topology import render
 from harness.core.cluster_spec import ClusterSpec
 from harness.core.errors import ClusterBroken, HealFailed, UsageError
 from harness.host.owner import owner as own_identity

@@ -8,7 +8,7 @@ import pytest
 
 from harness.campaigns.search.sampled_settings import sample_flags
 from harness.cli.settings import scenario_of
-from harness.cluster.launch import launch
+from harness.cluster.docker.launch import launch
 from harness.cluster.outside_cluster import OutsideCluster
 from harness.cluster.pool import ClusterPool
 from harness.configuration.overrides import Overrides, configure, repeated

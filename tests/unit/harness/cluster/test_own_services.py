@@ -3,8 +3,8 @@
 import pytest
 import yaml
 
-from harness.cluster.compose_files.app_service import AppService
-from harness.cluster.compose_files.read import read_compose_file
+from harness.cluster.docker.compose_files.app_service import AppService
+from harness.cluster.docker.compose_files.read import read_compose_file
 
 LISTENER = {"KAFKA_ADVERTISED_LISTENERS": "PLAINTEXT://kafka:9092"}
 KRAFT = {"image": "apache/kafka", "environment": {**LISTENER, "KAFKA_PROCESS_ROLES": "broker"}}

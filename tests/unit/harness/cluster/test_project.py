@@ -6,9 +6,9 @@ from types import SimpleNamespace
 import pytest
 import yaml
 
-from harness.cluster import containers, launch
-from harness.cluster.containers import ComposeProject, PortInUse
-from harness.cluster.topology import Topology
+from harness.cluster.docker import containers, launch
+from harness.cluster.docker.containers import ComposeProject, PortInUse
+from harness.cluster.docker.topology import Topology
 from harness.core.cluster_spec import ClusterSpec
 from harness.core.errors import ClusterBroken
 

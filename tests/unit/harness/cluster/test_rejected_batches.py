@@ -9,8 +9,8 @@ from typing import Any, cast
 import pytest
 
 from harness.cluster.agent import Agent
-from harness.cluster.containers import NodeContainer
-from harness.cluster.rejected_batches import refusals
+from harness.cluster.docker.containers import NodeContainer
+from harness.cluster.docker.rejected_batches import refusals
 from harness.core.contract import Contract
 from harness.core.errors import ClusterBroken
 from harness.journals.faults import read_faults

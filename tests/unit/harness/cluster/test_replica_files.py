@@ -10,7 +10,12 @@ from typing import Any, cast
 import pytest
 
 from harness.cluster.agent import Agent
-from harness.cluster.disks import BrokerDisk, copy_metadata, copy_replicas, copy_transactions
+from harness.cluster.evidence.segments import (
+    BrokerDisk,
+    copy_metadata,
+    copy_replicas,
+    copy_transactions,
+)
 from harness.core.errors import ClusterBroken
 from harness.journals.records import as_json
 

@@ -6,10 +6,10 @@ import pytest
 import yaml
 
 from harness.cli.settings import scenario_of
-from harness.cluster.compose_files.adapt import adapt_services
-from harness.cluster.compose_files.read import read_compose_cluster
-from harness.cluster.compose_files.stages import DEPENDENCIES, JOBS
-from harness.cluster.topology import render
+from harness.cluster.docker.compose_files.adapt import adapt_services
+from harness.cluster.docker.compose_files.read import read_compose_cluster
+from harness.cluster.docker.compose_files.stages import DEPENDENCIES, JOBS
+from harness.cluster.docker.topology import render
 from harness.configuration.overrides import repeated
 from harness.core.cluster_needs import cluster_to_start
 from harness.core.errors import UsageError

@@ -8,10 +8,10 @@ import yaml
 from harness.cli.dump_hints import dump_command
 from harness.cli.service_scenario import service_scenario
 from harness.cli.settings import scenario_of
-from harness.cluster.compose_files.app_service import AppService
-from harness.cluster.compose_files.preview import planned_changes
-from harness.cluster.compose_files.read import read_compose_cluster, read_compose_file
-from harness.cluster.compose_files.service_settings import settings_of
+from harness.cluster.docker.compose_files.app_service import AppService
+from harness.cluster.docker.compose_files.preview import planned_changes
+from harness.cluster.docker.compose_files.read import read_compose_cluster, read_compose_file
+from harness.cluster.docker.compose_files.service_settings import settings_of
 from harness.core.cluster_needs import cluster_to_start
 from harness.core.command_secrets import hide_passwords
 from harness.core.errors import UsageError

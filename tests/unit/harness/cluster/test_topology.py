@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from harness.cluster.agent import Jvm
-from harness.cluster.compose_files.adapt import (
+from harness.cluster.docker.compose_files.adapt import (
     ADDED_GC_LOG,
     adapt_compose_file,
     complete_node,
@@ -16,17 +16,17 @@ from harness.cluster.compose_files.adapt import (
     gc_log_of,
     kafka_version,
 )
-from harness.cluster.compose_files.mounts import Copy
-from harness.cluster.compose_files.nodes import find_nodes
-from harness.cluster.compose_files.properties import (
+from harness.cluster.docker.compose_files.mounts import Copy
+from harness.cluster.docker.compose_files.nodes import find_nodes
+from harness.cluster.docker.compose_files.properties import (
     controller_port,
     data_folders,
     listeners,
     properties_of,
     replication_port,
 )
-from harness.cluster.compose_files.read import ComposeFile, read_compose_file
-from harness.cluster.topology import Topology, render
+from harness.cluster.docker.compose_files.read import ComposeFile, read_compose_file
+from harness.cluster.docker.topology import Topology, render
 from harness.core.cluster_spec import ClusterSpec
 from harness.core.errors import ClusterBroken, UsageError
 from harness.core.kafka_uuid import random_uuid
@@ -477,7 +477,7 @@ def test_ports_are_identified_by_listener_name() -> None:
 def test_a_cluster_id_never_looks_like_a_flag(monkeypatch: pytest.MonkeyPatch) -> None:
     # Kafka's storage tool refused one cluster in sixty-four: its id began with a dash.
     drawn = iter([uuid.UUID(bytes=b"\xf8" + bytes(15)), uuid.UUID(bytes=bytes(16))])
-    monkeypatch.setattr("harness.cluster.topology.uuid.uuid4", lambda: next(drawn))
+    monkeypatch.setattr("harness.cluster.docker.topology.uuid.uuid4", lambda: next(drawn))
 
     assert random_uuid() == "A" * 22
 

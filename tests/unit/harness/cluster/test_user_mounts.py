@@ -9,9 +9,9 @@ import socket
 import pytest
 import yaml
 
-from harness.cluster.compose_files.adapt import adapt_compose_file
-from harness.cluster.compose_files.mounts import Copy, UserStorage
-from harness.cluster.compose_files.read import read_compose_file
+from harness.cluster.docker.compose_files.adapt import adapt_compose_file
+from harness.cluster.docker.compose_files.mounts import Copy, UserStorage
+from harness.cluster.docker.compose_files.read import read_compose_file
 from harness.core.errors import UsageError
 
 pytestmark = pytest.mark.skipif(not shutil.which("docker"), reason="needs docker compose")

@@ -8,11 +8,12 @@ from typing import Any
 
 import pytest
 
-from harness.cluster.admin import round_robin
-from harness.cluster.launch import internal_topics
-from harness.cluster.logs import settings_in
-from harness.cluster.topology import Node, Topology, render
-from harness.cluster.zookeeper import ZooKeeper, _partition_state
+from harness.cluster.docker.launch import internal_topics
+from harness.cluster.docker.topology import Topology, render
+from harness.cluster.evidence.logs import settings_in
+from harness.cluster.node import Node
+from harness.cluster.protocol.admin import round_robin
+from harness.cluster.protocol.zookeeper import ZooKeeper, _partition_state
 from harness.configuration.overrides import Overrides, configure
 from harness.core.cluster_spec import ClusterSpec
 from harness.core.errors import UsageError

@@ -3,7 +3,7 @@
 import pytest
 
 from harness.cluster.agent import Jvm
-from harness.cluster.compose_files.adapt import kafka_version
+from harness.cluster.docker.compose_files.adapt import kafka_version
 from harness.core.version import Versions, numbers
 
 KAFKA_BY_CONFLUENT = {

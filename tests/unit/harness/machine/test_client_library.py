@@ -10,7 +10,7 @@ from typing import Any, cast
 import pytest
 
 from harness.campaigns.nightly.campaign import Night
-from harness.cluster.docker_cluster import DockerCluster
+from harness.cluster.docker.docker_cluster import DockerCluster
 from harness.configuration.overrides import Overrides, configure
 from harness.core.client_library import ClientLibrary, ClientRuntime
 from harness.core.cluster_spec import ClusterSpec

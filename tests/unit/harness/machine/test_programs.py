@@ -10,7 +10,7 @@ import psutil
 import pytest
 
 from harness.cli.process import stoppable
-from harness.cluster.containers import Compose
+from harness.cluster.docker.containers import Compose
 from harness.core.errors import ClusterBroken, EnvironmentBroken
 from harness.core.wait import wait_until
 from harness.machine import programs

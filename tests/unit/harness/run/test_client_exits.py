@@ -10,7 +10,7 @@ from typing import cast
 
 import pytest
 
-from harness.cluster.docker_cluster import DockerCluster
+from harness.cluster.docker.docker_cluster import DockerCluster
 from harness.core.errors import HistoryUnreadable
 from harness.core.progress import Progress
 from harness.core.workload import ClientSpec

@@ -14,7 +14,7 @@ from faults.scheduling.events import (
     Healed,
     LeaderElected,
 )
-from harness.cluster.metadata import Watermark
+from harness.cluster.protocol.metadata import Watermark
 from harness.core.cluster import Broker
 from harness.core.coordinators import OFFSETS_TOPIC
 from harness.core.event import Awaited, Event

@@ -15,9 +15,9 @@ import pytest
 
 from faults.broker_kill import BrokerKill
 from faults.scheduling.targets import LeaderOf
-from harness.cluster.docker_cluster import DockerCluster
-from harness.cluster.metadata import Shortfall
+from harness.cluster.docker.docker_cluster import DockerCluster
 from harness.cluster.pool import ClusterPool
+from harness.cluster.protocol.metadata import Shortfall
 from harness.core.client_library import ClientLibrary
 from harness.core.cluster import Broker, TopicSpec
 from harness.core.cluster_spec import ClusterSpec

@@ -7,8 +7,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from harness.cluster.thread_dumps import take_dump
-from harness.cluster.topology import Node
+from harness.cluster.evidence.thread_dumps import take_dump
+from harness.cluster.node import Node
 from harness.core.contract import Contract
 from harness.core.errors import ClusterBroken
 from harness.journals.run_info import ClusterInfo, RunInfo

@@ -15,7 +15,7 @@ from faults.scheduling.targets import AllBrokers, BrokerOfId
 from harness.campaigns.shared.budget import Budget
 from harness.cli.scenario_file import scenario_text
 from harness.cli.settings import scenario_of
-from harness.cluster import start_priority
+from harness.cluster.docker import start_priority
 from harness.core.errors import UsageError
 from harness.core.fault import FaultTraits
 from harness.core.scenario import Step

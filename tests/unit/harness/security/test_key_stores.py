@@ -8,7 +8,7 @@ import pytest
 from confluent_kafka import Producer
 from cryptography.hazmat.primitives import serialization
 
-from harness.cluster.broker_socket import tls_context
+from harness.cluster.protocol.broker_socket import tls_context
 from harness.core.errors import UsageError
 from harness.security.client_properties import read_client_properties
 from tests.key_stores import KEY_PASSWORD, STORE_PASSWORD, write_stores

@@ -9,10 +9,10 @@ from typing import Any, cast
 import pytest
 
 from harness.cluster.agent import Agent
-from harness.cluster.containers import NodeContainer
-from harness.cluster.logs import ClusterLogs
-from harness.cluster.processes import processes
-from harness.cluster.topology import Topology
+from harness.cluster.docker.containers import NodeContainer
+from harness.cluster.docker.processes import processes
+from harness.cluster.docker.topology import Topology
+from harness.cluster.evidence.logs import ClusterLogs
 from harness.core.contract import Contract
 from harness.core.errors import ClusterBroken
 from harness.journals.faults import read_faults
@@ -65,7 +65,7 @@ class Notes:
 
 def recorded(monkeypatch: pytest.MonkeyPatch) -> dict[str, Any]:
     moments = iter([1000 * S, 1000 * S + 1_000_000])
-    monkeypatch.setattr("harness.cluster.processes.time.monotonic_ns", lambda: next(moments))
+    monkeypatch.setattr("harness.cluster.docker.processes.time.monotonic_ns", lambda: next(moments))
     nodes = [SimpleNamespace(node_id=n, service=f"broker-{n}", kind="broker") for n in (1, 2, 3)]
     containers = {
         n: SimpleNamespace(pid=10 + n, container=Container(OOMKilled=n == 2)) for n in (1, 2, 3)

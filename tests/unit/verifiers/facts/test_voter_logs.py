@@ -4,8 +4,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from harness.cluster.topology import Node
-from harness.cluster.voter_states import voter_states
+from harness.cluster.evidence.voter_states import voter_states
+from harness.cluster.node import Node
 from harness.core.contract import Contract
 from harness.core.errors import ClusterBroken
 from harness.journals.quorum import QUORUM, Quorum, VoterState

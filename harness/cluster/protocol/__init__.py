@@ -1,0 +1,1 @@
+"""Requests to Kafka and ZooKeeper, which work with any cluster."""

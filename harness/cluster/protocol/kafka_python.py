@@ -1,0 +1,258 @@
+"""The admin requests that confluent-kafka lacks, sent with kafka-python."""
+
+import logging
+import ssl
+import uuid
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from typing import Any
+
+from harness.cluster.protocol.broker_socket import tls_context
+from harness.core.changes import FeatureLevels, Reading, Voter
+from harness.core.errors import ClusterBroken, UsageError
+from harness.core.kafka_uuid import uuid_text
+from harness.core.view import Partition
+from harness.security.access import Access
+
+_TIMEOUT_MS = 5_000
+_REJECTIONS = frozenset(
+    {
+        "ClusterAuthorizationFailedError",
+        "IncompatibleBrokerVersion",
+        "InvalidRequestError",
+        "InvalidUpdateVersionError",
+        "PolicyViolationError",
+        "TopicAuthorizationFailedError",
+        "UnsupportedVersionError",
+    }
+)
+"""Errors that a retry cannot change. With ZooKeeper, an assignment is invalid only while one of
+its brokers is down."""
+
+# Dropped connections are expected here and not worth printing.
+logging.getLogger("kafka").addHandler(logging.NullHandler())
+logging.getLogger("kafka").propagate = False
+
+
+def reassign(access: Access, targets: Mapping[Partition, Sequence[int] | None]) -> set[Partition]:
+    """Start reassignments, or cancel them with None (KIP-455). Return those with none to cancel."""
+    with _connected(access, "reassign partitions") as client:
+        from kafka import TopicPartition
+        from kafka.errors import NoReassignmentInProgressError
+
+        def alter(requested: Mapping[Partition, Sequence[int] | None]) -> set[Partition]:
+            errors = client.alter_partition_reassignments(
+                {TopicPartition(*partition): replicas for partition, replicas in requested.items()}
+            )
+            for partition, error in errors.items():
+                if error not in (None, NoReassignmentInProgressError):
+                    raise error(f"{partition.topic}-{partition.partition}")
+            return {(each.topic, each.partition) for each, error in errors.items() if error}
+
+        if conflicts := conflicting(client.list_partition_reassignments(), targets):
+            alter(dict.fromkeys(conflicts))
+        return alter(targets)
+
+
+def conflicting(
+    in_progress: Mapping[Partition, Mapping[str, Sequence[int]]],
+    targets: Mapping[Partition, Sequence[int] | None],
+) -> list[Partition]:
+    """Return the reassignments in progress that lead elsewhere, and must be cancelled first.
+
+    KRaft accepts a new target for them, but may then never complete it (docs/results/findings.md).
+    """
+    return [
+        partition
+        for partition, replicas in targets.items()
+        if replicas is not None and (listed := in_progress.get(partition))
+        if set(listed["replicas"]) - set(listed["removing_replicas"]) != set(replicas)
+    ]
+
+
+def reassigning(access: Access) -> frozenset[Partition]:
+    with _connected(access, "list reassignments") as client:
+        return frozenset((p.topic, p.partition) for p in client.list_partition_reassignments())
+
+
+def group_ids(access: Access) -> list[str]:
+    """Return the ids of all groups. Unlike confluent-kafka, it lists those of every protocol."""
+    with _connected(access, "list groups") as client:
+        return [group["group_id"] for group in client.list_groups()]
+
+
+def dynamic_members(access: Access, group: str) -> list[str]:
+    """Return the ids of the dynamic members of a classic group, also of those that are joining."""
+    with _connected(access, "describe a group") as client:
+        members = client.describe_groups([group])[group]["members"]
+        return [each["member_id"] for each in members if not each.get("group_instance_id")]
+
+
+def remove_members(access: Access, group: str, member_ids: Sequence[str]) -> tuple[str, ...]:
+    """Send LeaveGroup for dynamic members, and return those that were still in the group."""
+    with _connected(access, "remove group members") as client:
+        from kafka.admin import MemberToRemove
+        from kafka.errors import NoError
+
+        members = [MemberToRemove(member_id=each) for each in member_ids]
+        errors = client.remove_group_members(group, members)
+        return tuple(member for member, error in errors.items() if error is NoError)
+
+
+def delete_all_groups(access: Access) -> list[str]:
+    """Try to delete every group, after removing its classic members. Return the groups found."""
+    with _connected(access, "delete the groups") as client:
+        from kafka.admin import MemberToRemove
+
+        groups = [group["group_id"] for group in client.list_groups()]
+        for group in groups:
+            members = [
+                MemberToRemove(
+                    member_id=each["member_id"], group_instance_id=each.get("group_instance_id")
+                )
+                for each in client.describe_groups([group])[group]["members"]
+            ]
+            if members:
+                client.remove_group_members(group, members)
+            client.delete_groups([group])
+        return groups
+
+
+def open_transactions(access: Access) -> list[str]:
+    """Return the transactional ids whose transaction is not complete (KIP-664)."""
+    states = ["Ongoing", "PrepareCommit", "PrepareAbort", "PrepareEpochFence"]
+    with _connected(access, "list transactions") as client:
+        by_broker = client.list_transactions(state_filters=states)
+        return [each.transactional_id for own in by_broker.values() for each in own]
+
+
+def features(access: Access) -> dict[str, FeatureLevels]:
+    with _connected(access, "describe features") as client:
+        described = client.describe_features()
+    return {
+        name: FeatureLevels(
+            finalized=levels.get("finalized", (0, 0))[1],
+            min_supported=levels.get("supported", (0, 0))[0],
+            max_supported=levels.get("supported", (0, 0))[1],
+        )
+        for name, levels in described.items()
+    }
+
+
+def update_features(access: Access, levels: Mapping[str, int]) -> None:
+    with _connected(access, "update features") as client:
+        results = client.update_features(dict(levels), timeout_ms=_TIMEOUT_MS)
+    if failures := [f"{name}: {result}" for name, result in results.items() if result != "OK"]:
+        raise UsageError(f"Kafka rejected the request to update features: {'; '.join(failures)}")
+
+
+def move_replicas(access: Access, broker: int, directories: Mapping[Partition, str]) -> None:
+    """Start to move a broker's replicas to other log directories (KIP-113)."""
+    with _connected(access, "move replicas between log directories") as client:
+        from kafka.errors import NoError
+
+        moves = {(*partition, broker): path for partition, path in directories.items()}
+        for replica, error in client.alter_replica_log_dirs(moves).items():
+            if error is not NoError:
+                raise error(f"{replica.topic}-{replica.partition}")
+
+
+def replica_directories(access: Access, broker: int) -> dict[Partition, Reading]:
+    """Return the log directory of each replica of a broker, and whether it is being moved."""
+    with _connected(access, "describe log directories") as client:
+        (described,) = client.describe_log_dirs(brokers=[broker])
+    logs = [
+        ((topic["name"], each["partition_index"]), directory["log_dir"], each["is_future_key"])
+        for directory in described["log_dirs"]
+        for topic in directory["topics"]
+        for each in topic["partitions"]
+    ]
+    moving = {partition for partition, _, is_future in logs if is_future}
+    return {
+        partition: Reading(value=path, is_pending=partition in moving)
+        for partition, path, is_future in logs
+        if not is_future
+    }
+
+
+def voters(access: Access) -> list[Voter]:
+    """Return the voters of a dynamic quorum as its leader has them, even if not yet committed."""
+    with _connected(access, "describe the quorum") as client:
+        described = client.describe_metadata_quorum()
+    (quorum,) = described["topics"][0]["partitions"]
+    if quorum["error"]:
+        raise ClusterBroken(f"Kafka failed to describe the quorum: {quorum['error']}")
+    addresses = {
+        node["node_id"]: f"{listener['host']}:{listener['port']}"
+        for node in described["nodes"]
+        for listener in node["listeners"][:1]
+    }
+    return [
+        Voter(
+            node_id=each["replica_id"],
+            directory_id=uuid_text(uuid.UUID(str(each["replica_directory_id"]))),
+            address=addresses.get(each["replica_id"], ""),
+        )
+        for each in quorum["current_voters"]
+    ]
+
+
+@contextmanager
+def _connected(access: Access, action: str) -> Iterator[Any]:
+    """Yield a new client, so that no connection or controller predates a fault."""
+    # `broker_socket` has loaded the package, with its warnings suppressed.
+    from kafka import KafkaAdminClient
+    from kafka.errors import KafkaError
+
+    # A constructor that fails to connect leaves its I/O thread running.
+    client = KafkaAdminClient.__new__(KafkaAdminClient)
+    try:
+        client.__init__(**client_config(access))
+        yield client
+    except (KafkaError, OSError, RuntimeError) as error:
+        if type(error).__name__ in _REJECTIONS:
+            raise UsageError(f"Kafka rejected the request to {action}: {error}") from error
+        raise ClusterBroken(f"Kafka failed to {action}: {error}") from error
+    finally:
+        if hasattr(client, "_net"):
+            client._closed = False
+            client.close()
+
+
+def client_config(access: Access) -> dict[str, Any]:
+    """Return kafka-python's settings for a cluster, including its security settings."""
+    security = access.security()
+    protocol = security.get("security.protocol", "PLAINTEXT")
+    config: dict[str, Any] = {
+        "bootstrap_servers": access.bootstrap,
+        # Request faults spare this client id.
+        "client_id": "kafka-chaos",
+        "request_timeout_ms": _TIMEOUT_MS,
+        "bootstrap_timeout_ms": _TIMEOUT_MS,
+        "security_protocol": protocol,
+    }
+    if protocol.startswith("SASL"):
+        config |= {
+            "sasl_mechanism": security["sasl.mechanism"],
+            "sasl_plain_username": security["sasl.username"],
+            "sasl_plain_password": security["sasl.password"],
+        }
+    if protocol.endswith("SSL"):
+        config["ssl_context"] = _verifying_context(security)
+    return config
+
+
+def _verifying_context(security: Mapping[str, str]) -> ssl.SSLContext:
+    """Return a context that verifies the broker's certificate as librdkafka would."""
+    context = tls_context(security)
+    if security.get("enable.ssl.certificate.verification") == "false":
+        return context
+    context.verify_mode = ssl.CERT_REQUIRED
+    context.check_hostname = security.get("ssl.endpoint.identification.algorithm") != "none"
+    if "ssl.ca.pem" in security:
+        context.load_verify_locations(cadata=security["ssl.ca.pem"])
+    elif security.get("ssl.ca.location", "probe") != "probe":
+        context.load_verify_locations(capath=security["ssl.ca.location"])
+    else:
+        context.load_default_certs()
+    return context
