@@ -70,7 +70,7 @@ class ClockJump:
         )
 
     def unmet_requirement(self, cluster: ClusterSpec) -> str | None:
-        if not cluster.is_ours or cluster.image:
+        if not cluster.has_built_in_image:
             return "clock_jump needs the built-in broker image, into which it loads libfaketime."
         for name, value in cluster.config:
             if value.isdecimal() and 0 < int(value) * _EXPIRIES_S.get(name, 0) < 2 * abs(self.by_s):

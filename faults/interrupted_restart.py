@@ -80,7 +80,7 @@ class InterruptedRestart:
         )
 
     def unmet_requirement(self, cluster: ClusterSpec) -> str | None:
-        if cluster.image or not cluster.is_ours or numbers(cluster.kafka) < _FIRST_WITH_LINES:
+        if not cluster.has_built_in_image or numbers(cluster.kafka) < _FIRST_WITH_LINES:
             return (
                 "interrupted_restart reads the server log of a built-in broker of Kafka 2.1 or "
                 "later: use broker_kill or broker_stop."

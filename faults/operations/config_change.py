@@ -87,7 +87,7 @@ class ConfigChange(Operation):
             )
 
     def unmet_requirement(self, cluster: ClusterSpec) -> str | None:
-        if self.name in _BROKER_SETTINGS and cluster.bootstrap is not None:
+        if self.name in _BROKER_SETTINGS and not cluster.backend.owns_cluster:
             return (
                 f"{self.name} is a setting of brokers that the run did not create: with "
                 "--bootstrap, choose a topic setting for config_change."

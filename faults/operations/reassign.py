@@ -95,7 +95,7 @@ class Reassign(Operation):
         return self.throttle_kib * 1024 or (_STANDSTILL_BYTES_PER_S if self.how == "cancel" else 0)
 
     def unmet_requirement(self, cluster: ClusterSpec) -> str | None:
-        if self._bytes_per_s and cluster.bootstrap is not None:
+        if self._bytes_per_s and not cluster.backend.owns_cluster:
             return (
                 "A throttled or cancelled reassign changes the settings of brokers that the run "
                 "did not create: with --bootstrap, use reassign or reassign(how=add)."
@@ -107,7 +107,9 @@ class Reassign(Operation):
     def resolve(self, random: Random, scenario: Scenario) -> "Reassign":  # noqa: ARG002 (protocol signature)
         contract, cluster = scenario.contract, scenario.cluster
         # The size of an external cluster is known only after connecting.
-        has_free_broker = cluster.brokers > contract.replication_factor or cluster.bootstrap
+        has_free_broker = (
+            cluster.brokers > contract.replication_factor or not cluster.backend.owns_cluster
+        )
         if not has_free_broker and not self._can_remove(
             contract.replication_factor, contract.min_isr
         ):

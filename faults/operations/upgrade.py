@@ -95,7 +95,7 @@ class Upgrade(Operation):
             object.__setattr__(self, "patch", str(read_patch(self.patch).path))
 
     def unmet_requirement(self, cluster: ClusterSpec) -> str | None:
-        if cluster.image or not cluster.is_ours:
+        if not cluster.has_built_in_image:
             return "upgrade needs the built-in image: leave out --image, --compose and --bootstrap."
         if not is_release(self.to):
             read_distribution(self.to).require(self.build)

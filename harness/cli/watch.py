@@ -31,7 +31,7 @@ def watch_program(
     app = workload_hooks(scenario.workload).application
     if app is None:
         raise UsageError("--watch follows the files of a program: add --app or --app-service.")
-    if scenario.cluster.bootstrap is not None:
+    if not scenario.cluster.backend.owns_cluster:
         raise UsageError(
             "--watch deletes topics and groups, so it cannot be used with --bootstrap."
         )

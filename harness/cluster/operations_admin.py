@@ -208,7 +208,7 @@ class OperationsAdmin(ChangeAdmin):
             if change.topic:
                 is_own = self._spec.is_ours or change.topic in self._state.created
             else:
-                is_own = self._spec.bootstrap is None
+                is_own = self._spec.backend.owns_cluster
             if not is_own:
                 raise UsageError(
                     f"An operation must not change the {change.what}: the run did not create it."

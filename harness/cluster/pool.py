@@ -62,7 +62,7 @@ class ClusterPool:
         # The admin clients of earlier runs have no close(). They keep their threads and sockets
         # until a full collection, which Python rarely starts by itself.
         gc.collect()
-        if spec.bootstrap is not None:
+        if not spec.backend.owns_cluster:
             return connect(spec, folder=run_dir.path, say=say)
         kept, self._kept = self._kept, None
         if kept is not None:

@@ -176,7 +176,7 @@ def _configure(name: str, overrides: Overrides) -> Scenario:
     )
     if cluster.is_ours:
         cluster = _with_broker_config(cluster, scenario, workload, schedule)
-    if cluster.bootstrap is not None:
+    if not cluster.backend.reaches_nodes:
         _reject_container_only(schedule, has_user_targets=overrides.targets is not None)
     schedule = with_supported_faults(
         schedule, cluster_for_workload(cluster, workload), is_requested=overrides.faults is not None
@@ -379,7 +379,6 @@ def _without_absent_targets(mix: Mix, cluster: ClusterSpec, workload: Workload) 
     """
     has_group, has_transactions = isinstance(workload, Grouped), transactional_ids_of(workload)
 
-    is_outside = cluster.bootstrap is not None
     # An isolated controller holds no topic data that a fault could destroy or corrupt.
     needs_brokers = cluster.controllers > 0 and any(
         traits.destroys_data or traits.damages_data for traits in map(fault_traits, mix.faults)
@@ -392,7 +391,7 @@ def _without_absent_targets(mix: Mix, cluster: ClusterSpec, workload: Workload) 
             and (isinstance(workload, Sharing) or not traits.needs_share_group)
             and (bool(has_transactions) or not traits.needs_transactions)
             and not (needs_brokers and traits.hits_controllers)
-            and not (is_outside and traits.needs_container)
+            and (cluster.backend.reaches_nodes or not traits.needs_container)
         )
 
     return replace(mix, targets=tuple(filter(is_possible, mix.targets)))
@@ -472,7 +471,7 @@ def _client(
     if overrides.client == INSTALLED:
         return None
     if overrides.client == "java":
-        if not cluster.is_ours or cluster.image or cluster.kafka_dist:
+        if not cluster.has_built_in_image or cluster.kafka_dist:
             raise Unsupported(
                 "--client java takes its version from a built-in cluster of a release: write the "
                 "version, as in java:3.9.1.",

@@ -21,7 +21,7 @@ def reject_misspelt_versions(scenario: Scenario) -> list[str]:
     """
     cluster, client = cluster_to_start(scenario), scenario.client
     versions = [client.version] if client and client.kind == "java" else []
-    if cluster.is_ours and not cluster.image and cluster.kafka_dist is None:
+    if cluster.has_built_in_image and cluster.kafka_dist is None:
         versions.append(cluster.unpatched_kafka)
     if cluster.upgrade_to is not None and is_release(cluster.upgrade_to):
         versions.append(cluster.upgrade_to)

@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from string import ascii_lowercase
 from typing import Literal
 
+from harness.core.backends import Backend, backend_of
 from harness.core.distribution import Distribution, read_distribution
 from harness.core.errors import UsageError
 from harness.core.kafka_patch import KafkaPatch, patch_suffix, read_patch
@@ -168,7 +169,7 @@ class ClusterSpec:
         self._label_patch()
         if self.compose is None and (self.compose_cluster or self.compose_services):
             raise UsageError("--compose-cluster and --compose-service need --compose.")
-        if not 1 <= self.brokers <= MAX_BROKERS and self.bootstrap is None:
+        if not 1 <= self.brokers <= MAX_BROKERS and self.backend.owns_cluster:
             raise UsageError(f"{self.brokers} brokers: choose 1 to {MAX_BROKERS}.")
         if self.controllers not in (0, 1, 3, 5) and self.is_ours:
             raise UsageError(f"{self.controllers} controllers: choose 0 (combined), 1, 3 or 5.")
@@ -201,9 +202,9 @@ class ClusterSpec:
             )
         if self.racks and "broker.rack" in dict(self.config):
             raise UsageError("--racks sets broker.rack: leave one of them out.")
-        if self.fake_clock and (self.image or not self.is_ours):
+        if self.fake_clock and not self.has_built_in_image:
             raise UsageError("A fake clock needs the built-in broker image.")
-        if self.coverage and (self.image or not self.is_ours):
+        if self.coverage and not self.has_built_in_image:
             raise UsageError(
                 "--coverage needs the built-in image: leave out --image, --compose and --bootstrap."
             )
@@ -237,7 +238,7 @@ class ClusterSpec:
             if PATCH_MARK in self.kafka:
                 raise UsageError(f"Kafka {self.kafka} is patched: give the jar with --kafka-patch.")
             return
-        if self.image or not self.is_ours:
+        if not self.has_built_in_image:
             raise UsageError(
                 "--kafka-patch needs the built-in image: leave out --image, --compose and "
                 "--bootstrap."
@@ -269,7 +270,7 @@ class ClusterSpec:
     def _identify_build(self) -> None:
         if self.kafka_dist is None and self.upgrade_to is None:
             return
-        if self.image or not self.is_ours:
+        if not self.has_built_in_image:
             raise UsageError(
                 "--kafka-dist and upgrade need the built-in image: leave out --image, --compose "
                 "and --bootstrap."
@@ -348,7 +349,17 @@ class ClusterSpec:
     @property
     def is_ours(self) -> bool:
         """Whether the brokers are built in: neither those of a Compose file nor outside Docker."""
-        return not self.has_compose_brokers and self.bootstrap is None
+        return self.backend.builds_brokers
+
+    @property
+    def backend(self) -> Backend:
+        return backend_of(
+            has_bootstrap=self.bootstrap is not None, has_compose_brokers=self.has_compose_brokers
+        )
+
+    @property
+    def has_built_in_image(self) -> bool:
+        return self.backend.builds_brokers and not self.image
 
     @property
     def has_compose_brokers(self) -> bool:

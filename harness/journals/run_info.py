@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from harness.core.app import AppSpec
+from harness.core.backends import Backend, backend_of
 from harness.core.keys import KeySpace
 from harness.core.membership import Membership
 from harness.core.share import ShareLimits
@@ -82,7 +83,13 @@ class ClusterInfo:
     @property
     def is_built_in(self) -> bool:
         """Whether the nodes run the harness's own image."""
-        return not (self.has_compose_brokers or self.image or self.bootstrap)
+        return self.backend.builds_brokers and not self.image
+
+    @property
+    def backend(self) -> Backend:
+        return backend_of(
+            has_bootstrap=bool(self.bootstrap), has_compose_brokers=self.has_compose_brokers
+        )
 
     @property
     def uses_zookeeper(self) -> bool:

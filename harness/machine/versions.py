@@ -16,7 +16,7 @@ def reject_unknown_versions(spec: ClusterSpec, client: ClientLibrary | None, *, 
     """
     if client is not None:
         reject_unknown_client(client, say=say)
-    if not spec.image and spec.is_ours and spec.distribution() is None:
+    if spec.has_built_in_image and spec.distribution() is None:
         reject_unknown_kafka(spec.unpatched_kafka, say=say)
     if spec.upgrade_to is not None and is_release(spec.upgrade_to):
         reject_unknown_kafka(spec.upgrade_to, say=say)

@@ -214,7 +214,7 @@ class ScenarioRun:
         context.catch_up = partial(_await_read, context)
         if self.contract.acks == "0":
             context.after_load.append(partial(await_appended, context))
-        if self.scenario.keeps_going and context.cluster.spec.bootstrap is None:
+        if self.scenario.keeps_going and context.cluster.spec.backend.reaches_nodes:
             context.restart_broker = Restarter(context.cluster, context.progress.say)
         use_up_epochs(self.scenario.workload, context)
         prepare_faults(self.scenario, context)

@@ -55,6 +55,6 @@ def why_requests_are_unseen(spec: ClusterSpec) -> str:
 
     Which listener a service uses is not known before it runs.
     """
-    if spec.bootstrap is not None:
+    if not spec.backend.reaches_nodes:
         return "the brokers are outside Docker"
     return "TLS" if has_client_tls(spec) and not spec.app_service else ""

@@ -22,7 +22,7 @@ def internal_settings(run: RunInput, topic: str) -> ReplicationSettings | None:
     with as_unreadable(f"{run.path} has invalid settings for {topic}"):
         if recorded := run.info.internal_topics.get(topic):
             return recorded
-        if topic == OFFSETS_TOPIC and run.info.cluster.bootstrap:
+        if topic == OFFSETS_TOPIC and not run.info.cluster.backend.owns_cluster:
             # The topic is older than the run and may have overrides. For __transaction_state they
             # do not matter: it is created with unclean election off, and no fault reaches the
             # disks of such a cluster.

@@ -195,7 +195,7 @@ def on_release(scenario: Scenario, kafka: str) -> Scenario:
         UsageError: the release cannot provide the contract or a step, or the user supplied the
             cluster.
     """
-    if not scenario.cluster.is_ours or scenario.cluster.image:
+    if not scenario.cluster.has_built_in_image:
         raise UsageError(
             "Cannot bisect: the run used your own brokers, so their version cannot be changed."
         )

@@ -70,7 +70,7 @@ def launch(spec: ClusterSpec, *, run: str, folder: Path, say: Say) -> DockerClus
     Returns when every broker is registered, a probe topic has a full ISR, and the requested
     configuration is in effect. On failure, everything that was started is removed.
     """
-    if spec.bootstrap is not None:
+    if not spec.backend.owns_cluster:
         raise UsageError(f"Cannot start a cluster: the brokers at {spec.bootstrap} are external.")
     fixed = range(spec.port, spec.port + spec.brokers + spec.spare_brokers) if spec.port else ()
     for port in filter(is_in_use, fixed):

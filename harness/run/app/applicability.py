@@ -41,7 +41,7 @@ def why_untried(
 
 
 def _why_no_failover(scenario: Scenario) -> str:
-    if scenario.cluster.bootstrap is not None:
+    if not scenario.cluster.backend.reaches_nodes:
         return "the brokers are outside Docker"
     if scenario.cluster.brokers < _FAILOVER_BROKERS:
         return "a failover needs three brokers: use --brokers 3"

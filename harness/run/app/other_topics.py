@@ -21,7 +21,7 @@ class OtherTopics:
     def __init__(self, spec: AppSpec, context: RunContext, admin: Admin) -> None:
         self._context, self._admin = context, admin
         self._excluded = {*spec.inputs, *spec.side_inputs, *spec.outputs}
-        if context.cluster.spec.bootstrap is not None:
+        if not context.cluster.spec.backend.owns_cluster:
             self._excluded |= {topic for topic, _ in self._partitions()}
 
     def pending(

@@ -111,7 +111,10 @@ def create_internal_topics(context: RunContext) -> None:
     A production cluster has had them for long, and some programs do not survive that error.
     """
     cluster = context.cluster
-    if cluster.spec.bootstrap is not None or () < numbers(cluster.spec.kafka) < FIRST_IDEMPOTENCE:
+    if (
+        not cluster.spec.backend.owns_cluster
+        or () < numbers(cluster.spec.kafka) < FIRST_IDEMPOTENCE
+    ):
         return
     addresses, security = list(cluster.admin.addresses().values()), cluster.access.security()
 

@@ -472,7 +472,7 @@ class AppSession:
             return bool(self.watch.reads_of(topic)) or not self.routes.ports
 
         # Other topics of running brokers are not the program's.
-        is_own = self._context.cluster.spec.bootstrap is None
+        is_own = self._context.cluster.spec.backend.owns_cluster
         if self._formats.partitioner is None and self.spec.input != FEED and is_own:
             # A dump's requests look like the program's.
             is_certain = bool(self.routes.ports) and DUMP not in self.spec.outputs
