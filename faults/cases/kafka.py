@@ -204,6 +204,8 @@ _EARLY_RESPONSE = Advice(
 )  # fmt: skip
 _STARTS_AT_END = Advice(
     anomaly="app-missing", source=_CONSUMER, remedy="start",
+    # An average can become too high.
+    explains_rows=("too-low", "too-high", "different", "unexpected"),
     given=lambda seen: not (seen.reads_from_start or seen.is_partial),
     cause="Without a committed offset, the program skipped what was sent while it was down.",
     fix="Set auto.offset.reset=earliest.",
@@ -331,7 +333,9 @@ _IN_ORDER = (
     Case(
         name="response-lost", what="responses to Produce requests were lost",
         fault=AppWriteError("lost"), hold_s=1, family="write error", api="Produce",
-        inapplicable=_without_responses, advice=NO_IDEMPOTENCE,
+        inapplicable=_without_responses,
+        # The program may read the copies, from a topic that repartitions its records.
+        advice=(replace(NO_IDEMPOTENCE[0], explains_rows=("too-high",)), NO_IDEMPOTENCE[1]),
     ),
     Case(
         name="request-failed", what="Produce requests failed while the next ones succeeded",

@@ -75,6 +75,7 @@ class Advice:
             "kafka-go", "sarama" or "franz-go".
         given: whether the advice fits a `Symptom`.
         remedy: which fix of a known framework replaces both.
+        explains_rows: the kinds of wrong rows that it explains too, before any general cause.
     """
 
     anomaly: str
@@ -84,6 +85,7 @@ class Advice:
     by_library: Mapping[str, str] = field(default_factory=dict)
     given: Callable[[Symptom], bool] = lambda _: True
     remedy: Remedy | None = None
+    explains_rows: tuple[str, ...] = ()
 
 
 READ_COMMITTED = {
@@ -233,11 +235,8 @@ def advice_lines(symptom: Symptom, of_case: Iterable[Advice] = ()) -> list[str]:
     if symptom.anomaly == RESULT and symptom.has_hung and symptom.is_overwritten:
         return ["likely cause: These rows waited for the program, and were right after its hang."]
     of_case = list(of_case)
-    # Inputs that a start has skipped can make a row too high as well, as in an average.
-    may_be_skipped = symptom.anomaly == RESULT and not (
-        symptom.is_reset or symptom.kind in (UNREADABLE, *LIKE_ANOMALY)
-    )
-    first = [replace(a, anomaly=RESULT) for a in of_case if may_be_skipped and a.remedy == "start"]
+    kind = symptom.kind if symptom.anomaly == RESULT and not symptom.is_reset else None
+    first = [replace(each, anomaly=RESULT) for each in of_case if kind in each.explains_rows]
     if symptom.anomaly == RESULT and symptom.kind in LIKE_ANOMALY:
         symptom = replace(symptom, anomaly=LIKE_ANOMALY[symptom.kind], kind="")
     if (symptom.anomaly, symptom.kind) == (RESULT, "too-low"):

@@ -61,6 +61,14 @@ def test_a_hang_explains_only_the_rows_that_were_right_after_it():
     assert "after its hang" not in advice(kind="missing", has_hung=True)
 
 
+def test_a_retried_batch_explains_rows_that_are_too_high():
+    for idempotence in (False, True):
+        profile = AppProfile(idempotence=(idempotence,))
+        found = advice("response-lost", profile=profile, kind="too-high")
+
+        assert ("retried a batch" in found) is not idempotence
+
+
 def test_the_command_shows_a_framework_whose_requests_do_not():
     assert "(Bytewax)" in advice(command="python -m bytewax.run flow", kind="too-high")
 
