@@ -73,6 +73,7 @@ from verifiers.verdict.error_table import error_table
 from verifiers.verdict.failure_keys import with_every_failure
 from verifiers.verdict.fingerprint import fingerprint_ids
 from verifiers.verdict.loaded_run import LoadedRun
+from verifiers.verdict.own_producer import with_repeated_inputs
 
 
 class Stopwatch(dict[str, float]):
@@ -448,9 +449,10 @@ class Verification:
                 findings,
             ),
         )
-        report = with_every_failure(report, run.path)
+        report = with_defects(with_every_failure(report, run.path), events)
+        report = with_repeated_inputs(report) if run.app else report
         return replace(
-            with_defects(report, events),
+            report,
             fingerprints=fingerprint_ids(report, run),
             broker_exceptions=broker_exceptions(
                 loaded.timeline.logs, loaded.windows, run.origin_ns
