@@ -13,11 +13,13 @@ Remedy = Literal["repeats", "state", "outputs", "start"]
 class Framework:
     """`marks` matches a client id, group, assignor or topic of the framework, or its command.
 
-    `by_transactions` names the fixes that turn Kafka's transactions on.
+    `logs` is a text in its output, for when its requests have no mark. `by_transactions` names the
+    fixes that turn Kafka's transactions on.
     """
 
     marks: str
     fixes: Mapping[Remedy, str]
+    logs: str | None = None
     by_transactions: tuple[Remedy, ...] = ()
 
 
@@ -61,6 +63,7 @@ FRAMEWORKS: Mapping[str, Framework] = {
     ),
     "Quix Streams": Framework(
         marks=r"^quixstreams-|^(changelog|repartition)__",
+        logs="[quixstreams]",
         by_transactions=("repeats", "outputs"),
         fixes={
             "repeats": _QUIX_EOS,
@@ -111,3 +114,7 @@ def framework_of(texts: Iterable[str]) -> str:
     own = list(texts)
     seen = (name for name, f in FRAMEWORKS.items() if any(re.search(f.marks, t) for t in own))
     return next(seen, "")
+
+
+def framework_in_log(output: str) -> str:
+    return next((name for name, f in FRAMEWORKS.items() if f.logs and f.logs in output), "")

@@ -49,7 +49,8 @@ class CommandRuntime:
         return self._running[number].process.poll()
 
     def last_output(self, number: int) -> bytes:
-        self._logs[number].drain()
+        if self.exit_code(number) is not None:
+            self._logs[number].drain()
         with log_file(self._folder, number).open("rb") as log:
             log.seek(max(self._logged_before[number], log.seek(0, os.SEEK_END) - OUTPUT_BYTES))
             return log.read()

@@ -27,7 +27,7 @@ class Runtime(Protocol):
         """Return None while an instance that was started has any process."""
 
     def last_output(self, number: int) -> bytes:
-        """Return what an instance that has exited printed since its start, or the end of that."""
+        """Return what an instance has printed since its start, or the end of that."""
 
     def addresses(self) -> list[str]:
         """Return the IP addresses that only its instances have."""

@@ -53,14 +53,15 @@ def observations(
         )
 
 
-def not_connected(others: Iterable[Address], waited_s: float) -> list[str]:
+def not_connected(others: Iterable[Address], waited_s: float, *, has_exited: bool) -> list[str]:
     """Return the start of the message for a program that ignores the run's brokers."""
     peers = ", ".join(f"{host}:{port}" for host, port in sorted(others)[:_PEERS])
+    log_first = " It has exited, so read its log first." * has_exited
     return [
         f"The program did not connect to the run's brokers within {waited_s:.0f} s, so it was "
-        "stopped. It must take their addresses from KAFKA_BOOTSTRAP_SERVERS or {bootstrap}. If its "
-        "source has localhost:9092, give --port 9092. If it only starts slowly, raise "
-        "--app-ready-within.",
+        f"stopped.{log_first} It must take their addresses from KAFKA_BOOTSTRAP_SERVERS or "
+        "{bootstrap}. If its source has localhost:9092, give --port 9092. If it only starts "
+        "slowly, raise --app-ready-within.",
         *([f"  It connected to {peers}."] if peers else []),
     ]
 

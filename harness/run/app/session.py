@@ -19,6 +19,7 @@ from harness.core.app_formats import AppSetup
 from harness.core.app_outputs import rule_text
 from harness.core.app_traffic import Traffic
 from harness.core.errors import KafkaChaosError, UsageError, WaitTimeout
+from harness.core.frameworks import framework_in_log
 from harness.core.grouping import by_key
 from harness.core.wait import StopOf, occurs, pause
 from harness.core.workload import ClientSpec
@@ -120,6 +121,7 @@ class AppSession:
             say=context.progress.say,
         )  # fmt: skip
         self.control_failure, self.is_stalled, self.has_other_lanes = "", False, False
+        self._logged_framework = ""
         self._watchers = [self.instances.watcher]
         self._observers: list[ClientProcess] = []
         self._producers: list[ClientProcess] = []
@@ -265,6 +267,8 @@ class AppSession:
                 "data, give the topic a template without an id. For a join by id, use --app-joined."
             )
         self.mark_ready()
+        output = self._around.runtime.last_output(0).decode(errors="replace")
+        self._logged_framework = framework_in_log(output)
         control = self._examine(is_hit=is_hit)
         self.record(seen := AppSeen(time_ns=time.monotonic_ns(), profile=self.traffic().profile))
         context.progress.say(f"The program: {seen.profile}")
@@ -288,9 +292,11 @@ class AppSession:
 
     def traffic(self) -> Traffic:
         traffic = self.watch.sample()
-        if not traffic.profile.unseen:
-            return traffic
-        return Traffic(profile=replace(traffic.profile, groups=tuple(self._commits.groups)))
+        profile = traffic.profile
+        profile = replace(profile, framework=profile.framework or self._logged_framework)
+        if not profile.unseen:
+            return replace(traffic, profile=profile)
+        return Traffic(profile=replace(profile, groups=tuple(self._commits.groups)))
 
     def may_be_launcher(self) -> bool:
         """Return whether it is a command none of whose processes has connected to a broker."""
@@ -533,7 +539,7 @@ class AppSession:
             "(--app-ready-within), so no fault was injected."
         ]
         if watch and ignores_brokers():
-            lines = readiness.not_connected(watch.others, waited_s)
+            lines = readiness.not_connected(watch.others, waited_s, has_exited=bool(exits))
         lines += [
             *(f"  {line}" for line in (*seen, *context.reasons)),
             *(line for file in logs for line in readiness.log_tail(file)),

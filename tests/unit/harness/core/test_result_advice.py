@@ -8,7 +8,7 @@ from harness.core.app import DUMP, AppSpec
 from harness.core.app_advice import Symptom, advice_lines
 from harness.core.app_case import CASES
 from harness.core.app_traffic import AppProfile
-from harness.core.frameworks import FRAMEWORKS, Remedy, framework_of
+from harness.core.frameworks import FRAMEWORKS, Remedy, framework_in_log, framework_of
 
 
 def advice(case="sigterm", command="./sums", profile=None, output="out", **evidence):
@@ -87,3 +87,8 @@ def test_the_command_shows_a_framework_whose_requests_do_not():
 )
 def test_a_framework_is_recognised_by_its_own_names(text, framework):
     assert framework_of([text]) == framework
+
+
+def test_a_program_without_state_shows_quix_only_in_its_log():
+    assert framework_in_log("[INFO] [quixstreams] : Starting") == "Quix Streams"
+    assert framework_in_log("Replaces our quixstreams job") == ""
