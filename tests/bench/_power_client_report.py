@@ -39,10 +39,12 @@ def client_report(bench: ClientBench) -> str:
             part = [each for each in bench.results(checkout) if each.bug.is_held_out == is_held_out]
             commits = dict.fromkeys(each.affected.commit for each in part if each.affected)
             figure = f"{sum(each.outcome == 'found' for each in part)} of {len(part)} {name} bugs"
+            left = sum(each.outcome in ("not measured", "unconfirmed") for each in part)
+            rest = f" This is incomplete: {left} have no result yet." * bool(left)
             if commits and checkout:
-                blocks += [f"For comparison, commit {checkout} found {figure}.", _table(part)]
+                blocks += [f"For comparison, commit {checkout} found {figure}.{rest}", _table(part)]
             elif commits:
-                blocks += [f"**{figure} found**, at {', '.join(commits)}.", _table(part)]
+                blocks += [f"**{figure} found**, at {', '.join(commits)}.{rest}", _table(part)]
             elif not checkout:
                 blocks.append(f"**The {len(part)} {name} bugs have not been measured.**")
     return "\n\n".join(blocks)

@@ -93,6 +93,7 @@ def test_a_resumed_bench_runs_only_the_missing_trials_and_writes_the_page(bench,
     text = page.read_text()
     assert text.startswith(f"before\n{BEGIN}\n\n**The 16 studied bugs have not been measured.**")
     assert "For comparison, commit unknown found 1 of 16 studied bugs." in text
+    assert "This is incomplete: 15 have no result yet." in text
     assert "| Not measured | 15 |" in text
     assert text.endswith(f"{END}\nafter\n")
     assert str(tmp_path) not in (tmp_path / "clients.jsonl").read_text()
