@@ -12,6 +12,8 @@ from harness.run.app.ledger import Ledger
 
 _COMMITS_S = 7.0
 """Commits are the only evidence while they come this often. Auto-commit takes 5 s."""
+_BEHIND_S = 2 * _COMMITS_S
+"""Or until they have passed no waiting input for this long, as while a backlog is read again."""
 _OUTPUT_NS = 2_000_000_000
 """An output may be read this long after it was written."""
 _SESSION_S = 45.0
@@ -35,7 +37,7 @@ class ProgressLedger(Ledger):
         self.last_sequence = self._changed_ns = 0
         self.is_in_doubt = False
         self._committed: dict[tuple[str, int], int] = {}
-        self._committed_s = -math.inf
+        self._committed_s = self._passed_s = -math.inf
         self._frozen_s: dict[int, float] = {}
         self._takeover_s = 0.0
 
@@ -46,7 +48,9 @@ class ProgressLedger(Ledger):
                 for number, offset in event.offsets.items():
                     place = event.topic or self._spec.input, number
                     self._committed[place] = max(offset, self._committed.get(place, 0))
-                self._committed_s = time.monotonic()
+                now_s = time.monotonic()
+                self._passed_s = now_s if now_s > self._committed_s + _COMMITS_S else self._passed_s
+                self._committed_s = now_s
             elif isinstance(event, AppSeen) and event.profile.is_member:
                 self._takeover_s = 1 + (event.profile.session_timeout_s or _SESSION_S)
             elif isinstance(event, InstanceChange) and event.event == "paused":
@@ -60,6 +64,7 @@ class ProgressLedger(Ledger):
             for value, each in list(self._waiting.items()):
                 committed = self._committed.get(each.place, 0)
                 is_committed = each.offset is not None and each.offset < committed
+                self._passed_s = time.monotonic() if is_committed else self._passed_s
                 if is_committed or each.acknowledged_ns < self._changed_ns:
                     self._reach(value, sum(set(self._bits.values())))
 
@@ -85,7 +90,8 @@ class ProgressLedger(Ledger):
         self.with_ids = self.outputs
         # The partitions of a frozen member do not move until its session has expired.
         is_frozen = any(now_s < since_s + self._takeover_s for since_s in self._frozen_s.values())
-        if not is_frozen and now_s > self._committed_s + _COMMITS_S:
+        has_commits = now_s <= min(self._committed_s + _COMMITS_S, self._passed_s + _BEHIND_S)
+        if not (is_frozen or has_commits):
             for output in outputs:
                 is_dump = output["topic"] == DUMP
                 since_ns = output["offset"] if is_dump else output["time_ns"] - _OUTPUT_NS

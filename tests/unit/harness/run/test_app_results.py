@@ -79,6 +79,18 @@ def test_commits_show_the_progress_of_each_partition_until_they_stop(ledger, clo
     assert after_output(ledger, clock, 5) == [True, True]
 
 
+@pytest.mark.parametrize("is_behind", [True, False])
+def test_outputs_show_the_progress_once_commits_pass_no_waiting_input(ledger, clock, is_behind):
+    for step in range(1, 7):
+        now_ns, offset = time.monotonic_ns(), 7 + step
+        ledger._acknowledge(2 * step, now_ns, now_ns, 0, offset)
+        offsets = {0: step if is_behind else offset + 1, 1: 0}
+        ledger.note(AppCommits(time_ns=0, group="g", offsets=offsets))
+        processed = after_output(ledger, clock, 3)
+
+    assert processed == [True, is_behind]
+
+
 def test_an_output_that_may_be_older_than_an_input_shows_no_progress(ledger, clock):
     assert after_output(ledger, clock, 1) == [False, False]
 
