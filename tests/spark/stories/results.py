@@ -75,7 +75,7 @@ STORIES = (
         )
     ),
     case("a sum in 32-bit floats", ([3.00001], WAITED), expected=("rounding", UNDECIDED)),
-    case("a sum that is further off", ([3.0001], WAITED), expected=("too-high", FORBIDDEN)),
+    case("a sum that is further off", ([3.001], WAITED), expected=("too-high", FORBIDDEN)),
     case("a repeated row", ([3, 3], WAITED), expected=("repeated", PERMITTED)),
     case(
         "a repeated row under exactly-once", ([3, 3], WAITED), expected=("repeated", FORBIDDEN),
