@@ -27,7 +27,10 @@ def app_processing(evidence: RunEvidence) -> RuleResult:
             f"{FEWEST_ACKED:,}. Run for longer, or send faster."
         )
     others = [*evidence.events.faults, *run.operations]
-    kinds = by_key(run.app_faults, lambda fault: fault.name) or {"fault": others}
+    # With queries, the first case kills the program before any input is sent.
+    early = app.first_case.faults if app.first_case and app.spec.queries else ()
+    later = (fault for fault in run.app_faults if fault.id not in early)
+    kinds = by_key(later, lambda fault: fault.name) or {"fault": others}
     idle = [name for name, of in kinds.items() if of and not any(map(app.was_processing, of))]
     if idle:
         reasons.append(
