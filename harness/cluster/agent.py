@@ -5,14 +5,13 @@ import json
 import logging
 import threading
 import time
+from abc import ABC, abstractmethod
 from collections import defaultdict
-from collections.abc import Collection, Iterator, Sequence
-from contextlib import closing
+from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass
-from typing import Any, Literal, cast
+from typing import Any, Literal
 from uuid import uuid4
 
-from docker.models.containers import Container
 from tenacity import (
     before_sleep_log,
     retry,
@@ -20,15 +19,12 @@ from tenacity import (
     stop_after_attempt,
 )
 
-from harness.cluster.agent_channel import AgentChannel
+from harness.cluster.agent_channel import AgentChannel, Server
 from harness.core.cluster import Lease
 from harness.core.errors import ClusterBroken
 from harness.core.hit import ERROR_NS
-from harness.core.wait import wait_until
 from harness.journals.clock import EngineClock
 from harness.journals.samples import ClockSample
-from harness.machine.engine import ENGINE_ERRORS
-from harness.machine.execution import STDOUT, Execution
 
 log = logging.getLogger(__name__)
 
@@ -44,20 +40,15 @@ class Jvm:
     jars: Sequence[str]
 
 
-class Agent:
-    """Sends commands (compose/agent/README.md) to the agent container of one cluster."""
+class Agent(ABC):
+    """Sends commands (compose/agent/README.md) to one agent. `serve` starts its server."""
 
-    def __init__(self, container: Container) -> None:
-        self._container = container
-        self._engine = container.client.api  # type: ignore[union-attr]  # set for listed containers
-        self._channel = AgentChannel(self._engine, str(container.id))
+    def __init__(self, name: str, serve: Callable[[], Server]) -> None:
+        self.name = name
+        self._channel = AgentChannel(serve)
         # By fault id, the requests that may have changed something.
         self._changes: defaultdict[str, set[str]] = defaultdict(set)
         self._clock, self._clock_lock = EngineClock(), threading.Lock()
-
-    @property
-    def name(self) -> str:
-        return str(self._container.name)
 
     def jvm(self, container_pid: int) -> Jvm | None:
         """Return the JVM in a container, or None if it has none."""
@@ -135,7 +126,7 @@ class Agent:
         asked_ns = time.monotonic_ns()
         try:
             response = self._send(verb, json.dumps(arguments))
-        except (*ENGINE_ERRORS, OSError) as error:
+        except OSError as error:
             raise ClusterBroken(
                 f"The fault agent {self.name} does not respond ({error})."
             ) from error
@@ -176,52 +167,19 @@ class Agent:
         """Close the connection; the next command opens a new one."""
         self._channel.close()
 
+    @abstractmethod
     def stream(
         self, command: Sequence[str], *, may_end_in: Collection[int] = (0,)
     ) -> Iterator[bytes]:
         """Run a program in the agent's container and yield its stdout.
 
-        A busy Docker engine may truncate the output, so the caller must check that it is complete.
+        The output may be truncated, so the caller must check that it is complete.
 
         Raises:
-            ClusterBroken: the exit code is not in `may_end_in`, or the engine does not respond.
+            ClusterBroken: the exit code is not in `may_end_in`, or the container is out of reach.
         """
-        err = b""
-        try:
-            with closing(Execution(self._engine, str(self._container.id), command)) as execution:
-                for source, part in execution.frames():
-                    if source == STDOUT:
-                        yield part
-                    else:
-                        err += part
-            exit_code = self._exit_code(execution.id, command[0])
-        except (*ENGINE_ERRORS, OSError) as error:
-            raise ClusterBroken(
-                f"The fault agent {self.name} does not respond ({error})."
-            ) from error
-        if exit_code == _NOT_ATTACHED and not err:
-            log.warning("the engine ended the output of %s early", command[0])
-        elif exit_code not in may_end_in:
-            raise ClusterBroken(
-                f"{command[0]} exited with {exit_code} in {self.name}: "
-                f"{err.decode(errors='replace').strip()[-500:]}"
-            )
-
-    def _exit_code(self, execution: str, what: str) -> int:
-        def state_at_end() -> dict[str, Any] | None:
-            # The output can end before the engine has seen the exit.
-            state = cast("dict[str, Any]", self._engine.exec_inspect(execution))
-            return None if state["Running"] or state["ExitCode"] is None else state
-
-        state = wait_until(
-            state_at_end, timeout_s=_PROGRAM_S, interval_s=0.01, what=f"the agent to end {what}"
-        )
-        return int(state["ExitCode"])
 
 
 _RESPONSE_TIMEOUT_S = 120.0
 """Longer than the timeouts of any command (compose/agent/README.md)."""
-_PROGRAM_S = 30.0
-_NOT_ATTACHED = 126
-"""The exit code that the engine reports when it could not forward a command's output."""
 _CHUNK_BYTES = 1024 * 1024

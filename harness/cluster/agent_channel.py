@@ -4,16 +4,28 @@ import itertools
 import json
 import logging
 import threading
+from collections.abc import Callable, Iterator
 from concurrent.futures import Future
-from typing import Any
-
-from docker.api.client import APIClient
-
-from harness.machine.execution import STDOUT, Execution
+from typing import Any, Protocol
 
 log = logging.getLogger(__name__)
 
-_COMMAND = ("agent.py", "serve")
+_STDOUT = 1
+SERVE = ("agent.py", "serve")
+
+
+class Server(Protocol):
+    """A running `SERVE`. One thread reads while others send. Methods raise OSError."""
+
+    def frames(self) -> Iterator[tuple[int, bytes]]:
+        """Yield each part of the output with the number of its stream, until the program ends."""
+
+    def send(self, data: bytes) -> None: ...
+
+    def interrupt(self) -> None:
+        """End `frames` in another thread."""
+
+    def close(self) -> None: ...
 
 
 class AgentChannel:
@@ -22,9 +34,8 @@ class AgentChannel:
     A request takes milliseconds. A `docker exec` per request takes 0.2 to 1 s on a busy machine.
     """
 
-    def __init__(self, engine: APIClient, container: str) -> None:
-        self._engine = engine
-        self._container = container
+    def __init__(self, serve: Callable[[], Server]) -> None:
+        self._serve = serve
         self._lock = threading.Lock()
         self._connection: _Connection | None = None
 
@@ -34,11 +45,11 @@ class AgentChannel:
         Raises:
             ConnectionError: the connection closed; the command may or may not have run.
             TimeoutError: no response arrived in time.
-            DockerException, RequestException: the engine did not start the server.
+            OSError: the server did not start.
         """
         with self._lock:
             if self._connection is None or self._connection.has_ended:
-                self._connection = _Connection(self._engine, self._container)
+                self._connection = _Connection(self._serve())
             connection = self._connection
         return connection.ask(f"{verb} {argument}").result(timeout=timeout_s)
 
@@ -52,8 +63,8 @@ class AgentChannel:
 class _Connection:
     """One server process, and a thread that matches its responses to pending requests."""
 
-    def __init__(self, engine: APIClient, container: str) -> None:
-        self._server = Execution(engine, container, _COMMAND, stdin=True)
+    def __init__(self, server: Server) -> None:
+        self._server = server
         self._numbers = itertools.count(1)
         self._lock = threading.Lock()
         self._waiting: dict[int, Future[dict[str, Any]]] = {}
@@ -81,7 +92,7 @@ class _Connection:
         line = b""
         try:
             for source, part in self._server.frames():
-                if source != STDOUT:
+                if source != _STDOUT:
                     log.warning("agent stderr: %s", part.decode(errors="replace").strip())
                     continue
                 *lines, line = (line + part).split(b"\n")

@@ -9,7 +9,7 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager
 from dataclasses import replace
 from pathlib import Path
-from typing import Any, Self
+from typing import TYPE_CHECKING, Any, NoReturn, Self, cast
 
 from harness.cluster.operation_undo import BrokerProcess
 from harness.cluster.operations_admin import ClusterState, OperationsAdmin
@@ -18,7 +18,7 @@ from harness.cluster.protocol.broker_metadata import BrokerMetadata
 from harness.cluster.protocol.listener_probes import probe_listeners
 from harness.cluster.protocol.metadata import MetadataSource, Shortfall, Watermark
 from harness.cluster.protocol.zookeeper import ZooKeeper
-from harness.core.cluster import Address, Answer, Broker, Lease, TopicSpec
+from harness.core.cluster import Address, Answer, Broker, Cluster, Lease, TopicSpec
 from harness.core.cluster_spec import ClusterSpec
 from harness.core.errors import ClusterBroken, UsageError, WaitTimeout
 from harness.core.version import numbers
@@ -28,18 +28,25 @@ from harness.deprecated.fault_methods import FaultMethodAliases
 from harness.deprecated.members import ClusterAliases
 from harness.journals.effective_config import write_effective_config
 from harness.journals.internal_topics import INTERNAL_TOPICS, ReplicationSettings
+from harness.journals.replicas import REPLICA_LIMIT_BYTES
+from harness.journals.threads import ThreadDump
 from harness.journals.topic_settings import TOPIC_SETTINGS, SettingsChange
 from harness.security.access import Access
 
 log = logging.getLogger(__name__)
 
 _REQUEST_TIMEOUT_S = 3.0
+_PROBE_TIMEOUT_S = 2.0
 _UNKNOWN_VERSION = (999,)
 _ABANDONED = "abandoned"
 
 
+class _OutOfReach(ClusterBroken, AttributeError):
+    """A back end lacks a method of `Cluster`."""
+
+
 class KafkaCluster(ClusterAliases, FaultMethodAliases, ABC):
-    """Base class of the implementations of `harness.core.cluster.Cluster`.
+    """Base class of the back ends. Each adds the parts of `Cluster` that its capabilities promise.
 
     `place_on` restricts replicas to these brokers; if empty, Kafka chooses. `timing_s` holds the
     duration of each startup and shutdown step.
@@ -92,21 +99,42 @@ class KafkaCluster(ClusterAliases, FaultMethodAliases, ABC):
     @abstractmethod
     def brokers(self) -> tuple[Broker, ...]: ...
 
+    @property
+    def spares(self) -> tuple[Broker, ...]:
+        return ()
+
+    def running(self) -> tuple[Broker, ...]:
+        answers = self.probe_from_outside(self.brokers, timeout_s=_PROBE_TIMEOUT_S)
+        return tuple(b for b in self.brokers if answers[b.node_id] is Answer.ANSWERED)
+
+    def shutting_down(self, running: Sequence[Broker]) -> tuple[Broker, ...]:
+        del running
+        return ()
+
     @abstractmethod
     def address_of(self, broker: Broker) -> Address | None:
         """Return a broker's address for clients on this machine, or None if it has none."""
 
     @abstractmethod
+    def _folder_of(self, broker: Broker) -> Path:
+        """Create and return a node's directory in the run folder."""
+
+    @abstractmethod
+    def shut_down(self) -> None:
+        """Remove what the run has created."""
+
     def require_routes(self) -> None:
         """Raise ClusterBroken if the harness's own path from the clients to the brokers failed."""
 
-    @abstractmethod
-    def copy_remote_segments(self, topic: str) -> None:
-        """Copy a topic's last segments in tiered storage into the run folder, if there are any."""
+    if not TYPE_CHECKING:
 
-    @abstractmethod
-    def _folder_of(self, broker: Broker) -> Path:
-        """Create and return a node's directory in the run folder."""
+        def __getattr__(self, name: str) -> NoReturn:
+            """A custom fault may use more than it has declared."""
+            if name.startswith("_") or not hasattr(Cluster, name):
+                raise AttributeError(f"{type(self).__name__} has no attribute {name!r}")
+            raise _OutOfReach(
+                f"The brokers run {self.spec.backend.place}, so {name} cannot be used."
+            )
 
     def _broker(self, node_id: int) -> Broker:
         for node in self.nodes:
@@ -115,6 +143,15 @@ class KafkaCluster(ClusterAliases, FaultMethodAliases, ABC):
         raise ClusterBroken(unknown_node(node_id))
 
     # -- metadata ----------------------------------------------------------------------------------
+
+    def controller(self) -> Broker | None:
+        """Return None: under KRaft, a Metadata response names a random broker."""
+        return None
+
+    def log_ends(self, topic: str) -> dict[int, int]:
+        """Return each partition's high watermark, because clients cannot see the log end offset."""
+        partitions = list(self.admin.partitions(topic))
+        return {key[1]: mark.offset for key, mark in self.high_watermarks(partitions).items()}
 
     def partition_count(self, topic: str) -> int:
         seen = sum(place[0] == topic for place in self._seen())
@@ -293,8 +330,16 @@ class KafkaCluster(ClusterAliases, FaultMethodAliases, ABC):
 
     def create_topic(self, topic: TopicSpec) -> None:
         """Create a topic and read its configuration back, as `Admin.create_topic` does."""
+        self._reject_existing(topic)
         self.admin.create_topic(topic)
         self._created_topics[topic.name] = topic
+
+    def _reject_existing(self, topic: TopicSpec) -> None:
+        if not self.spec.backend.owns_cluster and self.partition_count(topic.name):
+            raise UsageError(
+                f"The cluster at {self.bootstrap} has a topic {topic.name!r} already, and a run "
+                "deletes its topics at its end: delete it yourself if it was left behind by a run."
+            )
 
     def alter_topic(self, topic: str, settings: Mapping[str, str]) -> None:
         """Change some settings of a topic and read them back.
@@ -353,6 +398,34 @@ class KafkaCluster(ClusterAliases, FaultMethodAliases, ABC):
         """Remember a broker's effective configuration, and write it into the run folder."""
         self._settings[broker.node_id] = settings
         write_effective_config(self._folder_of(broker), settings)
+
+    # -- evidence: a back end saves what it can reach, and the verifier names the rest -------------
+
+    def dump_threads(self) -> Iterator[tuple[ThreadDump, str]]:
+        """Yield the record and the text of a thread dump of each broker and controller."""
+        return iter(())
+
+    def copy_remote_segments(self, topic: str) -> None:
+        """Copy a topic's last segments in tiered storage into the run folder, if there are any."""
+
+    def save_processes(self) -> None:
+        """Write processes.json."""
+
+    def save_refusals(self) -> None:
+        """Record how many batches each broker rejected for a bad checksum."""
+
+    def save_logs(self) -> None:
+        """Copy each node's logs into the run folder."""
+
+    def copy_replicas(
+        self, topics: Mapping[str, int], *, limit_bytes: int = REPLICA_LIMIT_BYTES
+    ) -> None:
+        """Copy the topics' replicas into the run folder. `topics` has their partition counts."""
+
+
+def for_faults(cluster: KafkaCluster) -> Cluster:
+    """Return a cluster for faults and targets, whose needs were checked against its back end."""
+    return cast("Cluster", cluster)
 
 
 def unknown_node(node_id: int) -> str:

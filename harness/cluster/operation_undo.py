@@ -11,7 +11,7 @@ from dataclasses import asdict, dataclass
 
 from docker.errors import NotFound
 
-from harness.cluster.agent import Agent
+from harness.cluster.container_agent import ContainerAgent
 from harness.cluster.protocol.change_admin import ChangeAdmin
 from harness.core.changes import Change
 from harness.core.errors import KafkaChaosError
@@ -82,7 +82,7 @@ def _complete(admin: ChangeAdmin, changes: Sequence[Change]) -> None:
 
 def _stop(process: BrokerProcess) -> None:
     try:
-        agent = Agent(connect().containers.get(process.agent))
+        agent = ContainerAgent(connect().containers.get(process.agent))
     except NotFound:
         return
 

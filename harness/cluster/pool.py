@@ -3,25 +3,35 @@
 import gc
 import operator
 import time
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Collection, Iterator, Mapping
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import contextmanager
 from dataclasses import dataclass
 from functools import partial
+from pathlib import Path
+from typing import cast
 
 from harness.cluster.docker.docker_cluster import PROBE_TOPIC, DockerCluster
 from harness.cluster.docker.launch import launch
 from harness.cluster.docker.reset import reset
-from harness.cluster.outside_cluster import OutsideCluster, connect
+from harness.cluster.kafka_cluster import KafkaCluster
+from harness.cluster.outside_cluster import connect
 from harness.core.cluster_spec import ClusterSpec
 from harness.core.errors import KafkaChaosError
 from harness.core.progress import Say
 from harness.journals.run_dir import RunDir
 
-RunCluster = DockerCluster | OutsideCluster
-
 MAX_AGE_S = 1800.0
 """An older cluster is not kept, because every run copies and reads the brokers' whole logs."""
+
+
+def open_cluster(spec: ClusterSpec, *, run: str, folder: Path, say: Say) -> KafkaCluster:
+    """Start a cluster or connect to one, with the back end that the spec selects."""
+    openers: Mapping[str, Callable[..., KafkaCluster]] = {
+        "docker": partial(launch, run=run),
+        "outside": connect,
+    }
+    return openers[spec.backend.engine](spec, folder=folder, say=say)
 
 
 @dataclass(slots=True)
@@ -57,13 +67,11 @@ class ClusterPool:
         for release in releases:
             release.result()
 
-    def acquire(self, spec: ClusterSpec, run_dir: RunDir, *, say: Say) -> RunCluster:
+    def acquire(self, spec: ClusterSpec, run_dir: RunDir, *, say: Say) -> KafkaCluster:
         """Return a ready cluster: the kept one if it is reusable, otherwise a new one."""
         # The admin clients of earlier runs have no close(). They keep their threads and sockets
         # until a full collection, which Python rarely starts by itself.
         gc.collect()
-        if not spec.backend.owns_cluster:
-            return connect(spec, folder=run_dir.path, say=say)
         kept, self._kept = self._kept, None
         if kept is not None:
             if self._spec == spec and kept.has_full_isr([PROBE_TOPIC]):
@@ -72,10 +80,10 @@ class ClusterPool:
                 return kept
             remove(kept, say)
         self._spec, self._launched_s = spec, time.monotonic()
-        return launch(spec, run=run_dir.name, folder=run_dir.path, say=say)
+        return open_cluster(spec, run=run_dir.name, folder=run_dir.path, say=say)
 
     def release(
-        self, cluster: RunCluster, topics: Collection[str], *, is_sound: bool, say: Say
+        self, cluster: KafkaCluster, topics: Collection[str], *, is_sound: bool, say: Say
     ) -> None:
         """Remove a cluster, or keep it and delete the run's topics so that its disks do not fill.
 
@@ -84,13 +92,14 @@ class ClusterPool:
         self._execute(partial(self._release, cluster, topics, is_sound=is_sound, say=say))
 
     def _release(
-        self, cluster: RunCluster, topics: Collection[str], *, is_sound: bool, say: Say
+        self, cluster: KafkaCluster, topics: Collection[str], *, is_sound: bool, say: Say
     ) -> None:
         is_unchanged = cluster.spec.upgrade_to is None and not cluster.spec.spare_brokers
         should_keep = self.keeps and is_sound and is_unchanged
         should_keep &= time.monotonic() - self._launched_s < MAX_AGE_S
         should_keep &= not (self.resets and cluster.spec.compose)
-        if should_keep and not isinstance(cluster, OutsideCluster) and cluster.admin.deletes_topics:
+        if should_keep and cluster.spec.backend.engine == "docker" and cluster.admin.deletes_topics:
+            cluster = cast("DockerCluster", cluster)
             try:
                 cluster.agent.heal_all()
                 if self.resets:
@@ -110,7 +119,7 @@ class ClusterPool:
             remove(kept, say)
 
 
-def remove(cluster: RunCluster, say: Say) -> None:
+def remove(cluster: KafkaCluster, say: Say) -> None:
     """Remove a cluster. A failure is logged and does not fail the run."""
     try:
         cluster.shut_down()

@@ -3,8 +3,9 @@
 import secrets
 from collections.abc import Callable, Mapping
 from dataclasses import asdict, dataclass
-from typing import Any, Literal
+from typing import Any, Literal, cast
 
+from harness.cluster.docker.docker_cluster import DockerCluster
 from harness.cluster.docker.run_container import RunContainer
 from harness.cluster.node import REPLICATION_PORT
 from harness.core.cluster import Broker
@@ -227,7 +228,7 @@ class LabGroup:
             f"--group-id {self.name} --session-timeout {SESSION_MS} --reset-policy earliest "
             f"--enable-autocommit --verbose --consumer.config {stem}.properties"
         )
-        container = self.context.cluster.container_of(broker)
+        container = cast("DockerCluster", self.context.cluster).container_of(broker)
         client = self._start(
             "verifiable_consumer",
             {

@@ -5,7 +5,8 @@ from collections import Counter
 from collections.abc import Callable, Collection
 from contextlib import suppress
 
-from harness.core.cluster import Cluster, Lease, Nodes
+from harness.cluster.kafka_cluster import KafkaCluster
+from harness.core.cluster import Cluster, Lease
 from harness.core.errors import KafkaChaosError
 from harness.core.progress import Say
 
@@ -54,7 +55,7 @@ class BrokerExits:
 
     def __init__(
         self,
-        cluster: Nodes,
+        cluster: KafkaCluster,
         left_down: Collection[int] = (),
         *,
         restart: Callable[[int], bool] = lambda _: False,

@@ -9,7 +9,7 @@ from functools import partial
 
 from confluent_kafka import OFFSET_END, Consumer, TopicPartition
 
-from harness.cluster.pool import RunCluster
+from harness.cluster.kafka_cluster import KafkaCluster
 from harness.cluster.protocol.admin import CLIENT_CONFIG
 from harness.cluster.protocol.broker_metadata import BrokerMetadata
 from harness.core.cluster import Broker
@@ -44,7 +44,7 @@ class ClusterWatch:
 
     def __init__(  # noqa: PLR0913 (one per source of events)
         self,
-        cluster: RunCluster,
+        cluster: KafkaCluster,
         *,
         events: Collection[Event],
         topics: Collection[str],

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any, Protocol
 
-from harness.cluster.pool import RunCluster
+from harness.cluster.kafka_cluster import KafkaCluster
 from harness.core.client_library import ClientLibrary, ClientRuntime
 from harness.core.cluster import TopicSpec
 from harness.core.cluster_spec import ClusterSpec
@@ -86,7 +86,7 @@ class RunContext:
         at_end: called when the run ends, even after an error.
     """
 
-    cluster: RunCluster
+    cluster: KafkaCluster
     run_dir: RunDir
     run_id: str
     seed: int

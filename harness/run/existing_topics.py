@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 from confluent_kafka import KafkaError
 
-from harness.cluster.pool import RunCluster
+from harness.cluster.kafka_cluster import KafkaCluster
 from harness.cluster.protocol.admin_requests import error_code
 from harness.core.cluster import TopicSpec
 from harness.core.errors import UsageError
@@ -14,7 +14,7 @@ from harness.core.wait import wait_until
 _REPLACE_S = 60.0
 
 
-def create_topics(cluster: RunCluster, topics: Sequence[TopicSpec], say: Say) -> list[str]:
+def create_topics(cluster: KafkaCluster, topics: Sequence[TopicSpec], say: Say) -> list[str]:
     """Return the topics that replace one with a single replica.
 
     The verdict relies on the settings of these topics, and on their being empty. Only a cluster
@@ -29,7 +29,7 @@ def create_topics(cluster: RunCluster, topics: Sequence[TopicSpec], say: Say) ->
     return unreplicated
 
 
-def _is_created(cluster: RunCluster, topic: TopicSpec) -> bool:
+def _is_created(cluster: KafkaCluster, topic: TopicSpec) -> bool:
     try:
         cluster.create_topic(topic)
     except UsageError as error:
@@ -39,7 +39,7 @@ def _is_created(cluster: RunCluster, topic: TopicSpec) -> bool:
     return True
 
 
-def _replace(cluster: RunCluster, topic: TopicSpec, say: Say) -> int:
+def _replace(cluster: KafkaCluster, topic: TopicSpec, say: Say) -> int:
     """Return the replication factor that the topic had."""
     name, admin = topic.name, cluster.admin
     states = wait_until(

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from random import Random
 
-from harness.cluster.pool import RunCluster
+from harness.cluster.kafka_cluster import KafkaCluster
 from harness.cluster.protocol.log_offsets import EARLIEST, LATEST, LogOffsets
 from harness.core.cluster import TopicSpec
 from harness.journals.log_starts import LogStart, LogStartEvent
@@ -24,7 +24,7 @@ class LogStarts:
     """Two watchers for one topic: `sampler`, and `deleter` if the topic has `delete_records_s`."""
 
     def __init__(
-        self, cluster: RunCluster, topic: TopicSpec, journal: Journal[LogStart], seed: int
+        self, cluster: KafkaCluster, topic: TopicSpec, journal: Journal[LogStart], seed: int
     ) -> None:
         self._cluster = cluster
         self._topic = topic

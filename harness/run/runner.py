@@ -14,7 +14,8 @@ from importlib import metadata
 from pathlib import Path
 from typing import Any, Literal
 
-from harness.cluster.pool import ClusterPool, RunCluster
+from harness.cluster.kafka_cluster import KafkaCluster
+from harness.cluster.pool import ClusterPool
 from harness.cluster.protocol.metadata import Shortfall
 from harness.core.client_library import ClientRuntime
 from harness.core.cluster import TopicSpec
@@ -353,7 +354,7 @@ class Runner:
             specs.append(spec.with_settings(log_ends=known))
         return specs
 
-    def _partition_counts(self, cluster: RunCluster) -> dict[str, int]:
+    def _partition_counts(self, cluster: KafkaCluster) -> dict[str, int]:
         """Return the partition count of each topic, including the partitions that were added."""
         return {
             topic.name: max(topic.partitions, cluster.partition_count(topic.name))
@@ -393,7 +394,7 @@ class Runner:
             reasons=[],
         )
 
-    def _dispose(self, cluster: RunCluster, phase: Phases) -> None:
+    def _dispose(self, cluster: KafkaCluster, phase: Phases) -> None:
         """Copy the brokers' files, then release the cluster even if copying fails."""
         with phase("stop"):
             try:
@@ -409,7 +410,7 @@ class Runner:
             finally:
                 self._release(cluster)
 
-    def _release(self, cluster: RunCluster) -> None:
+    def _release(self, cluster: KafkaCluster) -> None:
         failed = bool(self._reasons) or not self._has_recovered or sys.exc_info()[0] is not None
         if self.keep_cluster == "always" or (self.keep_cluster == "failed" and failed):
             self.progress.say(

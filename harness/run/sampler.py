@@ -7,12 +7,16 @@ value held at some moment between the two, so no other clock is needed to interp
 import logging
 import time
 from collections.abc import Callable, Mapping, Sequence
+from typing import Protocol, runtime_checkable
 
-from harness.cluster.pool import RunCluster
+from harness.cluster.kafka_cluster import KafkaCluster
+from harness.cluster.protocol.metadata import ReplicaEnd
+from harness.core.cluster import Broker
 from harness.core.errors import KafkaChaosError
 from harness.core.view import Partition, PartitionState
 from harness.journals.run_dir import Journal
 from harness.journals.samples import (
+    ClockSample,
     IsrCountSample,
     ReplicaSample,
     Sample,
@@ -29,6 +33,21 @@ _COUNT = "kafka.cluster:type=Partition,name=InSyncReplicasCount,topic={},partiti
 States = Callable[[], Mapping[Partition, PartitionState]]
 
 
+@runtime_checkable
+class _HasClock(Protocol):
+    def sample_clock(self) -> ClockSample: ...
+
+
+@runtime_checkable
+class _HasReplicaEnds(Protocol):
+    def replica_ends(self, topics: Sequence[str]) -> list[ReplicaEnd]: ...
+
+
+@runtime_checkable
+class _HasMBeans(Protocol):
+    def jmx(self, broker: Broker, object_names: str, attribute: str) -> dict[str, float]: ...
+
+
 class Sampler:
     """Writes samples.jsonl.
 
@@ -38,7 +57,7 @@ class Sampler:
     """
 
     def __init__(
-        self, cluster: RunCluster, states: States, min_isr: int, journal: Journal[Sample]
+        self, cluster: KafkaCluster, states: States, min_isr: int, journal: Journal[Sample]
     ) -> None:
         self._cluster = cluster
         self._states = states
@@ -59,6 +78,8 @@ class Sampler:
         self._confirm_small_isrs(states)
 
     def _sample_clock(self) -> None:
+        if not isinstance(self._cluster, _HasClock):
+            return
         try:
             self._write(self._cluster.sample_clock())
         except KafkaChaosError as error:
@@ -74,6 +95,8 @@ class Sampler:
             self._write(sample)
 
     def _sample_replicas(self, topics: Sequence[str]) -> None:
+        if not isinstance(self._cluster, _HasReplicaEnds):
+            return
         asked_ns = time.monotonic_ns()
         try:
             ends = self._cluster.replica_ends(topics)
@@ -90,6 +113,8 @@ class Sampler:
 
     def _confirm_small_isrs(self, states: Mapping[Partition, PartitionState]) -> None:
         """Ask the leaders of partitions whose ISR is too small whether they know it."""
+        if not isinstance(self._cluster, _HasMBeans):
+            return
         for partition, state in states.items():
             if len(state.isr) >= self._min_isr:
                 self._confirmed.pop(partition, None)

@@ -11,6 +11,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
+from harness.cluster.kafka_cluster import for_faults
 from harness.core.app import Application
 from harness.core.client_library import ClientLibrary, known_defaults
 from harness.core.cluster import TopicSpec
@@ -215,7 +216,7 @@ class ScenarioRun:
         if self.contract.acks == "0":
             context.after_load.append(partial(await_appended, context))
         if self.scenario.keeps_going and context.cluster.spec.backend.reaches_nodes:
-            context.restart_broker = Restarter(context.cluster, context.progress.say)
+            context.restart_broker = Restarter(for_faults(context.cluster), context.progress.say)
         use_up_epochs(self.scenario.workload, context)
         prepare_faults(self.scenario, context)
         control_cleanup(self.topics(context.seed), context)
@@ -284,7 +285,7 @@ class ScenarioRun:
         journal = FaultJournal(context.run_dir.path)
         ending = threading.Event() if app is None else app.stop
         injector = Injector(
-            cluster=context.cluster,
+            cluster=for_faults(context.cluster),
             journal=journal,
             report=context.progress.say,
             lease_margin_s=self.scenario.lease_margin_s,

@@ -11,7 +11,7 @@ from pathlib import Path
 import docker
 import pytest
 
-from harness.cluster.agent import Agent
+from harness.cluster.container_agent import ContainerAgent
 from harness.core.wait import wait_until
 from tests.suites.leftovers import labels_of, left_behind
 
@@ -69,7 +69,7 @@ def test_leases_heal_the_faults_of_a_killed_harness_and_its_history_is_verified(
     engine = docker.from_env()
     labels = labels_of(killed_run)
     (its,) = engine.containers.list(filters={"label": [*labels, "kafka-chaos.agent"]})
-    agent = Agent(its)
+    agent = ContainerAgent(its)
 
     def leases() -> list[object]:
         return list(agent.ask("leases")["leases"])

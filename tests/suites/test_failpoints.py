@@ -50,9 +50,9 @@ newest_only = pytest.mark.parametrize("cluster", VERSIONS[-1:], indirect=True)
 
 HARNESS = """
 import json, sys, time, docker
-from harness.cluster.agent import Agent
+from harness.cluster.container_agent import ContainerAgent
 from harness.core.cluster import Lease
-agent = Agent(docker.from_env().containers.get(sys.argv[1]))
+agent = ContainerAgent(docker.from_env().containers.get(sys.argv[1]))
 for arguments in json.loads(sys.argv[2]):
     lease = Lease(fault_id=arguments["name"], hold_s=1, limit_s=10)
     agent.ask("failpoint_arm", lease=lease, **arguments)

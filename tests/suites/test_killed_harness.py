@@ -10,7 +10,7 @@ import docker
 import psutil
 import pytest
 
-from harness.cluster.agent import Agent
+from harness.cluster.container_agent import ContainerAgent
 from harness.cluster.docker.cleanup import AGENT_LABEL
 from harness.core.verdict import Verdict
 from harness.core.wait import occurs, pause, wait_until
@@ -72,7 +72,7 @@ def await_healed(run):
             rules = b"".join(client.stream(["nsenter", "-t", pid, "-n", "iptables", "-S"]))
             return java_states(broker.name) == ["S"] and b"DROP" not in rules
 
-        with closing(Agent(agent)) as client:
+        with closing(ContainerAgent(agent)) as client:
             wait_until(
                 lambda: all(map(is_healed, brokers)), timeout_s=300, interval_s=1,
                 what="the leases to heal the faults",

@@ -7,7 +7,7 @@ import sys
 import docker
 import pytest
 
-from harness.cluster.agent import Agent
+from harness.cluster.container_agent import ContainerAgent
 from harness.core.wait import wait_until
 from tests.suites.leftovers import labels_of, left_behind
 from tests.suites.network_checks import cpu_quota, is_unimpaired
@@ -106,7 +106,7 @@ def test_leases_heal_every_fault_after_the_harness_is_killed(killed_run):
     assert "healed" not in {event["event"] for event in events}
     containers = docker.from_env().containers.list(filters={"label": labels_of(killed_run)})
     by_service = {each.labels["com.docker.compose.service"]: each for each in containers}
-    agent = Agent(by_service["agent"])
+    agent = ContainerAgent(by_service["agent"])
     pids = {n: by_service[f"broker-{n}"].attrs["State"]["Pid"] for n in range(1, 5)}
 
     wait_until(lambda: not agent.ask("leases")["leases"], timeout_s=120, what="the leases to end")

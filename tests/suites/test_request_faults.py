@@ -34,11 +34,11 @@ pytestmark = [pytest.mark.docker, pytest.mark.nightly]
 
 HARNESS = """
 import sys, time, docker
-from harness.cluster.agent import Agent
+from harness.cluster.container_agent import ContainerAgent
 from harness.configuration.descriptions import parse_fault
 from harness.core.cluster import Lease
 name, fault, pid, port = sys.argv[1:]
-agent = Agent(docker.from_env().containers.get(name))
+agent = ContainerAgent(docker.from_env().containers.get(name))
 route = {"lease": Lease(fault_id="killed", hold_s=1, limit_s=5), "container_pid": int(pid),
          "port": int(port)}
 agent.ask("proxy_route", reset_direct=True, **route)

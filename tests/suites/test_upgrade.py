@@ -13,7 +13,7 @@ from faults.operations.rolling_restart import RollingRestart
 from faults.operations.upgrade import Upgrade
 from faults.scheduling.targets import AllBrokers
 from faults.support.node_version import running_version, version_of
-from harness.cluster.agent import Agent
+from harness.cluster.container_agent import ContainerAgent
 from harness.cluster.docker import cleanup
 from harness.core.cluster import Lease
 from harness.core.cluster_spec import ClusterSpec
@@ -158,7 +158,7 @@ def test_no_node_stays_down_after_the_harness_is_killed(tarball, tmp_path, fault
             wait_until(is_restarting, timeout_s=600, what="the first restart", interval_s=0.02)
             labels = labels_of(run_dir)
             (own,) = engine.containers.list(filters={"label": [*labels, "kafka-chaos.agent"]})
-            agent = Agent(own)
+            agent = ContainerAgent(own)
             nodes = [
                 each for each in engine.containers.list(filters={"label": labels}) if each != own
             ]

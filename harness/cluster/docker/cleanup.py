@@ -9,7 +9,7 @@ from typing import Any
 import docker.errors
 from docker.models.containers import Container
 
-from harness.cluster.agent import Agent
+from harness.cluster.container_agent import ContainerAgent
 from harness.cluster.docker import other_jobs, private_folder
 from harness.cluster.docker.compose_files.app_service import DEPENDENCY_LABEL
 from harness.cluster.docker.containers import PROJECT_LABEL
@@ -91,7 +91,7 @@ def _heal_cluster(containers: list[Container]) -> list[str]:
     (agent,) = agents
     if agent.status != "running":
         agent.start()
-    with closing(Agent(agent)) as client:
+    with closing(ContainerAgent(agent)) as client:
         return [*client.heal_all(), *_resume_dependencies(nodes)]
 
 

@@ -4,26 +4,24 @@ import logging
 import re
 import shutil
 import time
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
-from typing import Any
 
 from harness.cluster.agent import Agent
+from harness.cluster.agent_cluster import AgentCluster
+from harness.cluster.container_agent import ContainerAgent
 from harness.cluster.docker.app_services import AppServices
 from harness.cluster.docker.compose_files.properties import data_folders
 from harness.cluster.docker.compose_files.redaction import without_variables
 from harness.cluster.docker.containers import ComposeProject, NodeContainer
 from harness.cluster.docker.links import (
-    NodeLink,
     client_ports,
     client_rule,
-    link_rules,
     request_rules,
 )
 from harness.cluster.docker.processes import processes
-from harness.cluster.docker.rejected_batches import refusals
 from harness.cluster.docker.run_container import RunContainer
 from harness.cluster.docker.security import Security
 from harness.cluster.docker.start_priority import StartPriority
@@ -35,10 +33,8 @@ from harness.cluster.evidence.segments import (
     copy_replicas,
     copy_transactions,
 )
-from harness.cluster.evidence.thread_dumps import take_dump
 from harness.cluster.evidence.tiered_storage import copy_remote_segments
 from harness.cluster.evidence.voter_states import voter_states
-from harness.cluster.kafka_cluster import KafkaCluster
 from harness.cluster.node import Node
 from harness.cluster.operation_undo import BrokerProcess
 from harness.cluster.protocol.metadata import ReplicaEnd
@@ -48,23 +44,18 @@ from harness.core.cluster import (
     Answer,
     Broker,
     ClientDirection,
-    Direction,
     Listener,
     NodeLayout,
-    ProcessState,
 )
 from harness.core.cluster_spec import ClusterSpec
 from harness.core.errors import ClusterBroken
-from harness.core.hit import ERROR_NS
 from harness.core.log_layouts import in_default_layout
 from harness.deprecated.members import renamed_methods
 from harness.journals.coverage import COVERED_BUILDS, CoveredBuilds
 from harness.journals.processes import PROCESSES
 from harness.journals.quorum import QUORUM
-from harness.journals.refusals import REFUSALS
 from harness.journals.replicas import REPLICA_LIMIT_BYTES
 from harness.journals.samples import ClockSample
-from harness.journals.threads import ThreadDump
 from harness.machine.engine import ENGINE_ERRORS
 
 log = logging.getLogger(__name__)
@@ -77,7 +68,7 @@ _LOG_LINES = 100_000
 
 
 @renamed_methods(said="server_log", ending="shutting_down", mend="remove_filters")
-class DockerCluster(KafkaCluster):
+class DockerCluster(AgentCluster):
     """A cluster of containers. `launch.launch` starts one; `shut_down` removes it.
 
     `security` holds the generated credentials of a secured built-in cluster.
@@ -116,7 +107,7 @@ class DockerCluster(KafkaCluster):
             node.node_id: NodeContainer.of(project.running(node.container))
             for node in topology.nodes
         }
-        self.agent = Agent(project.running(topology.agent))
+        self.agent = ContainerAgent(project.running(topology.agent))
         self.services = AppServices(project, self.agent) if spec.compose else None
         self._start_priority = StartPriority(self.agent)
         self.logs = ClusterLogs(self.agent, {n: c.pid for n, c in self._containers.items()})
@@ -184,8 +175,29 @@ class DockerCluster(KafkaCluster):
         self._containers[broker.node_id] = replace(container, addresses=addresses)
 
     def pid(self, node: Broker | Node) -> int:
-        """Return the host pid of the first process in a node's container."""
         return self._containers[node.node_id].pid
+
+    @property
+    def agents(self) -> Sequence[Agent]:
+        return (self.agent,)
+
+    def agent_of(self, node: Broker | Node) -> Agent:  # noqa: ARG002 (all are on one machine)
+        return self.agent
+
+    @property
+    def _jvm_nodes(self) -> Sequence[Node]:
+        return [node for node in self.topology.nodes if node.kind != "zookeeper"]
+
+    def _network_of(self, node: Broker) -> NodeContainer:
+        return self._containers[node.node_id]
+
+    def _address_from(self, source: Broker, target: Broker) -> str:
+        return self._network_of(target).address_from(self._network_of(source))
+
+    def _ports_between(
+        self, first: Broker, second: Broker, listener: Listener
+    ) -> tuple[int, ...] | None:
+        return self.topology.ports_between(self.node(first), self.node(second), listener)
 
     def container_of(self, node: Broker) -> RunContainer:
         return RunContainer(self._containers[node.node_id].container)
@@ -223,14 +235,6 @@ class DockerCluster(KafkaCluster):
 
     # -- processes and probes ----------------------------------------------------------------------
 
-    def process_of(self, broker: Broker) -> ProcessState | None:
-        state = self.agent.ask("state", container_pid=self.pid(broker))
-        started_ns = state.get("started_ns") and state["started_ns"] - state.get(ERROR_NS, 0)
-        return state["process"] and ProcessState(**state["process"], started_ns=started_ns)
-
-    def running(self) -> tuple[Broker, ...]:
-        return tuple(broker for broker in self.brokers if self.process_of(broker) is not None)
-
     def shutting_down(self, running: Sequence[Broker]) -> tuple[Broker, ...]:
         pairs = [(broker, broker) for broker in running]
         answers = self.probe(pairs, timeout_s=_PROBE_TIMEOUT_S) if running else {}
@@ -239,34 +243,6 @@ class DockerCluster(KafkaCluster):
 
     def exit_statuses(self, broker: Broker) -> tuple[int, ...]:
         return tuple(ended["status"] for ended in self.logs.exits(self.node(broker)))
-
-    def probe(
-        self, pairs: Sequence[tuple[Broker, Broker]], *, timeout_s: float
-    ) -> dict[tuple[int, int], Answer]:
-        containers = self._containers
-        probes = [
-            {
-                "container_pid": self.pid(source),
-                "host": containers[target.node_id].address_from(containers[source.node_id]),
-                "port": self._probe_port(target),
-                "protocol": self.node(target).protocol,
-            }
-            for source, target in pairs
-        ]
-        response = self.agent.ask("probe", probes=probes, timeout_ms=int(timeout_s * 1000))
-        return {
-            (source.node_id, target.node_id): Answer(answer)
-            for (source, target), answer in zip(pairs, response["answers"], strict=True)
-        }
-
-    def _probe_port(self, broker: Broker) -> int:
-        port = self.node(broker).probe_port
-        if port is None:
-            raise ClusterBroken(
-                f"The internal port of node {broker.node_id} is unknown: label its "
-                "service kafka-chaos.replication-port or kafka-chaos.controller-port."
-            )
-        return port
 
     def replica_ends(self, topics: Sequence[str]) -> list[ReplicaEnd]:
         """Return the replicas' end offsets, omitting logs that cannot be read now.
@@ -292,29 +268,6 @@ class DockerCluster(KafkaCluster):
 
     def sample_clock(self) -> ClockSample:
         return self.agent.sample_clock()
-
-    def jmx(
-        self, broker: Broker, object_names: str | Sequence[str], attribute: str
-    ) -> dict[str, float]:
-        """Return one numeric attribute of a broker's MBeans, by object name.
-
-        The MBeans are read inside the JVM, so no JMX port is needed. A frozen JVM responds late or
-        never. Object names may be patterns, such as
-        "kafka.cluster:type=Partition,name=UnderReplicated,*". Booleans become 0 or 1; missing and
-        non-numeric attributes are omitted.
-
-        Raises:
-            ClusterBroken: the JVM is down or does not respond, or a name is malformed.
-        """
-        names = [object_names] if isinstance(object_names, str) else object_names
-        values = self.agent.mbeans(self.pid(broker), names)
-        return {name: value for (name, of), value in values.items() if of == attribute}
-
-    def dump_threads(self) -> Iterator[tuple[ThreadDump, str]]:
-        """Yield the record and the text of a thread dump of each broker and controller."""
-        for node in self.topology.nodes:
-            if node.kind != "zookeeper":
-                yield take_dump(node, self.pid(node), self.agent)
 
     def log_ends(self, topic: str) -> dict[int, int]:
         """Return each partition's log end offset from its leader's MBeans, where available.
@@ -380,43 +333,14 @@ class DockerCluster(KafkaCluster):
 
     # -- faults, always under a lease --------------------------------------------------------------
 
-    def ask_agent(self, broker: Broker, verb: str, **arguments: Any) -> Mapping[str, Any]:  # noqa: ANN401
-        return self.agent.ask(verb, lease=self.lease, container_pid=self.pid(broker), **arguments)
-
-    def has_changed_nothing(self) -> bool:
-        """Return whether it is certain that no command under this lease has changed a node."""
-        return self.agent.has_changed_nothing(self.lease)
-
-    def signal(self, broker: Broker, signal: str) -> None:
-        self.ask_agent(broker, "signal", signal=signal)
-
     def start(self, broker: Broker) -> None:
         if self.spec.is_ours:
             self._start_priority.raise_for_start(self.pid(broker))
         self.agent.ask("start_process", lease=self._lease, container_pid=self.pid(broker))
 
-    def hold_down(self, broker: Broker) -> None:
-        self.ask_agent(broker, "hold_down")
-
-    def cut(
-        self,
-        pairs: Sequence[tuple[Broker, Broker]],
-        *,
-        listener: Listener,
-        direction: Direction = "both",
-        longer_than: int = 0,
-    ) -> None:
-        links = [self._link(*pair, listener) for pair in pairs]
-        rules = link_rules(links, direction=direction, longer_than=longer_than)
-        self.agent.ask("cut", lease=self.lease, rules=rules)
-
     def drop_requests(self, pairs: Sequence[tuple[Broker, Broker]], *, api_key: int) -> None:
         rules = request_rules((self._link(*pair, "replication") for pair in pairs), api_key)
         self.agent.ask("cut", lease=self.lease, rules=rules)
-
-    def _link(self, first: Broker, second: Broker, listener: Listener) -> NodeLink:
-        ports = self.topology.ports_between(self.node(first), self.node(second), listener)
-        return self._containers[first.node_id], self._containers[second.node_id], ports
 
     def cut_clients(self, brokers: Sequence[Broker], *, direction: ClientDirection) -> None:
         containers = list(self._containers.values())
@@ -425,12 +349,6 @@ class DockerCluster(KafkaCluster):
             for b in brokers
         ]
         self.agent.ask("cut", lease=self.lease, rules=rules)
-
-    def remove_filters(self) -> None:
-        self.agent.ask("mend", lease=self.lease)
-
-    def dropped_packets(self) -> int:
-        return int(self.agent.ask("counters", lease=self.lease)["packets"])
 
     # -- the run folder ----------------------------------------------------------------------------
 
@@ -478,14 +396,6 @@ class DockerCluster(KafkaCluster):
             return
         PROCESSES.write(self._folder, document)
 
-    def save_refusals(self) -> None:
-        """Record how many batches each broker rejected for a bad checksum."""
-        # Read first: another run may have the cluster by the time a frozen broker times out.
-        folder = self._folder
-        (folder / "cluster").mkdir(exist_ok=True)
-        containers = {broker.node_id: self._containers[broker.node_id] for broker in self.brokers}
-        REFUSALS.append(folder, [refusals(containers, self.agent)])
-
     def copy_replicas(
         self, topics: Mapping[str, int], *, limit_bytes: int = REPLICA_LIMIT_BYTES
     ) -> None:
@@ -498,17 +408,15 @@ class DockerCluster(KafkaCluster):
         folder = self._folder / "cluster"
         sources = {node: self._source_of(node) for node in self.topology.nodes}
         brokers = [source for node, source in sources.items() if node.kind == "broker"]
-        states = copy_transactions(self.agent, brokers, folder)
-        copy_replicas(
-            self.agent, brokers, topics, folder, limit_bytes=limit_bytes, transactions=states
-        )
+        states = copy_transactions(brokers, folder)
+        copy_replicas(brokers, topics, folder, limit_bytes=limit_bytes, transactions=states)
         if self.zookeeper is None:
             # Read first: a log can no longer change below a high watermark that it had earlier.
             pids = {node: self.pid(node) for node in sources if node.controller_port}
             if len(pids) > 1:
                 QUORUM.write(self._folder, voter_states(pids, self.agent))
             nodes = [replace(s, log_dirs=self._data_folders(node)) for node, s in sources.items()]
-            copy_metadata(self.agent, nodes, folder)
+            copy_metadata(nodes, folder)
 
     def copy_remote_segments(self, topic: str) -> None:
         if self.spec.tiered:
@@ -521,7 +429,9 @@ class DockerCluster(KafkaCluster):
         return BrokerDisk(
             node_id=node.node_id,
             service=node.service,
-            container_pid=self.pid(node),
+            stream=self.agent.stream,
+            # Through /proc, so that copying also works when the JVM is down.
+            root=f"/proc/{self.pid(node)}/root",
             log_dirs=tuple(data_folders(settings) or configured),
         )
 

@@ -1,52 +1,16 @@
-"""Packet filter rules for links between nodes and to clients."""
+"""Packet filter rules for requests between containers, and for their clients."""
 
 from collections.abc import Iterable, Mapping, Sequence
-from typing import Any
 
 from harness.cluster.docker.containers import NodeContainer
+from harness.cluster.link_rules import NodeLink, Rule
 from harness.cluster.node import Node
-from harness.core.cluster import ClientDirection, Direction
+from harness.core.cluster import ClientDirection
 from harness.core.errors import ClusterBroken
-
-Rule = dict[str, Any]
-"""One container's argument to the agent command `cut` (compose/agent/README.md)."""
-
-NodeLink = tuple[NodeContainer, NodeContainer, tuple[int, ...] | None]
-"""Both nodes and the affected ports: None for all traffic, empty for none."""
 
 _CLIENT_SIDES: Mapping[ClientDirection, str] = {
     "both": "both", "to_broker": "in", "to_client": "out",
 }  # fmt: skip
-
-
-def link_rules(
-    links: Iterable[NodeLink],
-    *,
-    direction: Direction,
-    longer_than: int,
-) -> list[Rule]:
-    """Return the rules that drop the links' traffic.
-
-    Both directions are dropped at the first node. A single direction is dropped at the receiver,
-    so that the sender's network stack does not notice.
-    """
-    side = "both" if direction == "both" else "in"
-    peers: dict[tuple[int, tuple[int, ...] | None], list[str]] = {}
-    for first, second, ports in links:
-        if ports == ():
-            continue
-        local, peer = (second, first) if direction == "forth" else (first, second)
-        peers.setdefault((local.pid, ports), []).extend(peer.addresses.values())
-    return [
-        {
-            "container_pid": pid,
-            "peers": addresses,
-            "ports": ports,
-            "direction": side,
-            "longer_than": longer_than,
-        }
-        for (pid, ports), addresses in peers.items()
-    ]
 
 
 def request_rules(links: Iterable[NodeLink], api_key: int) -> list[Rule]:

@@ -1,7 +1,7 @@
 """Copy log segments and checkpoints from the brokers' disks into the run folder.
 
-Index files are skipped, because they are preallocated and can be rebuilt. The fault agent reads the
-files through `/proc`, so copying also works when a broker's JVM is down.
+Index files are skipped, because they are preallocated and can be rebuilt. The commands also work
+with BusyBox, because they may run in a user's image.
 """
 
 import logging
@@ -12,11 +12,10 @@ import time
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path, PurePosixPath
-from typing import IO, cast
+from typing import IO, Protocol, cast
 
 from tenacity import before_sleep_log, retry, retry_if_exception_type, stop_after_attempt
 
-from harness.cluster.agent import Agent
 from harness.core.errors import KafkaChaosError
 from harness.journals.records import as_json
 from harness.journals.replicas import (
@@ -29,7 +28,6 @@ from harness.journals.replicas import (
     TransactionsCopy,
 )
 from harness.journals.run_dir import canonical_json, write_atomically
-from harness.machine.engine import ENGINE_ERRORS
 
 log = logging.getLogger(__name__)
 
@@ -43,31 +41,50 @@ CHECKPOINTS = (
 _METADATA = "__cluster_metadata-0"
 _TRANSACTIONS = "__transaction_state-"
 _SHARE_STATE = "__share_group_state-"
+_STATE_LOGS = (f"{_TRANSACTIONS}*", f"{_SHARE_STATE}*")
 _ATTEMPTS = 3
 _SEGMENT = re.compile(r"\d{20}\.log")
-# A busy engine can truncate output, so the final "listed" marks a complete listing.
-_LIST = (
-    'cd "$0" && find . -maxdepth 2 -type f '
-    "\\( -name '*.log' -o -name '*-checkpoint' -o -name meta.properties \\) "
-    "-printf '%s %b %P\\n' && echo listed"
-)
+# A busy engine can truncate output, so the final "listed" marks a complete listing. It is also
+# missing if a file was deleted meanwhile. The arguments are patterns for the names of logs.
+_LIST = """cd "$0" || exit 2
+files=
+for log in $@; do
+    [ ! -d "$log" ] || [ -r "$log" ] || exit 2
+    for file in "$log"/*.log "$log"/*checkpoint "$log"/meta.properties; do
+        [ ! -f "$file" ] || files="$files ${file#./}"
+    done
+done
+[ -z "$files" ] || stat -c '%s %b %n' -- $files && echo listed"""
 # tar exits with 1 if a file grew while it was read. The copy is still a valid prefix.
-_TAR = ("tar", "--create", "--sparse", "--format=gnu", "--directory")
+_TAR = """case $(tar --version 2>&1) in *GNU*) options="--sparse --format=gnu" ;; esac
+exec tar -c -f - $options -C "$0" -- "$@\""""
 _TAR_EXIT_CODES = frozenset({0, 1})
+
+
+class Stream(Protocol):
+    """Runs a program and yields its stdout, as `Agent.stream` does."""
+
+    def __call__(
+        self, command: Sequence[str], *, may_end_in: Collection[int] = (0,)
+    ) -> Iterator[bytes]: ...
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BrokerDisk:
-    """One broker's log directories, as paths inside its container; empty if unknown."""
+    """One broker's log directories, as paths inside its container; empty if unknown.
+
+    The programs of `stream` see the container's file system below `root`.
+    """
 
     node_id: int
     service: str
-    container_pid: int
+    stream: Stream
+    root: str = ""
     log_dirs: tuple[str, ...]
 
 
 class _Incomplete(Exception):
-    """The engine returned incomplete output."""
+    """A program's output is incomplete."""
 
 
 _retry_incomplete = retry(
@@ -79,7 +96,6 @@ _retry_incomplete = retry(
 
 
 def copy_replicas(
-    agent: Agent,
     sources: Sequence[BrokerDisk],
     topics: Mapping[str, int],
     folder: Path,
@@ -100,7 +116,7 @@ def copy_replicas(
     for source in sources:
         try:
             listed[source.node_id] = [
-                (log_dir, _list(agent, source, log_dir, _log_file_filter(wanted)))
+                (log_dir, _list(source, log_dir, [".", *sorted(wanted)], _log_file_filter(wanted)))
                 for log_dir in _known_dirs(source)
             ]
         except (*_FAILURES, _Incomplete) as error:
@@ -119,7 +135,7 @@ def copy_replicas(
     for source in sources:
         error_text = failed.get(source.node_id)
         if error_text is None and not reasons:
-            error_text = _copy_all(agent, source, listed[source.node_id], folder / source.service)
+            error_text = _copy_all(source, listed[source.node_id], folder / source.service)
         paths = [path for _, sizes in listed.get(source.node_id, ()) for path in sizes]
         logs = {str(PurePosixPath(path).parent) for path in paths} & wanted
         brokers[str(source.node_id)] = BrokerCopy(
@@ -136,9 +152,7 @@ def copy_replicas(
     write_atomically(folder / Path(COPIED_LOGS.name).name, canonical_json(as_json(copied)))
 
 
-def copy_transactions(
-    agent: Agent, sources: Sequence[BrokerDisk], folder: Path
-) -> TransactionsCopy:
+def copy_transactions(sources: Sequence[BrokerDisk], folder: Path) -> TransactionsCopy:
     """Copy the transaction state logs to `folder/<service>/transactions/`.
 
     The share coordinator's logs go to `share-state/`. No checker needs them, so a failure to copy
@@ -148,14 +162,14 @@ def copy_transactions(
     for source in sources:
         try:
             for number, log_dir in enumerate(_known_dirs(source), start=1):
-                sizes = _list(agent, source, log_dir, _is_state_segment)
+                sizes = _list(source, log_dir, _STATE_LOGS, _is_state_segment)
                 paths = [path for path, occupied_bytes in sizes.items() if occupied_bytes]
-                root, home = _root(source, log_dir), folder / source.service
+                home = folder / source.service
                 suffix = "" if number == 1 else f"-{number}"
                 if logs := [path for path in paths if path.startswith(_TRANSACTIONS)]:
-                    _copy(agent, root, logs, home / f"transactions{suffix}")
+                    _copy(source, log_dir, logs, home / f"transactions{suffix}")
                 if logs := [path for path in paths if path.startswith(_SHARE_STATE)]:
-                    _copy_or_warn(agent, root, logs, home / f"{SHARE_STATE_FOLDER}{suffix}")
+                    _copy_or_warn(source, log_dir, logs, home / f"{SHARE_STATE_FOLDER}{suffix}")
         except (*_FAILURES, _Incomplete) as error:
             failures.append(f"{source.service}: {_error_message(error)}")
     return TransactionsCopy(asked_ns=asked_ns, why="; ".join(failures) or None)
@@ -166,14 +180,14 @@ def _is_state_segment(path: PurePosixPath) -> bool:
     return is_state and _SEGMENT.fullmatch(path.name) is not None
 
 
-def _copy_or_warn(agent: Agent, root: str, paths: Sequence[str], target: Path) -> None:
+def _copy_or_warn(source: BrokerDisk, log_dir: str, paths: Sequence[str], target: Path) -> None:
     try:
-        _copy(agent, root, paths, target)
+        _copy(source, log_dir, paths, target)
     except (*_FAILURES, _Incomplete) as error:
         log.warning("Cannot copy %s: %s", target, _error_message(error))
 
 
-def copy_metadata(agent: Agent, sources: Sequence[BrokerDisk], folder: Path) -> None:
+def copy_metadata(sources: Sequence[BrokerDisk], folder: Path) -> None:
     """Copy the KRaft metadata log to `folder/<service>/metadata/`.
 
     A failure is only a warning here: the verifier notices if it needs the missing copy.
@@ -182,11 +196,11 @@ def copy_metadata(agent: Agent, sources: Sequence[BrokerDisk], folder: Path) -> 
     for source in sources:
         try:
             for log_dir in _known_dirs(source):
-                paths = _list(agent, source, log_dir, metadata)
+                paths = _list(source, log_dir, [_METADATA], metadata)
                 logs = [path for path in paths if PurePosixPath(path).suffix == ".log"]
                 if logs:
                     target = folder / source.service / "metadata"
-                    _copy(agent, _root(source, log_dir), logs, target)
+                    _copy(source, log_dir, logs, target)
                     break
         except (*_FAILURES, _Incomplete) as error:
             log.warning(
@@ -194,7 +208,7 @@ def copy_metadata(agent: Agent, sources: Sequence[BrokerDisk], folder: Path) -> 
             )
 
 
-_FAILURES = (KafkaChaosError, OSError, tarfile.TarError, *ENGINE_ERRORS)
+_FAILURES = (KafkaChaosError, OSError, tarfile.TarError)
 
 
 def _known_dirs(source: BrokerDisk) -> tuple[str, ...]:
@@ -203,19 +217,20 @@ def _known_dirs(source: BrokerDisk) -> tuple[str, ...]:
     return source.log_dirs
 
 
-def _root(source: BrokerDisk, log_dir: str) -> str:
-    return f"/proc/{source.container_pid}/root{log_dir}"
-
-
 @_retry_incomplete
 def _list(
-    agent: Agent, source: BrokerDisk, log_dir: str, is_wanted: Callable[[PurePosixPath], bool]
+    source: BrokerDisk,
+    log_dir: str,
+    logs: Sequence[str],
+    is_wanted: Callable[[PurePosixPath], bool],
 ) -> dict[str, int]:
     """Return the disk usage in bytes of the wanted files, by path."""
-    command = ["sh", "-c", _LIST, _root(source, log_dir)]
-    lines = b"".join(agent.stream(command)).decode(errors="replace").splitlines()
+    command = ["sh", "-c", _LIST, source.root + log_dir, *logs]
+    lines = (
+        b"".join(source.stream(command, may_end_in=(0, 1))).decode(errors="replace").splitlines()
+    )
     if not lines or lines[-1] != "listed":
-        raise _Incomplete("the engine returned an incomplete list of its files")
+        raise _Incomplete("the list of its files is incomplete")
     sizes = {}
     for line in lines[:-1]:
         size, blocks, path = line.split(" ", 2)
@@ -238,26 +253,27 @@ def _log_file_filter(names: Collection[str]) -> Callable[[PurePosixPath], bool]:
 
 
 def _copy_all(
-    agent: Agent, source: BrokerDisk, disks: Sequence[tuple[str, Mapping[str, int]]], folder: Path
+    source: BrokerDisk, disks: Sequence[tuple[str, Mapping[str, int]]], folder: Path
 ) -> str | None:
     """Copy one broker's files; return an error message, or None on success."""
     try:
         for number, (log_dir, sizes) in enumerate(disks, start=1):
             target = folder / ("data" if number == 1 else f"data-{number}")
-            _copy(agent, _root(source, log_dir), list(sizes), target)
+            _copy(source, log_dir, list(sizes), target)
     except (*_FAILURES, _Incomplete) as error:
         return _error_message(error)
     return None
 
 
 @_retry_incomplete
-def _copy(agent: Agent, root: str, paths: Sequence[str], target: Path) -> None:
+def _copy(source: BrokerDisk, log_dir: str, paths: Sequence[str], target: Path) -> None:
     draft = target.with_name(target.name + ".draft")
     draft.mkdir(parents=True)
     try:
         try:
             if paths:
-                parts = agent.stream([*_TAR, root, "--", *paths], may_end_in=_TAR_EXIT_CODES)
+                command = ["sh", "-c", _TAR, source.root + log_dir, *paths]
+                parts = source.stream(command, may_end_in=_TAR_EXIT_CODES)
                 _unpack(parts, draft, frozenset(paths))
             missing = [path for path in paths if not (draft / path).is_file()]
         except tarfile.TarError:

@@ -6,7 +6,6 @@ from harness.cluster.agent import Agent
 from harness.cluster.node import Node
 from harness.core.errors import ClusterBroken
 from harness.journals.quorum import Quorum, VoterState
-from harness.machine.engine import ENGINE_ERRORS
 
 _HIGH_WATERMARK = ("kafka.server:type=raft-metrics", "high-watermark")
 
@@ -25,6 +24,6 @@ def _state(node: Node, container_pid: int, agent: Agent) -> VoterState:
                 why = "its JVM has no Raft metrics"
             else:
                 offset = max(0, int(value))
-    except (ClusterBroken, *ENGINE_ERRORS) as error:
+    except ClusterBroken as error:
         why = str(error)
     return VoterState(node=node.node_id, service=node.service, high_watermark=offset, why=why)

@@ -10,6 +10,7 @@ from functools import partial
 from itertools import product
 from random import Random
 
+from harness.cluster.kafka_cluster import for_faults
 from harness.core.app import EXPIRED, FEED, INPUTS_PAUSED, THE_APP
 from harness.core.app_case import Attempt, Case
 from harness.core.app_traffic import AppProfile
@@ -79,7 +80,7 @@ def run_checklist(
     """
     with ExitStack() as scope:
         injector = Injector(
-            cluster=context.cluster,
+            cluster=for_faults(context.cluster),
             journal=scope.enter_context(closing(FaultJournal(context.run_dir.path))),
             lease_margin_s=scenario.lease_margin_s + _EFFECT_S,
             app=app,
@@ -347,7 +348,7 @@ class ChecklistRun:
 
     def _attempt(self, tried: _Tried, number: int) -> str:
         """Inject, hold and heal the fault; return why the case was missed, or ""."""
-        app, case, cluster = self._app, tried.case, self._context.cluster
+        app, case, cluster = self._app, tried.case, for_faults(self._context.cluster)
         if case.needs_members:
             app.await_members()
         if tried.broker:

@@ -11,6 +11,7 @@ from datetime import UTC, datetime
 
 from harness.app_records.finder import IdFinder
 from harness.app_records.render import Renderer
+from harness.cluster.kafka_cluster import for_faults
 from harness.cluster.protocol.admin import Admin
 from harness.cluster.protocol.kafka_python import dynamic_members, remove_members
 from harness.core.app import DUMP, FEED, AppSpec, BadInput
@@ -133,7 +134,7 @@ class AppSession:
         # The requests of --app-setup are not the program's.
         limit_s = _OVERRUN * duration_s + _OVERRUN_S
         self.watch = TrafficWatch(
-            context.cluster, admin, runtime.addresses(), limit_s, context.run_id
+            for_faults(context.cluster), admin, runtime.addresses(), limit_s, context.run_id
         )
         self.routes = self.watch.routes
         self.expiry = InputExpiry(spec, context, self._commits, self.record, self._save_inputs)

@@ -37,7 +37,7 @@ class Surroundings:
 
     def __init__(self, spec: AppSpec, setup: AppSetup, context: RunContext, folder: Path) -> None:
         self._spec, self._folder, cluster = spec, folder, context.cluster
-        self._compose = cluster.services
+        self._compose: AppServices | None = getattr(cluster, "services", None)
         self._services = read_compose_cluster(cluster.spec).other_services if self._compose else {}
         self._dependencies: dict[str, ServiceDependency] = {}
         self.variables = {

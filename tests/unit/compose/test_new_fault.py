@@ -101,7 +101,7 @@ faults.__path__.append(str(folder / "faults"))
 fault_agent.__path__.append(str(folder / "agent"))
 
 from fault_agent import leases, program, registry, watch
-from harness.cluster.agent import Agent
+from harness.cluster.container_agent import ContainerAgent
 from harness.cluster.docker.docker_cluster import DockerCluster
 from harness.configuration.fault_reference import updated_page
 from harness.configuration.overrides import Overrides, configure
@@ -122,7 +122,7 @@ scenario = configure("mixed", Overrides(faults=faults_flag))
 
 cluster = DockerCluster.__new__(DockerCluster)
 cluster.spec, cluster._containers = scenario.cluster, {1: SimpleNamespace(pid=os.getpid())}
-cluster.agent = Agent(SimpleNamespace(id="agent", client=SimpleNamespace(api=None)))
+cluster.agent = ContainerAgent(SimpleNamespace(name="agent", client=SimpleNamespace(api=None)))
 cluster.agent._channel = SimpleNamespace(ask=lambda *request, **_: program.perform(*request))
 injector = Injector(cluster=cluster, journal=Journal(folder / "faults.jsonl"))
 header = Header(fault_id="1", fault=fault, target="broker 1", at_s=0, hold_s=1)

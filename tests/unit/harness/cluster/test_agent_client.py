@@ -13,8 +13,7 @@ import pytest
 import requests
 from docker.models.containers import Container
 
-from harness.cluster.agent import Agent
-from harness.cluster.agent_channel import AgentChannel
+from harness.cluster.container_agent import ContainerAgent
 from harness.cluster.docker.docker_cluster import DockerCluster
 from harness.core.cluster import Broker, Lease
 from harness.core.errors import ClusterBroken
@@ -23,9 +22,9 @@ from tests.unit.agent_stream import agent_stream, frame, hijacked
 LEASE = Lease(fault_id="1", hold_s=1, limit_s=2)
 
 
-def agent_of(engine: object) -> Agent:
+def agent_of(engine: object) -> ContainerAgent:
     container = SimpleNamespace(id="c", name="agent", client=SimpleNamespace(api=engine))
-    return Agent(cast("Container", container))
+    return ContainerAgent(cast("Container", container))
 
 
 def engine_that(answers: Callable[[str], str | None]) -> Any:
@@ -55,7 +54,7 @@ class Engine:
     def exec_inspect(self, _: str) -> dict[str, Any]:
         return {"Running": False, "ExitCode": self.exit_code}
 
-    def agent(self) -> Agent:
+    def agent(self) -> ContainerAgent:
         return agent_of(self)
 
     def _answer(self, request: str) -> str | None:
@@ -137,7 +136,7 @@ def test_a_pending_request_fails_when_the_channel_closes() -> None:
         assert is_over.wait(20)
         return "{}"
 
-    channel = AgentChannel(engine_that(answer), "c")
+    channel = agent_of(engine_that(answer))._channel
     with ThreadPoolExecutor(1) as threads:
         asking = threads.submit(channel.ask, "state", "{}", timeout_s=20)
         assert is_asked.wait(20)
@@ -154,7 +153,7 @@ def test_an_answer_that_does_not_come_is_not_awaited_for_ever() -> None:
         is_over.wait(20)
 
     with pytest.raises(TimeoutError):
-        AgentChannel(engine_that(answer), "c").ask("state", "{}", timeout_s=0.05)
+        agent_of(engine_that(answer))._channel.ask("state", "{}", timeout_s=0.05)
     is_over.set()
 
 

@@ -10,7 +10,8 @@ import pytest
 from docker.models.containers import Container
 
 from harness.cluster.docker.containers import NodeContainer
-from harness.cluster.docker.links import Rule, client_rule, link_rules, request_rules
+from harness.cluster.docker.links import client_rule, request_rules
+from harness.cluster.link_rules import Rule, link_rules
 from harness.cluster.node import Node
 from harness.cluster.protocol.listener_probes import probe_listeners
 from harness.core.cluster import Answer, ClientDirection, Direction

@@ -159,12 +159,9 @@ def test_an_existing_topic_is_neither_used_nor_deleted(cluster: OutsideCluster) 
 
 def test_operations_that_need_a_container_are_rejected(cluster: OutsideCluster) -> None:
     broker = cluster.brokers[0]
-    asks: list[Any] = [cluster.process_of, cluster.layout_of, cluster.writable_log_dirs]
-    for ask in asks:
-        with pytest.raises(ClusterBroken, match="outside Docker: their processes"):
-            ask(broker)
-    with pytest.raises(ClusterBroken):
-        cluster.host_clock_ns()
+    for name in ("process_of", "layout_of", "writable_log_dirs"):
+        with pytest.raises(ClusterBroken, match=f"outside Docker, so {name} cannot be used"):
+            getattr(cluster, name)(broker)
     with pytest.warns(DeprecationWarning, match="log_sizes"), pytest.raises(ClusterBroken):
         cluster.log_sizes(broker)
 

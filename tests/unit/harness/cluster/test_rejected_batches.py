@@ -2,15 +2,13 @@
 
 import json
 from collections.abc import Mapping, Sequence
+from functools import partial
 from pathlib import Path
-from types import SimpleNamespace
-from typing import Any, cast
+from typing import Any
 
 import pytest
 
-from harness.cluster.agent import Agent
-from harness.cluster.docker.containers import NodeContainer
-from harness.cluster.docker.rejected_batches import refusals
+from harness.cluster.evidence.rejected_batches import refusals
 from harness.core.contract import Contract
 from harness.core.errors import ClusterBroken
 from harness.journals.faults import read_faults
@@ -35,9 +33,7 @@ class Jvms:
 
 
 def test_each_broker_is_queried_for_its_rejected_batches() -> None:
-    containers = {node: SimpleNamespace(pid=10 + node) for node in (2, 1, 3)}
-
-    told = refusals(cast("Mapping[int, NodeContainer]", containers), cast("Agent", Jvms()))
+    told = refusals({node: partial(Jvms().mbeans, 10 + node) for node in (2, 1, 3)})
 
     assert as_json(told.brokers) == [
         {"node": 1, "started_ms": 7000, "batches": 4, "why": None},

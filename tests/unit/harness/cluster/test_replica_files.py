@@ -5,11 +5,10 @@ import json
 import tarfile
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from pathlib import Path
-from typing import Any, cast
+from typing import Any
 
 import pytest
 
-from harness.cluster.agent import Agent
 from harness.cluster.evidence.segments import (
     BrokerDisk,
     copy_metadata,
@@ -32,7 +31,7 @@ TOPICS = {"orders": 1}
 
 
 class TarAgent:
-    """Lists and packs files as `find` and `tar` do; loses what it is told to lose."""
+    """Lists and packs files as `stat` and `tar` do; loses what it is told to lose."""
 
     def __init__(self, files: Mapping[str, bytes] = FILES, *, cut: Sequence[int] = ()) -> None:
         self.files = files
@@ -42,12 +41,13 @@ class TarAgent:
     def stream(
         self, command: Sequence[str], *, may_end_in: Collection[int] = (0,)
     ) -> Iterator[bytes]:
-        self.asked.append(command[0])
-        if command[0] == "sh":
+        is_listing = "listed" in command[2]
+        self.asked.append("sh" if is_listing else "tar")
+        if is_listing:
             lines = [f"{len(c)} {len(c) // 512 + 1} {name}\n" for name, c in self.files.items()]
             content = "".join([*lines, "listed\n"]).encode()
         else:
-            content = self._packed(command[command.index("--") + 1 :])
+            content = self._packed(command[4:])
         if self.cuts and (keep := self.cuts.pop(0)) >= 0:
             content = content[:keep]
         yield from (content[at : at + 700] for at in range(0, len(content), 700))
@@ -73,10 +73,10 @@ def copied(tmp_path: Path, agent: TarAgent, **changes: Any) -> dict[str, Any]:
     """Copy one broker's replicas and return the manifest."""
     limit_bytes = changes.pop("limit_bytes", 1 << 30)
     known: dict[str, Any] = {
-        "node_id": 1, "service": "broker-1", "container_pid": 7, "log_dirs": ("/data",),
+        "node_id": 1, "service": "broker-1", "stream": agent.stream, "log_dirs": ("/data",),
     }  # fmt: skip
     source = BrokerDisk(**{**known, **changes})
-    copy_replicas(cast("Agent", agent), [source], TOPICS, tmp_path, limit_bytes=limit_bytes)
+    copy_replicas([source], TOPICS, tmp_path, limit_bytes=limit_bytes)
     return dict(json.loads((tmp_path / "replicas.json").read_text()))
 
 
@@ -155,7 +155,9 @@ def test_a_broker_without_a_replica_has_been_copied_all_the_same(tmp_path: Path)
 
 # --- the metadata log
 
-NODE = BrokerDisk(node_id=1, service="broker-1", container_pid=7, log_dirs=("/data",))
+
+def node(agent):
+    return BrokerDisk(node_id=1, service="broker-1", stream=agent.stream, log_dirs=("/data",))
 
 
 def test_the_metadata_log_is_copied_and_nothing_beside_it(tmp_path: Path) -> None:
@@ -165,14 +167,14 @@ def test_the_metadata_log_is_copied_and_nothing_beside_it(tmp_path: Path) -> Non
         "__cluster_metadata-0/leader-epoch-checkpoint": b"0\n0\n",
         "__cluster_metadata-0/quorum-state": b"{}",
     }
-    copy_metadata(cast("Agent", TarAgent(files)), [NODE], tmp_path)
+    copy_metadata([node(TarAgent(files))], tmp_path)
 
     found = {path.relative_to(tmp_path) for path in tmp_path.rglob("*") if path.is_file()}
     assert found == {Path("broker-1/metadata/__cluster_metadata-0/00000000000000000000.log")}
 
 
 def test_a_node_without_a_metadata_log_has_none_copied(tmp_path: Path) -> None:
-    copy_metadata(cast("Agent", TarAgent()), [NODE], tmp_path)
+    copy_metadata([node(TarAgent())], tmp_path)
 
     assert list(tmp_path.rglob("*")) == []
 
@@ -183,7 +185,7 @@ def test_a_metadata_log_that_gets_lost_is_a_warning(
     files = {"__cluster_metadata-0/00000000000000000000.log": b"m" * 3000}
     lossy = TarAgent(files, cut=[-1, 600, 600, 600])
 
-    copy_metadata(cast("Agent", lossy), [NODE], tmp_path)
+    copy_metadata([node(lossy)], tmp_path)
 
     assert "Cannot copy the metadata log of broker-1" in caplog.text
     assert [path for path in tmp_path.rglob("*") if path.is_file()] == []
@@ -199,8 +201,8 @@ COORDINATORS: Mapping[str, bytes] = {
 
 
 def copied_transactions(tmp_path: Path, agent: TarAgent):
-    source = BrokerDisk(node_id=1, service="broker-1", container_pid=7, log_dirs=("/a", "/b"))
-    return copy_transactions(cast("Agent", agent), [source], tmp_path)
+    source = BrokerDisk(node_id=1, service="broker-1", stream=agent.stream, log_dirs=("/a", "/b"))
+    return copy_transactions([source], tmp_path)
 
 
 def test_the_logs_of_transaction_coordinators_are_copied_from_every_disk(tmp_path: Path) -> None:
@@ -233,11 +235,10 @@ def test_a_broker_whose_transactions_were_not_copied_is_named(tmp_path: Path) ->
 
 
 def test_the_manifest_says_when_the_transactions_were_copied(tmp_path: Path) -> None:
-    source = BrokerDisk(node_id=1, service="broker-1", container_pid=7, log_dirs=("/data",))
-    agent = cast("Agent", TarAgent(COORDINATORS))
+    source = node(TarAgent(COORDINATORS))
 
-    told = copy_transactions(agent, [source], tmp_path)
-    copy_replicas(agent, [source], TOPICS, tmp_path, transactions=told)
+    told = copy_transactions([source], tmp_path)
+    copy_replicas([source], TOPICS, tmp_path, transactions=told)
 
     manifest = json.loads((tmp_path / "replicas.json").read_text())
     assert manifest["transactions"] == as_json(told)

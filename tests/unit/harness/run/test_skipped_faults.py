@@ -15,7 +15,7 @@ from harness.campaigns.search.summary import SearchSummary
 from harness.campaigns.shared.measurements import FaultCounts, Measured
 from harness.campaigns.shared.scenario_result import ScenarioResult, stored_result
 from harness.cli.settings import scenario_of
-from harness.cluster.agent import Agent
+from harness.cluster.container_agent import ContainerAgent
 from harness.core.errors import HealFailed, NotInjected
 from harness.core.fault import FaultTraits, describe
 from harness.core.schedule import scheduled_faults
@@ -51,7 +51,10 @@ def injector_with(folder, *responses):
         def has_changed_nothing(self):
             return agent.has_changed_nothing(self.lease)
 
-    with closing(Agent(Container("agent"))) as agent, closing(FaultJournal(folder)) as journal:
+    with (
+        closing(ContainerAgent(Container("agent"))) as agent,
+        closing(FaultJournal(folder)) as journal,
+    ):
         injector = Injector(cluster=Cluster(), journal=journal, report=messages.append)
         yield injector, commands, messages
 
