@@ -125,16 +125,14 @@ class RunContext:
         """Start the clients; raise EnvironmentBroken if one loads the wrong library."""
         started = []
         for together in by_process(specs, per_process):
-            runtime = self.runtime
-            if runtime.command and together[0].role in ("reader", "observer"):
-                # The evidence must not depend on the client under test.
-                runtime = ClientRuntime()
+            runtime = self.runtime if _is_tested(together[0]) else ClientRuntime()
             clients = [(spec, self._settings_of(spec)) for spec in together]
             started += start_together(clients, self.run_dir, runtime)
         self.clients += started
         if self.client is not None:
             for client in started:
-                client.require_library(self.client)
+                if _is_tested(client.spec):
+                    client.require_library(self.client)
         return started
 
     def _settings_of(self, spec: ClientSpec) -> dict[str, Any]:
@@ -197,6 +195,11 @@ class RunContext:
                 checkout = {"checkout": self.runtime.checkout} if self.runtime.checkout else {}
                 self.run_dir.update(client_versions=client.library | checkout)
                 break
+
+
+def _is_tested(client: ClientSpec) -> bool:
+    """The others gather evidence, which must not depend on the library under test."""
+    return client.role not in ("reader", "observer")
 
 
 class Run(Protocol):

@@ -36,7 +36,9 @@ from workloads.clients.progress_limits import consumer_limit_s
 from workloads.clients.settings import ClientSettings
 
 _FETCH_S, _REQUEST_S, _RETRY_S = 60.0, 10.0, 0.1
-_INSTANCE_ERRORS = (KafkaError.FENCED_INSTANCE_ID, KafkaError.UNRELEASED_INSTANCE_ID)
+_UNRELEASED_INSTANCE_ID = 111
+"""Releases from before KIP-848 have no name for it."""
+_INSTANCE_ERRORS = (KafkaError.FENCED_INSTANCE_ID, _UNRELEASED_INSTANCE_ID)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

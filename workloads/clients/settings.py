@@ -20,6 +20,7 @@ from harness.history.sends import SendRecorder
 from harness.security.access import Access
 from workloads.clients.client_config import Config
 from workloads.clients.keyed_records import KeyedRecorder, WithPayload
+from workloads.clients.old_releases import without_unknown
 from workloads.clients.record import decoder, values_of
 
 T = TypeVar("T")
@@ -101,7 +102,9 @@ class ClientSettings:
         """Return the complete librdkafka settings, with a `client.id` that starts with `name`."""
         access: Config = {**Access(self.bootstrap, self.properties, self.cwd).config()}
         prefix = client_prefix(self.run_id) if self.app_formats else ""
-        return self.config | access | {"client.id": f"{prefix}{name}-{self.process}"}
+        return (
+            without_unknown(self.config) | access | {"client.id": f"{prefix}{name}-{self.process}"}
+        )
 
     def consumer_config(self, name: str) -> Config:
         """Return `kafka_config` with a `group.id`, which librdkafka needs even for assign."""

@@ -42,6 +42,8 @@ from harness.journals.run_dir import SCHEMA
 from verifiers.catalogue.matching import DEFECTS
 
 SCENARIO = "search"
+_FAILED_STARTS = 4
+"""Enough for each workload of a client library to have been tried."""
 _SHORTEST_RUN_S = 60.0
 """The last run of a search is shortened to use the rest of the budget, if that is this long."""
 
@@ -106,7 +108,14 @@ class Search:
         )
 
     def is_over(self) -> bool:
-        return any(map(self.is_last, invalid_runs(self.results)))
+        return self.cannot_start or any(map(self.is_last, invalid_runs(self.results)))
+
+    @property
+    def cannot_start(self) -> bool:
+        """Whether no run so far got as far as its load, so that more runs would only waste time."""
+        return len(self.results) >= _FAILED_STARTS and all(
+            result.verdict is Verdict.UNKNOWN and not result.acked for result in self.results
+        )
 
     def is_last(self, result: ScenarioResult) -> bool:
         """Return whether a run has a new finding of one of the `stop_at` anomalies."""
@@ -225,6 +234,10 @@ def run_search(search: Search, session: Session) -> SearchSummary:
         shortest_run_s=_SHORTEST_RUN_S,
     )
     summary = run_campaign(campaign, folder, session)
+    if search.cannot_start:
+        session.progress.say(
+            "The search ends early, because none of its runs could start its load."
+        )
     for line in coverage_lines(folder, (session.store / run for run in runs_in(folder))):
         session.progress.say(line)
     session.progress.say(f"search summary: {folder}")

@@ -428,3 +428,13 @@ def test_a_repetition_with_another_violation_does_not_reproduce_a_finding():
     (found,) = SearchSummary(seed=7, kafka="3.9.1", elapsed_s=1, results=[first, same, other]).found
 
     assert (found["found_again"], found["repeated"]) == (1, 2)
+
+
+@pytest.mark.parametrize(
+    ("acked", "is_over"), [((0, 0, 0), False), ((0, 0, 0, 0), True), ((0, 9, 0, 0, 0), False)]
+)
+def test_a_search_ends_if_no_run_gets_as_far_as_its_load(acked, is_over):
+    looked = search()
+    looked.results = [replace(result({}, Verdict.UNKNOWN), acked=count) for count in acked]
+
+    assert looked.is_over() is is_over
