@@ -53,6 +53,30 @@ def gc_pauses(container_pid: int, path: str, offset: int = 0) -> Response:
     return {"pauses_s": [float(match[1]) / 1000 for match in _PAUSE.finditer(text)]}
 
 
+@reversible
+def gc_log(container_pid: int, path: str, lease: object) -> Response:
+    """Have a JVM log its collections to a file, until `end_gc_log` or the end of the lease."""
+    target = require_jvm(container_pid)
+    attach.prepare(target, _JAR)
+    actions.record(lease, "end_gc_log", container_pid, jvm=target, resource=path)
+    attach.command(target, "jcmd", f"VM.log output={path} what=gc decorators=uptimemillis,tags")
+    return {}
+
+
+@command
+def end_gc_log(container_pid: int, lease: object) -> Response:
+    return actions.undo_now(lease, "end_gc_log", container_pid)
+
+
+@undoes("end_gc_log")
+def _end_log(action: Action) -> str | None:
+    target = exact_process(action.pid, action.start_ticks)
+    if target is None:
+        return "the process is gone"
+    attach.command(target, "jcmd", f"VM.log output={action.resource} what=all=off")
+    return None
+
+
 @undoes("gc_stop")
 def _stop(action: Action) -> str | None:
     target = exact_process(action.pid, action.start_ticks)

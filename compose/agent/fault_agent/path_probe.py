@@ -24,13 +24,14 @@ _HEADER_BYTES = 42
 _MAX_PAYLOAD_BYTES = 1200
 _MIN_DATAGRAMS_PER_S = 200
 _SO_RCVBUFFORCE, _RECEIVE_BUFFER_BYTES = 33, 16 * 1024 * 1024
+_DISCARD = 9
 _TICK_S = 0.002
 _LATE_S = 0.3
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Route:
-    """The two ends of a measurement. A `port` of 0 lets the kernel choose."""
+    """The two ends of a measurement. With 0, the kernel chooses `port`, or the peer is remote."""
 
     address: str
     port: int
@@ -46,6 +47,9 @@ def measure_echoes(
 
     It then waits `wait_s` for a first echo, and about twice the slowest round trip for the others.
     """
+    if not (ends := call(Route, route)).peer_pid:
+        connects = in_parallel([partial(_connect_ms, container_pid, ends, wait_s)] * count)
+        return {"arrived": count, "round_trips_ms": sorted(filter(None, connects))}
     sent_s: list[float] = []
     round_trips_ms: list[float] = []
     arrived, slowest_s = 0, 0.0
@@ -69,6 +73,18 @@ def measure_echoes(
                 wait_s = 2 * slowest_s + _LATE_S
     # The fastest ones suffice, and keep the response short.
     return {"arrived": arrived, "round_trips_ms": sorted(round_trips_ms)[:100]}
+
+
+def _connect_ms(container_pid: int, route: Route, wait_s: float) -> float | None:
+    """Return how long a peer on another machine takes to accept or refuse a TCP connection."""
+    enter_network(container_pid)
+    begin_s = time.monotonic()
+    try:
+        with suppress(ConnectionRefusedError):
+            socket.create_connection((route.peer_address, route.port or _DISCARD), wait_s).close()
+    except OSError:
+        return None
+    return (time.monotonic() - begin_s) * 1000
 
 
 @query

@@ -20,7 +20,11 @@ _API_VERSIONS = 18
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ListenerProbe:
-    """A probe from the network of `container_pid` to an IP address: "kafka", "zookeeper", "tcp"."""
+    """A probe from the network of `container_pid` to an IP address.
+
+    `protocol` is "kafka", "zookeeper", "tcp", or "tls" for a Kafka listener that may need a client
+    certificate. That one shows that it runs by rejecting the request.
+    """
 
     container_pid: int
     host: str
@@ -71,13 +75,15 @@ def probe_listener(host: str, port: int, deadline: float, *, protocol: str = "ka
             while len(response) < 8:
                 connection.settimeout(_remaining_s(deadline))
                 part = connection.recv(4096)
+                if protocol == "tls":
+                    return "answered"
                 if not part:
                     return "refused"
                 response += part
         except TimeoutError:
             return "silent"
         except OSError:
-            return "refused"
+            return "answered" if protocol == "tls" else "refused"
     if protocol == "zookeeper":
         return "answered" if response.startswith(b"Zookeeper"[:8]) else "refused"
     return "answered" if struct.unpack(">i", response[4:8])[0] == _CORRELATION else "refused"

@@ -115,12 +115,15 @@ def jvm_of(container_pid: int) -> Process | None:
     for entry in os.listdir(PROC):
         if entry.isdecimal() and (seen := process(int(entry))) is not None:
             children.setdefault(seen.parent, []).append(seen)
-    level = children.get(container_pid, [])
+    # In a pod, the first process may be the JVM itself.
+    level = [*filter(None, [process(container_pid)]), *children.get(container_pid, [])]
     while level:
         for candidate in level:
             if candidate.command == "java" and _is_broker(candidate):
                 return candidate
-        level = [child for parent in level for child in children.get(parent.pid, [])]
+        level = [
+            c for each in level if each.pid != container_pid for c in children.get(each.pid, [])
+        ]
     return None
 
 
@@ -189,7 +192,7 @@ def send(target: Process, name: str) -> int:
         os.close(descriptor)
     if name == "SIGKILL":
         wait_for(
-            lambda: not is_living(target.pid, target.start_ticks),
+            lambda: not is_living(target.pid, target.start_ticks) or _is_held(target.pid),
             limit_s=KILL_S,
             what=f"the end of process {target.pid}",
         )
@@ -200,6 +203,14 @@ def send(target: Process, name: str) -> int:
             what=f"the effect of {name} on process {target.pid}",
         )
     return time.monotonic_ns()
+
+
+def _is_held(pid: int) -> bool:
+    """Return whether a process has ended, and is not reaped only because `holder` traces it."""
+    with suppress(OSError):
+        status = (PROC / str(pid) / "status").read_text()
+        return "State:\tZ" in status and "Threads:\t1\n" in status and "TracerPid:\t0" not in status
+    return False
 
 
 def _is_stopped(target: Process) -> bool:

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from contextlib import nullcontext
 from dataclasses import asdict
 
-from fault_agent import AgentError, UnchangedError, actions, watch
+from fault_agent import AgentError, UnchangedError, actions, pods, watch
 from fault_agent.arguments import call
 from fault_agent.leases import Leases, lease_id
 from fault_agent.registry import Response, command, declarations, query
@@ -122,6 +122,11 @@ def _run_once(name: str, document: object) -> Response:
     return response
 
 
+def _respond(name: str, argument: str) -> str:
+    pods.note_request()
+    return json.dumps(perform(name, argument))
+
+
 def main(arguments: Sequence[str]) -> int:
     """Run `watch`, `serve` or one command, and return the exit code."""
     # Before `serve` forks, so that the modules are imported only once.
@@ -130,8 +135,11 @@ def main(arguments: Sequence[str]) -> int:
     if name == "watch":
         watch.watch(Leases(), watch.stop_on_signals())
         return 0
+    if name == "watch-pod":
+        pods.watch_in_pod(arguments[1], float(arguments[2]))
+        return 0
     if name == "serve":
-        serve(sys.stdin.buffer, sys.stdout.buffer, lambda *request: json.dumps(perform(*request)))
+        serve(sys.stdin.buffer, sys.stdout.buffer, _respond)
         return 0
     response = perform(name, arguments[1] if len(arguments) > 1 else "{}")
     sys.stdout.write(json.dumps(response) + "\n")

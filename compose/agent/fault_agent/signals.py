@@ -5,6 +5,7 @@ import time
 
 from fault_agent import AgentError, actions, attach
 from fault_agent.leases import Action
+from fault_agent.pods import IN_POD
 from fault_agent.processes import (
     command_line,
     exact_process,
@@ -62,7 +63,8 @@ def signal(container_pid: int, signal: str, lease: object = None) -> Response:
         actions.discard(lease, "continue", container_pid)
         return {"process": None, "gone": True}
     target = require_jvm(container_pid)
-    if signal in _UNDO_KINDS:
+    # Without a supervisor, the kubelet starts the next JVM.
+    if signal == "SIGSTOP" or (signal in _UNDO_KINDS and not os.environ.get(IN_POD)):
         actions.record(lease, _UNDO_KINDS[signal], container_pid, jvm=target)
     at_ns = send(target, signal)
     if signal == "SIGCONT":

@@ -17,7 +17,7 @@ final class DeepStack {
                     try { if ((depth & 8) == 0) return; } finally {
                         try { if ((depth & 16) == 0) return; } finally {
                             try { if ((depth & 32) == 0) return; } finally {
-                                if (depth > 0) descend(depth - 1); else System.gc();
+                                if (depth > 0) descend(depth - 1); else FullCollection.run();
                             }
                         }
                     }

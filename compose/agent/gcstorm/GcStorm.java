@@ -68,6 +68,8 @@ public final class GcStorm {
 
     private static void collect(long nodes) {
         int frames = longMillis > 0 ? FEWEST_FRAMES : 0;
+        // Otherwise the time of the first collection would include the loading of classes.
+        FullCollection.prepare();
         for (boolean isFirst = true; isFirst || System.nanoTime() - endNanos < 0 || lacksCollections(); isFirst = false) {
             // A JVM that scans even the deepest stack quickly gets the list too.
             if (held == null && (frames == 0 || frames == MOST_FRAMES)) {
