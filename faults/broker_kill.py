@@ -23,6 +23,7 @@ class BrokerKill:
     `power_loss` to lose them.
     """
 
+    capability: ClassVar[str] = "signals_jvms"
     traits: ClassVar[FaultTraits] = FaultTraits(
         stops_process=True,
         ends_lead_by="crash",

@@ -26,6 +26,7 @@ class BrokerPause:
     Limits: unlike garbage collection, it stops every thread. Use `gc_pause` for that.
     """
 
+    capability: ClassVar[str] = "signals_jvms"
     traits: ClassVar[FaultTraits] = FaultTraits(
         stops_process=True,
         proof="the process must be stopped and a probe must get no response",

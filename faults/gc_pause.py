@@ -56,6 +56,7 @@ class GcPause:
             to 12 s on a busy one.
     """
 
+    capability: ClassVar[str] = "has_agent"
     traits: ClassVar[FaultTraits] = FaultTraits(
         proof="the pauses in the broker's GC log must add up to most of the hold"
     )

@@ -44,6 +44,7 @@ class Latency(Impairment):
     """
 
     evidence_key: ClassVar[str] = "round_trip_ms"
+    capability: ClassVar[str] = "has_agent"
     evidence_labels: ClassVar[EvidenceLabels] = {
         evidence_key: EvidenceLabel("measured round trip", per_broker("round trip to {}: {} ms")),
         "method": EvidenceLabel("", "delayed with {}"),

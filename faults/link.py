@@ -47,6 +47,7 @@ class Link:
             effect with `min_bytes` or `listener=controller`, which do not drop probes.
     """
 
+    capability: ClassVar[str] = "has_agent"
     traits: ClassVar[FaultTraits] = FaultTraits(
         hits_pairs=True,
         cuts_links=True,

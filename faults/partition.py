@@ -43,6 +43,7 @@ class Partition:
             a different majority. Both leave the links of separate controllers and ZooKeeper up.
     """
 
+    capability: ClassVar[str] = "has_agent"
     traits: ClassVar[FaultTraits] = FaultTraits(
         cuts_links=True,
         proof="packets must be dropped and probes must time out, which needs traffic on the link",

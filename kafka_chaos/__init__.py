@@ -77,6 +77,13 @@ if TYPE_CHECKING:
     from faults.packet_loss import PacketLoss as PacketLoss
     from faults.partition import Partition as Partition
     from faults.pause_at import PauseAt as PauseAt
+    from faults.pods.node_drain import NodeDrain as NodeDrain
+    from faults.pods.pod_delete import PodDelete as PodDelete
+    from faults.pods.pod_delete import PodEvict as PodEvict
+    from faults.pods.strimzi import StrimziCaRenewal as StrimziCaRenewal
+    from faults.pods.strimzi import StrimziRoll as StrimziRoll
+    from faults.pods.strimzi import StrimziUpgrade as StrimziUpgrade
+    from faults.pods.volume_loss import VolumeLoss as VolumeLoss
     from faults.power_loss import PowerLoss as PowerLoss
     from faults.request_hold import RequestHold as RequestHold
     from faults.response_delay import ResponseDelay as ResponseDelay

@@ -7,16 +7,18 @@ from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from random import Random
+from typing import cast
 
 from harness.cluster.docker.docker_cluster import DockerCluster
-from harness.cluster.docker.launch import launch as start_cluster
+from harness.cluster.pool import open_cluster as start_cluster
 from harness.core.cluster import Broker, Cluster, Lease
 from harness.core.cluster_spec import ClusterSpec
-from harness.core.errors import NotInjected, WaitTimeout
-from harness.core.fault import FAULTS, Evidence, Fault, Target
+from harness.core.errors import NotInjected, UsageError, WaitTimeout
+from harness.core.fault import FAULTS, Evidence, Fault, Target, lacking_capability
 from harness.core.hit import has_missed, without_hits
 from harness.core.progress import Say
 from harness.core.wait import wait_until
+from harness.run.injector import why_unsafe
 from harness.run.runner import KeepCluster
 
 _LOG = logging.getLogger(__name__)
@@ -34,6 +36,9 @@ def launch(
     say: Say = _LOG.info,
 ) -> Iterator[DockerCluster]:
     """Start a cluster in Docker, and remove it when the block ends.
+
+    With `spec.kubernetes`, connect to that cluster instead. The block's end then deletes the topics
+    that it has created, and only the methods that Kubernetes allows are available.
 
     Args:
         spec: the cluster; by default three brokers of the default version.
@@ -54,13 +59,15 @@ def launch(
     with ExitStack() as stack:
         if folder is None:
             folder = stack.enter_context(tempfile.TemporaryDirectory(prefix="kafka-chaos-"))
-        cluster = start_cluster(spec or ClusterSpec(), run=name, folder=Path(folder), say=say)
+        spec = spec or ClusterSpec()
+        cluster = start_cluster(spec, run=name, folder=Path(folder), say=say)
         failed = True
         try:
-            yield cluster
+            yield cast("DockerCluster", cluster)
             failed = False
         finally:
-            if keep_cluster == "always" or (failed and keep_cluster == "failed"):
+            is_kept = keep_cluster == "always" or (failed and keep_cluster == "failed")
+            if is_kept and not spec.kubernetes:
                 say(f"The cluster is kept: {cluster.bootstrap} (kafka-chaos clean removes it).")
             else:
                 stack.callback(cluster.shut_down)
@@ -82,6 +89,7 @@ class Chaos:
         self._cluster = cluster
         self._random = Random(seed)  # noqa: S311 (victims, not secrets)
         self._count = 0
+        self._down: list[tuple[Broker, ...]] = []
         self.evidence: list[Evidence] = []
 
     @contextmanager
@@ -106,6 +114,7 @@ class Chaos:
         """
         chosen = FAULTS[fault]() if isinstance(fault, str) else fault
         victims = (target,) if isinstance(target, Broker) else self._resolve(target)
+        self._require_possible(chosen, victims)
         self._count += 1
         lease = Lease(
             fault_id=f"chaos-{self._count}", hold_s=hold_s, limit_s=hold_s + _LEASE_MARGIN_S
@@ -118,12 +127,22 @@ class Chaos:
         except BaseException:
             chosen.heal(cluster, victims)
             raise
+        self._down.append(victims)
         try:
             self._confirm(evidence)
             yield victims
         finally:
+            self._down.remove(victims)
             healed = chosen.heal(cluster, victims)
         self._confirm(healed)
+
+    def _require_possible(self, fault: Fault, victims: tuple[Broker, ...]) -> None:
+        spec = getattr(self._cluster, "spec", None)
+        if spec and (reason := lacking_capability(fault, spec)):
+            raise UsageError(reason)
+        down = {node.node_id for nodes in self._down for node in nodes}
+        if reason := why_unsafe(self._cluster, fault, victims, down):
+            raise NotInjected(reason)
 
     def _resolve(self, target: Target) -> tuple[Broker, ...]:
         try:

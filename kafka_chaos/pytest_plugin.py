@@ -39,6 +39,12 @@ _MARKER = (
     "the cluster that the kafka_cluster fixture starts; with scope 'module' or 'session', tests "
     "that request the same cluster share it"
 )
+_KUBERNETES_OPTIONS = {
+    "kubernetes": ("NAMESPACE/NAME", "use this Strimzi Kafka or StatefulSet instead of Docker"),
+    "context": ("NAME", "the kubeconfig's context for --chaos-kubernetes"),
+    "agent_image": ("IMAGE", "the fault agent's image for privileged pods"),
+    "allow_other_topics": ("on", "use that cluster although it has other topics"),
+}
 _KNOWN_VARIABLES = frozenset(
     f"KAFKA_CHAOS_{name}"
     for name in (
@@ -46,6 +52,7 @@ _KNOWN_VARIABLES = frozenset(
         "KAFKA",
         "KAFKA_DIST",
         "KAFKA_PATCH",
+        *(name.upper() for name in _KUBERNETES_OPTIONS),
         "SEED",
         "STORE",
         "KEEP_CLUSTER",
@@ -83,6 +90,10 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         "--chaos-kafka-patch", default=os.environ.get("KAFKA_CHAOS_KAFKA_PATCH"), metavar="JAR",
         help="jar of changed Kafka classes for clusters that specify no version",
     )  # fmt: skip
+    for name, (metavar, text) in _KUBERNETES_OPTIONS.items():
+        default = os.environ.get(f"KAFKA_CHAOS_{name.upper()}")
+        flag = f"--chaos-{name.replace('_', '-')}"
+        group.addoption(flag, default=default, metavar=metavar, help=text)
     group.addoption(
         "--chaos-seed", type=int, default=os.environ.get("KAFKA_CHAOS_SEED"), metavar="N",
         help="seed for plans and victims (default: random, printed in the header)",
@@ -120,12 +131,19 @@ def _options(config: pytest.Config) -> list[str]:
     return [
         f"--chaos-seed={config.getoption('--chaos-seed')}",
         *([f"--chaos={faults}"] if faults else []),
-        *(f"--chaos-{k.replace('_', '-')}={v}" for k, v in _with_build(config, {}).items()),
+        *(
+            f"--chaos-{name.removeprefix('kube_').replace('_', '-')}={value}"
+            for name, value in _with_build(config, {}).items()
+        ),
     ]
 
 
 def _with_build(config: pytest.Config, cluster: dict[str, Any]) -> dict[str, Any]:
-    """Add the options' version, build and patch to cluster settings that name no version."""
+    """Add the options' cluster, or their version, build and patch if the settings name none."""
+    if cluster.get("kubernetes") or config.getoption("chaos_kubernetes"):
+        given = {name: config.getoption(f"chaos_{name}") for name in _KUBERNETES_OPTIONS}
+        given["kube_context"] = given.pop("context")
+        return {**{name: value for name, value in given.items() if value}, **cluster}
     if cluster.get("kafka") or cluster.get("kafka_dist"):
         return cluster
     names = (name for name in ("kafka", "kafka_dist", "kafka_patch") if not cluster.get(name))
@@ -242,6 +260,13 @@ def require_engine() -> None:
         pytest.skip(str(error))
 
 
+def _require_cluster(config: pytest.Config) -> None:
+    if config.getoption("chaos_kubernetes"):
+        require_packages()
+    else:
+        require_engine()
+
+
 class _TestFailed(Exception):
     """Tells `launch` that the test failed, so that it can keep the cluster."""
 
@@ -251,7 +276,8 @@ def kafka_cluster(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Do
     """A running cluster as specified by @pytest.mark.chaos; by default three brokers."""
     require_packages()
     spec, scope = _spec(request), _scope(request)
-    require_engine()
+    if not spec.kubernetes:
+        require_engine()
     from kafka_chaos.clusters import launch
 
     if scope != "function":
@@ -304,7 +330,7 @@ def kafka_bootstrap(request: pytest.FixtureRequest) -> str:
     The faults hit random brokers and the controller while tests run. `faults.csv` in the run
     folder lists them with wall-clock times.
     """
-    require_engine()
+    _require_cluster(request.config)
     config = request.config
     shared = getattr(config, "workerinput", None)
     if shared is None:
@@ -376,7 +402,7 @@ def run_scenario(request: pytest.FixtureRequest) -> Callable[..., RunResult]:
     Takes the arguments of `kafka_chaos.run`. `seed`, `store` and `keep_cluster` default to the
     pytest options. The session's runs share Spark, and those of programs share a cluster.
     """
-    require_engine()
+    _require_cluster(request.config)
     from kafka_chaos.runs import prepare_run
 
     config = request.config

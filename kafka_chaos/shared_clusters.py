@@ -31,9 +31,9 @@ class Clusters:
 
     def of(self, spec: ClusterSpec) -> DockerCluster:
         """Return the spec's cluster. A reused one must first recover a full ISR."""
-        if spec in self._clusters:
+        if spec in self._clusters and not spec.kubernetes:
             self._clusters[spec].await_full_isr([PROBE_TOPIC], timeout_s=_RECOVERY_S)
-        else:
+        elif spec not in self._clusters:
             folder = self._folder / f"cluster-{len(self._clusters) + 1}"
             folder.mkdir(parents=True)
             self._clusters[spec] = self._stack.enter_context(
@@ -63,6 +63,7 @@ class BackgroundRun:
         kafka_dist: str | None = None,
         kafka_patch: str | None = None,
         say: Say,
+        **on_kubernetes: str,
     ) -> None:
         """Start the cluster and wait until it is ready. `faults` is as in `--faults`, or empty."""
         self.bootstrap = ""
@@ -71,7 +72,7 @@ class BackgroundRun:
         self._error: Exception | None = None
         self._stop, self._started = threading.Event(), threading.Event()
         build = {"kafka": kafka, "kafka_dist": kafka_dist, "kafka_patch": kafka_patch}
-        run = OpenRun(_scenario(faults, build), self._ready)
+        run = OpenRun(_scenario(faults, build | on_kubernetes), self._ready)
         runner = Runner(
             run=run, seed=seed, store=store, progress=Progress(say=say), stop=self._stop
         )

@@ -68,7 +68,8 @@ class RollingRestart(Operation):
 
 def kafka_nodes(cluster: Cluster) -> list[Broker]:
     """Return the brokers and isolated controllers."""
-    return [n for n in cluster.nodes if n in cluster.brokers or n.node_id < FIRST_ZOOKEEPER]
+    others = {*cluster.spec.voter_ids, *range(FIRST_ZOOKEEPER)}
+    return [n for n in cluster.nodes if n in cluster.brokers or n.node_id in others]
 
 
 def nodes_to_roll(cluster: Cluster, victims: Sequence[Broker]) -> list[Broker]:

@@ -124,6 +124,7 @@ class TwoFollowers:
 class Controller:
     """The active controller, which is a broker unless the cluster has separate controllers."""
 
+    capability: ClassVar[str] = "sees_nodes"
     traits: ClassVar[TargetTraits] = TargetTraits(hits_controllers=True, needs_container=True)
 
     def choose(self, cluster: ClusterMetadata, random: Random) -> tuple[Broker, ...]:  # noqa: ARG002 (protocol signature)
@@ -139,6 +140,7 @@ class Controller:
 class StandbyController:
     """A random voter of the KRaft quorum other than the active controller."""
 
+    capability: ClassVar[str] = "sees_nodes"
     traits: ClassVar[TargetTraits] = Controller.traits
 
     def choose(self, cluster: Cluster, random: Random) -> tuple[Broker, ...]:

@@ -80,12 +80,18 @@ def killed(cluster: Processes, victims: Sequence[Broker]) -> dict[int, ProcessSt
         cluster.signal(broker, "SIGKILL")
     for broker in victims:
         wait_until(
-            lambda broker=broker: cluster.process_of(broker) is None,  # type: ignore[misc]  # a default hides the type
+            partial(_has_exited, cluster, broker, before[broker.node_id]),
             timeout_s=_KILL_TIMEOUT_S,
             what=f"broker {broker.node_id} to exit",
             interval_s=0.05,
         )
     return before
+
+
+def _has_exited(cluster: Processes, broker: Broker, before: ProcessState | None) -> bool:
+    """Without an agent, Kubernetes may have started another JVM already."""
+    now = cluster.process_of(broker)
+    return now is None or (before is not None and now.start_ticks != before.start_ticks)
 
 
 def kill_details(before: Mapping[int, ProcessState | None]) -> dict[str, object]:

@@ -7,7 +7,9 @@ from typing import Annotated
 import typer
 
 from harness.cli import console
+from harness.cli.options import AgentImage, AgentNamespace, Kubernetes
 from harness.cli.scenario_file import FILL_IN, is_scenario_file
+from harness.core.cluster_spec import DEFAULT_AGENT_NAMESPACE, require_kubernetes_names
 from harness.core.errors import UsageError
 
 
@@ -20,11 +22,26 @@ def init(
     app_service: Annotated[
         str | None, typer.Option("--app-service", metavar="NAME", help="The service to test.")
     ] = None,
+    kubernetes: Kubernetes = None,
+    agent_image: AgentImage = None,
+    agent_namespace: AgentNamespace = None,
 ) -> None:
-    """Write a commented scenario file for your service, or a nightly campaign file."""
+    """Write a scenario file for your service, a nightly campaign file, or a Kubernetes Role."""
     from harness.cli.night_file import write_template
     from harness.cli.service_scenario import service_scenario
 
+    if kubernetes and not (compose or app_service):
+        from harness.cluster.kubernetes.rights import manifest
+
+        require_kubernetes_names(
+            kubernetes, namespace := agent_namespace or DEFAULT_AGENT_NAMESPACE
+        )
+        file = file or Path("kafka-chaos-role.yaml")
+        write_template(file, manifest(kubernetes, namespace if agent_image else None))
+        console.say(f"Wrote {file}. Read it, then run `kubectl apply -f {shlex.quote(str(file))}`.")
+        return
+    if kubernetes or agent_image or agent_namespace:
+        raise UsageError("A Role needs --kubernetes, and neither --compose nor --app-service.")
     file = file or Path("scenario.yaml" if compose else "night.yaml")
     if not compose and not app_service:
         write_template(file)

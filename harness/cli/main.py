@@ -5,7 +5,6 @@ import os
 import sys
 import traceback
 from collections.abc import Callable
-from dataclasses import asdict
 from importlib import import_module
 from pathlib import Path
 from typing import Annotated, Any, Literal, NoReturn
@@ -32,7 +31,6 @@ from harness.cli.options import (
     Archived,
     Exact,
     Json,
-    KafkaList,
     Keep,
     Master,
     Plots,
@@ -52,6 +50,7 @@ from harness.cli.search import search
 from harness.cli.shrink import shrink
 from harness.cli.sources import ConfiguredCommand, RunningCommand
 from harness.cli.up import up
+from harness.cli.upkeep import clean, doctor, heal
 from harness.cli.validate import ValidateCommand, validate
 from harness.configuration.stated_contract import source_lines
 from harness.configuration.versions import reject_misspelt_versions
@@ -317,47 +316,6 @@ def _meanings(kind: Kind) -> dict[str, str]:
     module, name = _REGISTRIES[kind]
     registry: Registry[Any] = getattr(import_module(module), name)
     return {name: first_sentence(entry) for name, entry in registry.items()}
-
-
-def doctor(
-    fix: Annotated[bool, typer.Option("--fix", help="Install what is missing.")] = False,
-    quick: Annotated[bool, typer.Option("--quick", help="Skip checks that passed before.")] = False,
-    kafka: KafkaList = None,
-    as_json: Json = False,
-) -> None:
-    """Check that this machine can run experiments, and show how to fix what is missing.
-
-    With --kafka, also build the images for those versions.
-    """
-    from harness.machine.doctor import diagnose
-
-    versions = [version.strip() for version in (kafka or "").split(",") if version.strip()]
-    findings = diagnose(fix=fix, quick=quick, say=console.say, versions=versions)
-    if as_json:
-        typer.echo(json.dumps([asdict(finding) for finding in findings], indent=2))
-    raise typer.Exit(0 if all(finding.ok for finding in findings) else 4)
-
-
-def heal() -> None:
-    """Heal all active faults, including those of runs in progress."""
-    from harness.cluster.docker import cleanup
-
-    healed = cleanup.heal(say=console.say)
-    console.say(f"{len(healed):,} healed." if healed else "No faults were active.")
-
-
-def clean(
-    everything: Annotated[
-        bool, typer.Option("--all", help="Include runs in progress, except those of other jobs.")
-    ] = False,
-) -> None:
-    """Remove the containers, networks and volumes that runs left behind."""
-    from harness.cluster.docker import cleanup
-
-    done = cleanup.clean(everything=everything, say=console.say)
-    console.say(
-        f"Removed {done.containers} containers, {done.networks} networks, {done.volumes} volumes."
-    )
 
 
 class _BenchCommand(RunningCommand):

@@ -58,6 +58,11 @@ PlanFile = Annotated[
 Kafka = Annotated[str | None, option("--kafka", help="Apache Kafka version.")]
 KafkaDist = BY_NAME["kafka_dist"].parameter
 KafkaPatch = BY_NAME["kafka_patch"].parameter
+Kubernetes = BY_NAME["kubernetes"].parameter
+KubeContext = BY_NAME["kube_context"].parameter
+AgentImage = BY_NAME["agent_image"].parameter
+AgentNamespace = BY_NAME["agent_namespace"].parameter
+ClientConfig = BY_NAME["client_config"].parameter
 KafkaList = Annotated[
     str | None,
     option("--kafka", metavar="VERSION,…", help="Comma-separated Apache Kafka versions."),

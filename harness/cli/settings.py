@@ -22,9 +22,10 @@ from harness.configuration.descriptions import (
 from harness.configuration.field_values import choices_of, field_values
 from harness.configuration.overrides import DEFAULT_SCENARIO, Overrides, configure
 from harness.configuration.stated_contract import split_topic_config
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.cluster_spec import DEFAULT_AGENT_NAMESPACE, KUBERNETES_FIELDS, ClusterSpec
 from harness.core.contract import Contract
 from harness.core.errors import UsageError
+from harness.core.pods import CONSENT_LABEL, IN_CLUSTER
 from harness.core.scenario import Scenario
 from harness.core.workload import WORKLOADS, Workload
 from harness.core.workload_settings import Flag, declared_flags
@@ -50,7 +51,7 @@ _CALL_PARSERS: Mapping[str, Callable[[str], object]] = {
     "patterns": parse_pattern,
 }
 
-_PLAIN_NAMES = {"quiet": "idle_partitions"}
+_PLAIN_NAMES = {"quiet": "idle_partitions", "kube_context": "context"}
 """Both names of these settings are accepted. Stored campaigns have the first."""
 
 
@@ -138,7 +139,11 @@ class Setting:
 
     def _annotated(self, kind: Any, help_: str, metavar: str | None = None) -> Any:  # noqa: ANN401
         # Without a metavar, the help shows the type or its choices.
-        by_name = {"kafka_dist": "PATH", "kafka_patch": "JAR", "bootstrap": "HOST:PORT,…"}
+        by_name = {
+            "kafka_dist": "PATH", "kafka_patch": "JAR", "bootstrap": "HOST:PORT,…",
+            "kubernetes": "NAMESPACE/NAME", "kube_context": "NAME", "agent_image": "IMAGE",
+            "agent_namespace": "NAME",
+        }  # fmt: skip
         metavar = metavar or {
             "duration": "DURATION", "durations": "DURATION-DURATION", "pairs": "KEY=VALUE",
             "calls": f"{self.name.removeprefix('dense_').removesuffix('s').upper()},…",
@@ -298,6 +303,17 @@ _GENERAL_SETTINGS: tuple[Setting, ...] = (
             "Use running brokers outside Docker: host:port,…. Nothing is started, and the only "
             "available fault is own_command, which runs your commands."
         ),
+        kubernetes=(
+            "Use this Strimzi Kafka or StatefulSet, which must have the label "
+            f"{CONSENT_LABEL}=true. Nothing is started."
+        ),
+        kube_context=f"The kubeconfig's context for --kubernetes, or {IN_CLUSTER}. No default.",
+        allow_other_topics="Use the cluster of --kubernetes although it has other topics.",
+        agent_image=(
+            "Run the fault agent from this image in privileged pods, for network faults, GC pauses "
+            "and brokers that stay down."
+        ),
+        agent_namespace=f"The namespace of those pods. Default: {DEFAULT_AGENT_NAMESPACE}.",
         brokers="Number of brokers, 1 to 9.",
         controllers="Number of isolated controllers; 0 runs brokers in combined mode.",
         metadata="Metadata mode. Default: KRaft on 3.3 and later.",
@@ -316,7 +332,7 @@ _GENERAL_SETTINGS: tuple[Setting, ...] = (
         security="The clients' security.protocol. Default: plaintext.",
         sasl="The clients' sasl.mechanism, if --security uses SASL. Default: scram-sha-512.",
         client_config=(
-            "Kafka client security settings (client.properties), for --compose and --bootstrap."
+            "Kafka client security settings (client.properties), for a cluster of your own."
         ),
         broker_config="Broker property KEY=VALUE. Repeatable.",
     ),
@@ -442,6 +458,7 @@ _USER_CLUSTER_FIELDS = (
     "compose_egress",
     "bootstrap",
     "client_config",
+    *KUBERNETES_FIELDS,
 )
 """The only cluster settings that apply to a user's cluster."""
 
@@ -462,6 +479,8 @@ def flags_of(scenario: Scenario) -> dict[str, Any]:
         part = parts.get(setting.owner, scenario.workload)
         is_user_cluster = not scenario.cluster.is_ours and setting.owner is ClusterSpec
         if is_user_cluster and setting.field not in _USER_CLUSTER_FIELDS:
+            continue
+        if setting.field in KUBERNETES_FIELDS and not scenario.cluster.kubernetes:
             continue
         if (text := setting.to_file_value(getattr(part, setting.field, None))) is not None:
             flags[setting.name.replace("_", "-")] = text

@@ -33,7 +33,8 @@ def watch_program(
         raise UsageError("--watch follows the files of a program: add --app or --app-service.")
     if not scenario.cluster.backend.owns_cluster:
         raise UsageError(
-            "--watch deletes topics and groups, so it cannot be used with --bootstrap."
+            "--watch deletes topics and groups, so it cannot be used with --bootstrap or "
+            "--kubernetes."
         )
     folders = [Path(file).parent for file in scenario.cluster.compose_files if app.service]
     files = ProgramFiles(app.command or "", [Path(), *folders], store)

@@ -75,7 +75,7 @@ class AgentCluster(KafkaCluster):
                     "container_pid": self._network_of(source).pid,
                     "host": self._address_from(source, target),
                     "port": self._probe_port(target),
-                    "protocol": self.node(target).protocol,
+                    "protocol": self._protocol_of(target),
                 }
                 for source, target in own
             ]
@@ -84,6 +84,9 @@ class AgentCluster(KafkaCluster):
             for (source, target), answer in zip(own, response["answers"], strict=True):
                 answers[source.node_id, target.node_id] = Answer(answer)
         return answers
+
+    def _protocol_of(self, broker: Broker) -> str:
+        return self.node(broker).protocol
 
     def _probe_port(self, broker: Broker) -> int:
         port = self.node(broker).probe_port

@@ -414,6 +414,10 @@ class KafkaCluster(ClusterAliases, FaultMethodAliases, ABC):
     def save_refusals(self) -> None:
         """Record how many batches each broker rejected for a bad checksum."""
 
+    def missing_evidence(self) -> list[str]:
+        """After the `save_*` methods, return the gaps that the verifier cannot see by itself."""
+        return []
+
     def save_logs(self) -> None:
         """Copy each node's logs into the run folder."""
 

@@ -16,7 +16,7 @@ from harness.cluster.docker.launch import launch
 from harness.cluster.docker.reset import reset
 from harness.cluster.kafka_cluster import KafkaCluster
 from harness.cluster.outside_cluster import connect
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.cluster_spec import ClusterSpec, clean_command
 from harness.core.errors import KafkaChaosError
 from harness.core.progress import Say
 from harness.journals.run_dir import RunDir
@@ -30,8 +30,16 @@ def open_cluster(spec: ClusterSpec, *, run: str, folder: Path, say: Say) -> Kafk
     openers: Mapping[str, Callable[..., KafkaCluster]] = {
         "docker": partial(launch, run=run),
         "outside": connect,
+        "kubernetes": _connect_to_pods,
     }
     return openers[spec.backend.engine](spec, folder=folder, say=say)
+
+
+def _connect_to_pods(spec: ClusterSpec, *, folder: Path, say: Say) -> KafkaCluster:
+    # Imported late, because few runs need it.
+    from harness.cluster.kubernetes.connect import connect
+
+    return connect(spec, folder=folder, say=say)
 
 
 @dataclass(slots=True)
@@ -124,4 +132,4 @@ def remove(cluster: KafkaCluster, say: Say) -> None:
     try:
         cluster.shut_down()
     except KafkaChaosError as error:
-        say(f"Something was left behind: {error} Use `kafka-chaos clean`.")
+        say(f"Something was left behind: {error} Use `{clean_command(cluster.spec)}`.")

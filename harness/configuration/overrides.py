@@ -33,6 +33,7 @@ from harness.configuration.fault_requirements import (
     with_supported_faults,
 )
 from harness.configuration.field_values import field_values
+from harness.configuration.kubernetes_plan import described_cluster, for_pods
 from harness.configuration.stated_contract import (
     broker_statements,
     resolve_contract,
@@ -46,7 +47,14 @@ from harness.core.cluster_spec import ClusterSpec
 from harness.core.contract import Contract
 from harness.core.distribution import read_distribution
 from harness.core.errors import UsageError
-from harness.core.fault import Fault, Target, describe, fault_traits, target_traits
+from harness.core.fault import (
+    Fault,
+    Target,
+    describe,
+    fault_traits,
+    lacking_capability,
+    target_traits,
+)
 from harness.core.kafka_patch import read_patch
 from harness.core.scenario import SCENARIOS, Scenario, Schedule
 from harness.core.schedule import Checklist, Mix, Script, map_fields, schedule_of, scheduled_faults
@@ -136,7 +144,7 @@ def _configure(name: str, overrides: Overrides) -> Scenario:
     name, overrides = _with_app_defaults(name, overrides)
     scenario = SCENARIOS[registered_spelling(name, SCENARIOS)]()
     overrides = _with_client_settings(_without_none(overrides))
-    if overrides.cluster.get("bootstrap"):
+    if overrides.cluster.get("bootstrap") or overrides.cluster.get("kubernetes"):
         # The cluster is shared, so use a topic name that is clearly this tool's.
         overrides = replace(
             overrides, workload={"topic": _SHARED_CLUSTER_TOPIC, **overrides.workload}
@@ -145,15 +153,17 @@ def _configure(name: str, overrides: Overrides) -> Scenario:
     if changes.get("compose") and "brokers" in changes and overrides.workload_name == APP_WORKLOAD:
         changes["replaces_kafka"] = True
     cluster, compose_file = _cluster(scenario.cluster, changes)
+    of_brokers = broker_statements(changes.get("config", ()), compose_file)
+    if cluster.kubernetes:
+        cluster, of_brokers = described_cluster(cluster)
     of_topic, topic_config = split_topic_config(overrides.workload.get("topic_config", ()))
     if of_topic:
         overrides = replace(
             overrides, workload={**overrides.workload, "topic_config": topic_config}
         )
     contract, contract_sources = resolve_contract(
-        scenario, overrides.contract, of_topic=of_topic,
-        of_brokers=broker_statements(changes.get("config", ()), compose_file),
-        brokers=cluster.brokers, is_compose=compose_file is not None,
+        scenario, overrides.contract, of_topic=of_topic, of_brokers=of_brokers,
+        brokers=cluster.brokers, is_compose=bool(compose_file or cluster.kubernetes),
     )  # fmt: skip
     client = _client(overrides, cluster, scenario.client)
     workload = _workload(scenario, overrides)
@@ -165,7 +175,7 @@ def _configure(name: str, overrides: Overrides) -> Scenario:
     workload = workload_for_client(workload, client, stated=overrides.workload)
     topics = [workload_hooks(each).topic for each in (scenario.workload, workload)]
     scenario, workload = _with_steps(scenario, overrides, workload)
-    schedule, checklist = _on_topic(scenario.schedule, *topics), None
+    schedule, checklist = _on_topic(for_pods(scenario.schedule, cluster), *topics), None
     if isinstance(schedule, Checklist) and isinstance(schedule.rest, Mix):
         checklist, schedule = schedule, schedule.rest
     schedule = with_app_faults(schedule, workload)
@@ -176,8 +186,7 @@ def _configure(name: str, overrides: Overrides) -> Scenario:
     )
     if cluster.is_ours:
         cluster = _with_broker_config(cluster, scenario, workload, schedule)
-    if not cluster.backend.reaches_nodes:
-        _reject_container_only(schedule, has_user_targets=overrides.targets is not None)
+    schedule = _within_reach(schedule, cluster, workload, overrides)
     schedule = with_supported_faults(
         schedule, cluster_for_workload(cluster, workload), is_requested=overrides.faults is not None
     )
@@ -208,6 +217,18 @@ def _configure(name: str, overrides: Overrides) -> Scenario:
         warn_once(warning)
     cluster_to_start(scenario)  # Fails if faults need clusters that exclude each other.
     return scenario
+
+
+def _within_reach(
+    schedule: Schedule, cluster: ClusterSpec, workload: Workload, overrides: Overrides
+) -> Schedule:
+    """Drop the default targets that the cluster's back end cannot resolve."""
+    has_user_targets = overrides.targets is not None
+    if not cluster.backend.sees_nodes:
+        _reject_container_only(schedule, has_user_targets=has_user_targets)
+    if isinstance(schedule, Mix) and not (has_user_targets or cluster.backend.reaches_nodes):
+        return _without_absent_targets(schedule, cluster, workload)
+    return schedule
 
 
 def _with_broker_config(
@@ -391,7 +412,7 @@ def _without_absent_targets(mix: Mix, cluster: ClusterSpec, workload: Workload) 
             and (isinstance(workload, Sharing) or not traits.needs_share_group)
             and (bool(has_transactions) or not traits.needs_transactions)
             and not (needs_brokers and traits.hits_controllers)
-            and (cluster.backend.reaches_nodes or not traits.needs_container)
+            and not lacking_capability(target, cluster)
         )
 
     return replace(mix, targets=tuple(filter(is_possible, mix.targets)))
@@ -493,6 +514,8 @@ _UNKNOWN = "unknown"
 def _cluster(spec: ClusterSpec, changes: dict[str, Any]) -> tuple[ClusterSpec, ComposeFile | None]:
     compose, bootstrap = changes.get("compose"), changes.get("bootstrap")
     label = changes.get("kafka", _UNKNOWN)
+    if changes.get("kubernetes"):
+        return _kubernetes_cluster(changes), None
     # Nothing else checks the version of an image or of running brokers, and the verdict uses it.
     if (bootstrap or changes.get("image")) and label != _UNKNOWN and not numbers(label):
         raise UsageError(f"{label!r} is not a Kafka version: write that of the brokers.")
@@ -536,6 +559,18 @@ def _cluster(spec: ClusterSpec, changes: dict[str, Any]) -> tuple[ClusterSpec, C
         metadata="zookeeper" if file.has_zookeeper else None,
     )
     return described, file
+
+
+def _kubernetes_cluster(changes: Mapping[str, Any]) -> ClusterSpec:
+    fixed = [name for name in ("kafka", *_FIXED_BY_USER_CLUSTER) if name in changes]
+    if conflicts := [_FLAGS.get(name, name.replace("_", "-")) for name in fixed]:
+        raise UsageError(
+            "--kubernetes uses a cluster with its own settings: "
+            f"leave out --{', --'.join(conflicts)}."
+        )
+    if properties := changes.get("client_config"):
+        read_client_properties(Path(properties))
+    return ClusterSpec(kafka=_UNKNOWN, **changes)
 
 
 def _workload(scenario: Scenario, overrides: Overrides) -> Workload:

@@ -75,15 +75,20 @@ def broker_statements(config: Pairs, file: ComposeFile | None) -> list[Statement
     statements = _statements(dict(config).items(), _BROKER_KEYS, "--broker-config")
     if file is None:
         return statements
-    services: dict[tuple[str, str], list[str]] = {}
-    for node in file.nodes:
+    properties = {node.service: node.properties for node in file.nodes}
+    return statements + node_statements(properties, " + ".join(path.name for path in file.paths))
+
+
+def node_statements(properties: Mapping[str, Mapping[str, str]], source: str) -> list[Statement]:
+    """Return what some nodes state, given their properties by name."""
+    nodes: dict[tuple[str, str], list[str]] = {}
+    for name, own in properties.items():
         for key in _BROKER_KEYS:
-            if text := node.properties.get(key, "").strip():
-                services.setdefault((key, text), []).append(node.service)
-    files = " + ".join(path.name for path in file.paths)
-    return statements + [
-        Statement(_BROKER_KEYS[key], key, text, f"{files} ({', '.join(names)})")
-        for (key, text), names in services.items()
+            if text := own.get(key, "").strip():
+                nodes.setdefault((key, text), []).append(name)
+    return [
+        Statement(_BROKER_KEYS[key], key, text, f"{source} ({', '.join(names)})")
+        for (key, text), names in nodes.items()
     ]
 
 

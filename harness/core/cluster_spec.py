@@ -1,14 +1,16 @@
 """The specification of a cluster: its release, nodes and settings, and their limits."""
 
 import re
+import shlex
 from dataclasses import dataclass
 from string import ascii_lowercase
 from typing import Literal
 
-from harness.core.backends import Backend, backend_of
+from harness.core.backends import Backend, backend_of, backend_of_pods
 from harness.core.distribution import Distribution, read_distribution
 from harness.core.errors import UsageError
 from harness.core.kafka_patch import KafkaPatch, patch_suffix, read_patch
+from harness.core.pods import IN_CLUSTER, PodFacts
 from harness.core.version import (
     DEFAULT_KAFKA,
     FIRST_FEATURE_FLAGS,
@@ -25,6 +27,11 @@ from harness.core.version import (
 MAX_BROKERS = 9
 MAX_LOG_DIRS = 8
 MIN_DISK_MIB = 64
+DEFAULT_AGENT_NAMESPACE = "kafka-chaos"
+KUBERNETES_FIELDS = (
+    "kubernetes", "kube_context", "allow_other_topics", "agent_image", "agent_namespace",
+)  # fmt: skip
+_KUBERNETES_NAME = r"[a-z0-9]([a-z0-9.-]*[a-z0-9])?"
 KRAFT_VERSION = "kraft.version"
 """The feature whose level 1 makes the quorum dynamic (KIP-853)."""
 
@@ -55,6 +62,26 @@ FIRST_CONTROLLER = 101
 FIRST_ZOOKEEPER = 201
 ZOOKEEPER_PORT = 2181
 _COMBINED_CONTROLLERS = 3
+
+
+def require_kubernetes_names(target: str, agent_namespace: str) -> None:
+    """Raise UsageError unless these are `NAMESPACE/NAME` and a namespace."""
+    if not re.fullmatch(f"{_KUBERNETES_NAME}/{_KUBERNETES_NAME}", target):
+        raise UsageError(
+            f"--kubernetes {target!r} is not NAMESPACE/NAME, such as kafka/my-cluster."
+        )
+    if not re.fullmatch(_KUBERNETES_NAME, agent_namespace):
+        raise UsageError(f"--agent-namespace {agent_namespace!r} is not the name of a namespace.")
+
+
+def clean_command(spec: "ClusterSpec") -> str:
+    """Return the command that removes what a run on a cluster has left behind."""
+    flags = (
+        ["--kubernetes", spec.kubernetes, "--context", str(spec.kube_context)]
+        if spec.kubernetes
+        else []
+    )
+    return shlex.join(["kafka-chaos", "clean", *flags])
 
 
 def voters(*, brokers: int, controllers: int) -> range:
@@ -88,7 +115,7 @@ class ClusterSpec:
         tiered: give the brokers Kafka's `LocalTieredStorage`, on a shared volume.
         tuned: use the class-data archive and the JVM flags for small machines.
         security: the protocol of the client listener. Built-in brokers replicate in plaintext.
-        client_config: a file of client security properties, for `compose` or `bootstrap`.
+        client_config: a file of client security properties, for a cluster that is not built in.
         image: a custom broker image.
         compose: a custom Compose file, or several to merge in order. `kafka` is "unknown" until a
             broker reports its version, and `brokers` comes from the file.
@@ -102,6 +129,11 @@ class ClusterSpec:
         replaces_kafka: a built-in cluster takes the place of the brokers in `compose`.
         bootstrap: `host:port,…` of running brokers outside Docker. Nothing is started, `kafka` is
             taken on trust, and `brokers` is set after connecting.
+        kubernetes: `NAMESPACE/NAME` of a Strimzi `Kafka` or a StatefulSet. Nothing is started, and
+            `kafka`, `brokers`, `controllers` and `pods` are read from it.
+        kube_context: the context of the kubeconfig, or "in-cluster" for a pod's service account.
+        allow_other_topics: use it although it has topics that the run did not create.
+        agent_image, agent_namespace: the fault agent's image for privileged pods, and their place.
         log_dirs: the number of log directories of each broker.
         disk_mib: put each log directory on a file system of this size on a loop device, as disk
             faults need. With 0 they are plain directories, unless a scenario has such a fault.
@@ -158,12 +190,19 @@ class ClusterSpec:
     samples_replicas: bool = True
     coverage: bool = False
     port: int = 0
+    kubernetes: str | None = None
+    kube_context: str | None = None
+    allow_other_topics: bool = False
+    agent_image: str | None = None
+    agent_namespace: str = DEFAULT_AGENT_NAMESPACE
+    pods: PodFacts | None = None
 
     def __post_init__(self) -> None:
         if isinstance(self.compose, list | tuple):
             # One file is a string, as in the run folders of earlier releases.
             files = tuple(map(str, self.compose))
             object.__setattr__(self, "compose", files[0] if len(files) == 1 else files or None)
+        self._reject_kubernetes()
         self._identify_patch()
         self._identify_build()
         self._label_patch()
@@ -184,6 +223,25 @@ class ClusterSpec:
             self._reject_mode()
         self._reject_storage()
         self._reject_hosts()
+
+    def _reject_kubernetes(self) -> None:
+        if self.kubernetes is None:
+            has_namespace = self.agent_namespace != DEFAULT_AGENT_NAMESPACE
+            if self.kube_context or self.allow_other_topics or self.agent_image or has_namespace:
+                raise UsageError(
+                    "--context, --allow-other-topics, --agent-image and --agent-namespace need "
+                    "--kubernetes."
+                )
+            return
+        require_kubernetes_names(self.kubernetes, self.agent_namespace)
+        if self.compose or self.bootstrap:
+            flag = "--compose" if self.compose else "--bootstrap"
+            raise UsageError(f"--kubernetes and {flag} both choose the cluster: leave one out.")
+        if not self.kube_context:
+            raise UsageError(
+                "--kubernetes needs --context NAME, because the current context may be another "
+                f"cluster's. In a pod, write --context {IN_CLUSTER}."
+            )
 
     def _reject_hosts(self) -> None:
         if self.compose is None and self.compose_egress:
@@ -312,8 +370,8 @@ class ClusterSpec:
     def _reject_security(self, version: tuple[int, ...]) -> None:
         if self.client_config is not None:
             raise UsageError(
-                "--client-config needs --compose or --bootstrap: a built-in cluster generates its "
-                "own client credentials."
+                "--client-config needs --compose, --bootstrap or --kubernetes: a built-in cluster "
+                "generates its own client credentials."
             )
         if not self.security.startswith("sasl") or self.sasl == "plain":
             return
@@ -353,6 +411,8 @@ class ClusterSpec:
 
     @property
     def backend(self) -> Backend:
+        if self.kubernetes:
+            return backend_of_pods(self.pods, has_agent=bool(self.agent_image))
         return backend_of(
             has_bootstrap=self.bootstrap is not None, has_compose_brokers=self.has_compose_brokers
         )
@@ -368,6 +428,8 @@ class ClusterSpec:
     @property
     def voter_ids(self) -> tuple[int, ...]:
         """The initial voters of the KRaft quorum; none under ZooKeeper."""
+        if self.pods:
+            return self.pods.voter_ids
         ids = voters(brokers=self.brokers, controllers=self.controllers)
         return tuple(ids) if self.mode == "kraft" else ()
 

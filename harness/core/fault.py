@@ -222,7 +222,16 @@ def unmet_requirement(fault: Fault | Target, cluster: ClusterSpec) -> str | None
     """Return why a fault or target cannot run on a cluster, or None if it can."""
     check = getattr(fault, "unmet_requirement", None)
     reason: str | None = check(cluster) if check else None
-    return reason
+    return lacking_capability(fault, cluster) or reason
+
+
+def lacking_capability(fault: Fault | Target, cluster: ClusterSpec) -> str | None:
+    """Return why a cluster's back end cannot have a fault or target, or None if it can."""
+    traits = getattr(
+        fault, "traits", _DEFAULT_FAULT if hasattr(fault, "inject") else _DEFAULT_TARGET
+    )
+    capability = getattr(fault, "capability", "reaches_nodes" if traits.needs_container else None)
+    return capability and cluster.backend.why_not(capability, registered_name(fault))
 
 
 def evidence_labels(fault: object) -> EvidenceLabels:

@@ -27,6 +27,16 @@ class FaultHooks:
     unmet_requirement: Callable[[ClusterSpec], str | None] | None = None
     """Returns one sentence if the fault cannot run on a cluster. Called before anything starts."""
 
+    capability: str = "reaches_nodes"
+    """The attribute of `harness.core.backends.Backend` that it needs. Without the trait
+    `needs_container`, the default is none."""
+
+    replaces_pods: bool = False
+    """Whether it deletes its victims' pods, and so their logs unless those are on a volume."""
+
+    also_hits: Callable[[Cluster, Sequence[Broker]], Sequence[Broker]] | None = None
+    """Returns the nodes that it would stop besides its victims."""
+
     adapt_cluster: Callable[[ClusterSpec], ClusterSpec] | None = None
     """Returns the built-in cluster with what the fault needs from the start. It must be idempotent
     and keep the user's settings."""

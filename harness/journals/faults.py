@@ -9,6 +9,7 @@ from typing import Any
 from harness.core.app import INSTANCES
 from harness.core.fault import ALSO_AFFECTED, FaultTraits, recorded_traits
 from harness.core.hit import Hit, recorded_hits, without_hits
+from harness.core.pods import KILLED_AFTER_GRACE
 from harness.journals.files import LinesFile
 from harness.journals.old_sentences import old_corrupted_log
 from harness.journals.records import optional
@@ -201,6 +202,8 @@ def _fault(fault_id: str, events: Mapping[str, FaultEvent]) -> RecordedFault:
         evidence={phase: event.evidence or {} for phase, event in phases.items() if event},
         error=errors.get("failed", None if "decided" in events else "its decision is not recorded"),
     )
+    if fault.details("inject").get(KILLED_AFTER_GRACE):
+        fault = replace(fault, traits=replace(fault.traits, ends_lead_by="crash"))
     if "skipped" not in events:
         return fault
     reason = errors["skipped"]

@@ -30,8 +30,8 @@ class TimeBin(NamedTuple):
 class PartitionGap:
     """A partition's acknowledgement count, and its longest gap between acknowledgements.
 
-    The gap is bounded by the first and last acknowledgement of any partition, and begins no earlier
-    than the fault plan.
+    The gap begins no earlier than the fault plan and the first acknowledgement of any partition. It
+    ends at the latest with the run's last acknowledged or failed send.
     """
 
     topic: str

@@ -9,6 +9,8 @@ from harness.journals.run_dir import SCHEMA
 REPLICA_EPOCHS = "leader-epoch-checkpoint"
 """In a replica's folder: the leader epochs and their start offsets."""
 
+METADATA_SNAPSHOT = "snapshot.checkpoint"
+"""Beside the segments of a metadata log that does not begin at offset 0: the state before them."""
 SHARE_STATE_FOLDER = "share-state"
 """In a broker's folder: its logs of `__share_group_state`."""
 

@@ -4,14 +4,16 @@ Times ending in `_ns` are on the harness's monotonic clock. A key has a default 
 or a run that ended early lacks it.
 """
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
 from harness.core.app import AppSpec
-from harness.core.backends import Backend, backend_of
+from harness.core.backends import Backend, backend_of, backend_of_pods
+from harness.core.cluster_spec import voters
 from harness.core.keys import KeySpace
 from harness.core.membership import Membership
+from harness.core.pods import PodFacts
 from harness.core.share import ShareLimits
 from harness.journals.internal_topics import ReplicationSettings
 from harness.journals.parsing import InvalidFieldsError, as_unreadable, parse
@@ -60,7 +62,7 @@ class PhaseInfo:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ClusterInfo:
-    """The cluster under test. `compose` or `bootstrap` is set if the user supplied it."""
+    """The cluster under test. A user's has `compose`, `bootstrap` or `kubernetes`."""
 
     brokers: int = 0
     controllers: int = 0
@@ -75,6 +77,21 @@ class ClusterInfo:
     replaces_kafka: bool = False
     features: tuple[tuple[str, int], ...] = ()
     upgrade_to: str | None = None
+    kubernetes: str | None = None
+    agent_image: str | None = None
+    pods: PodFacts | None = None
+
+    @property
+    def broker_ids(self) -> Sequence[int]:
+        """Without spares."""
+        return self.pods.broker_ids if self.pods else range(1, self.brokers + 1)
+
+    @property
+    def voter_ids(self) -> Sequence[int]:
+        """The initial voters, if the cluster uses KRaft."""
+        if self.pods:
+            return self.pods.voter_ids
+        return voters(brokers=self.brokers, controllers=self.controllers)
 
     @property
     def has_compose_brokers(self) -> bool:
@@ -87,6 +104,8 @@ class ClusterInfo:
 
     @property
     def backend(self) -> Backend:
+        if self.kubernetes:
+            return backend_of_pods(self.pods, has_agent=bool(self.agent_image))
         return backend_of(
             has_bootstrap=bool(self.bootstrap), has_compose_brokers=self.has_compose_brokers
         )

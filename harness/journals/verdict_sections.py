@@ -140,7 +140,7 @@ class TimelineSection(_Section, total=False):
 
 
 class LongestGap(_Section, total=False):
-    """The longest time without an acknowledgement on any partition."""
+    """The longest time without an acknowledgement on a partition."""
 
     topic: str
     partition: int
@@ -153,6 +153,7 @@ class LivenessSection(_Section, total=False):
     bound_s: float | None
     judged_s: float
     widest: LongestGap | None
+    outages: dict[str, list[LongestGap]]
 
 
 class UnknownCause(_Section):

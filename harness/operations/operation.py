@@ -4,10 +4,10 @@ import math
 import threading
 import time
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import Future
-from contextlib import contextmanager
-from dataclasses import dataclass, field
+from contextlib import AbstractContextManager, contextmanager, nullcontext
+from dataclasses import dataclass, field, replace
 from random import Random
 from typing import Any, TypeVar
 
@@ -39,6 +39,11 @@ _OVERRUN_S = 900.0
 """How long after its lease an operation may still be waiting for the cluster."""
 
 
+Observe = Callable[[Fault, Sequence[Broker], int, Mapping[str, Any]], bool]
+"""Journals, confirms and heals a fault that something else began, and returns whether it was
+confirmed. It takes the victims, the time of the beginning and the fault's `fault_state`."""
+
+
 class Interrupted(KafkaChaosError):
     """The run was stopped while an operation was waiting."""
 
@@ -50,6 +55,7 @@ class OperationHost:
     Attributes:
         stop: set when the run is interrupted.
         inject: see `OperationRun.inject`; None injects under the operation's own lease.
+        alone: see `OperationRun.alone`; None if nothing else injects faults.
         is_quiet: returns whether no fault is active.
         partitions_added: called with a topic and its old and new partition counts.
         wait_limit_s: ends each of the operation's waits once no fault was active for this long.
@@ -59,6 +65,7 @@ class OperationHost:
     stop: threading.Event = field(default_factory=threading.Event)
     report: Callable[[str], None] = lambda _: None
     inject: Callable[[Fault, Sequence[Broker], float, bool], bool] | None = None
+    alone: Callable[[], AbstractContextManager[Observe]] | None = None
     is_quiet: Callable[[], bool] = lambda: True
     partitions_added: Callable[[str, int, int], None] = lambda *_: None
     wait_limit_s: float = math.inf
@@ -138,6 +145,18 @@ class OperationRun:
         finally:
             is_healed = fault.heal(self.cluster, victims).observed
         return is_observed and is_healed
+
+    def alone(self) -> AbstractContextManager[Observe]:
+        """Wait until no fault is active, and let none start during a block."""
+        return self.host.alone() if self.host.alone else nullcontext(self._observe)
+
+    def _observe(
+        self, fault: Fault, victims: Sequence[Broker], since_ns: int, state: Mapping[str, Any]
+    ) -> bool:
+        cluster = self.cluster.leased(replace(self.cluster.lease, fault_id=f"at-{since_ns}"))
+        cluster.fault_state.update(state)
+        is_observed = fault.inject(cluster, victims).observed
+        return fault.heal(cluster, victims).observed and is_observed
 
     def request(self, changes: Sequence[Change]) -> bool:
         """Journal and request changes; return whether Kafka acknowledged them.

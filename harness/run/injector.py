@@ -6,7 +6,7 @@ import sys
 import threading
 import time
 from collections import Counter
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from concurrent.futures import Executor, ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import asdict, dataclass, field
@@ -138,7 +138,7 @@ class Injector:
         Raises:
             HealFailed: the injection failed, and so did the heal.
         """
-        if reason := unmet_requirement(header.fault, self.cluster.spec):
+        if reason := self._why_refused(header, victims):
             self.refuse(header, UsageError(reason))
             return None
         extra_s = _DENSE_WAIT_S if header.dense else fault_hooks(header.fault).extra_lease_s
@@ -150,19 +150,21 @@ class Injector:
         )
         cluster = self.cluster.leased(lease)
         ids = [broker.node_id for broker in victims]
-        if fault_traits(header.fault).is_harmless:
-            # The verifier takes victims for unhealthy.
+        if fault_traits(header.fault).is_harmless or fault_traits(header.fault).hits_app:
+            # The verifier takes victims for unhealthy nodes.
             ids = []
         if fault_traits(header.fault).is_operation:
             cluster.fault_state[HOST] = self.host_of and self.host_of(header)
-        if fault_traits(header.fault).hits_app:
-            ids = []
+        if header.state:
+            cluster.fault_state.update(header.state)
         if self.app:
             cluster.fault_state[APP] = self.app
         self.journal.append(header.decided(ids, lease_s=lease.limit_s), sync=True)
+        # Kubernetes and its operator decide how long their part takes.
+        is_timed = not header.since_ns and fault_hooks(header.fault).capability != "has_operator"
         self.report(
-            f"fault {header.fault_id}: {brief(header.fault)} on {who(victims)} "
-            f"for {header.hold_s:g} s"
+            f"fault {header.fault_id}: {brief(header.fault)} on {who(victims)}"
+            + f" for {header.hold_s:g} s" * is_timed
         )
         entry = Active(
             header=header, cluster=cluster, victims=tuple(victims), due_ns=_NOT_YET_NS,
@@ -191,6 +193,13 @@ class Injector:
             summary = _summary(header.fault, evidence)
             self.report(f"fault {header.fault_id}: {header.name} not confirmed: {summary}")
         return entry
+
+    def _why_refused(self, header: "Header", victims: Sequence[Broker]) -> str:
+        if header.since_ns:
+            return ""
+        down = {v.node_id for each in self.faults if not each.traits.hits_app for v in each.victims}
+        unmet = unmet_requirement(header.fault, self.cluster.spec)
+        return unmet or why_unsafe(self.cluster, header.fault, victims, down)
 
     def _skip(self, entry: Active, error: Exception) -> None:
         fault_id = entry.header.fault_id
@@ -316,6 +325,8 @@ class Header:
         parent: the id of the operation that injects it, if any.
         attempt_of: the id of the planned step that it repeats, if any.
         dense: see `Step`.
+        since_ns: when it began, if something else has injected it and the run only follows it.
+        state: the first entries of its `fault_state`.
     """
 
     fault_id: str
@@ -327,6 +338,8 @@ class Header:
     parent: str | None = None
     attempt_of: str | None = None
     dense: bool = False
+    since_ns: int | None = None
+    state: Mapping[str, Any] = field(default_factory=dict)
 
     @property
     def name(self) -> str:
@@ -337,7 +350,7 @@ class Header:
         return FaultEvent(
             id=self.fault_id,
             event="decided",
-            time_ns=time.monotonic_ns(),
+            time_ns=self.since_ns or time.monotonic_ns(),
             fault=self.name,
             parameters=describe(self.fault)["parameters"],
             traits=asdict(fault_traits(self.fault)),
@@ -359,11 +372,29 @@ class _TracksChanges(Protocol):
     def has_changed_nothing(self) -> bool: ...
 
 
+@runtime_checkable
+class _IsShared(Protocol):
+    """A cluster that other people may be using."""
+
+    def why_unsafe(self, fault: Fault, victims: Sequence[Broker], down: Collection[int]) -> str: ...
+
+
+def why_unsafe(
+    cluster: Cluster, fault: Fault, victims: Sequence[Broker], down: Collection[int]
+) -> str:
+    """Return why a fault must not begin while other faults keep the nodes `down`, or ""."""
+    if not isinstance(cluster, _IsShared) or fault_traits(fault).hits_app:
+        return ""
+    also_hits = fault_hooks(fault).also_hits
+    others = also_hits(cluster, victims) if also_hits else ()
+    return cluster.why_unsafe(fault, [*victims, *others], down)
+
+
 def _has_changed_nothing(fault: Fault, cluster: Cluster) -> bool:
     """Return whether a fault acts only through the agent, and the agent has changed nothing."""
     traits = fault_traits(fault)
     uses_only_agent = FAULTS.is_built_in(fault) and traits.needs_container
-    if traits.is_operation or not uses_only_agent:
+    if traits.is_operation or fault_hooks(fault).replaces_pods or not uses_only_agent:
         return False
     return isinstance(cluster, _TracksChanges) and cluster.has_changed_nothing()
 

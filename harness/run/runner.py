@@ -175,7 +175,8 @@ class Runner:
         with phase("start"):
             if client is not None:
                 runtime = ensure_client(client, say=self.progress.say)
-            require_checks(getattr(self.run, "doctor_checks", ()), say=self.progress.say)
+            if self.run.cluster.backend.engine == "docker":
+                require_checks(getattr(self.run, "doctor_checks", ()), say=self.progress.say)
             cluster = self.pool.acquire(self.run.cluster, run_dir, say=self.progress.say)
             # The machine is watched until the brokers' files have been copied.
             until_disposed = stack.enter_context(ExitStack())
@@ -403,16 +404,21 @@ class Runner:
                 topics = self._partition_counts(cluster)
                 cluster.copy_replicas(topics, limit_bytes=self._limit_bytes)
                 cluster.save_logs()
+                self._reasons += cluster.missing_evidence()
             except Exception as error:
                 # A failed copy must not prevent the verdict or the removal of the cluster.
                 log.exception("could not copy the brokers' files")
                 self.progress.say(f"Some of the brokers' files could not be copied: {error}")
+                if cluster.spec.backend.manages_pods:
+                    # The verifier excuses the logs that a user's cluster lacks.
+                    self._reasons.append("The evidence in the pods could not be copied.")
             finally:
                 self._release(cluster)
 
     def _release(self, cluster: KafkaCluster) -> None:
         failed = bool(self._reasons) or not self._has_recovered or sys.exc_info()[0] is not None
-        if self.keep_cluster == "always" or (self.keep_cluster == "failed" and failed):
+        is_kept = self.keep_cluster == "always" or (self.keep_cluster == "failed" and failed)
+        if is_kept and not cluster.spec.backend.manages_pods:
             self.progress.say(
                 f"The cluster is kept at {cluster.bootstrap}; `kafka-chaos clean` removes it."
             )

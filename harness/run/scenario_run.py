@@ -4,6 +4,7 @@ import math
 import shlex
 import threading
 import time
+from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import ExitStack, suppress
 from dataclasses import asdict, dataclass, replace
@@ -16,11 +17,11 @@ from harness.core.app import Application
 from harness.core.client_library import ClientLibrary, known_defaults
 from harness.core.cluster import TopicSpec
 from harness.core.cluster_needs import cluster_to_start, doctor_checks
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.cluster_spec import KUBERNETES_FIELDS, ClusterSpec
 from harness.core.command_secrets import require_passwords
 from harness.core.contract import Contract
 from harness.core.errors import ClusterBroken, WaitTimeout
-from harness.core.fault import describe
+from harness.core.fault import brief, describe
 from harness.core.producer_settings import require_settings
 from harness.core.scenario import Scenario, Step
 from harness.core.schedule import Mix, explicit_steps, longest_outage_s
@@ -117,7 +118,8 @@ def _cluster_settings(cluster: ClusterSpec) -> dict[str, Any]:
         return asdict(cluster)
     # A custom cluster determines the other settings itself.
     compose = ("compose", "compose_cluster", "compose_services", "compose_egress")
-    own = compose if cluster.compose else ("bootstrap", "kafka")
+    own: tuple[str, ...] = compose if cluster.compose else ("bootstrap", "kafka")
+    own = KUBERNETES_FIELDS if cluster.kubernetes else own
     names = (*own, "client_config")
     return {name: getattr(cluster, name) for name in names}
 
@@ -217,6 +219,8 @@ class ScenarioRun:
             context.after_load.append(partial(await_appended, context))
         if self.scenario.keeps_going and context.cluster.spec.backend.reaches_nodes:
             context.restart_broker = Restarter(for_faults(context.cluster), context.progress.say)
+        if not context.cluster.spec.backend.owns_cluster:
+            context.progress.say(_planned_faults(plan(self.scenario, context.seed)))
         use_up_epochs(self.scenario.workload, context)
         prepare_faults(self.scenario, context)
         control_cleanup(self.topics(context.seed), context)
@@ -389,6 +393,12 @@ def _guarded(
     except BaseException as error:  # noqa: BLE001 (raised again by the main thread)
         failures.append(error)
         ending.set()
+
+
+def _planned_faults(steps: Sequence[Step]) -> str:
+    counts = Counter(brief(step.fault) for step in steps)
+    listed = ", ".join(f"{count} × {name}" for name, count in counts.items())
+    return f"Planned faults: {listed or 'none'}. Ctrl-C heals them and ends the run."
 
 
 def _has_only_operations(steps: Sequence[Step]) -> bool:

@@ -1,13 +1,29 @@
 """The control scenario, which must lose records under acks=1."""
 
 from faults.broker_kill import BrokerKill
+from faults.broker_pause import BrokerPause
 from faults.partition import Partition
-from faults.scheduling.targets import LeaderOf
+from faults.scheduling.targets import IsrDownTo, LeaderOf
 from harness.core.cluster_spec import ClusterSpec
 from harness.core.contract import Contract
 from harness.core.scenario import Scenario, Step, scenario
 from harness.core.schedule import Script
 from workloads.send_poll import SendPoll
+
+_LEADER = LeaderOf("orders", 0)
+WITH_PARTITION = Script(
+    script=(
+        Step(at_s=5, fault=Partition(listener="replication"), target=_LEADER, hold_s=8),
+        Step(at_s=9, fault=BrokerKill(), target=_LEADER, hold_s=14),
+    )
+)
+WITH_PAUSE = Script(
+    script=(
+        Step(at_s=5, fault=BrokerPause(), target=IsrDownTo(1, "orders", 0), hold_s=2),
+        Step(at_s=6, fault=BrokerKill(), target=_LEADER, hold_s=4),
+    )
+)
+"""For pods without an agent. The followers are paused for less than their session timeout."""
 
 
 @scenario("leader_cut_and_kill")
@@ -19,18 +35,12 @@ def leader_cut_and_kill() -> Scenario:
     leader has are lost when a follower takes over. If acks=1 loses nothing, the run is UNKNOWN.
     Under acks=all the same faults must lose nothing.
     """
-    leader = LeaderOf("orders", 0)
     return Scenario(
         name="leader_cut_and_kill",
         cluster=ClusterSpec(),
         contract=Contract(acks="1"),
         workload=SendPoll(partitions=1),
-        schedule=Script(
-            script=(
-                Step(at_s=5, fault=Partition(listener="replication"), target=leader, hold_s=8),
-                Step(at_s=9, fault=BrokerKill(), target=leader, hold_s=14),
-            )
-        ),
+        schedule=WITH_PARTITION,
         duration_s=40,
         max_at_once=2,
         provokes=lambda contract: (

@@ -56,5 +56,5 @@ def why_requests_are_unseen(spec: ClusterSpec) -> str:
     Which listener a service uses is not known before it runs.
     """
     if not spec.backend.reaches_nodes:
-        return "the brokers are outside Docker"
+        return f"the brokers are {spec.backend.place}"
     return "TLS" if has_client_tls(spec) and not spec.app_service else ""

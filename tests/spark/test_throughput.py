@@ -7,6 +7,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from itertools import pairwise
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pyarrow as pa
@@ -16,6 +17,7 @@ from pyspark.sql import SparkSession
 from pyspark.sql.pandas.types import to_arrow_schema
 
 from harness.core.contract import Contract
+from harness.core.fault import FaultTraits
 from harness.journals.lanes import PartitionGap
 from harness.journals.verdict import Counts
 from tests.parsed import info_of
@@ -179,7 +181,7 @@ def counted(member: JobRun, sends: list[Row], polls: list[Row]) -> Throughput:
         told = [cell[name] for name in ("ok", "info", "fail")]
         rows.append((number * width / S, *told, *marks, cell["polled"]))
     every = [time for times in acks.values() for time in times]
-    gaps = []
+    gaps, outages = [], []
     for (topic, partition), times in sorted(acks.items()):
         times.sort()
         # Acknowledgements in one fine bin are one.
@@ -188,18 +190,21 @@ def counted(member: JobRun, sends: list[Row], polls: list[Row]) -> Throughput:
             for one, two in pairwise([min(every), *times, max(every)])
             if one // FINE_NS != two // FINE_NS or one == min(every) or two == max(every)
         ]
-        since, until = max(steps, key=lambda step: step[1] - step[0])
-        gaps.append(
+        own = [
             PartitionGap(
                 topic=topic, partition=partition, acked=len(times), gap_from_ns=since,
                 gap_to_ns=until,
             )
-        )  # fmt: skip
+            for since, until in steps
+        ]  # fmt: skip
+        gaps.append(max(own, key=lambda gap: gap.gap_to_ns - gap.gap_from_ns))
+        outages += [gap for gap in own if gap.gap_to_ns - gap.gap_from_ns >= S]
     return Throughput(
         origin_ns=origin,
         bin_ns=width,
         rows=tuple(rows),
         partitions=tuple(gaps),
+        outages=outages,
         counts=Counts(
             acked=kinds["ok"], failed=kinds["fail"], indeterminate=kinds["info"],
             sends=kinds["ok"] + kinds["fail"] + kinds["info"], reserved=kinds["reserved"],
@@ -246,6 +251,50 @@ def test_spark_counts_what_plain_python_counts(
         min(*told.unknown.values(), len(told.failed), told.refused, max(told.in_flight.values()))
         > 0
     )
+
+
+def outages_of(spark, path, monkeypatch, acknowledged_s, *, failing_until_s=0, range_rows=10_000):
+    """One partition is written every 0.25 s, and the other only at `acknowledged_s`."""
+    monkeypatch.setattr(time_ranges, "_MAX_RANGE_ROWS", range_rows)
+    monkeypatch.setattr(time_ranges, "_MIN_RANGE_ROWS", range_rows)
+    times = [(n / 4, 0, "ok") for n in range(4, 81)] + [(at_s, 1, "ok") for at_s in acknowledged_s]
+    times += [(at_s, 1, "fail") for at_s in range(21, failing_until_s + 1)]
+    sends = [
+        {
+            "process": 0, "op": op, "type": kind, "topic": "a", "partition": partition,
+            "offset": op, "value": op, "invoke_ns": round(at_s * S) - 1,
+            "complete_ns": round(at_s * S), "error": None, "txn": None,
+        }
+        for op, (at_s, partition, kind) in enumerate(sorted(times))
+    ]  # fmt: skip
+    history = recorded(spark, path, {"send": sends, "poll": read(1), "final": read(1)})
+    ((found, _),) = throughputs(history, [JobRun(run=run_at(path, 0, 100))], [WANTED]).values()
+    faults = [
+        SimpleNamespace(id=name, decided_ns=begin * S, end_ns=end * S, traits=FaultTraits())
+        for name, begin, end in (("1", 2, 4), ("2", 10, 11), ("3", 13, 14))
+    ]
+    return {
+        name: [(gap["partition"], gap["gap_s"]) for gap in gaps]
+        for name, gaps in found.outages_during(faults).items()
+    }
+
+
+@pytest.mark.parametrize("range_rows", [20, 10_000])
+def test_each_fault_has_the_longest_outage_until_the_next(spark, tmp_path, monkeypatch, range_rows):
+    silent = [(2, 3.5), (5, 9), (15, 17)]
+    times = [n / 4 for n in range(4, 81) if not any(a < n / 4 < b for a, b in silent)]
+
+    outages = outages_of(spark, tmp_path, monkeypatch, times, range_rows=range_rows)
+
+    assert outages == {"1": [(1, 4.0)], "2": [], "3": [(1, 2.0)]}
+
+
+def test_an_outage_without_an_end_lasts_while_sends_fail(spark, tmp_path, monkeypatch):
+    times = [n / 4 for n in range(4, 53)]
+
+    outages = outages_of(spark, tmp_path, monkeypatch, times, failing_until_s=50)
+
+    assert outages == {"1": [], "2": [], "3": [(1, 37.0), (0, 30.0)]}
 
 
 @pytest.mark.parametrize("in_files", [True, False])

@@ -57,6 +57,18 @@ def missing(why: str) -> Absence:
     return Absence(why, is_missing=True, exists=False)
 
 
+def needs_agent(facts: RunFacts, otherwise: Absence) -> Absence:
+    """Name a check that a run on Docker would have made, and one on pods could not."""
+    backend = facts.run.info.cluster.backend
+    if backend.manages_pods and not backend.has_agent:
+        return Absence("the JVMs are out of reach without --agent-image", is_unreadable=True)
+    return otherwise
+
+
+def of_rejected_batches(facts: RunFacts) -> Absence:
+    return needs_agent(facts, Absence("no broker reported its count of rejected batches"))
+
+
 def unless_first_layout(facts: RunFacts, absence: Absence) -> Absence:
     """Excuse missing evidence that the first layout of run folders never had."""
     return Absence(NOT_CHECKED, exists=False) if is_first_layout(facts.run.info) else absence
@@ -121,8 +133,13 @@ def of_small_isr_windows(facts: RunFacts) -> Absence:
     if not timeline.states:
         return missing("the committed ISRs are not known")
     if not counted and _isr_was_small(facts.events):
-        return missing("no leader's ISR size was sampled")
+        return missing("no leader's ISR size was sampled" + _without_agent(facts))
     return Absence("no leader reported an ISR below min.insync.replicas")
+
+
+def _without_agent(facts: RunFacts) -> str:
+    backend = facts.run.info.cluster.backend
+    return ", which needs --agent-image" * (backend.manages_pods and not backend.has_agent)
 
 
 def _isr_was_small(events: RunEvents) -> bool:
@@ -204,7 +221,7 @@ def of_thread_dumps(facts: RunFacts) -> Absence | None:
         return None
     if dumps:
         return _unreadable(facts, "no node's JVM gave a thread dump")
-    return Absence("the run has no thread dump")
+    return needs_agent(facts, Absence("the run has no thread dump"))
 
 
 def of_quorum_states(facts: RunFacts) -> Absence | None:

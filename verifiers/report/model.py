@@ -266,7 +266,7 @@ class RunRecord:
     @property
     def node_ids(self) -> tuple[int, ...]:
         """The sorted ids of all nodes in the settings, faults and timeline."""
-        ids = set(range(1, self.cluster.brokers + 1))
+        ids = set(self.cluster.broker_ids)
         ids.update(*(fault.result.victims for fault in self.faults))
         spans = [span for spans in self.timeline.values() for span in spans]
         ids.update(*(span.isr for span in spans))

@@ -98,6 +98,7 @@ def render(record: RunRecord) -> str:
         on_disk=disks.sentences(record.report.replicas, record.broker_time),
         disk_plots=log_plots.on_disk(record.report.replicas, _divergent_ranges(record)),
         recovery_rows=recovery_times.rows(record),
+        outage_rows=recovery_times.outage_rows(record),
         recovery_notes=recovery_times.notes(record),
         causes=sentences.unknown_causes(record),
         situations=[] if record.app else _situations(record),

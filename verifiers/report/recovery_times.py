@@ -1,7 +1,9 @@
 """The report's table of recovery times, and the notes below it."""
 
+from collections.abc import Sequence
 from dataclasses import dataclass
 
+from harness.journals.verdict_sections import LongestGap
 from verifiers.report import sentences, units
 from verifiers.report.model import FaultRecord, RunRecord
 
@@ -36,6 +38,33 @@ def rows(record: RunRecord) -> list[RecoveryRow]:
         )
         for fault in record.faults
         if (times := times_by_fault.get(fault.result.id)) is not None
+    ]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class OutageRow:
+    """The partitions that acknowledged nothing for a second or more during a fault, worst first."""
+
+    fault: FaultRecord
+    gaps: Sequence[LongestGap]
+
+    def text(self, limit: int) -> str:
+        shown = [
+            f"{gap['topic']}/{gap['partition']} {units.span(gap['gap_s'])}"
+            for gap in self.gaps[:limit]
+        ]
+        more = len(self.gaps) - len(shown)
+        text = ", ".join(shown) + (f" and {units.counted(more, 'partition')} more" if more else "")
+        return units.visible(text or "under a second in every partition", 2000)
+
+
+def outage_rows(record: RunRecord) -> list[OutageRow]:
+    """Return a row for each fault and operation, in time order."""
+    outages = record.report.liveness.get("outages", {})
+    return [
+        OutageRow(fault=fault, gaps=outages[fault.result.id])
+        for fault in record.faults
+        if fault.result.id in outages
     ]
 
 

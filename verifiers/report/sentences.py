@@ -10,6 +10,7 @@ from harness.core.client_fixes import upgrade_advice
 from harness.core.evidence import format_details, format_value
 from harness.core.grouping import by_key
 from harness.core.hit import has_missed
+from harness.core.pods import CAME_BACK_EMPTY
 from harness.core.verdict import Verdict
 from harness.journals.verdict import AnomalyFinding, DefectMatch, ViolationExample
 from harness.journals.verdict_sections import UnknownCause
@@ -239,7 +240,18 @@ def _matched_part(record: RunRecord, match: DefectMatch) -> str:
 
 def loss_causes(record: RunRecord) -> tuple[str, ...]:
     """Return a sentence for each cause of lost records, the largest first."""
-    return tuple(cause.summary for cause in record.report.loss_causes if cause.count)
+    causes = tuple(cause.summary for cause in record.report.loss_causes if cause.count)
+    return (*_emptied_brokers(record), *causes) if causes else ()
+
+
+def _emptied_brokers(record: RunRecord) -> list[str]:
+    injections = (fault.result.evidence.get("inject", {}) for fault in record.faults)
+    nodes = {n for each in injections for n in each.get("details", {}).get(CAME_BACK_EMPTY, ())}
+    sentence = (
+        f"The logs of node{'s' * (len(nodes) > 1)} {', '.join(map(str, sorted(nodes)))} were "
+        "deleted with the pod, because they are not on a persistent volume."
+    )
+    return [sentence] if nodes else []
 
 
 def unknown_causes(record: RunRecord) -> list[str]:
@@ -356,7 +368,13 @@ def not_checked(record: RunRecord) -> list[str]:
     """Return a sentence for each reason why checkers could not read their evidence."""
     whys = record.report.not_checked
     by_why = by_key(whys, whys.__getitem__)
-    return [f"Not checked: {', '.join(names)}, because {why}." for why, names in by_why.items()]
+    lines = [f"Not checked: {', '.join(names)}, because {why}." for why, names in by_why.items()]
+    if record.cluster.backend.manages_pods:
+        lines.append(
+            "Not checked: the invariants of replication, because only built-in brokers record the "
+            "states of their replicas."
+        )
+    return lines
 
 
 def unchecked(record: RunRecord) -> tuple[str, ...]:

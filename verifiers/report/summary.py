@@ -15,7 +15,7 @@ from verifiers.report.error_table import error_line
 from verifiers.report.hits import preceding_hit
 from verifiers.report.invariants import invariants_line
 from verifiers.report.model import FaultRecord, RunRecord
-from verifiers.report.recovery_times import machine_line
+from verifiers.report.recovery_times import machine_line, outage_rows
 from verifiers.run_folder.large_files import LargeFiles
 from verifiers.spark import storage
 from verifiers.verdict.findings import other_counts
@@ -55,7 +55,7 @@ def console_lines(record: RunRecord) -> list[str]:
     if report.verdict is Verdict.VALID and not record.app and (checks := invariants_line(record)):
         lines.append(f"  {checks}")
     timing = "; ".join(filter(None, (_timing(record), machine_line(record))))
-    lines += [f"  {line}" for line in (_unavailable(record), timing) if line]
+    lines += [f"  {line}" for line in (_unavailable(record), *_outages(record), timing) if line]
     home = LargeFiles.of(record.folder).home
     lines.append(f"  report: {storage.join(home, 'report.html')}")
     if report.verdict is not Verdict.VALID and record.command:
@@ -233,6 +233,18 @@ def _unavailable(record: RunRecord) -> str:
         f"longest time without an acknowledgement: {units.span(gap.width_s)}, "
         f"{gap.topic}/{gap.partition}, from {units.instant(gap.from_s)}"
     )
+
+
+def _outages(record: RunRecord) -> list[str]:
+    """On a cluster that stays, the user chose the faults to learn what each one costs."""
+    if not record.cluster.backend.manages_pods:
+        return []
+    rows = [row for row in outage_rows(record) if "-" not in row.fault.result.id]
+    rows.sort(key=lambda row: -max((gap["gap_s"] for gap in row.gaps), default=0))
+    lines = [
+        f"  in fault {row.fault.result.id} ({row.fault.result.name}): {row.text(3)}" for row in rows
+    ]
+    return _truncated(lines, 4, "faults")
 
 
 def _timing(record: RunRecord) -> str:

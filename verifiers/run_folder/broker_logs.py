@@ -134,7 +134,7 @@ def _estimated_utc_offset(log: Path) -> int:
     if not (run / "run.json").is_file():
         return 0
     folder = RunDir(run)
-    if not salvage_info(folder.meta())[0].cluster.has_compose_brokers:
+    if salvage_info(folder.meta())[0].cluster.backend.builds_brokers:
         return 0
     clock_ms = [each.host_ns // 1_000_000 for each in samples_of(ClockSample, SAMPLES.read(run))]
     with open_log(log) as lines:

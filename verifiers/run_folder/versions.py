@@ -61,7 +61,7 @@ def version_history(run: RunInput) -> VersionHistory:
                 restarts.setdefault(node, fault)
         if fault.healed_ns is not None and PROTOCOL_VERSION in fault.details("heal"):
             finalized.append(fault.healed_ns)
-    brokers = range(1, run.info.cluster.brokers + 1)
+    brokers = run.info.cluster.broker_ids
     healed = [restarts[node].healed_ns if node in restarts else None for node in brokers]
     return VersionHistory(
         old=run.kafka,

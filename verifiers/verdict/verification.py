@@ -11,6 +11,7 @@ from pyspark.sql import DataFrame, SparkSession
 
 from harness.core.app import FEED
 from harness.core.errors import HistoryUnreadable
+from harness.journals.faults import by_decision
 from harness.journals.parsing import as_unreadable
 from harness.journals.verdict import Report
 from verifiers.catalogue.matching import with_defects
@@ -447,7 +448,8 @@ class Verification:
                 found.counts,
                 lanes.widest_gap,
                 findings,
-            ),
+            )
+            | {"outages": lanes.outages_during(by_decision(run.journal))},
         )
         report = with_defects(with_every_failure(report, run.path), events)
         report = with_repeated_inputs(report) if run.app else report

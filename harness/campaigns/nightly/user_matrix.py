@@ -19,6 +19,7 @@ from harness.campaigns.shared.resume import on_default_kafka, plain
 from harness.campaigns.shared.scenario_result import ScenarioResult, scenario_cell
 from harness.campaigns.shared.shard import WHOLE, Shard
 from harness.configuration.overrides import SCHEDULE_FLAGS
+from harness.core.cluster_spec import KUBERNETES_FIELDS
 from harness.core.errors import UsageError
 from harness.core.input_limits import check_combinations
 from harness.core.kafka_patch import read_patch
@@ -36,6 +37,7 @@ _CLUSTER_SETTINGS = (
     "compose_cluster",
     "compose_service",
     "bootstrap",
+    *KUBERNETES_FIELDS,
     "brokers",
     "controllers",
     "metadata",

@@ -53,8 +53,16 @@ _BURSTS_EVERY = 4
 """From the second run on, one in four has bursts. The openings take the runs before and after."""
 _UNCLEAN = "unclean_election"
 _OPENING_TRIGGERS = 4
-_EXCLUDE_TOURS = ("duration", "max_at_once", "image", "compose", "bootstrap")
-_EXCLUDE_UPGRADES = ("image", "compose", "bootstrap", "kafka_patch", "feature", "metadata")
+_EXCLUDE_TOURS = ("duration", "max_at_once", "image", "compose", "bootstrap", "kubernetes")
+_EXCLUDE_UPGRADES = (
+    "image",
+    "compose",
+    "bootstrap",
+    "kubernetes",
+    "kafka_patch",
+    "feature",
+    "metadata",
+)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -202,7 +202,7 @@ def _feature_levels(kafka: str) -> Sample:
 
 
 def is_built_in(flags: Flags) -> bool:
-    return not (flags.get("compose") or flags.get("bootstrap"))
+    return not any(map(flags.get, ("compose", "bootstrap", "kubernetes")))
 
 
 def _run_samples_for(flags: Flags, version: tuple[int, ...]) -> list[Sample]:

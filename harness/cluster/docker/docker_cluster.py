@@ -11,9 +11,9 @@ from pathlib import Path
 
 from harness.cluster.agent import Agent
 from harness.cluster.agent_cluster import AgentCluster
+from harness.cluster.broker_properties import data_folders
 from harness.cluster.container_agent import ContainerAgent
 from harness.cluster.docker.app_services import AppServices
-from harness.cluster.docker.compose_files.properties import data_folders
 from harness.cluster.docker.compose_files.redaction import without_variables
 from harness.cluster.docker.containers import ComposeProject, NodeContainer
 from harness.cluster.docker.links import (

@@ -44,6 +44,7 @@ _SHARE_STATE = "__share_group_state-"
 _STATE_LOGS = (f"{_TRANSACTIONS}*", f"{_SHARE_STATE}*")
 _ATTEMPTS = 3
 _SEGMENT = re.compile(r"\d{20}\.log")
+_NUMBERED = re.compile(r"/(\d{20})(?:\.log|-\d+\.checkpoint)$")
 # A busy engine can truncate output, so the final "listed" marks a complete listing. It is also
 # missing if a file was deleted meanwhile. The arguments are patterns for the names of logs.
 _LIST = """cd "$0" || exit 2
@@ -73,7 +74,8 @@ class Stream(Protocol):
 class BrokerDisk:
     """One broker's log directories, as paths inside its container; empty if unknown.
 
-    The programs of `stream` see the container's file system below `root`.
+    The programs of `stream` see the container's file system below `root`. `edit_checkpoint`
+    changes the offset checkpoints of a log directory before they are written.
     """
 
     node_id: int
@@ -81,6 +83,7 @@ class BrokerDisk:
     stream: Stream
     root: str = ""
     log_dirs: tuple[str, ...]
+    edit_checkpoint: Callable[[bytes], bytes] = bytes
 
 
 class _Incomplete(Exception):
@@ -187,17 +190,17 @@ def _copy_or_warn(source: BrokerDisk, log_dir: str, paths: Sequence[str], target
         log.warning("Cannot copy %s: %s", target, _error_message(error))
 
 
-def copy_metadata(sources: Sequence[BrokerDisk], folder: Path) -> None:
+def copy_metadata(sources: Sequence[BrokerDisk], folder: Path, since_offset: int = 0) -> None:
     """Copy the KRaft metadata log to `folder/<service>/metadata/`.
 
-    A failure is only a warning here: the verifier notices if it needs the missing copy.
+    The copy begins with the last snapshot that ends by `since_offset`, if there is one. A failure
+    is only a warning here: the verifier notices if it needs the missing copy.
     """
-    metadata = _log_file_filter([_METADATA])
     for source in sources:
         try:
             for log_dir in _known_dirs(source):
-                paths = _list(source, log_dir, [_METADATA], metadata)
-                logs = [path for path in paths if PurePosixPath(path).suffix == ".log"]
+                paths = _list(source, log_dir, [_METADATA], lambda path: path.parts[0] == _METADATA)
+                logs = _from_snapshot(sorted(paths), since_offset)
                 if logs:
                     target = folder / source.service / "metadata"
                     _copy(source, log_dir, logs, target)
@@ -206,6 +209,16 @@ def copy_metadata(sources: Sequence[BrokerDisk], folder: Path) -> None:
             log.warning(
                 "Cannot copy the metadata log of %s: %s", source.service, _error_message(error)
             )
+
+
+def _from_snapshot(paths: Sequence[str], since_offset: int) -> list[str]:
+    """Return the last snapshot that ends by an offset, and the segments that may continue it."""
+    offsets = {path: int(match[1]) for path in paths if (match := _NUMBERED.search(path))}
+    segments = [path for path in offsets if path.endswith(".log")]
+    snapshots = [p for p, end in offsets.items() if p not in segments and 0 < end <= since_offset]
+    end = offsets[snapshots[-1]] if snapshots else 0
+    begin = max((offsets[path] for path in segments if offsets[path] <= end), default=0)
+    return [*snapshots[-1:], *(path for path in segments if offsets[path] >= begin)]
 
 
 _FAILURES = (KafkaChaosError, OSError, tarfile.TarError)
@@ -274,7 +287,7 @@ def _copy(source: BrokerDisk, log_dir: str, paths: Sequence[str], target: Path) 
             if paths:
                 command = ["sh", "-c", _TAR, source.root + log_dir, *paths]
                 parts = source.stream(command, may_end_in=_TAR_EXIT_CODES)
-                _unpack(parts, draft, frozenset(paths))
+                _unpack(parts, draft, frozenset(paths), source.edit_checkpoint)
             missing = [path for path in paths if not (draft / path).is_file()]
         except tarfile.TarError:
             missing = list(paths)
@@ -288,7 +301,9 @@ def _copy(source: BrokerDisk, log_dir: str, paths: Sequence[str], target: Path) 
         shutil.rmtree(draft, ignore_errors=True)
 
 
-def _unpack(parts: Iterator[bytes], target: Path, wanted: frozenset[str]) -> None:
+def _unpack(
+    parts: Iterator[bytes], target: Path, wanted: frozenset[str], edit: Callable[[bytes], bytes]
+) -> None:
     """Extract only the requested files, whatever else the archive contains."""
     stream = _Stream(parts)
     with tarfile.open(fileobj=cast("IO[bytes]", stream), mode="r|") as archive:
@@ -299,6 +314,8 @@ def _unpack(parts: Iterator[bytes], target: Path, wanted: frozenset[str]) -> Non
             path = target / entry.name
             path.parent.mkdir(parents=True, exist_ok=True)
             with path.open("wb") as file:
+                if entry.name.endswith("-offset-checkpoint"):
+                    file.write(edit(content.read()))
                 shutil.copyfileobj(content, file)
     # Drain the padding after the archive: the exit code arrives only after it.
     while stream.read(65536):

@@ -174,8 +174,12 @@ class Admin:
 
     def topic_names(self) -> list[str]:
         """Return the topics that are not Kafka's own; none if no broker responds."""
+        return sorted(name for name in self.all_topic_names() or () if name[:2] != "__")
+
+    def all_topic_names(self) -> set[str] | None:
+        """Return every topic, or None if no broker responds."""
         metadata = self._metadata()
-        return sorted(name for name in metadata.topics if name[:2] != "__") if metadata else []
+        return set(metadata.topics) if metadata else None
 
     def create_topic(self, topic: TopicSpec, *, timeout_s: float = 30.0) -> None:
         """Create a topic, and check that its configuration took effect."""

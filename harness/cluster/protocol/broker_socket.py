@@ -116,6 +116,22 @@ def tls_context(security: Mapping[str, str]) -> ssl.SSLContext:
     return context
 
 
+def verifying_context(security: Mapping[str, str]) -> ssl.SSLContext:
+    """Return a context that verifies the broker's certificate as librdkafka would."""
+    context = tls_context(security)
+    if security.get("enable.ssl.certificate.verification") == "false":
+        return context
+    context.verify_mode = ssl.CERT_REQUIRED
+    context.check_hostname = security.get("ssl.endpoint.identification.algorithm") != "none"
+    if "ssl.ca.pem" in security:
+        context.load_verify_locations(cadata=security["ssl.ca.pem"])
+    elif security.get("ssl.ca.location", "probe") != "probe":
+        context.load_verify_locations(capath=security["ssl.ca.location"])
+    else:
+        context.load_default_certs()
+    return context
+
+
 def _load_identity(context: ssl.SSLContext, chain: str, key: str) -> None:
     """Load a client certificate through a file, the only way that the ssl module offers.
 

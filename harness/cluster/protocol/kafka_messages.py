@@ -13,6 +13,7 @@ with warnings.catch_warnings():
         DeleteGroupsRequest,
         DeleteRecordsRequest,
         DescribeGroupsRequest,
+        DescribeQuorumRequest,
         ElectLeadersRequest,
         ListGroupsRequest,
     )
@@ -35,14 +36,18 @@ with warnings.catch_warnings():
         TxnOffsetCommitRequest,
     )
     from kafka.protocol.sasl import SaslAuthenticateRequest, SaslHandshakeRequest
+    from kafka.record.default_records import DefaultRecordBatch, DefaultRecordBatchBuilder
 
 __all__ = [
     "AddOffsetsToTxnRequest",
     "AddPartitionsToTxnRequest",
     "AlterPartitionReassignmentsRequest",
+    "DefaultRecordBatch",
+    "DefaultRecordBatchBuilder",
     "DeleteGroupsRequest",
     "DeleteRecordsRequest",
     "DescribeGroupsRequest",
+    "DescribeQuorumRequest",
     "ElectLeadersRequest",
     "EndTxnRequest",
     "FindCoordinatorRequest",

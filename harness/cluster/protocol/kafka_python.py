@@ -1,13 +1,12 @@
 """The admin requests that confluent-kafka lacks, sent with kafka-python."""
 
 import logging
-import ssl
 import uuid
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import Any
 
-from harness.cluster.protocol.broker_socket import tls_context
+from harness.cluster.protocol.broker_socket import verifying_context
 from harness.core.changes import FeatureLevels, Reading, Voter
 from harness.core.errors import ClusterBroken, UsageError
 from harness.core.kafka_uuid import uuid_text
@@ -238,21 +237,5 @@ def client_config(access: Access) -> dict[str, Any]:
             "sasl_plain_password": security["sasl.password"],
         }
     if protocol.endswith("SSL"):
-        config["ssl_context"] = _verifying_context(security)
+        config["ssl_context"] = verifying_context(security)
     return config
-
-
-def _verifying_context(security: Mapping[str, str]) -> ssl.SSLContext:
-    """Return a context that verifies the broker's certificate as librdkafka would."""
-    context = tls_context(security)
-    if security.get("enable.ssl.certificate.verification") == "false":
-        return context
-    context.verify_mode = ssl.CERT_REQUIRED
-    context.check_hostname = security.get("ssl.endpoint.identification.algorithm") != "none"
-    if "ssl.ca.pem" in security:
-        context.load_verify_locations(cadata=security["ssl.ca.pem"])
-    elif security.get("ssl.ca.location", "probe") != "probe":
-        context.load_verify_locations(capath=security["ssl.ca.location"])
-    else:
-        context.load_default_certs()
-    return context

@@ -35,13 +35,13 @@ def why_untried(
     if case.api and case.api not in profile.apis:
         return "not applicable", f"the program sends no {case.api} request for its inputs"
     reason = _why_no_failover(scenario) if fault_traits(case.fault).takes_roles else ""
-    if not reason and fault_traits(case.fault).is_operation:
+    if not reason and (fault_traits(case.fault).is_operation or scenario.cluster.kubernetes):
         reason = (unmet_requirement(case.fault, scenario.cluster) or "").rstrip(".")
     return ("not tried", reason) if reason else None
 
 
 def _why_no_failover(scenario: Scenario) -> str:
-    if not scenario.cluster.backend.reaches_nodes:
+    if not scenario.cluster.backend.sees_nodes:
         return "the brokers are outside Docker"
     if scenario.cluster.brokers < _FAILOVER_BROKERS:
         return "a failover needs three brokers: use --brokers 3"

@@ -31,8 +31,8 @@ def shortage(from_s: float, to_s: float, *, producers: Sequence[int] = (1,)) -> 
     return {**PLACE, **window, "leader": 1, "isr": "1", "producers": list(producers)}
 
 
-def demand(from_s: float, to_s: float, bound_s: float) -> dict[str, Any]:
-    window = {"from_ns": round(from_s * S), "to_ns": round(to_s * S)}
+def demand(from_s: float, to_s: float, bound_s: float, *, is_open=False) -> dict[str, Any]:
+    window = {"from_ns": round(from_s * S), "to_ns": round(to_s * S), "is_open": is_open}
     return {"topic": TOPIC, **window, "bound_ns": round(bound_s * S)}
 
 
@@ -202,6 +202,19 @@ STORIES = (
         ops=read(ok(1, 0, 0), *(info(1, n) for n in range(1, 6))),
         timeline={"demands": [demand(0, 6, 3)]},
         finds=[row("unavailable", at_s=0.5, bound_s="3.0", gap_s="5.5", until_ns="6000000000")],
+    ),
+    Story(
+        title="an outage that outlasts the faults counts while sends fail",
+        why=_BOUND,
+        ops=read(ok(1, 0, 0), *(info(1, n) for n in range(1, 5)), ok(1, 5, 1)),
+        timeline={"demands": [demand(0, 2, 3, is_open=True)]},
+        finds=[row("unavailable", at_s=0.5, bound_s="3.0", gap_s="4.0", until_ns="4500000000")],
+    ),
+    Story(
+        title="a producer that pauses after the faults causes no outage",
+        why="nothing was sent, so nothing could be acknowledged",
+        ops=read(ok(1, 0, 0), ok(1, 1, 1), ok(1, 9, 2)),
+        timeline={"demands": [demand(0, 2, 3, is_open=True)]},
     ),
     Story(
         # Between 1 s and 4 s the faults leave too few; then the bound begins anew.

@@ -81,9 +81,13 @@ def test_the_traits_of_the_faults_are_these() -> None:
         "disk_wipe",
         "interrupted_restart",
         "io_error_at",
+        "node_drain",
+        "pod_delete",
+        "pod_evict",
         "power_loss",
+        "volume_loss",
     }
-    assert those("destroys_data") == {"corrupt_batch", "disk_wipe", "power_loss"}
+    assert those("destroys_data") == {"corrupt_batch", "disk_wipe", "power_loss", "volume_loss"}
     assert those("damages_data") == {"corrupt_batch"}
     assert those("fails_disk") == {"disk_error", "disk_full", "io_error_at"}
     assert those("hits_code") == {"crash_at", "io_error_at", "pause_at"}
@@ -293,8 +297,9 @@ WORDS_OF_A_SCRIPT = (
     "harness/campaigns/search/app_swarm.py", "harness/campaigns/search/steering.py",
     "harness/campaigns/matrix/guarantees.py", "harness/campaigns/search/tour.py",
     "harness/campaigns/search/leads.py", "harness/campaigns/search/client_runs.py",
+    "harness/cluster/kubernetes/rights.py",
 )  # fmt: skip
-"""Where faults are made, and so are spoken of by class."""
+"""These create faults, or name them in messages."""
 # What is taken out are words of Kafka's: columns and fields are called after them.
 NAMES = {*FAULTS, *TARGETS} - {"partition", "controller", "all", "random", "link", "id", "app"}
 CLASSES = {entry.__name__ for entry in (*FAULTS.values(), *TARGETS.values())}

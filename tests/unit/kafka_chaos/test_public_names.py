@@ -30,16 +30,20 @@ NAMES = """
     HostVanish InterruptedRestart IoErrorAt IsrButOneFollower
     IsrDownTo IsrGrew IsrShrank KafkaChaosError LATE_PRODUCE LATE_REQUEST Lab LastHit LastInSync
     LastRestarted Late Latency LeaderAndFollower LeaderElected LeaderElection LeaderOf Link Links
-    LogDirMove MAY_LOSE MAY_REORDER MAY_REPEAT Majority Minority Mix NodeLayout Nodes NotInjected
+    LogDirMove MAY_LOSE MAY_REORDER MAY_REPEAT Majority Minority Mix NodeDrain NodeLayout Nodes
+    NotInjected
     OnRequest Operation OperationRun OutOfSync OwnCommand PacketLoss Partition Pattern PauseAt
+    PodDelete PodEvict
     PowerLoss PreconditionUnmet Processes Rack RandomBroker Read Reason Reassign Receivers Recorder
     Recovering Relapse Report RequestHold ResponseDelay ResponseDrop Retention Returned
     RollingRestart RuleSet RunResult SERVES_BELOW_MIN_ISR SHARES_TXN_EPOCHS Scenario Script SendPoll
     Sent ServiceCut ServiceKill ServicePause Severity ShareCoordinatorElected ShareCoordinatorOf
-    ShareGroup StaleLeader StaleReplica StandbyController Step Successor Target TargetTraits TheApp
+    ShareGroup StaleLeader StaleReplica StandbyController Step StrimziCaRenewal StrimziRoll
+    StrimziUpgrade Successor Target TargetTraits TheApp
     ThreadDelay TopicRecreate TopicSpec TransactionCoordinatorElected TransactionCoordinatorOf
     TransactionPrepared Transactional Tripwire TwoFollowers UNCLEAN UNCOUNTED_RETRY_REORDERS
-    UNCOUNTED_RETRY_REPEATS Upgrade UsageError Verdict Versions View VoterChange WaitTimeout
+    UNCOUNTED_RETRY_REPEATS Upgrade UsageError Verdict Versions View VolumeLoss VoterChange
+    WaitTimeout
     WholeIsr Workload answers await_answers checker claim event fault forbidden hit_details launch
     offences pattern permitted read_failpoints register_case rule_set run scenario seen shared_frame
     target undecided verify wait_until workload written

@@ -17,7 +17,8 @@ from verifiers.facts.causes.time_limits import overdue
 def unavailable(sends: DataFrame, availability_windows: DataFrame) -> DataFrame:
     """Find gaps between acknowledgements that are longer than the scenario allows.
 
-    The limit (`bound_s`) restarts when a fault is healed. time_ns is the start of the gap.
+    The limit (`bound_s`) restarts when a fault is healed. A gap that outlasts the faults counts for
+    as long as sends are pending or fail. time_ns is the start of the gap.
     Partitions without a known send are ignored.
 
     Source: the availability requirement of the run's scenario.
@@ -25,12 +26,19 @@ def unavailable(sends: DataFrame, availability_windows: DataFrame) -> DataFrame:
     acked = sends.where((F.col("type") == "ok") & F.col("complete_ns").isNotNull()).select(
         "topic", "partition", F.col("complete_ns").alias("at_ns")
     )
-    windows = F.broadcast(availability_windows)
-    is_demanded = F.col("at_ns").between(F.col("from_ns"), F.col("to_ns"))
-    within = acked.join(windows, "topic").where(is_demanded)
+    # Producers go on while the cluster recovers. A pause of theirs after that is no outage.
     tried = sends.where(F.col("partition").isNotNull())
-    partitions = tried.select("topic", "partition").distinct().join(windows, "topic")
-    edges = partitions.select("*", F.explode(F.array("from_ns", "to_ns")).alias("at_ns"))
+    in_windows = tried.join(F.broadcast(availability_windows), "topic")
+    is_pending = (F.col("invoke_ns") <= F.col("to_ns")) | (F.col("type") != "ok")
+    last_ns = F.max(F.when(F.col("is_open") & is_pending, F.col("complete_ns")))
+    windows = (
+        in_windows.groupBy("topic", "partition", "from_ns", "to_ns", "bound_ns")
+        .agg(last_ns.alias("last_ns"))
+        .withColumn("to_ns", F.greatest("to_ns", "last_ns"))
+    )
+    is_demanded = F.col("at_ns").between(F.col("from_ns"), F.col("to_ns"))
+    within = acked.join(F.broadcast(windows), ["topic", "partition"]).where(is_demanded)
+    edges = windows.select("*", F.explode(F.array("from_ns", "to_ns")).alias("at_ns"))
     order = Window.partitionBy("topic", "partition", "from_ns").orderBy("at_ns")
     gaps = within.unionByName(edges).withColumn("since_ns", F.lag("at_ns").over(order))
     long = gaps.where(F.col("at_ns") - F.col("since_ns") > F.col("bound_ns"))

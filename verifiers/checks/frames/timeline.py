@@ -77,7 +77,8 @@ _declare(
 )
 _declare(
     "availability_windows",
-    "One row per topic and interval in which its partitions must accept writes within the bound.",
+    "One row per topic and interval in which its partitions must accept writes within the bound. "
+    "One that `is_open` lasts until the end of the faults, and applies to later sends too.",
     old_name="demands",
     without_rows=absences.of_availability_windows,
 )
@@ -101,7 +102,7 @@ _declare(
     "and later (cluster/refusals.jsonl): the increase, and when the last one was reported. `kind` "
     "is `damaged` if a fault may have corrupted bytes.",
     old_name="refusals",
-    without_rows=Absence("no broker reported its count of rejected batches"),
+    without_rows=absences.of_rejected_batches,
 )
 _declare(
     "elections",

@@ -12,7 +12,6 @@ from itertools import groupby, pairwise
 from operator import attrgetter
 from typing import Any
 
-from harness.core.cluster_spec import voters
 from harness.core.grouping import by_key
 from harness.journals.faults import RecordedFault
 from harness.journals.processes import PROCESSES, NodeProcesses
@@ -139,7 +138,7 @@ def _voters(run: RunInput) -> frozenset[int]:
     cluster = run.info.cluster
     if cluster.has_compose_brokers:
         return frozenset()
-    return frozenset(voters(brokers=cluster.brokers, controllers=cluster.controllers))
+    return frozenset(cluster.voter_ids)
 
 
 def _changes(timeline: Timeline) -> list[tuple[int, frozenset[int]]]:

@@ -23,7 +23,7 @@ from verifiers.run_folder.folder import TopicPartition
 
 def replica_faults(events: RunEvents, tp: TopicPartition) -> Iterator[CauseWindow]:
     """Yield the windows of each fault on the partition's leader or on another of its replicas."""
-    if not events.run.info.cluster.backend.reads_clocks:
+    if not events.run.info.cluster.backend.sees_nodes:
         yield unknown_window(Cause.CLOCK_SHIFT, "the brokers' clocks", tp)
     states = events.timeline.states.get(tp, ())
     for fault in node_faults(events):

@@ -15,7 +15,6 @@ from typing import Any
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from harness.core.cluster_spec import voters
 from harness.core.coordinators import OFFSETS_TOPIC, TRANSACTIONS_TOPIC
 from harness.core.grouping import by_key
 from harness.journals.faults import RecordedFault
@@ -86,7 +85,7 @@ class RunEvents:
         cluster = self.run.info.cluster
         if cluster.uses_zookeeper:
             return frozenset()
-        return frozenset(voters(brokers=cluster.brokers, controllers=cluster.controllers))
+        return frozenset(cluster.voter_ids)
 
     # -- faults ------------------------------------------------------------------------------------
 

@@ -119,7 +119,7 @@ def _shifts(run: RunInput, topics: Sequence[str], limit_ms: int = 0) -> list[dic
 
 def _at_least_ns(limit_ms: int, run: RunInput) -> int:
     """Return how long a time limit certainly lasts on the harness's clock, without a shift."""
-    if not run.info.cluster.backend.reads_clocks:
+    if not run.info.cluster.backend.sees_nodes:
         # The brokers' wall clock may be anywhere.
         return 0
     return max(0, min(limit_ms, _LONGEST_MS) - _CLOCK_MARGIN_MS) * 1_000_000

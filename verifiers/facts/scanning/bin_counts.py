@@ -10,7 +10,7 @@ import numpy as np
 import pyarrow as pa
 from pyspark import TaskContext
 from pyspark.sql.pandas.types import to_arrow_schema
-from pyspark.sql.types import BinaryType
+from pyspark.sql.types import ArrayType, BinaryType
 
 from verifiers.facts.scanning.scan import (
     Numbers,
@@ -28,6 +28,10 @@ from verifiers.spark.columns import INT, LONG, TEXT, struct
 
 FINE_NS = 10_000_000
 """Acknowledgements are first merged at this resolution. A shorter gap is never a run's longest."""
+OUTAGE_NS = 1_000_000_000
+"""A gap of this length is also reported for the fault during which it occurred."""
+_MAX_OUTAGES = 1000
+"""Of one partition in one time range, the longest are kept."""
 QUANTILES = (0.5, 0.95, 0.99)
 """The latency quantiles reported per bin."""
 
@@ -44,12 +48,14 @@ COUNTED_SCHEMA = struct(
     partition=INT,
     time_range=LONG,
     **dict.fromkeys(("acked", "first_ns", "last_ns", "gap_from_ns", "gap_to_ns"), LONG),
+    outages=ArrayType(LONG),
     sends=BinaryType(),
 )
 """Task output, with three kinds of rows.
 
 A row with `sends` holds a task's pickled send statistics for a run. A row with a topic describes
-one partition in one time range. Any other row describes a bin: its sends (reported once), or the
+one partition in one time range, and its `outages` has the start and the end of each long gap.
+Any other row describes a bin: its sends (reported once), or the
 records that one task counted as polled.
 """
 
@@ -204,6 +210,9 @@ def _gaps(tables: Sequence[Numbers], since_ns: int) -> Iterator[dict[str, Any]]:
             widest = np.flatnonzero(length == length.max())[-1]
             row["gap_from_ns"] = int(last[begin + widest])
             row["gap_to_ns"] = int(first[begin + 1 + widest])
+            long = np.flatnonzero(length >= OUTAGE_NS)
+            long = begin + long[np.argsort(length[long])[-_MAX_OUTAGES:]]
+            row["outages"] = np.stack([last[long], first[long + 1]], axis=1).ravel().tolist()
         yield row
 
 

@@ -8,6 +8,8 @@ as a batch, each run (a `JobRun`) is one range, and a task handles several.
 
 import itertools
 import pickle
+import sys
+from bisect import bisect_left
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
@@ -20,6 +22,7 @@ from pyspark.sql import functions as F
 from pyspark.sql.types import StructType
 
 from harness.core.grouping import by_key
+from harness.journals.faults import RecordedFault
 from harness.journals.lanes import LaneData, PartitionGap, TimeBin, write_lanes
 from harness.journals.run_info import RunInfo
 from harness.journals.verdict import Counts
@@ -31,6 +34,7 @@ from verifiers.facts.scanning.bin_counts import (
     COUNTED_SCHEMA,
     FINE_NS,
     LATENCY_COLUMNS,
+    OUTAGE_NS,
     OUTCOMES,
     POLLED_SCHEMA,
     QUANTILES,
@@ -58,23 +62,57 @@ class Throughput(LaneData):
     """Sends and reads over time, and their totals without the final read."""
 
     counts: Counts
+    outages: Sequence[PartitionGap] = ()
+    """Every gap of a second or more."""
 
     @property
     def widest_gap(self) -> LongestGap | None:
         """The longest acknowledgement gap and its partition; None if nothing was acknowledged."""
         if not self.partitions:
             return None
-        widest = max(self.partitions, key=lambda lane: lane.gap_to_ns - lane.gap_from_ns)
+        return self._entry(max(self.partitions, key=_length_ns))
+
+    def outages_during(self, faults: Sequence[RecordedFault]) -> dict[str, list[LongestGap]]:
+        """Return each partition's longest outage from a fault until the next, by id; worst first.
+
+        An operation has the outages of its own faults too. Request faults are too frequent.
+        """
+        by_fault = {}
+        longest_first = sorted(self.outages, key=_length_ns, reverse=True)
+        listed = [
+            fault
+            for fault in faults
+            if not (
+                fault.traits.hits_requests or fault.traits.hits_app or fault.traits.delays_threads
+            )
+        ]
+        starts_ns = [*sorted(fault.decided_ns for fault in listed), sys.maxsize]
+        for fault in listed:
+            until_ns = starts_ns[bisect_left(starts_ns, fault.end_ns, hi=len(listed))]
+            own: dict[tuple[str, int], PartitionGap] = {}
+            for gap in longest_first:
+                # A gap begins with the last acknowledgement, which is shortly before its cause.
+                since_ns = max(gap.gap_from_ns, fault.decided_ns)
+                if min(gap.gap_to_ns, until_ns) - since_ns >= OUTAGE_NS // 2:
+                    own.setdefault((gap.topic, gap.partition), gap)
+            by_fault[fault.id] = list(map(self._entry, own.values()))
+        return by_fault
+
+    def _entry(self, gap: PartitionGap) -> LongestGap:
         return {
-            "topic": widest.topic,
-            "partition": widest.partition,
-            "gap_s": widest.gap_s,
-            "from_s": round((widest.gap_from_ns - self.origin_ns) / SECOND_NS, 3),
+            "topic": gap.topic,
+            "partition": gap.partition,
+            "gap_s": gap.gap_s,
+            "from_s": round((gap.gap_from_ns - self.origin_ns) / SECOND_NS, 3),
         }
 
     def write(self, run_dir: Path) -> None:
         """Write lanes.json into the run's folder, atomically."""
         write_lanes(run_dir, self)
+
+
+def _length_ns(gap: PartitionGap) -> int:
+    return gap.gap_to_ns - gap.gap_from_ns
 
 
 def bin_width_ns(info: RunInfo, origin_ns: int) -> int:
@@ -135,6 +173,10 @@ def _of_member(member: JobRun, task: RunPlan, rows: Sequence[Row]) -> tuple[Thro
             if row[LATENCY_COLUMNS[0]] is not None:
                 latencies[row["bin"]] = [row[name] for name in LATENCY_COLUMNS]
     total = sum(bins.values(), Counter())
+    # If no partition recovers, sends go on failing after the last acknowledgement.
+    failing = [at for at, own in bins.items() if at is not None and own["fail"] + own["info"]]
+    until_ns = task.origin_ns + max(failing, default=0) * task.bin_ns
+    gaps = list(_gaps(member, time_ranges, until_ns))
     throughput = Throughput(
         origin_ns=task.origin_ns,
         bin_ns=task.bin_ns,
@@ -149,7 +191,8 @@ def _of_member(member: JobRun, task: RunPlan, rows: Sequence[Row]) -> tuple[Thro
             )
             for at in sorted(at for at in bins if at is not None)
         ),
-        partitions=tuple(_widest_gaps(member, time_ranges)),
+        partitions=tuple(max(own, key=_length_ns) for own in gaps),
+        outages=[gap for own in gaps for gap in own if _length_ns(gap) >= OUTAGE_NS],
         counts=Counts(
             acked=total["ok"],
             failed=total["fail"],
@@ -162,10 +205,10 @@ def _of_member(member: JobRun, task: RunPlan, rows: Sequence[Row]) -> tuple[Thro
     return throughput, sends.renamed(member.own)
 
 
-def _widest_gaps(member: JobRun, rows: Sequence[Row]) -> Iterator[PartitionGap]:
-    """Yield each partition's longest gap: within a time range, between two, or at either end."""
+def _gaps(member: JobRun, rows: Sequence[Row], until_ns: int) -> Iterator[list[PartitionGap]]:
+    """Yield each partition's longest gaps: within a time range, between two, or at either end."""
     begin_ns = min((row["first_ns"] for row in rows), default=0)
-    end_ns = max((row["last_ns"] for row in rows), default=0)
+    end_ns = max([until_ns, *(row["last_ns"] for row in rows)])
     for (topic, partition), time_ranges in sorted(
         by_key(rows, itemgetter("topic", "partition")).items()
     ):
@@ -182,14 +225,16 @@ def _widest_gaps(member: JobRun, rows: Sequence[Row]) -> Iterator[PartitionGap]:
             # Acknowledgements this close together have been merged: there is no gap.
             if before["last_ns"] // FINE_NS != after["first_ns"] // FINE_NS
         ]
-        since, until = max(gaps, key=lambda gap: gap[1] - gap[0])
-        yield PartitionGap(
-            topic=member.own(topic),
-            partition=partition,
-            acked=sum(row["acked"] for row in time_ranges),
-            gap_from_ns=since,
-            gap_to_ns=until,
-        )
+        for times in (row["outages"] or () for row in time_ranges):
+            gaps += zip(times[::2], times[1::2], strict=True)
+        acked = sum(row["acked"] for row in time_ranges)
+        yield [
+            PartitionGap(
+                topic=member.own(topic), partition=partition, acked=acked, gap_from_ns=since,
+                gap_to_ns=until,
+            )
+            for since, until in dict.fromkeys(gaps)
+        ]  # fmt: skip
 
 
 def _count_sent(history: History, members: Sequence[JobRun], tasks: RunPlans) -> DataFrame:

@@ -65,7 +65,7 @@ SCHEMAS = {
         topic=TEXT, partition=INT, from_ns=LONG, to_ns=LONG, leader=INT, isr=TEXT,
         producers=ArrayType(INT),
     ),
-    "demands": struct(topic=TEXT, from_ns=LONG, to_ns=LONG, bound_ns=LONG),
+    "demands": struct(topic=TEXT, from_ns=LONG, to_ns=LONG, bound_ns=LONG, is_open=BOOL),
     "recoveries": struct(
         topic=TEXT, partition=INT, kind=TEXT, missing=INT, leader=INT, isr=TEXT, caught_up_ns=LONG,
         from_ns=LONG, to_ns=LONG, bound_ns=LONG,
@@ -219,6 +219,7 @@ def _rows(
                 "from_ns": begin,
                 "to_ns": end,
                 "bound_ns": round(float(bound_s or 0) * 1e9),
+                "is_open": end == (load_ns or (0, 0))[1],
             }
             for topic in filter(run.info.is_loaded, run.info.topic_names)
             for begin, end in spans

@@ -16,6 +16,7 @@ from pathlib import Path
 from struct import Struct
 from typing import Any
 
+from harness.journals.replicas import METADATA_SNAPSHOT
 from verifiers.facts.replicas.records import PARSE_ERRORS, Fields, LogRecord, read_v2_batches
 
 CONTROLLER_REGISTERED = "registered as a controller"
@@ -118,7 +119,7 @@ class MetadataLog:
 def read_metadata_logs(cluster: Path) -> dict[str, MetadataLog]:
     """Return each node's copy of the metadata log in a run's `cluster` folder, by service name.
 
-    A copy that cannot be read from offset 0 is left out.
+    A copy that begins neither at offset 0 nor with a snapshot is left out.
     """
     homes = sorted(cluster.glob("*/metadata"))
     return {home.parent.name: log for home in homes if (log := _read(home))}
@@ -134,11 +135,12 @@ def _read(home: Path) -> MetadataLog | None:
     topics: dict[bytes, str] = {}
     states: dict[tuple[bytes, int], PartitionChange] = {}
     segments = sorted(home.glob("**/*.log"))
-    if not segments or int(segments[0].stem) != 0:
+    snapshots = list(home.glob(f"**/{METADATA_SNAPSHOT}"))
+    if not segments or (int(segments[0].stem) != 0 and not snapshots):
         # The beginning of the log was deleted, so changes cannot be applied to a state.
         return None
     try:
-        for row, records in read_v2_batches(segments):
+        for row, records in read_v2_batches([*snapshots, *segments]):
             epoch = row["leader_epoch"]
             for record in records:
                 log.times_ms.append(record.timestamp_ms)

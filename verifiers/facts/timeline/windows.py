@@ -6,7 +6,6 @@ from operator import attrgetter
 from typing import Any
 
 from harness.core.app import INPUTS_PAUSED
-from harness.core.cluster_spec import voters
 from harness.core.contract import Contract
 from harness.core.grouping import by_key
 from harness.journals.faults import RecordedFault
@@ -154,10 +153,13 @@ def demands(
 
 
 def _is_enough(hit: frozenset[int], cluster: ClusterInfo, contract: Contract) -> bool:
-    brokers = set(range(1, cluster.brokers + cluster.spare_brokers + 1))
+    brokers = {
+        *cluster.broker_ids,
+        *range(cluster.brokers + 1, cluster.brokers + cluster.spare_brokers + 1),
+    }
     if len(hit & brokers) > contract.replication_factor - max(1, contract.min_isr):
         return False
     if cluster.uses_zookeeper:
         return hit <= brokers
-    electors = voters(brokers=cluster.brokers, controllers=cluster.controllers)
+    electors = cluster.voter_ids
     return len(hit.intersection(electors)) <= (len(electors) - 1) // 2

@@ -27,7 +27,7 @@ def newest_record_deleted(copy: RunCopy) -> InjectedChange:
     limit_bytes = topic.cleanup.retention_bytes
     if limit_bytes is not None and limit_bytes <= later * (topic.record_bytes or 0):
         raise NotInjectable("retention.bytes permits the deletion of any record")
-    if not contents.run.info.cluster.backend.reads_clocks or any(
+    if not contents.run.info.cluster.backend.sees_nodes or any(
         shift.to_ns >= last["invoke_ns"] for shift in contents.timeline.clock.shifts
     ):
         raise NotInjectable("the brokers' clock is unknown, so the last record may have expired")

@@ -16,6 +16,13 @@ from typing import Any
 import yaml
 
 from harness.cluster.agent import Jvm
+from harness.cluster.broker_properties import (
+    controller_port,
+    metadata_folder,
+    properties_of,
+    replication_port,
+    version_in_jars,
+)
 from harness.cluster.docker.compose_files.app_service import (
     DEPENDENCY_LABEL,
     add_endpoint,
@@ -34,12 +41,6 @@ from harness.cluster.docker.compose_files.metadata_addresses import reject_outsi
 from harness.cluster.docker.compose_files.mounts import MakeCopies, escape, isolate_storage
 from harness.cluster.docker.compose_files.networks import isolate_networks
 from harness.cluster.docker.compose_files.nodes import ServiceNode
-from harness.cluster.docker.compose_files.properties import (
-    controller_port,
-    metadata_folder,
-    properties_of,
-    replication_port,
-)
 from harness.cluster.docker.compose_files.read import ComposeFile, compose_command
 from harness.cluster.docker.compose_files.redaction import private_variables, without_secrets
 from harness.cluster.docker.compose_files.replacement import insert_brokers
@@ -50,7 +51,6 @@ from harness.cluster.docker.topology import Topology
 from harness.cluster.node import Node
 from harness.core.errors import EnvironmentBroken
 from harness.core.progress import Say
-from harness.core.version import numbers
 from harness.host.cache import cache_folder
 from harness.machine.programs import last_error_line, run, run_logged
 from harness.machine.routes import free_ports
@@ -72,7 +72,7 @@ _GC_LOG_FLAG = f"-Xlog:gc*:file={ADDED_GC_LOG}:uptimemillis,timenanos,tags:filec
 # Kafka's scripts make System.gc() concurrent, so it would not pause the broker.
 _PAUSE_FLAG = "-XX:-ExplicitGCInvokesConcurrent"
 _GC_LOG_ARGUMENT = re.compile(r"-Xlog:[^:]*\bgc\b[^:]*:(?:file=)?\"?([^:\"]+)|-Xloggc:(.+)")
-_JAR = re.compile(r"kafka-(?:server-common|clients)-(\d[\w.+-]*)\.jar")
+
 _COLLISIONS = (
     (re.compile(r"container name \"?/?([\w.-]+)\"? is already in use"), "container name"),
     (PORT_COLLISION, "host port"),
@@ -399,14 +399,7 @@ def _without_log_options(argument: str) -> str:
 
 def kafka_version(jvms: Sequence[Jvm | None]) -> str:
     """Return the versions in the brokers' jar names, oldest first, or "unknown"."""
-    versions = {
-        match[1]
-        for jvm in jvms
-        if jvm
-        for text in (*jvm.jars, *jvm.words)
-        for match in _JAR.finditer(text)
-    }
-    return " and ".join(sorted(versions, key=lambda name: (numbers(name), name))) or "unknown"
+    return version_in_jars(text for jvm in jvms if jvm for text in (*jvm.jars, *jvm.words))
 
 
 def explain_collision(stderr: str) -> str | None:

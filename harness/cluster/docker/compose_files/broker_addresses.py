@@ -5,7 +5,7 @@ from collections.abc import Collection, Sequence
 from dataclasses import replace
 from functools import partial
 
-from harness.cluster.docker.compose_files.properties import host_of
+from harness.cluster.broker_properties import host_of
 from harness.cluster.docker.compose_files.service_settings import Setting
 from harness.cluster.docker.compose_files.services import Services, services_at
 from harness.core.errors import UsageError

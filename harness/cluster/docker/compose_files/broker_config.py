@@ -9,8 +9,8 @@ from dataclasses import dataclass
 from itertools import pairwise
 from pathlib import Path, PurePosixPath
 
+from harness.cluster.broker_properties import properties_of, variable_of
 from harness.cluster.docker.compose_files.mounts import Document, escape
-from harness.cluster.docker.compose_files.properties import properties_of, variable_of
 from harness.cluster.docker.compose_files.services import Service, command_of, image_name
 from harness.core.errors import UsageError
 from harness.core.input_limits import read_limited

@@ -4,8 +4,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from itertools import count
 
+from harness.cluster.broker_properties import replication_port, split_list
 from harness.cluster.docker.compose_files.broker_config import has_default_listener
-from harness.cluster.docker.compose_files.properties import replication_port, split_list
 from harness.cluster.docker.compose_files.services import (
     LOOPBACK,
     Services,

@@ -6,6 +6,7 @@ from collections.abc import Iterator, Sequence
 from fnmatch import fnmatchcase
 from itertools import takewhile
 
+from harness.cluster.broker_properties import data_folders
 from harness.cluster.docker.compose_files.broker_config import (
     mount_sources,
     read_mounted,
@@ -13,7 +14,6 @@ from harness.cluster.docker.compose_files.broker_config import (
 )
 from harness.cluster.docker.compose_files.mounts import Document
 from harness.cluster.docker.compose_files.nodes import ServiceNode
-from harness.cluster.docker.compose_files.properties import data_folders
 from harness.cluster.docker.compose_files.services import Service, command_of, label_of
 from harness.core.errors import UsageError
 

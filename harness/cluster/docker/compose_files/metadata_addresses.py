@@ -8,6 +8,7 @@ is checked.
 import re
 from collections.abc import Collection, Iterator, Mapping
 
+from harness.cluster.broker_properties import host_of
 from harness.cluster.docker.compose_files.broker_config import (
     mounted_files,
     parse_properties,
@@ -16,7 +17,6 @@ from harness.cluster.docker.compose_files.broker_config import (
 )
 from harness.cluster.docker.compose_files.mounts import Document
 from harness.cluster.docker.compose_files.networks import extra_hosts
-from harness.cluster.docker.compose_files.properties import host_of
 from harness.cluster.docker.compose_files.services import (
     Service,
     Services,

@@ -4,9 +4,9 @@ import re
 from collections.abc import Mapping
 from dataclasses import dataclass
 
+from harness.cluster.broker_properties import host_of, split_list
 from harness.cluster.docker.compose_files.broker_config import has_kafka_image, read_properties
 from harness.cluster.docker.compose_files.mounts import Document
-from harness.cluster.docker.compose_files.properties import host_of, split_list
 from harness.cluster.docker.compose_files.services import (
     Service,
     Services,

@@ -85,7 +85,9 @@ def test_every_built_in_fault_can_be_chosen_except_three():
     dense = names(f for cell in default_cells() for f in cell.run.scenario.schedule.dense_faults)
     built_in = {name for name in FAULTS if FAULTS[name].__module__.startswith("faults.")}
 
-    assert built_in - listed - dense == {
+    on_pods = {name for name in FAULTS if FAULTS[name].__module__.startswith("faults.pods.")}
+
+    assert built_in - listed - dense - on_pods == {
         "upgrade",
         "own_command",
         "app_wipe",

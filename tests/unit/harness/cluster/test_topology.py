@@ -8,6 +8,13 @@ from typing import Any
 import pytest
 
 from harness.cluster.agent import Jvm
+from harness.cluster.broker_properties import (
+    controller_port,
+    data_folders,
+    listeners,
+    properties_of,
+    replication_port,
+)
 from harness.cluster.docker.compose_files.adapt import (
     ADDED_GC_LOG,
     adapt_compose_file,
@@ -18,13 +25,6 @@ from harness.cluster.docker.compose_files.adapt import (
 )
 from harness.cluster.docker.compose_files.mounts import Copy
 from harness.cluster.docker.compose_files.nodes import find_nodes
-from harness.cluster.docker.compose_files.properties import (
-    controller_port,
-    data_folders,
-    listeners,
-    properties_of,
-    replication_port,
-)
 from harness.cluster.docker.compose_files.read import ComposeFile, read_compose_file
 from harness.cluster.docker.topology import Topology, render
 from harness.core.cluster_spec import ClusterSpec

@@ -18,6 +18,7 @@ from harness.journals.run_dir import RunDir
 from harness.run.nemesis import plan, plan_json
 from harness.run.scenario_run import ScenarioRun
 from tests import stored_runs
+from tests.unit.fake_pods import discovered
 
 SEED = 5
 APP = {"app": "cat", "app_input": "in", "app_output": "out"}
@@ -29,6 +30,7 @@ NEEDS = {
     "upgrade": {"faults": "upgrade(4.4.0)", "kafka": "4.3.1"},
     "voter_change": {"feature": ["kraft.version=1"], "controllers": 3},
     "log_dir_move": {"log_dirs": 2},
+    "strimzi_upgrade": {"faults": "strimzi_upgrade(4.4.0)"},
 }
 """The settings without which a fault is rejected."""
 
@@ -48,6 +50,8 @@ def steps_in(text):
 def test_every_fault_is_repeated_with_its_steps(name, invoke, tmp_path, monkeypatch):
     (tmp_path / "compose.yaml").write_text(COMPOSE)
     of_family = {"app": APP, "service": SERVICE}.get(name.partition("_")[0], {})
+    if FAULTS[name].__module__.startswith("faults.pods."):
+        of_family = discovered(monkeypatch, has_operator=True)
     scenario = scenario_of({"faults": name, "duration": "2m", **of_family, **NEEDS.get(name, {})})
     run_dir = stored(scenario, tmp_path)
     original = (run_dir.path / "plan.json").read_text()

@@ -1,9 +1,18 @@
 """Kafka broker properties: their spelling as environment variables, listeners and directories."""
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
+
+from harness.core.version import numbers
 
 _LISTENER = re.compile(r"\s*([\w.-]+)://(.*):(\d+)\s*")
+_JAR = re.compile(r"kafka-(?:server-common|clients)-(\d[\w.+-]*)\.jar")
+
+
+def version_in_jars(texts: Iterable[str]) -> str:
+    """Return the versions in the names of Kafka's jars, oldest first, or "unknown"."""
+    versions = {match[1] for text in texts for match in _JAR.finditer(text)}
+    return " and ".join(sorted(versions, key=lambda name: (numbers(name), name))) or "unknown"
 
 
 def variable_of(name: str, prefix: str) -> str:
@@ -28,6 +37,14 @@ def listeners(text: str) -> dict[str, tuple[str, int]]:
     """Parse a `listeners` property into host and port by listener name."""
     matches = (_LISTENER.fullmatch(part) for part in text.split(","))
     return {match[1]: (match[2], int(match[3])) for match in matches if match}
+
+
+def security_protocol(properties: Mapping[str, str], listener: str) -> str:
+    """Return a listener's protocol. Without an entry in the map, its name may be one."""
+    entries = split_list(properties.get("listener.security.protocol.map", ""))
+    protocols = {name.upper(): value for name, _, value in (e.partition(":") for e in entries)}
+    own = listener if listener.upper().endswith(("SSL", "SASL_PLAINTEXT")) else "PLAINTEXT"
+    return protocols.get(listener.upper(), own).strip().upper()
 
 
 def host_of(address: str) -> str:

@@ -1,0 +1,102 @@
+"""The commands `doctor`, `heal` and `clean`."""
+
+import json
+from dataclasses import asdict
+from typing import Annotated
+
+import typer
+
+from harness.cli import console
+from harness.cli.options import (
+    AgentImage,
+    AgentNamespace,
+    ClientConfig,
+    Json,
+    KafkaList,
+    KubeContext,
+    Kubernetes,
+)
+from harness.core.cluster_spec import ClusterSpec
+from harness.core.errors import UsageError
+
+
+def doctor(
+    fix: Annotated[bool, typer.Option("--fix", help="Install what is missing.")] = False,
+    quick: Annotated[bool, typer.Option("--quick", help="Skip checks that passed before.")] = False,
+    kafka: KafkaList = None,
+    kubernetes: Kubernetes = None,
+    kube_context: KubeContext = None,
+    agent_image: AgentImage = None,
+    agent_namespace: AgentNamespace = None,
+    client_config: ClientConfig = None,
+    as_json: Json = False,
+) -> None:
+    """Check that this machine can run experiments, and show how to fix what is missing.
+
+    With --kafka, also build the images for those versions. With --kubernetes, check that cluster
+    and your rights in it instead of Docker.
+    """
+    from harness.machine.doctor import diagnose
+
+    versions = [version.strip() for version in (kafka or "").split(",") if version.strip()]
+    spec = _cluster_on_kubernetes(
+        kubernetes=kubernetes, kube_context=kube_context, agent_image=agent_image,
+        agent_namespace=agent_namespace, client_config=client_config,
+    )  # fmt: skip
+    if spec is None:
+        findings = diagnose(fix=fix, quick=quick, say=console.say, versions=versions)
+    elif fix or versions:
+        raise UsageError("doctor --kubernetes changes nothing: leave out --fix and --kafka.")
+    else:
+        from harness.cluster.kubernetes.doctor import diagnose as diagnose_cluster
+
+        findings = tuple(diagnose_cluster(spec))
+        for finding in findings:
+            console.say(finding.line())
+    if as_json:
+        typer.echo(json.dumps([asdict(finding) for finding in findings], indent=2))
+    raise typer.Exit(0 if all(finding.ok for finding in findings) else 4)
+
+
+def heal() -> None:
+    """Heal all active faults, including those of runs in progress."""
+    from harness.cluster.docker import cleanup
+
+    healed = cleanup.heal(say=console.say)
+    console.say(f"{len(healed):,} healed." if healed else "No faults were active.")
+
+
+def clean(
+    everything: Annotated[
+        bool, typer.Option("--all", help="Include runs in progress, except those of other jobs.")
+    ] = False,
+    kubernetes: Kubernetes = None,
+    kube_context: KubeContext = None,
+    client_config: ClientConfig = None,
+) -> None:
+    """Remove the containers, networks and volumes that runs left behind.
+
+    With --kubernetes, remove a run's topics, agents, cordons and annotations there instead.
+    """
+    if spec := _cluster_on_kubernetes(
+        kubernetes=kubernetes, kube_context=kube_context, client_config=client_config
+    ):
+        from harness.cluster.kubernetes.cleanup import clean as clean_cluster
+
+        has_cleaned = clean_cluster(spec, everything=everything, say=console.say)
+        console.say(f"Cleaned {kubernetes}." if has_cleaned else "No run has left anything there.")
+        return
+    from harness.cluster.docker import cleanup
+
+    done = cleanup.clean(everything=everything, say=console.say)
+    console.say(
+        f"Removed {done.containers} containers, {done.networks} networks, {done.volumes} volumes."
+    )
+
+
+def _cluster_on_kubernetes(**flags: str | None) -> ClusterSpec | None:
+    """Return the cluster that the flags name, if any. Raises UsageError for an incomplete set."""
+    # The environment may have a --client-config for other commands.
+    if not any(value for name, value in flags.items() if name != "client_config"):
+        return None
+    return ClusterSpec(**{name: value for name, value in flags.items() if value})  # type: ignore[arg-type]  # text fields

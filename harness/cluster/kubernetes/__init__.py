@@ -1,0 +1,1 @@
+"""A Kafka cluster that runs on Kubernetes, under Strimzi or as StatefulSets."""
