@@ -24,7 +24,7 @@ sync = $(if $(filter output-sync,$(.FEATURES)),--output-sync=$(1))
 # Tests start hundreds of processes; without cached bytecode, each would compile its imports.
 export PYTHONDONTWRITEBYTECODE :=
 
-.PHONY: run test quick night-test night-spark night-suites guest-test hosts-test random-histories drawn checker-cases lock mutants lint images unit clients spark stories suites benches pages contracts gallery doctor clean ready
+.PHONY: run test quick night-test night-spark night-suites guest-test hosts-test kubernetes-test random-histories drawn checker-cases lock mutants lint images unit clients spark stories suites benches pages contracts gallery doctor clean ready
 .DELETE_ON_ERROR:
 
 run: ready
@@ -71,6 +71,11 @@ guest-test: ready
 hosts-test: ready
 	@echo "== runs on five kinds of engine"
 	@$(BIN)/pytest --verbose --durations=12 -k '$(HOSTS)' tests/hosts
+
+# In neither tier: it needs root, apt, micromamba and cgroup v1. TESTS selects: make kubernetes-test TESTS=cron
+kubernetes-test: ready
+	@echo "== runs on three Kubernetes nodes"
+	@$(BIN)/pytest --verbose --durations=12 -k '$(TESTS)' tests/kubernetes
 
 random-histories: $(INSTALLED)
 	@echo "== 5,000 random histories"
