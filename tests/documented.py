@@ -33,6 +33,7 @@ NOT_RUN: Mapping[str, str] = {
     r"kafka-chaos (run examples/streams|verify .*--app-expect).*": "tests/suites/test_results.py",
     r"kafka-chaos .*--kafka-(dist|patch) .*": THEIRS,
     r"kafka-chaos .*--bootstrap .*": THEIRS,
+    r"kafka-chaos .*--kubernetes .*": "tests/kubernetes runs these",
     r"kafka-chaos (shrink|bisect|compare) .*": FOUND,
     r"kafka-chaos index\b.*": "needs a night: tests/suites/test_runs.py",
     r"kafka-chaos .* --coverage": "tests/suites/test_coverage.py",
