@@ -6,7 +6,7 @@ from typing import Any, ClassVar
 
 from faults.support.checks import PROBE_S, kill_details, killed, restarted
 from harness.core.cluster import Answer, Broker, Cluster
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.evidence import EvidenceLabel, EvidenceLabels, per_broker
 from harness.core.fault import Evidence, FaultTraits, fault
 

@@ -7,7 +7,7 @@ from typing import ClassVar
 
 from faults.scheduling.targets import TheApp
 from faults.support.app_instances import app_traits, application_of
-from harness.core.app import FEED, BadInput
+from harness.core.app.model import FEED, BadInput
 from harness.core.cluster import Broker, Nodes
 from harness.core.errors import UsageError
 from harness.core.evidence import EvidenceLabel, EvidenceLabels

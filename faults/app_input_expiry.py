@@ -14,7 +14,15 @@ from faults.support.app_instances import (
     occurs,
     take_down,
 )
-from harness.core.app import EXPIRED, FEED, INPUTS_PAUSED, INSTANCES, KEY_BURST, KEYS, Application
+from harness.core.app.model import (
+    EXPIRED,
+    FEED,
+    INPUTS_PAUSED,
+    INSTANCES,
+    KEY_BURST,
+    KEYS,
+    Application,
+)
 from harness.core.cluster import Broker, Nodes
 from harness.core.errors import NotInjected, UsageError
 from harness.core.evidence import EvidenceLabel, EvidenceLabels

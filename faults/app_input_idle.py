@@ -7,7 +7,7 @@ from typing import ClassVar
 
 from faults.scheduling.targets import TheApp
 from faults.support.app_instances import QUIET_WITHIN_S, app_traits, application_of, await_quiet
-from harness.core.app import FEED, INPUTS_PAUSED
+from harness.core.app.model import FEED, INPUTS_PAUSED
 from harness.core.cluster import Broker, Nodes
 from harness.core.errors import UsageError
 from harness.core.evidence import EvidenceLabel, EvidenceLabels

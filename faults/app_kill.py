@@ -9,13 +9,13 @@ from typing import ClassVar, Literal
 from faults.support.app_instances import AppFault, app_traits, application_of, occurs, take_down
 from faults.support.program_rule import ProgramRule, needs_requests
 from faults.support.request_selection import MAX_MS
-from harness.core.app import INSTANCES, Application
+from harness.core.app.model import INSTANCES, Application
 from harness.core.cluster import Broker, Cluster
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import ClusterBroken, UsageError
 from harness.core.fault import Evidence, FaultTraits, fault
 from harness.core.hit import hit_details
-from harness.core.kafka_apis import api_key
+from harness.core.kafka.apis import api_key
 from harness.core.wait import pause
 
 _COMMITS = ("OffsetCommit", "EndTxn")

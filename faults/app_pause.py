@@ -16,12 +16,12 @@ from faults.support.app_instances import (
 )
 from faults.support.program_rule import ProgramRule, needs_requests
 from faults.support.request_selection import MAX_MS
-from harness.core.app import INSTANCES, Application
+from harness.core.app.model import INSTANCES, Application
 from harness.core.cluster import Broker, Nodes
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import UsageError
 from harness.core.fault import Evidence, FaultTraits, fault
-from harness.core.kafka_apis import api_key
+from harness.core.kafka.apis import api_key
 from harness.core.wait import pause
 
 _APIS = {"read": ("ShareFetch", "Fetch"), "write": ("Produce", "OffsetCommit")}

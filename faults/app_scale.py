@@ -14,7 +14,7 @@ from faults.support.app_instances import (
     await_takeover,
     take_down,
 )
-from harness.core.app import INSTANCES
+from harness.core.app.model import INSTANCES
 from harness.core.cluster import Broker, Nodes
 from harness.core.errors import UsageError
 from harness.core.fault import Evidence, FaultTraits, fault

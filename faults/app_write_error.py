@@ -8,11 +8,11 @@ from faults.scheduling.targets import TheApp
 from faults.support.app_instances import app_traits
 from faults.support.program_rule import ProgramRule, needs_requests
 from harness.core.cluster import Broker, Nodes
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.evidence import EvidenceLabels
 from harness.core.fault import Evidence, FaultTraits, Target, fault
 from harness.core.hit import Hit
-from harness.core.kafka_apis import api_key
+from harness.core.kafka.apis import api_key
 
 _NOT_LEADER_OR_FOLLOWER, _TOPIC_AUTHORIZATION_FAILED = 6, 29
 _PRODUCE = {"api_key": api_key("Produce")}

@@ -5,7 +5,7 @@ from typing import Any
 
 from faults.support.request_proxy import ProxiedListener, ProxyFault, check_listener
 from faults.support.request_selection import check_ms
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.fault import FaultTraits, fault
 
 

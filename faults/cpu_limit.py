@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from typing import Any, ClassVar
 
 from harness.core.cluster import Broker, Nodes
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import UsageError, WaitTimeout
 from harness.core.evidence import EvidenceLabel, EvidenceLabels, per_broker
 from harness.core.fault import Evidence, FaultTraits, fault

@@ -7,7 +7,7 @@ from typing import ClassVar, Literal
 
 from faults.scheduling.targets import TheApp
 from faults.support.app_instances import app_traits, application_of, occurs
-from harness.core.app_dependencies import UNAVAILABLE, Endpoint, require_error_status
+from harness.core.app.dependencies import UNAVAILABLE, Endpoint, require_error_status
 from harness.core.cluster import Broker, Nodes
 from harness.core.errors import NotInjected, UsageError
 from harness.core.evidence import EvidenceLabel, EvidenceLabels

@@ -17,9 +17,9 @@ from faults.support.request_proxy import (
     is_encrypted,
     journal_of,
 )
-from harness.core.app import APP, Application
+from harness.core.app.model import Application, application_in
 from harness.core.cluster import Broker, Cluster, Nodes
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import UsageError
 from harness.core.evidence import EvidenceLabel, EvidenceLabels
 from harness.core.fault import Evidence, FaultTraits, Target, fault
@@ -124,7 +124,7 @@ class ErrorSweep:
         _Sweep().prepare(cluster)
 
     def inject(self, cluster: Cluster, victims: Sequence[Broker]) -> Evidence:
-        is_program, counts = bool(cluster.fault_state.get(APP)), _counts(cluster)
+        is_program, counts = bool(application_in(cluster)), _counts(cluster)
         errors = [e for e in self._cells() if not (is_program and "workload" in e.words)]
         Random(self.seed or 0).shuffle(errors)  # noqa: S311 (seeded, not a secret)
         errors.sort(key=lambda error: (counts[error], KINDS.index(error.kind)))
@@ -154,7 +154,7 @@ class ErrorSweep:
             UNREACHED: [sweep.errors[number].details() for number in journal.get("unreached", ())]
         }
         evidence = sweep.heal(cluster, victims)
-        app = cluster.fault_state.get(APP)
+        app = application_in(cluster)
         if app and any(error.kind == "fatal" for error in returned) and _has_stopped(app):
             app.instances.restart()
             details["restarted"] = True

@@ -7,7 +7,7 @@ from functools import partial
 from typing import ClassVar
 
 from harness.core.cluster import Broker, Nodes
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import ClusterBroken, UsageError, WaitTimeout
 from harness.core.evidence import EvidenceLabel, EvidenceLabels, format_value
 from harness.core.fault import Evidence, FaultTraits, fault

@@ -6,7 +6,7 @@ from typing import Any, ClassVar, Literal
 
 from faults.support.request_proxy import ProxiedListener, ProxyFault, journal_of
 from harness.core.cluster import Broker, Nodes
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.fault import Evidence, FaultTraits, fault
 from harness.core.wait import occurs
 

@@ -7,7 +7,7 @@ from typing import ClassVar, Literal, get_args
 
 from faults.support.checks import answers, killed, restarted, why_unseen
 from harness.core.cluster import Answer, Broker, Cluster
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import UsageError
 from harness.core.evidence import EvidenceLabel, EvidenceLabels
 from harness.core.fault import Evidence, FaultTraits, fault

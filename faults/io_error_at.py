@@ -11,7 +11,7 @@ from faults.failpoints.catalog import built_in_failpoints
 from faults.failpoints.definition import Failpoint
 from faults.support.checks import killed
 from harness.core.cluster import Broker, Cluster
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import ClusterBroken, WaitTimeout
 from harness.core.evidence import EvidenceLabel, EvidenceLabels, per_broker
 from harness.core.fault import Evidence, FaultTraits, fault

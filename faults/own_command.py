@@ -10,11 +10,11 @@ from dataclasses import dataclass, replace
 from typing import ClassVar, Literal
 
 from harness.core.cluster import Broker, Nodes
-from harness.core.command_secrets import hide_passwords, with_passwords
 from harness.core.errors import ClusterBroken, UsageError, WaitTimeout
 from harness.core.evidence import EvidenceLabel, EvidenceLabels
 from harness.core.fault import FAULTS, Evidence, FaultTraits, fault, fault_traits
-from harness.core.masking import MASKS
+from harness.core.secrets.commands import hide_passwords, with_passwords
+from harness.core.secrets.masking import MASKS
 from harness.core.wait import wait_until
 from harness.operations.heal_guard import HealGuard
 

@@ -8,7 +8,7 @@ from typing import Any, ClassVar
 from faults.support.checks import by_link, dropped_and_probed, mended
 from faults.support.partition_shapes import MIN_BROKERS, Pairs, Shape, shaped_pairs
 from harness.core.cluster import Answer, Broker, Links, Listener
-from harness.core.cluster_spec import FIRST_CONTROLLER, FIRST_ZOOKEEPER, ClusterSpec
+from harness.core.deployment.spec import FIRST_CONTROLLER, FIRST_ZOOKEEPER, ClusterSpec
 from harness.core.errors import UsageError
 from harness.core.fault import ALSO_AFFECTED, Evidence, FaultTraits, fault
 

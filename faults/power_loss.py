@@ -8,7 +8,7 @@ from faults.support.checks import answers, killed, restarted, why_unseen
 from faults.support.loop_disks import WRITES, repaired, require_disks, why_no_disks, with_disks
 from faults.support.truncations import TRUNCATIONS, destroy_each
 from harness.core.cluster import Answer, Broker, Cluster, CutLog, Nodes
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import ClusterBroken, UsageError
 from harness.core.evidence import EvidenceLabel, EvidenceLabels, per_broker
 from harness.core.fault import Evidence, FaultTraits, fault

@@ -5,7 +5,7 @@ from typing import Any
 
 from faults.support.request_selection import RequestFault, check_ms
 from harness.core.fault import fault
-from harness.core.kafka_apis import api_key
+from harness.core.kafka.apis import api_key
 
 _DELAY_MS = 1000
 _UNTIL_MS = 10_000

@@ -7,7 +7,7 @@ from typing import ClassVar
 
 from faults.support.app_instances import app_traits, application_of
 from faults.support.dependencies import ServiceFault, observe, recover, stop
-from harness.core.app_dependencies import DUMPED_NS, KILLED_SERVICE
+from harness.core.app.dependencies import DUMPED_NS, KILLED_SERVICE
 from harness.core.cluster import Answer, Broker, Links
 from harness.core.fault import Evidence, FaultTraits, fault
 

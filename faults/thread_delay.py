@@ -11,12 +11,12 @@ from typing import Any, ClassVar, Literal, get_args
 from faults.failpoints.armed import armed_in, forget
 from faults.scheduling.targets import Receivers
 from harness.core.cluster import Broker, Cluster, Nodes
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import UsageError, WaitTimeout
 from harness.core.evidence import EvidenceLabel, EvidenceLabels, per_broker
 from harness.core.fault import Evidence, FaultTraits, Target, fault
 from harness.core.hit import DELAYED_S, HIT_COUNT, POINT_HITS
-from harness.core.kafka_areas import AREA_PATTERNS
+from harness.core.kafka.areas import AREA_PATTERNS
 from harness.core.scenario import Scenario
 from harness.core.wait import wait_until
 

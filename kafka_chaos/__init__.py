@@ -151,8 +151,8 @@ if TYPE_CHECKING:
     from faults.thread_delay import ThreadDelay as ThreadDelay
     from harness.campaigns.shared.single_run import RunResult as RunResult
     from harness.configuration.failpoint_file import read_failpoints as read_failpoints
-    from harness.core.app_advice import Advice as Advice
-    from harness.core.app_case import register_case as register_case
+    from harness.core.app.advice import Advice as Advice
+    from harness.core.app.case import register_case as register_case
     from harness.core.changes import Change as Change
     from harness.core.cluster import Answer as Answer
     from harness.core.cluster import Broker as Broker
@@ -165,8 +165,8 @@ if TYPE_CHECKING:
     from harness.core.cluster import Nodes as Nodes
     from harness.core.cluster import Processes as Processes
     from harness.core.cluster import TopicSpec as TopicSpec
-    from harness.core.cluster_spec import ClusterSpec as ClusterSpec
     from harness.core.contract import Contract as Contract
+    from harness.core.deployment.spec import ClusterSpec as ClusterSpec
     from harness.core.errors import ClusterBroken as ClusterBroken
     from harness.core.errors import EnvironmentBroken as EnvironmentBroken
     from harness.core.errors import HealFailed as HealFailed

@@ -12,11 +12,11 @@ from typing import cast
 from harness.cluster.docker.docker_cluster import DockerCluster
 from harness.cluster.pool import open_cluster as start_cluster
 from harness.core.cluster import Broker, Cluster, Lease
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import NotInjected, UsageError, WaitTimeout
 from harness.core.fault import FAULTS, Evidence, Fault, Target, lacking_capability
 from harness.core.hit import has_missed, without_hits
-from harness.core.progress import Say
+from harness.core.support.progress import Say
 from harness.core.wait import wait_until
 from harness.run.injector import why_unsafe
 from harness.run.runner import KeepCluster

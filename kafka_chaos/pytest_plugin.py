@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from harness.campaigns.shared.warm_runs import WarmRuns
     from harness.cluster.docker.docker_cluster import DockerCluster
     from harness.cluster.pool import ClusterPool
-    from harness.core.cluster_spec import ClusterSpec
+    from harness.core.deployment.spec import ClusterSpec
     from harness.journals.claim import ClaimResult
     from kafka_chaos.clusters import Chaos
     from kafka_chaos.shared_clusters import BackgroundRun, Clusters
@@ -250,7 +250,7 @@ def require_engine() -> None:
     """Skip the test if no Docker engine responds. Under CI, fail it instead."""
     require_packages()
     from harness.core.errors import EnvironmentBroken
-    from harness.machine.engine import connect
+    from harness.provision.engine import connect
 
     try:
         connect(timeout_s=10).close()
@@ -357,7 +357,7 @@ def _scope(request: pytest.FixtureRequest) -> str:
 
 def _spec(request: pytest.FixtureRequest) -> ClusterSpec:
     from harness.configuration.field_values import field_values
-    from harness.core.cluster_spec import ClusterSpec
+    from harness.core.deployment.spec import ClusterSpec
     from harness.core.errors import UsageError
 
     marker = request.node.get_closest_marker("chaos")
@@ -445,8 +445,8 @@ def run_claim(
     """
     from harness.campaigns.shared.claim_result import claim_result
     from harness.campaigns.shared.single_run import run_and_verify
-    from harness.core.kafka_patch import read_patch
-    from harness.core.progress import Progress
+    from harness.core.builds.patch import read_patch
+    from harness.core.support.progress import Progress
     from harness.core.version import DEFAULT_KAFKA
     from harness.lab.claim import find_claim
     from harness.lab.claim_run import ClaimRun

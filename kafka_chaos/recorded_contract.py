@@ -4,8 +4,8 @@ from collections.abc import Collection
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from harness.core.clients.producer_settings import ProducerGuarantees, contract_for, weakest
 from harness.core.contract import Contract
-from harness.core.producer_settings import ProducerGuarantees, contract_for, weakest
 from harness.core.verdict import Verdict
 
 if TYPE_CHECKING:

@@ -10,10 +10,10 @@ from uuid import uuid4
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
 
+from harness.core.clients.producer_settings import weakest
 from harness.core.contract import Contract
 from harness.core.errors import UsageError
-from harness.core.producer_settings import weakest
-from harness.core.progress import Say
+from harness.core.support.progress import Say
 from harness.core.wait import wait_until
 from harness.history.op_history import OpHistoryFile, names_in, producers_in
 from harness.history.op_history import merge as merge

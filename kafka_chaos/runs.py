@@ -12,11 +12,11 @@ from harness.campaigns.shared.stored_runs import history_or_run, kind_of, open_r
 from harness.configuration.app_settings import APP_SETTINGS
 from harness.configuration.overrides import Overrides, configure
 from harness.configuration.stated_contract import source_lines
-from harness.core.app_queries import Queries, reject_queries
+from harness.core.app.queries import Queries, reject_queries
 from harness.core.contract import Contract
 from harness.core.errors import UsageError
-from harness.core.progress import Progress, Say
 from harness.core.scenario import Scenario
+from harness.core.support.progress import Progress, Say
 from harness.history.op_history import producers_in
 from harness.run.app.app_run import run_of
 from harness.run.runner import KeepCluster, Runner

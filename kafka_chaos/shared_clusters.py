@@ -7,10 +7,10 @@ from pathlib import Path
 from harness.cluster.docker.docker_cluster import PROBE_TOPIC, DockerCluster
 from harness.configuration.descriptions import split_calls
 from harness.configuration.overrides import Overrides, configure
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import KafkaChaosError
-from harness.core.progress import Progress, Say
 from harness.core.scenario import Scenario
+from harness.core.support.progress import Progress, Say
 from harness.run.context import RunContext
 from harness.run.runner import KeepCluster, Runner
 from harness.run.up_run import OpenRun

@@ -4,18 +4,17 @@ from collections.abc import Callable
 from dataclasses import asdict, dataclass, replace
 from typing import Any, ClassVar
 
-from harness.core.app import APP_WORKLOAD, DUMP, ENDPOINT, FEED
-from harness.core.client_library import ClientLibrary
+from harness.core.app.model import APP_WORKLOAD, DUMP, ENDPOINT, FEED
+from harness.core.clients.library import ClientLibrary
 from harness.core.cluster import TopicSpec
-from harness.core.cluster_needs import with_broker_defaults
-from harness.core.cluster_spec import ClusterSpec
 from harness.core.contract import Contract
+from harness.core.deployment.needs import with_broker_defaults
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import UsageError
 from harness.core.workload import ClientSpec, workload
-from harness.core.workload_settings import Flag, Sample
+from harness.core.workload_settings import Flag, Sample, flags_of_fields
 from workloads.clients.client_config import consumer_config
 from workloads.send_poll import FIRST_PRODUCER, SendPoll
-from workloads.support.app_flags import APP_FLAGS
 from workloads.support.app_settings import AppSettings
 
 FIRST_OBSERVER = 400
@@ -35,7 +34,7 @@ class App(AppSettings):
     bytes.
     """
 
-    cli_flags: ClassVar[tuple[Flag, ...]] = APP_FLAGS
+    cli_flags: ClassVar[tuple[Flag, ...]] = flags_of_fields(AppSettings)
     search_samples: ClassVar[tuple[Sample, ...]] = (
         Sample("rate", ("50", "200"), why="the program is idle at times, or always busy"),
         Sample("replication_factor", (3,), why="Kafka must not lose the program's records"),

@@ -5,9 +5,9 @@ from dataclasses import asdict, dataclass, replace
 from typing import Any, ClassVar
 
 from harness.core.cluster import TopicSpec
-from harness.core.cluster_needs import with_broker_defaults
-from harness.core.cluster_spec import ClusterSpec
 from harness.core.contract import Contract
+from harness.core.deployment.needs import with_broker_defaults
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import UsageError
 from harness.core.keys import KeySpace
 from harness.core.workload import ClientSpec, workload

@@ -5,10 +5,10 @@ from dataclasses import asdict, dataclass
 from random import Random
 from typing import Any, ClassVar, get_args
 
-from harness.core.client_library import ClientLibrary
+from harness.core.clients.library import ClientLibrary
 from harness.core.contract import Contract
 from harness.core.errors import UsageError
-from harness.core.membership import Membership
+from harness.core.kafka.membership import Membership
 from harness.core.version import FIRST_CONSUMER_PROTOCOL, numbers
 from harness.core.workload import CALM_SHARE, Act, ClientSpec, Move, workload
 from harness.core.workload_settings import Flag, Sample

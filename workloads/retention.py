@@ -4,15 +4,15 @@ from dataclasses import dataclass, replace
 from typing import ClassVar
 
 from harness.core.cluster import TopicSpec
-from harness.core.cluster_needs import with_broker_defaults
-from harness.core.cluster_spec import ClusterSpec
 from harness.core.contract import Contract
+from harness.core.deployment.needs import with_broker_defaults
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import UsageError
 from harness.core.version import numbers
 from harness.core.workload import ClientSpec, workload
 from harness.core.workload_settings import Flag, Sample
-from harness.inputs.topic_config import parse_topic_config
 from harness.journals.topic_cleanup import Removal
+from harness.parsers.topic_config import parse_topic_config
 from workloads.clients.client_config import limits_s
 from workloads.send_poll import java_sample
 from workloads.support.load import Load

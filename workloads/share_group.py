@@ -5,16 +5,16 @@ from dataclasses import dataclass
 from random import Random
 from typing import Any, ClassVar
 
-from harness.core.client_library import ClientLibrary
-from harness.core.cluster_needs import with_broker_defaults
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.clients.library import ClientLibrary
 from harness.core.contract import Contract
+from harness.core.deployment.needs import with_broker_defaults
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import UsageError
-from harness.core.share import ShareLimits
+from harness.core.kafka.share import ShareLimits
 from harness.core.version import numbers
 from harness.core.workload import CALM_SHARE, ClientSpec, Move, transactional_ids_of, workload
 from harness.core.workload_settings import Flag, Sample
-from harness.inputs.client_overrides import parse_overrides
+from harness.parsers.client_overrides import parse_overrides
 from workloads.clients.client_config import Config, limits_s, overridden, share_consumer_config
 from workloads.clients.group_config import SESSION_MS
 from workloads.send_poll import SendPoll

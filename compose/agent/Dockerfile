@@ -1,4 +1,4 @@
-# The fault agent (see README.md). Built by harness/machine/images.py.
+# The fault agent (see README.md). Built by harness/provision/images.py.
 ARG TOOLS
 
 FROM ${TOOLS} AS jars

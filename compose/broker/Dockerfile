@@ -1,4 +1,4 @@
-# A Kafka broker of any version on Maven Central. Built by harness/machine/images.py.
+# A Kafka broker of any version on Maven Central. Built by harness/provision/images.py.
 #
 # Layers are ordered by how often they change. All versions share the base and Java layers, so another
 # version adds only its jars and class-data archive. No BuildKit features: the classic builder must work.

@@ -1,5 +1,5 @@
 # A broker image whose Kafka classes JaCoCo has instrumented, for --coverage. Built by
-# harness/machine/derived_images.py.
+# harness/provision/derived_images.py.
 #
 # The jars are instrumented here and not while they load, so that a broker restarts as quickly as usual.
 ARG TOOLS

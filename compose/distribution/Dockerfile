@@ -1,4 +1,4 @@
-# A Kafka broker from the user's jars (--kafka-dist). Built by harness/machine/derived_images.py, which adds
+# A Kafka broker from the user's jars (--kafka-dist). Built by harness/provision/derived_images.py, which adds
 # jars/ and the scripts of ../broker to the context.
 ARG JAVA
 

@@ -1,4 +1,4 @@
-# Lists the available Kafka versions with Maven. Built by harness/machine/images.py.
+# Lists the available Kafka versions with Maven. Built by harness/provision/images.py.
 ARG TOOLS
 
 FROM ${TOOLS}

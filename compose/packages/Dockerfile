@@ -1,4 +1,4 @@
-# Debian packages on top of another image. harness/machine/images.py builds it twice: JAVA is the base
+# Debian packages on top of another image. harness/provision/images.py builds it twice: JAVA is the base
 # of every broker, and TOOLS adds what the builds and the fault agent need.
 ARG BASE
 

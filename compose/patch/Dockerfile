@@ -1,5 +1,5 @@
 # A broker image with the classes of a patch (--kafka-patch) ahead of Kafka's own. Built by
-# harness/machine/derived_images.py, which adds patch.jar to the context.
+# harness/provision/derived_images.py, which adds patch.jar to the context.
 ARG BROKER
 
 FROM ${BROKER}

@@ -1,5 +1,5 @@
 # A broker image plus Kafka's LocalTieredStorage, which is published only with the tests of
-# kafka-storage. Built by harness/machine/images.py.
+# kafka-storage. Built by harness/provision/images.py.
 ARG TOOLS
 ARG BROKER
 

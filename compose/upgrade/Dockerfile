@@ -1,4 +1,4 @@
-# A broker image with a second version installed, for `upgrade`. Built by harness/machine/derived_images.py.
+# A broker image with a second version installed, for `upgrade`. Built by harness/provision/derived_images.py.
 #
 # /opt/kafka is a link to the version that the next JVM runs; the fault agent's `switch_version` replaces it.
 # The class path stays the same, so each version's class-data archives remain valid.

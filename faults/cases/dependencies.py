@@ -9,10 +9,10 @@ from faults.endpoint_error import EndpointError
 from faults.service_cut import ServiceCut
 from faults.service_kill import ServiceKill
 from faults.service_pause import ServicePause
-from harness.core.app import Application, AppSpec
-from harness.core.app_advice import SEMANTICS, Advice
-from harness.core.app_case import CASES, Case
-from harness.core.app_traffic import AppProfile
+from harness.core.app.advice import SEMANTICS, Advice
+from harness.core.app.case import CASES, Case
+from harness.core.app.model import Application, AppSpec
+from harness.core.app.traffic import AppProfile
 from harness.core.fault import Fault
 
 _JAVA_OUTAGE_S = 330.0

@@ -7,10 +7,10 @@ from dataclasses import replace
 from faults.cases.kafka import NO_IDEMPOTENCE, NOT_ATOMIC
 from faults.error_sweep import ErrorSweep
 from faults.scheduling.targets import AllBrokers
-from harness.core.app import AppSpec
-from harness.core.app_advice import SEMANTICS, Advice
-from harness.core.app_case import CASES, Case
-from harness.core.app_traffic import AppProfile
+from harness.core.app.advice import SEMANTICS, Advice
+from harness.core.app.case import CASES, Case
+from harness.core.app.model import AppSpec
+from harness.core.app.traffic import AppProfile
 from harness.core.hit import Hit
 
 _TABLE = "docs/reference/error-table.md"

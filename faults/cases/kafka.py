@@ -19,10 +19,10 @@ from faults.cases.outages import OUTAGE_S, usual_outage_s
 from faults.operations.burst import Burst
 from faults.partition import Partition
 from faults.scheduling.targets import CoordinatorOf, TransactionCoordinatorOf
-from harness.core.app import FEED, Application, AppSpec
-from harness.core.app_advice import READ_COMMITTED, SEMANTICS, Advice
-from harness.core.app_case import CASES, Attempt, Case
-from harness.core.app_traffic import AppProfile, Traffic
+from harness.core.app.advice import READ_COMMITTED, SEMANTICS, Advice
+from harness.core.app.case import CASES, Attempt, Case
+from harness.core.app.model import FEED, Application, AppSpec
+from harness.core.app.traffic import AppProfile, Traffic
 from harness.core.cluster import Broker, Cluster
 from harness.core.fault import Fault, Target
 

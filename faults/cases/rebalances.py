@@ -5,9 +5,9 @@ from collections.abc import Mapping
 from faults.app_write_error import AppWriteError
 from faults.endpoint_error import EndpointError
 from faults.service_cut import ServiceCut
-from harness.core.app import Application
-from harness.core.app_advice import Advice
-from harness.core.app_case import CASES, Attempt, Case
+from harness.core.app.advice import Advice
+from harness.core.app.case import CASES, Attempt, Case
+from harness.core.app.model import Application
 from harness.core.fault import Fault
 
 _RESTART_S = 2.0

@@ -15,7 +15,7 @@ from faults.failpoints.definition import Failpoint, parse_failpoint
 from faults.scheduling.targets import CoordinatorOf, TransactionCoordinatorOf
 from faults.support.checks import answers, restarted
 from harness.core.cluster import Answer, Broker, Cluster
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import UsageError, WaitTimeout
 from harness.core.evidence import EvidenceLabel, EvidenceLabels
 from harness.core.fault import Evidence, Target

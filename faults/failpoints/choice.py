@@ -7,7 +7,7 @@ from random import Random
 from faults.failpoints.catalog import built_in_failpoints
 from faults.failpoints.definition import Failpoint, Role, Trigger
 from faults.scheduling import targets
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import UsageError
 from harness.core.fault import Target, brief
 from harness.core.pattern import fitting

@@ -9,7 +9,7 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 from typing import Any, Literal, get_args
 
-from harness.core.cluster_spec import Metadata
+from harness.core.deployment.spec import Metadata
 from harness.core.errors import UsageError
 from harness.core.version import Versions, numbers
 

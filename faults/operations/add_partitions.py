@@ -6,7 +6,7 @@ from typing import ClassVar
 from faults.operations.assignments import METADATA_S, needs_version, settled_partitions
 from faults.scheduling.targets import AllBrokers
 from harness.core.changes import Change
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import UsageError
 from harness.core.evidence import EvidenceLabel, EvidenceLabels
 from harness.core.fault import FaultTraits, Target, fault

@@ -8,13 +8,13 @@ from typing import ClassVar
 from faults.operations.assignments import METADATA_S, needs_built_in
 from faults.scheduling.targets import AllBrokers
 from harness.core.changes import Change
-from harness.core.cluster_needs import with_broker_defaults
-from harness.core.cluster_spec import ClusterSpec
 from harness.core.coordinators import OFFSETS_TOPIC, TRANSACTIONS_TOPIC
+from harness.core.deployment.needs import with_broker_defaults
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import UsageError
 from harness.core.evidence import EvidenceLabel, EvidenceLabels
 from harness.core.fault import FaultTraits, Target, fault
-from harness.core.time_limits import frequent_upkeep
+from harness.core.kafka.time_limits import frequent_upkeep
 from harness.core.version import FIRST_ELECTIONS
 from harness.operations.operation import Operation, OperationRun
 

@@ -3,7 +3,7 @@
 from collections.abc import Collection, Mapping, Sequence
 
 from harness.core.changes import Change
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import ClusterBroken
 from harness.core.evidence import EvidenceLabel, EvidenceLabels
 from harness.core.version import FIRST_ELECTIONS, numbers

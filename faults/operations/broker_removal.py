@@ -10,7 +10,7 @@ from harness.core.cluster import Broker, Cluster
 from harness.core.errors import KafkaChaosError
 from harness.core.evidence import EvidenceLabel, EvidenceLabels
 from harness.core.fault import Evidence, FaultTraits
-from harness.core.registry import unlisted
+from harness.core.support.registry import unlisted
 from harness.operations.operation import OperationRun
 
 _SHUTDOWN_S = 90.0

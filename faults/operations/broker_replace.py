@@ -15,7 +15,7 @@ from faults.operations.assignments import (
 )
 from faults.operations.broker_removal import BrokerRemoval, departure
 from harness.core.cluster import Broker
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import ClusterBroken
 from harness.core.evidence import EvidenceLabel, EvidenceLabels
 from harness.core.fault import FaultTraits, fault

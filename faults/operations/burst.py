@@ -19,7 +19,7 @@ from faults.response_delay import ResponseDelay
 from faults.response_drop import ResponseDrop
 from faults.scheduling.targets import AllBrokers
 from harness.core.cluster import Broker, Cluster
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import ClusterBroken, UsageError
 from harness.core.evidence import EvidenceLabel, EvidenceLabels
 from harness.core.fault import Fault, FaultTraits, Target, fault, unmet_requirement

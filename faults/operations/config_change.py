@@ -7,7 +7,7 @@ from typing import ClassVar
 
 from faults.operations.assignments import METADATA_S, needs_version, subject_broker
 from harness.core.changes import Change
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import UsageError
 from harness.core.evidence import EvidenceLabel, EvidenceLabels
 from harness.core.fault import FaultTraits, fault

@@ -16,7 +16,7 @@ from faults.operations.assignments import (
     settled_partitions,
     subject_broker,
 )
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import UsageError
 from harness.core.evidence import EvidenceLabel, EvidenceLabels
 from harness.core.fault import FaultTraits, fault

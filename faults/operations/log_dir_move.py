@@ -11,7 +11,7 @@ from faults.operations.assignments import (
     subject_broker,
 )
 from harness.core.changes import Change
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.evidence import EvidenceLabel, EvidenceLabels
 from harness.core.fault import FaultTraits, fault
 from harness.core.version import FIRST_LOG_DIRS_IN_KRAFT

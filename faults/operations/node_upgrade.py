@@ -8,11 +8,11 @@ from typing import ClassVar
 
 from faults.broker_stop import BrokerStop
 from faults.support.node_version import running_version
+from harness.core.builds.upgrade_paths import INSTALLED_VERSION
 from harness.core.cluster import Broker, Cluster
 from harness.core.evidence import EvidenceLabel, EvidenceLabels, per_broker
 from harness.core.fault import Evidence, FaultTraits
-from harness.core.registry import unlisted
-from harness.core.upgrade_paths import INSTALLED_VERSION
+from harness.core.support.registry import unlisted
 
 PROTOCOL = "inter.broker.protocol.version"
 _SERVER_LOG = "/var/log/kafka/server.log"

@@ -19,7 +19,7 @@ from faults.operations.assignments import (
 )
 from faults.operations.replica_removal import ReplicaRemoval
 from harness.core.changes import Change
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import ClusterBroken, UsageError
 from harness.core.evidence import EvidenceLabel, EvidenceLabels
 from harness.core.fault import FaultTraits, fault

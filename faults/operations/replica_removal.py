@@ -9,7 +9,7 @@ from harness.core.cluster import Broker, Cluster
 from harness.core.errors import KafkaChaosError
 from harness.core.evidence import EvidenceLabels
 from harness.core.fault import Evidence, FaultTraits
-from harness.core.registry import unlisted
+from harness.core.support.registry import unlisted
 from harness.operations.operation import OperationRun
 
 

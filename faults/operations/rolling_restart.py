@@ -7,7 +7,7 @@ from typing import ClassVar
 from faults.broker_stop import BrokerStop
 from faults.scheduling.targets import AllBrokers
 from harness.core.cluster import Broker, Cluster
-from harness.core.cluster_spec import FIRST_ZOOKEEPER
+from harness.core.deployment.spec import FIRST_ZOOKEEPER
 from harness.core.errors import ClusterBroken, UsageError
 from harness.core.evidence import EvidenceLabel, EvidenceLabels
 from harness.core.fault import Fault, FaultTraits, Target, fault

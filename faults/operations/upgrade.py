@@ -9,19 +9,19 @@ from faults.operations.node_upgrade import PROTOCOL, NodeUpgrade
 from faults.operations.rolling_restart import ROLL_LABELS, kafka_nodes, nodes_to_roll, roll
 from faults.scheduling.targets import AllBrokers
 from faults.support.node_version import version_of
-from harness.core.changes import Change, FeatureLevels
-from harness.core.cluster_spec import KRAFT_VERSION, ClusterSpec
-from harness.core.distribution import read_distribution
-from harness.core.errors import ClusterBroken, UsageError
-from harness.core.evidence import EvidenceLabel, EvidenceLabels, per_broker
-from harness.core.fault import FaultTraits, Target, fault
-from harness.core.kafka_patch import read_patch
-from harness.core.upgrade_paths import (
+from harness.core.builds.distribution import read_distribution
+from harness.core.builds.patch import read_patch
+from harness.core.builds.upgrade_paths import (
     PROTOCOL_VERSION,
     is_release,
     unsupported_upgrade,
     version_of_target,
 )
+from harness.core.changes import Change, FeatureLevels
+from harness.core.deployment.spec import KRAFT_VERSION, ClusterSpec
+from harness.core.errors import ClusterBroken, UsageError
+from harness.core.evidence import EvidenceLabel, EvidenceLabels, per_broker
+from harness.core.fault import FaultTraits, Target, fault
 from harness.core.version import DEFAULT_KAFKA, FIRST_IDEMPOTENCE, numbers
 from harness.operations.operation import Operation, OperationRun
 

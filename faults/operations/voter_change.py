@@ -8,7 +8,7 @@ from faults.operations.assignments import METADATA_S, needs_built_in, subject_br
 from faults.operations.voter_removal import VoterRemoval, VoterReplacement
 from harness.core.changes import Voter
 from harness.core.cluster import Broker, Cluster
-from harness.core.cluster_spec import KRAFT_VERSION, ClusterSpec
+from harness.core.deployment.spec import KRAFT_VERSION, ClusterSpec
 from harness.core.errors import ClusterBroken
 from harness.core.evidence import EvidenceLabel, EvidenceLabels
 from harness.core.fault import FaultTraits, fault

@@ -10,8 +10,8 @@ from harness.core.cluster import Broker, Cluster
 from harness.core.errors import KafkaChaosError
 from harness.core.evidence import EvidenceLabel, EvidenceLabels
 from harness.core.fault import Evidence, FaultTraits
-from harness.core.kafka_uuid import random_uuid
-from harness.core.registry import unlisted
+from harness.core.kafka.uuids import random_uuid
+from harness.core.support.registry import unlisted
 from harness.operations.operation import OperationRun
 
 

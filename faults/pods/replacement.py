@@ -5,10 +5,10 @@ from typing import Any, cast
 
 from faults.support.checks import answers
 from harness.core.cluster import Answer, Broker, Nodes
+from harness.core.deployment.pods import CAME_BACK_EMPTY, KILLED_AFTER_GRACE, Pod, Pods
 from harness.core.errors import NotInjected
 from harness.core.evidence import EvidenceLabel, EvidenceLabels, per_broker
 from harness.core.fault import Evidence
-from harness.core.pods import CAME_BACK_EMPTY, KILLED_AFTER_GRACE, Pod, Pods
 from harness.core.wait import occurs
 
 OLD_PODS = "old pods"

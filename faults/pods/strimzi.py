@@ -12,10 +12,10 @@ from faults.pods.pod_delete import PodDelete
 from faults.pods.replacement import OLD_PODS, current_pods, pods_of
 from faults.scheduling.targets import AllBrokers
 from harness.core.cluster import Broker
+from harness.core.deployment.pods import Operator, Pod
 from harness.core.errors import ClusterBroken, UsageError
 from harness.core.evidence import EvidenceLabel, EvidenceLabels
 from harness.core.fault import FaultTraits, Target, fault
-from harness.core.pods import Operator, Pod
 from harness.core.version import numbers
 from harness.operations.operation import Observe, Operation, OperationRun
 

@@ -7,10 +7,10 @@ from typing import ClassVar
 from faults.pods.replacement import LABELS, OLD_PODS, current_pods, ended, pods_of, replaced
 from harness.core.cluster import Broker, Cluster
 from harness.core.coordinators import OFFSETS_TOPIC, SHARE_TOPIC, TRANSACTIONS_TOPIC
+from harness.core.deployment.pods import CAME_BACK_EMPTY
 from harness.core.errors import NotInjected
 from harness.core.evidence import EvidenceLabel, EvidenceLabels, per_broker
 from harness.core.fault import Evidence, FaultTraits, fault
-from harness.core.pods import CAME_BACK_EMPTY
 from harness.core.wait import occurs
 
 _OPERATOR_S = 240.0

@@ -32,8 +32,8 @@ from harness.core.event import Event
 from harness.core.fault import Fault, FaultTraits, Target, fault_traits
 from harness.core.fault_hooks import fault_hooks
 from harness.core.pattern import Deck, is_elected, pattern
-from harness.core.registry import registered_name
 from harness.core.scenario import LONGEST_WAIT_S, After, Step
+from harness.core.support.registry import registered_name
 
 _PARTITION_LEAD_S = 1.0
 """Time for a partition to take effect before the leader is hit."""

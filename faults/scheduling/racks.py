@@ -4,7 +4,7 @@ from dataclasses import dataclass
 from random import Random
 
 from harness.core.cluster import Broker, Cluster
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import UsageError
 from harness.core.fault import target
 

@@ -12,9 +12,8 @@ from faults.scheduling.events import (
     ShareCoordinatorElected,
     TransactionCoordinatorElected,
 )
-from harness.core.app import THE_APP
+from harness.core.app.model import Program
 from harness.core.cluster import Broker, Cluster, ClusterMetadata, Nodes, Processes
-from harness.core.cluster_spec import FIRST_ZOOKEEPER
 from harness.core.coordinators import (
     OFFSETS_TOPIC,
     SHARE_TOPIC,
@@ -22,6 +21,7 @@ from harness.core.coordinators import (
     coordinating_partition,
     share_partition_key,
 )
+from harness.core.deployment.spec import FIRST_ZOOKEEPER
 from harness.core.errors import UsageError
 from harness.core.event import Event
 from harness.core.fault import TargetTraits, target
@@ -366,7 +366,7 @@ class TheApp:
     traits: ClassVar[TargetTraits] = TargetTraits(is_app=True)
 
     def choose(self, cluster: Nodes, random: Random) -> tuple[Broker, ...]:  # noqa: ARG002 (protocol signature)
-        return (THE_APP,)
+        return (Program(),)
 
 
 def _leader_and_followers(

@@ -9,7 +9,7 @@ from typing import ClassVar
 
 from faults.scheduling.targets import TheApp
 from harness.core import wait
-from harness.core.app import APP, INSTANCES, Application, InstanceState
+from harness.core.app.model import APP, INSTANCES, Application, InstanceState, application_in
 from harness.core.cluster import Broker, Nodes
 from harness.core.errors import NotInjected, UsageError, WaitTimeout
 from harness.core.evidence import EvidenceLabel, EvidenceLabels, per_broker
@@ -98,8 +98,7 @@ class AppFault:
 
 
 def application_of(cluster: Nodes) -> Application:
-    app: Application | None = cluster.fault_state.get(APP)
-    if app is None:
+    if (app := application_in(cluster)) is None:
         raise NotInjected("A fault on the application needs a run with --app or --app-service.")
     return app
 

@@ -7,7 +7,7 @@ from functools import cache
 from pathlib import Path
 from typing import Any, Literal, get_args
 
-from harness.core.kafka_apis import api_key
+from harness.core.kafka.apis import api_key
 
 ErrorKind = Literal["retriable", "sequence", "fatal"]
 KINDS: tuple[ErrorKind, ...] = get_args(ErrorKind)

@@ -8,7 +8,7 @@ from functools import partial
 from harness.core.cluster import Answer, Broker, Links, Nodes, Processes, ProcessState
 from harness.core.errors import WaitTimeout
 from harness.core.fault import Evidence
-from harness.core.patience import Patience
+from harness.core.support.patience import Patience
 from harness.core.wait import wait_until
 from harness.deprecated.members import method_of
 

@@ -5,7 +5,7 @@ from typing import ClassVar
 
 from faults.scheduling.targets import TheApp
 from faults.support.app_instances import application_of
-from harness.core.app_dependencies import DUMPED_NS, KILLED_SERVICE, Dependency, ServiceAction
+from harness.core.app.dependencies import DUMPED_NS, KILLED_SERVICE, Dependency, ServiceAction
 from harness.core.cluster import Answer, Nodes
 from harness.core.errors import NotInjected
 from harness.core.evidence import EvidenceLabel, EvidenceLabels

@@ -9,7 +9,7 @@ from itertools import product
 from typing import Any, Literal, get_args
 
 from harness.core.cluster import Broker, NodeLayout, Nodes
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import ClusterBroken, UsageError, WaitTimeout
 from harness.core.fault import Evidence, FaultTraits
 from harness.core.wait import wait_until

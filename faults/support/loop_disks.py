@@ -6,11 +6,11 @@ from typing import Any, ClassVar
 
 from faults.support.checks import restarted
 from harness.core.cluster import Broker, Cluster
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import UsageError
 from harness.core.evidence import EvidenceLabel, EvidenceLabels, per_broker
 from harness.core.fault import Evidence, FaultTraits
-from harness.core.registry import registered_name
+from harness.core.support.registry import registered_name
 
 DEFAULT_DISK_MIB = 2048
 WRITTEN = "written"

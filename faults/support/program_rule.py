@@ -7,7 +7,7 @@ from typing import Any
 from faults.support.app_instances import application_of
 from faults.support.request_proxy import ProxiedListener, ProxyFault
 from harness.core.cluster import Broker, Nodes
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 from harness.security.access import why_requests_are_unseen
 
 

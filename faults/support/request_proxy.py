@@ -7,12 +7,12 @@ from typing import Any, ClassVar, Literal, get_args
 from uuid import uuid4
 
 from harness.core.cluster import Broker, Nodes
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import ClusterBroken, UsageError, WaitTimeout
 from harness.core.evidence import EvidenceLabel, EvidenceLabels, per_broker
 from harness.core.fault import Evidence
 from harness.core.hit import Hit, hit_details
-from harness.core.kafka_apis import api_name
+from harness.core.kafka.apis import api_name
 from harness.core.wait import wait_until
 from harness.security.access import has_client_tls
 

@@ -5,13 +5,13 @@ from random import Random
 from typing import Any, Self
 
 from faults.support.request_proxy import ProxiedListener, ProxyFault, check_listener, is_encrypted
-from harness.core.app import FEED
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.app.model import FEED
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import UsageError
 from harness.core.fault import FaultTraits
-from harness.core.kafka_apis import BETWEEN_BROKERS, TO_CONTROLLERS, api_key
-from harness.core.registry import registered_name
+from harness.core.kafka.apis import BETWEEN_BROKERS, TO_CONTROLLERS, api_key
 from harness.core.scenario import Scenario
+from harness.core.support.registry import registered_name
 from harness.core.workload import Grouped, Sharing, transactional_ids_of
 from harness.core.workload_hooks import workload_hooks
 

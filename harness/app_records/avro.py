@@ -23,7 +23,7 @@ from harness.app_records.avro_files import MALFORMED, AvroFile
 from harness.app_records.registry import register_text
 from harness.app_records.schema import Source, Undecodable, limited_work, misfit, spend
 from harness.core.errors import UsageError
-from harness.core.input_limits import MAX_SCHEMA_STEPS
+from harness.core.support.input_limits import MAX_SCHEMA_STEPS
 
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _TIMESTAMP = re.compile(r"(local-)?timestamp-(millis|micros|nanos)")

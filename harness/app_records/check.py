@@ -12,8 +12,8 @@ from harness.app_records.numbers import NUMBER_FORMS, integers_in
 from harness.app_records.render import NO_KEY, InputRecord, Renderer
 from harness.app_records.schema import Undecodable, load_schema
 from harness.app_records.templates import PLACEHOLDERS, SAMPLE_RUN
-from harness.core.app import FEED
-from harness.core.app_formats import DEFAULT_RECORD, AppFormats, InputFormat
+from harness.core.app.formats import DEFAULT_RECORD, AppFormats, InputFormat
+from harness.core.app.model import FEED
 from harness.core.errors import UsageError
 
 _LIKE_NO_KEY = ("none", "null", "nil", "~")

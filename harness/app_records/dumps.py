@@ -14,10 +14,10 @@ from harness.app_records.json_dumps import JsonFormat, is_json, unique_names
 from harness.app_records.rows import Decoded
 from harness.app_records.text_dumps import FOOTER, TextFormat, is_number_text, rows_of
 from harness.app_records.text_tables import BARS, COMMAS, DIALECTS, TABS, Dialect, usual_dialect
-from harness.core.app import values_of_ids
-from harness.core.app_queries import Queries
+from harness.core.app.model import values_of_ids
+from harness.core.app.queries import Queries
 from harness.core.errors import UsageError
-from harness.core.masking import MASKS
+from harness.core.secrets.masking import MASKS
 
 _SAMPLE_ROWS = 10_000
 _ADVICE = (

@@ -8,8 +8,8 @@ from harness.app_records.numbers import NUMBER_FORMS, integers_in
 from harness.app_records.registry import Registry, is_framed
 from harness.app_records.schema import Undecodable, load_schema, schema_module
 from harness.app_records.templates import placeholders_in
-from harness.core.app import values_of_ids
-from harness.core.app_formats import AppFormats
+from harness.core.app.formats import AppFormats
+from harness.core.app.model import values_of_ids
 
 _MAX_LOOKALIKES = 8
 """About one in 283 passes the checksum, so only a few are tolerated."""

@@ -4,7 +4,7 @@ import re
 import zlib
 from dataclasses import dataclass
 
-from harness.core.app import KEY_BURST, KEYS
+from harness.core.app.model import KEY_BURST, KEYS
 from harness.core.errors import UsageError
 from harness.core.op import producer_of, sequence_of, value_of
 

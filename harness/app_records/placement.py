@@ -4,8 +4,8 @@ import zlib
 from collections.abc import Callable, Mapping
 from functools import lru_cache
 
-from harness.core.app import key_of
-from harness.core.app_formats import DEFAULT_PARTITIONER, Partitioner
+from harness.core.app.formats import DEFAULT_PARTITIONER, Partitioner
+from harness.core.app.model import key_of
 
 _POSITIVE = 0x7FFFFFFF
 

@@ -28,7 +28,7 @@ from harness.app_records.registry import PREFIX_BYTES
 from harness.app_records.schema import Source, Undecodable, misfit
 from harness.app_records.schema_files import files_near
 from harness.app_records.templates import read_text
-from harness.core.app import values_of_ids
+from harness.core.app.model import values_of_ids
 from harness.core.errors import UsageError
 
 _VARINT, _LENGTH_DELIMITED = 0, 2

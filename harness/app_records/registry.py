@@ -9,8 +9,8 @@ from typing import Any
 
 from harness.app_records.schema import Schema, Source, Undecodable, schema_module
 from harness.app_records.schema_files import parse_json
-from harness.core.command_secrets import with_passwords
 from harness.core.errors import ClusterBroken, UsageError
+from harness.core.secrets.commands import with_passwords
 
 PREFIX_BYTES = 5
 """A zero and the schema's id. For Protobuf, the message's position in its file follows."""

@@ -13,18 +13,18 @@ from typing import Literal
 from harness.app_records import templates
 from harness.app_records.placement import partition_of
 from harness.app_records.schema import load_schema
-from harness.core.app import (
+from harness.core.app.event_clock import EventClock
+from harness.core.app.formats import AppFormats
+from harness.core.app.model import (
     INPUT_HEADER,
     input_mark,
     key_of,
     value_of_mark,
     values_of_ids,
 )
-from harness.core.app_formats import AppFormats
-from harness.core.command_secrets import with_passwords
 from harness.core.errors import UsageError
-from harness.core.event_clock import EventClock
 from harness.core.op import sequence_of
+from harness.core.secrets.commands import with_passwords
 
 NO_KEY = "none"
 BINARY_NUMBER = re.compile(r"(int32|int64|double):(.*)", re.DOTALL)

@@ -7,9 +7,9 @@ from contextlib import suppress
 
 from harness.app_records.finder import IdFinder
 from harness.app_records.rows import Decoded, json_documents, json_start, request_row, stored
-from harness.core.app import id_of
-from harness.core.masking import MASKS
-from harness.core.passwords import is_secret_name, password_spans, without_passwords
+from harness.core.app.model import id_of
+from harness.core.secrets.masking import MASKS
+from harness.core.secrets.passwords import is_secret_name, password_spans, without_passwords
 
 _STRING = r'"[^"\\]*(?:\\.[^"\\]*)*"'
 _SCALAR = re.compile(rf"(?:(?P<name>{_STRING})\s*:\s*(?=\"))?(?P<value>{_STRING}|-?\d[\d.eE+-]*)")

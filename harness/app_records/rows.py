@@ -12,7 +12,7 @@ from decimal import Decimal
 from harness.app_records.columns import WINDOW_BYTES
 from harness.app_records.registry import PREFIX_BYTES, Registry
 from harness.app_records.schema import Undecodable, load_schema, schema_module
-from harness.core.app_formats import AppFormats
+from harness.core.app.formats import AppFormats
 
 Decoded = tuple[bytes, object]
 

@@ -13,7 +13,7 @@ from typing import Any, Protocol
 from harness.app_records.schema_files import parse_json
 from harness.app_records.templates import read_text
 from harness.core.errors import EnvironmentBroken, UsageError
-from harness.core.input_limits import MAX_SCHEMA_STEPS
+from harness.core.support.input_limits import MAX_SCHEMA_STEPS
 
 _MODULES = {
     ".avsc": "avro", ".avro": "avro", ".avdl": "avro", ".avpr": "avro", ".proto": "protobuf",

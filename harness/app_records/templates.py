@@ -12,12 +12,12 @@ from pathlib import Path
 
 from harness.app_records.draws import DRAW, drawn
 from harness.app_records.numbers import NUMBER_FORMS
-from harness.core.app import id_of, uuid_of, values_of_ids
-from harness.core.command_secrets import hide_passwords, with_passwords
+from harness.core.app.model import id_of, uuid_of, values_of_ids
 from harness.core.errors import UsageError
-from harness.core.input_limits import read_limited
-from harness.core.masking import DISTINCT_CHARS, MASKS
-from harness.core.passwords import is_secret_name, password_spans
+from harness.core.secrets.commands import hide_passwords, with_passwords
+from harness.core.secrets.masking import DISTINCT_CHARS, MASKS
+from harness.core.secrets.passwords import is_secret_name, password_spans
+from harness.core.support.input_limits import read_limited
 
 SAMPLE_RUN = "0123456789abcdef"
 ID_FORMS = ("id", "uuid", *NUMBER_FORMS)

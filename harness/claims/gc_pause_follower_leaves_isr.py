@@ -7,7 +7,7 @@ from typing import Any
 
 from faults.gc_pause import GcPause
 from harness.core.contract import Contract
-from harness.core.time_limits import lag_and_session
+from harness.core.kafka.time_limits import lag_and_session
 from harness.lab.claim import Claim, Expectation, claim
 from harness.lab.clients import LabProducer
 from harness.lab.finding import Finding, confirmed, refuted, unknown

@@ -5,7 +5,7 @@ from functools import partial
 from typing import Any
 
 from harness.core.contract import Contract
-from harness.core.time_limits import lag_and_session
+from harness.core.kafka.time_limits import lag_and_session
 from harness.lab.claim import Claim, Expectation, claim
 from harness.lab.finding import Finding, confirmed, refuted, unknown
 from harness.lab.lab import Lab

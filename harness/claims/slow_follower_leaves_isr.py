@@ -5,7 +5,7 @@ from faults.cpu_limit import CpuLimit
 from faults.disk_slow import DiskSlow
 from harness.core.contract import Contract
 from harness.core.fault import Fault
-from harness.core.time_limits import lag_and_session
+from harness.core.kafka.time_limits import lag_and_session
 from harness.lab.claim import Claim, Expectation, claim
 from harness.lab.expectations import all_of, keeps_all, sees
 from harness.lab.lab import Lab

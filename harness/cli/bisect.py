@@ -51,7 +51,7 @@ def bisect(
     from harness.campaigns.narrowing.bisect import Bisect, on_release, run_bisect
     from harness.campaigns.narrowing.trials import TargetFinding
     from harness.journals.verdict import read_verdict
-    from harness.machine.images import kafka_versions
+    from harness.provision.images import kafka_versions
 
     run_dir = RunDir.open(path)
     finding = TargetFinding.of(run_dir, read_verdict(run_dir), anomaly)

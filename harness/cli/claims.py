@@ -24,7 +24,7 @@ from harness.cli.options import (
 from harness.cli.session import campaign_session, end
 from harness.cli.settings import SETTINGS, option, pair
 from harness.cli.sources import ConfiguredCommand, RunningCommand
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import UsageError
 
 if TYPE_CHECKING:
@@ -186,7 +186,7 @@ def run(
     from harness.campaigns.matrix.claims import ClaimMatrix, run_claims
     from harness.campaigns.shared.campaign import Session, with_own_default_kafka
     from harness.lab.claim import CLAIMS, find_claim
-    from harness.machine.images import reject_unknown_kafka
+    from harness.provision.images import reject_unknown_kafka
 
     if bool(ids) == every:
         raise UsageError("Name the claims to run, or give --all: `kafka-chaos claims` lists them.")
@@ -225,7 +225,7 @@ def run(
 def _variation(
     acks: str | None, min_isr: int | None, config: Sequence[str], patch: str | None
 ) -> "Variation":
-    from harness.core.kafka_patch import read_patch
+    from harness.core.builds.patch import read_patch
     from harness.lab.variation import Variation
 
     contract = {"acks": acks, "min_isr": min_isr}

@@ -11,7 +11,7 @@ from typer.core import TyperCommand
 from harness.cli.help_text import HELP_ALL, write_help
 from harness.cli.settings import BY_NAME, LIST_MARK
 from harness.cli.single_values import OF_PROGRAM, several_values
-from harness.inputs.spellings import matching_choice
+from harness.parsers.spellings import matching_choice
 
 
 @dataclass(frozen=True, slots=True)

@@ -13,8 +13,8 @@ from rich.table import Table
 from rich.text import Text
 
 from harness.core.errors import UsageError
-from harness.core.progress import Progress
-from harness.core.text import LONGEST_TEXT, VisibleFormatter, visible, visible_lines
+from harness.core.support.progress import Progress
+from harness.core.support.text import LONGEST_TEXT, VisibleFormatter, visible, visible_lines
 from harness.core.wait import report_long_waits
 
 _PHASE_LABELS = {

@@ -6,7 +6,7 @@ from typing import Any, Literal
 from harness.cli.settings import BY_NAME, setting_name
 from harness.cli.single_values import COMMANDS, are_templates, are_words
 from harness.core.errors import UsageError
-from harness.core.input_limits import MAX_SETTINGS_FILE_BYTES
+from harness.core.support.input_limits import MAX_SETTINGS_FILE_BYTES
 
 FileKind = Literal["scenario", "night", "compose"]
 
@@ -15,7 +15,7 @@ def kind_of_file(path: Path) -> FileKind:
     """Return a YAML file's kind. One that fits several kinds, or none, is a scenario file."""
     import yaml
 
-    from harness.machine.user_yaml import read_yaml_text
+    from harness.provision.user_yaml import read_yaml_text
 
     try:
         # Nodes are enough, and Compose has tags that PyYAML cannot construct.

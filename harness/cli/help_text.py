@@ -4,7 +4,7 @@ import inspect
 from typing import Any
 
 from harness.cli.help_pages import HELP_PAGES, HelpPage
-from harness.core.grouping import by_key
+from harness.core.support.grouping import by_key
 
 HELP_ALL = "--help-all"
 _FLAG_COLUMNS = 26

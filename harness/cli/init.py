@@ -9,7 +9,7 @@ import typer
 from harness.cli import console
 from harness.cli.options import AgentImage, AgentNamespace, Kubernetes
 from harness.cli.scenario_file import FILL_IN, is_scenario_file
-from harness.core.cluster_spec import DEFAULT_AGENT_NAMESPACE, require_kubernetes_names
+from harness.core.deployment.spec import DEFAULT_AGENT_NAMESPACE, require_kubernetes_names
 from harness.core.errors import UsageError
 
 

@@ -54,13 +54,13 @@ from harness.cli.upkeep import clean, doctor, heal
 from harness.cli.validate import ValidateCommand, validate
 from harness.configuration.stated_contract import source_lines
 from harness.configuration.versions import reject_misspelt_versions
-from harness.core.app_queries import Queries
+from harness.core.app.queries import Queries
 from harness.core.errors import KafkaChaosError, UsageError
-from harness.core.passwords import without_passwords
-from harness.core.progress import Progress
-from harness.core.registry import Registry, first_sentence
 from harness.core.scenario import Scenario
 from harness.core.schedule import Checklist
+from harness.core.secrets.passwords import without_passwords
+from harness.core.support.progress import Progress
+from harness.core.support.registry import Registry, first_sentence
 from harness.core.workload_hooks import workload_hooks
 from harness.journals.run_dir import RunDir, canonical_json
 

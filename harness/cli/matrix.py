@@ -69,7 +69,7 @@ def matrix(
     from harness.campaigns.shared.resume import on_default_kafka
     from harness.configuration.overrides import DEFAULT_SCENARIO as DEFAULT_MIX
     from harness.configuration.stated_contract import source_lines, stated_flags
-    from harness.machine.versions import reject_unknown_versions
+    from harness.provision.versions import reject_unknown_versions
 
     seed = _SEED if given["seed"] is None else given["seed"]
     new_session = partial(

@@ -32,7 +32,7 @@ from harness.configuration.yaml_file import (
 )
 from harness.core.errors import UsageError
 from harness.core.scenario import SCENARIOS, Scenario
-from harness.inputs.spellings import registered_spelling
+from harness.parsers.spellings import registered_spelling
 
 TEMPLATE = Path(__file__).with_name("night.yaml")
 _EXCLUDE, _SCENARIO = "exclude", "scenario"

@@ -30,8 +30,8 @@ from harness.cli.session import campaign_session, end
 from harness.cli.settings import Flags, option
 from harness.configuration.secret_flags import hidden
 from harness.core.errors import KafkaChaosError, UsageError
-from harness.inputs.duration import parse_duration_s
 from harness.journals.run_dir import SCHEMA
+from harness.parsers.duration import parse_duration_s
 
 if TYPE_CHECKING:
     from harness.campaigns.nightly.campaign import NightlySettings

@@ -9,8 +9,8 @@ from collections.abc import Mapping
 from typing import Any
 
 from harness.core.errors import UsageError
-from harness.core.passwords import without_passwords
-from harness.core.progress import Say
+from harness.core.secrets.passwords import without_passwords
+from harness.core.support.progress import Say
 from harness.journals.run_dir import canonical_json
 
 LIMIT_S = 120.0

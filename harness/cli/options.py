@@ -21,9 +21,9 @@ from harness.cli.settings import (
 )
 from harness.cli.sources import STEPS, scenario_argument
 from harness.configuration.secret_flags import HEADER_FLAGS, SECRET_FLAGS, hidden
-from harness.core.command_secrets import placeholders_in, require_passwords
 from harness.core.errors import UsageError
 from harness.core.scenario import Scenario
+from harness.core.secrets.commands import placeholders_in, require_passwords
 
 DEFAULT_STORE = Path("runs")
 

@@ -7,9 +7,9 @@ import typer
 from harness.cli import console
 from harness.cli.options import DEFAULT_STORE, Json, Store
 from harness.core.errors import UsageError
-from harness.inputs.duration import parse_duration_s
-from harness.inputs.size import parse_size_bytes
 from harness.journals.run_dir import canonical_json
+from harness.parsers.duration import parse_duration_s
+from harness.parsers.size import parse_size_bytes
 
 
 def prune(

@@ -25,7 +25,7 @@ from harness.configuration.yaml_file import Mistake, Place, as_pairs, nearest, r
 from harness.core.errors import UsageError
 from harness.core.fault import Fault, describe
 from harness.core.scenario import Scenario, Step
-from harness.inputs.duration import parse_duration_s
+from harness.parsers.duration import parse_duration_s
 
 FILL_IN = "FILL_IN"
 """`init` writes this where it cannot know a value."""

@@ -24,10 +24,10 @@ from harness.cli.settings import Flags, option, scenario_of
 from harness.configuration.app_settings import names_app
 from harness.configuration.client_capabilities import without_unsupported
 from harness.configuration.stated_contract import source_lines, stated_flags
-from harness.core.app import APP_WORKLOAD
+from harness.core.app.model import APP_WORKLOAD
 from harness.core.errors import UsageError
-from harness.core.progress import Say
 from harness.core.scenario import Scenario
+from harness.core.support.progress import Say
 from harness.core.workload import WORKLOADS
 
 _ALL = "all"
@@ -84,7 +84,7 @@ def search(
     from harness.campaigns.shared.campaign import Session, with_own_default_kafka
     from harness.campaigns.shared.resume import NothingToResume, on_default_kafka
     from harness.cli.known_file import known_findings
-    from harness.machine.versions import reject_unknown_versions
+    from harness.provision.versions import reject_unknown_versions
     from verifiers.checks.checker import CHECKERS
     from verifiers.oracle.table import rules_for
 
@@ -172,7 +172,7 @@ def _workloads(flags: Flags, make: Callable[[Flags, None], Scenario], *, draws: 
 def _failed_checks(scenario: Scenario, say: Say) -> list[str]:
     """Return the mechanisms of the swarm's faults that this machine lacks."""
     from harness.campaigns.search.swarm import checks_of_swarm
-    from harness.machine.agent_check import failed_checks
+    from harness.provision.agent_check import failed_checks
 
     failed = failed_checks(checks_of_swarm(scenario), say=say)
     for name, error in failed.items():

@@ -24,7 +24,7 @@ from harness.cluster.docker.compose_files.services import (
     services_at,
 )
 from harness.core.errors import UsageError
-from harness.core.passwords import is_secret_name
+from harness.core.secrets.passwords import is_secret_name
 
 _GUESS = "guess:"
 _ROLES = {

@@ -9,8 +9,8 @@ import typer
 
 from harness.cli import console
 from harness.cli.process import INTERRUPTED, stoppable
-from harness.inputs.duration import parse_duration_s
 from harness.journals.run_dir import canonical_json
+from harness.parsers.duration import parse_duration_s
 
 if TYPE_CHECKING:
     from harness.campaigns.shared.campaign import Session

@@ -22,17 +22,17 @@ from harness.configuration.descriptions import (
 from harness.configuration.field_values import choices_of, field_values
 from harness.configuration.overrides import DEFAULT_SCENARIO, Overrides, configure
 from harness.configuration.stated_contract import split_topic_config
-from harness.core.cluster_spec import DEFAULT_AGENT_NAMESPACE, KUBERNETES_FIELDS, ClusterSpec
 from harness.core.contract import Contract
+from harness.core.deployment.pods import CONSENT_LABEL, IN_CLUSTER
+from harness.core.deployment.spec import DEFAULT_AGENT_NAMESPACE, KUBERNETES_FIELDS, ClusterSpec
 from harness.core.errors import UsageError
-from harness.core.pods import CONSENT_LABEL, IN_CLUSTER
 from harness.core.scenario import Scenario
 from harness.core.workload import WORKLOADS, Workload
 from harness.core.workload_settings import Flag, declared_flags
-from harness.inputs.client_overrides import parse_overrides
-from harness.inputs.duration import parse_duration_s, parse_range_s
-from harness.inputs.spellings import matching_choice, registered_spelling
-from harness.inputs.topic_config import parse_topic_config
+from harness.parsers.client_overrides import parse_overrides
+from harness.parsers.duration import parse_duration_s, parse_range_s
+from harness.parsers.spellings import matching_choice, registered_spelling
+from harness.parsers.topic_config import parse_topic_config
 
 Flags = Mapping[str, Any]
 """The value of each setting by name; None if it was not set."""

@@ -19,9 +19,9 @@ from harness.cli.settings import BY_NAME, as_given, setting_name
 from harness.configuration.overrides import SCHEDULE_FLAGS
 from harness.configuration.yaml_file import nearest
 from harness.core.errors import UsageError
-from harness.core.input_limits import read_limited
 from harness.core.scenario import SCENARIOS
-from harness.inputs.spellings import registered_spelling
+from harness.core.support.input_limits import read_limited
+from harness.parsers.spellings import registered_spelling
 
 _PREFIX = "KAFKA_CHAOS_"
 STEPS = "kafka-chaos.steps"

@@ -16,7 +16,7 @@ from harness.cli.options import (
     KubeContext,
     Kubernetes,
 )
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import UsageError
 
 
@@ -36,7 +36,7 @@ def doctor(
     With --kafka, also build the images for those versions. With --kubernetes, check that cluster
     and your rights in it instead of Docker.
     """
-    from harness.machine.doctor import diagnose
+    from harness.provision.doctor import diagnose
 
     versions = [version.strip() for version in (kafka or "").split(",") if version.strip()]
     spec = _cluster_on_kubernetes(

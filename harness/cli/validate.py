@@ -19,13 +19,13 @@ from harness.cluster.docker.compose_files.nodes import ServiceNode
 from harness.cluster.docker.compose_files.read import ComposeFile, read_compose_cluster
 from harness.configuration.stated_contract import source_lines
 from harness.configuration.versions import reject_misspelt_versions
-from harness.core.app import FEED, INPUT_HEADER, AppSpec
-from harness.core.app_formats import AppFormats
-from harness.core.cluster_needs import cluster_to_start
-from harness.core.command_secrets import placeholders_in
+from harness.core.app.formats import AppFormats
+from harness.core.app.model import FEED, INPUT_HEADER, AppSpec
+from harness.core.deployment.needs import cluster_to_start
 from harness.core.errors import UsageError
-from harness.core.grouping import by_key
 from harness.core.scenario import Scenario
+from harness.core.secrets.commands import placeholders_in
+from harness.core.support.grouping import by_key
 from harness.core.workload_hooks import workload_hooks
 from harness.journals.run_dir import canonical_json
 from harness.security.client_properties import ClientConfigSummary, summarize_client_properties
@@ -200,7 +200,7 @@ def _check_protocol(scenario: Scenario) -> "list[CheckResult] | None":
     if client is None or client.kind in ("librdkafka", "java"):
         return None
     from harness.host.cache import cache_folder
-    from harness.machine.client_packages import ensure_client, reject_unknown_client
+    from harness.provision.client_packages import ensure_client, reject_unknown_client
     from workloads.clients.conformance.session import check_client, needed_ops
 
     reject_unknown_client(client, say=console.say)

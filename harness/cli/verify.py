@@ -10,7 +10,7 @@ import typer
 
 from harness.campaigns.shared.stored_runs import Named, history_or_run, kind_of, open_run, tool_logs
 from harness.cli import console
-from harness.core.app_queries import Queries, reject_queries
+from harness.core.app.queries import Queries, reject_queries
 from harness.core.errors import EnvironmentBroken, KafkaChaosError, UsageError
 from harness.core.verdict import Verdict
 from harness.journals.run_dir import SCHEMA, RunDir, canonical_json

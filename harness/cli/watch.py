@@ -9,9 +9,9 @@ from harness.campaigns.shared.warm_runs import WarmRuns, failed_cases_first
 from harness.cli import console
 from harness.cli.program_files import ProgramFiles, Versions
 from harness.core.errors import KafkaChaosError, UsageError
-from harness.core.passwords import without_passwords
-from harness.core.progress import Progress
 from harness.core.scenario import Scenario
+from harness.core.secrets.passwords import without_passwords
+from harness.core.support.progress import Progress
 from harness.core.wait import pause
 from harness.core.workload_hooks import workload_hooks
 from harness.run.runner import Runner

@@ -13,8 +13,8 @@ from harness.cluster.link_rules import NodeLink, NodeNetwork, link_rules
 from harness.cluster.node import Node
 from harness.core.cluster import Answer, Broker, Direction, Listener, ProcessState
 from harness.core.errors import ClusterBroken
-from harness.core.grouping import by_key
 from harness.core.hit import ERROR_NS
+from harness.core.support.grouping import by_key
 from harness.journals.refusals import REFUSALS
 from harness.journals.threads import ThreadDump
 

@@ -11,8 +11,8 @@ from harness.cluster.agent import Agent
 from harness.cluster.agent_channel import SERVE
 from harness.core.errors import ClusterBroken
 from harness.core.wait import wait_until
-from harness.machine.engine import ENGINE_ERRORS
-from harness.machine.execution import STDOUT, Execution
+from harness.provision.engine import ENGINE_ERRORS
+from harness.provision.execution import STDOUT, Execution
 
 log = logging.getLogger(__name__)
 

@@ -19,7 +19,7 @@ from harness.cluster.protocol.listener_probes import probe_listeners
 from harness.cluster.protocol.metadata import MetadataSource, Shortfall, Watermark
 from harness.cluster.protocol.zookeeper import ZooKeeper
 from harness.core.cluster import Address, Answer, Broker, Cluster, Lease, TopicSpec
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import ClusterBroken, UsageError, WaitTimeout
 from harness.core.version import numbers
 from harness.core.view import Partition, PartitionState

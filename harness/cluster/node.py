@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from harness.cluster.agent import Protocol
 from harness.cluster.node_storage import VOLUME, LoopDisk
 from harness.core.cluster import NodeKind
-from harness.core.cluster_spec import ZOOKEEPER_PORT
+from harness.core.deployment.spec import ZOOKEEPER_PORT
 from harness.journals.replica_states import REPLICA_STATES
 
 REPLICATION_PORT = 9092

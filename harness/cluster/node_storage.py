@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 
 from harness.core.cluster import NodeKind
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 
 VOLUME = "/var/lib/kafka/data"
 """The node's Docker volume. With `disk_mib` it holds only the images."""

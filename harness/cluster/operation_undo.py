@@ -16,7 +16,7 @@ from harness.cluster.protocol.change_admin import ChangeAdmin
 from harness.core.changes import Change
 from harness.core.errors import KafkaChaosError
 from harness.core.wait import wait_until
-from harness.machine.engine import connect
+from harness.provision.engine import connect
 from harness.security.access import Access
 
 _VARIABLE = "KC_UNDO"

@@ -18,8 +18,8 @@ from harness.cluster.protocol.commit_probe import CommitProbe
 from harness.cluster.protocol.tenant import Tenant
 from harness.core.changes import Change
 from harness.core.cluster import TopicSpec
-from harness.core.cluster_spec import ClusterSpec
 from harness.core.coordinators import SHARE_TOPIC
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import ClusterBroken, UsageError
 from harness.core.view import Partition, PartitionState
 from harness.core.wait import occurs, wait_until

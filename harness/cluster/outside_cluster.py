@@ -6,8 +6,8 @@ from pathlib import Path
 
 from harness.cluster.kafka_cluster import KafkaCluster
 from harness.core.cluster import Address, Broker
-from harness.core.cluster_spec import ClusterSpec
-from harness.core.progress import Say
+from harness.core.deployment.spec import ClusterSpec
+from harness.core.support.progress import Say
 from harness.core.wait import wait_until
 from harness.deprecated.members import renamed_methods
 from harness.security.access import Access

@@ -16,9 +16,9 @@ from harness.cluster.docker.launch import launch
 from harness.cluster.docker.reset import reset
 from harness.cluster.kafka_cluster import KafkaCluster
 from harness.cluster.outside_cluster import connect
-from harness.core.cluster_spec import ClusterSpec, clean_command
+from harness.core.deployment.spec import ClusterSpec, clean_command
 from harness.core.errors import KafkaChaosError
-from harness.core.progress import Say
+from harness.core.support.progress import Say
 from harness.journals.run_dir import RunDir
 
 MAX_AGE_S = 1800.0

@@ -4,7 +4,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
 from harness.configuration.yaml_file import nearest
-from harness.core.app import AppSpec
+from harness.core.app.model import AppSpec
 from harness.core.errors import UsageError
 from harness.core.fault import fault_traits
 from harness.core.scenario import Scenario, Step

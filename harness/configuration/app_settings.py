@@ -9,10 +9,10 @@ from harness.app_records.numbers import NUMBER_FORMS
 from harness.app_records.templates import placeholders_in
 from harness.cluster.docker.compose_files.read import ComposeFile, read_compose_cluster
 from harness.cluster.docker.compose_files.services import services_at
-from harness.core.app import AppSpec
-from harness.core.cluster_needs import cluster_to_start
+from harness.core.app.exec_targets import exec_targets
+from harness.core.app.model import AppSpec
+from harness.core.deployment.needs import cluster_to_start
 from harness.core.errors import UsageError
-from harness.core.exec_targets import exec_targets
 from harness.core.fault import Fault, describe, fault_traits, target_traits
 from harness.core.scenario import Scenario, Schedule
 from harness.core.schedule import Checklist, Mix, Script, scheduled_faults

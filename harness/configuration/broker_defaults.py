@@ -4,7 +4,7 @@ from collections.abc import Mapping
 
 from harness.cluster.docker.compose_files.read import ComposeFile
 from harness.core.scenario import Scenario
-from harness.inputs.client_overrides import Pairs
+from harness.parsers.client_overrides import Pairs
 
 _TOPIC_KEYS = {
     "num.partitions": "partitions",

@@ -11,16 +11,16 @@ from functools import cache
 from typing import Any
 
 from harness.configuration.field_values import field_values
-from harness.core.client_adapters import Adapter
-from harness.core.client_library import ClientLibrary, known_defaults
+from harness.core.clients.adapters import Adapter
+from harness.core.clients.library import ClientLibrary, known_defaults
+from harness.core.clients.producer_settings import KEY_OF_FIELD, ProducerGuarantees
 from harness.core.contract import Contract
 from harness.core.errors import UsageError
-from harness.core.producer_settings import KEY_OF_FIELD, ProducerGuarantees
 from harness.core.scenario import Scenario
 from harness.core.version import numbers
 from harness.core.workload import WORKLOADS, Workload, transactional_ids_of
 from harness.core.workload_hooks import workload_hooks
-from harness.inputs.client_overrides import FLAG_OF_PRODUCER_KEY, reject_keys_except
+from harness.parsers.client_overrides import FLAG_OF_PRODUCER_KEY, reject_keys_except
 from harness.security.access import Access, has_client_tls
 
 _LOG = logging.getLogger(__name__)
@@ -123,7 +123,7 @@ def _defaults_of(client: ClientLibrary | None) -> ProducerGuarantees:
 @cache
 def _reported_defaults(client: ClientLibrary) -> ProducerGuarantees:
     """Return the defaults that an adapter reads from its library, which may have to be built."""
-    from harness.machine.client_packages import ensure_client, reject_unknown_client
+    from harness.provision.client_packages import ensure_client, reject_unknown_client
     from workloads.clients.foreign_pipe import identify
 
     reject_unknown_client(client, say=_LOG.warning)

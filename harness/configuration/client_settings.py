@@ -8,14 +8,14 @@ from typing import Any
 
 from harness.configuration.client_capabilities import check_capabilities
 from harness.configuration.field_values import field_values
-from harness.core.client_library import ClientLibrary
+from harness.core.clients.library import ClientLibrary
+from harness.core.clients.producer_settings import KEY_OF_FIELD
 from harness.core.contract import Contract
 from harness.core.errors import UsageError
-from harness.core.producer_settings import KEY_OF_FIELD
 from harness.core.scenario import Scenario
 from harness.core.version import numbers
 from harness.core.workload_hooks import workload_hooks
-from harness.inputs.client_overrides import (
+from harness.parsers.client_overrides import (
     FLAG_OF_PRODUCER_KEY,
     Pairs,
     parse_overrides,

@@ -15,12 +15,14 @@ from typing import Any, TypeVar
 
 from harness.configuration.app_checklist import case_step
 from harness.configuration.field_values import field_values
-from harness.core.command_secrets import hide_passwords
 from harness.core.errors import UsageError
 from harness.core.event import EVENTS, Event
 from harness.core.fault import FAULTS, TARGETS, Fault, Target, describe, parameter_text
 from harness.core.fault_hooks import fault_hooks
-from harness.core.input_limits import (
+from harness.core.pattern import PATTERNS, Pattern
+from harness.core.scenario import After, Step
+from harness.core.secrets.commands import hide_passwords
+from harness.core.support.input_limits import (
     MAX_DURATION_S,
     MAX_NESTING,
     MAX_PLAN_BYTES,
@@ -28,13 +30,11 @@ from harness.core.input_limits import (
     MAX_VALUE_CHARS,
     read_limited,
 )
-from harness.core.pattern import PATTERNS, Pattern
-from harness.core.registry import Registry
-from harness.core.scenario import After, Step
-from harness.inputs.spellings import matching_choice, registered_spelling
+from harness.core.support.registry import Registry
 from harness.journals.parsing import parse
 from harness.journals.plan import Plan
 from harness.journals.run_dir import SCHEMA
+from harness.parsers.spellings import matching_choice, registered_spelling
 
 _Entry = TypeVar("_Entry")
 _QUOTED = r'''"(?=(?:\\.|[^"\\])*?[,()])(?:\\["\\nt]|[^"\\])*"'''

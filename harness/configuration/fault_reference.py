@@ -13,7 +13,7 @@ from faults.failpoints.catalog import built_in_failpoints
 from harness.core.event import EVENTS
 from harness.core.fault import FAULTS, TARGETS
 from harness.core.pattern import PATTERNS
-from harness.core.registry import Registry, first_sentence
+from harness.core.support.registry import Registry, first_sentence
 
 COMMAND = "python -m harness.configuration.fault_reference docs/reference/faults.md"
 

@@ -5,13 +5,13 @@ from dataclasses import replace
 
 from faults.scheduling.events import FaultHit
 from faults.scheduling.targets import Receivers
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import UsageError
 from harness.core.fault import fault_traits, unmet_requirement
 from harness.core.fault_hooks import fault_hooks
-from harness.core.registry import registered_name
 from harness.core.scenario import Schedule, Step
 from harness.core.schedule import Mix, Script, scheduled_faults
+from harness.core.support.registry import registered_name
 
 
 def with_supported_faults(

@@ -8,9 +8,9 @@ from types import UnionType
 from typing import Any, Literal, TypeVar, Union, get_args, get_origin, get_type_hints
 
 from harness.core.errors import HistoryUnreadable, UsageError
-from harness.core.input_limits import MAX_BY_FIELD, MAX_DURATION_S, MAX_INTEGER
-from harness.inputs.spellings import matching_choice
+from harness.core.support.input_limits import MAX_BY_FIELD, MAX_DURATION_S, MAX_INTEGER
 from harness.journals.parsing import InvalidFieldsError, parse
+from harness.parsers.spellings import matching_choice
 
 T = TypeVar("T")
 

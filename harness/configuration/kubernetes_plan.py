@@ -6,7 +6,7 @@ from typing import Any
 
 from faults.pods.pod_delete import PodDelete, PodEvict
 from harness.configuration.stated_contract import Statement, node_statements
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.fault import fault_traits
 from harness.core.scenario import Schedule
 from harness.core.schedule import Mix

@@ -40,12 +40,17 @@ from harness.configuration.stated_contract import (
     split_topic_config,
 )
 from harness.configuration.stored_run import released_settings, with_stored_steps
-from harness.core.app import APP_WORKLOAD
-from harness.core.client_library import INSTALLED, ClientLibrary
-from harness.core.cluster_needs import cluster_for_workload, cluster_to_start, with_broker_defaults
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.app.model import APP_WORKLOAD
+from harness.core.builds.distribution import read_distribution
+from harness.core.builds.patch import read_patch
+from harness.core.clients.library import INSTALLED, ClientLibrary
 from harness.core.contract import Contract
-from harness.core.distribution import read_distribution
+from harness.core.deployment.needs import (
+    cluster_for_workload,
+    cluster_to_start,
+    with_broker_defaults,
+)
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import UsageError
 from harness.core.fault import (
     Fault,
@@ -55,10 +60,9 @@ from harness.core.fault import (
     lacking_capability,
     target_traits,
 )
-from harness.core.kafka_patch import read_patch
+from harness.core.kafka.time_limits import AUTO_REBALANCE, detection_timeouts_s
 from harness.core.scenario import SCENARIOS, Scenario, Schedule
 from harness.core.schedule import Checklist, Mix, Script, map_fields, schedule_of, scheduled_faults
-from harness.core.time_limits import AUTO_REBALANCE, detection_timeouts_s
 from harness.core.version import numbers
 from harness.core.workload import (
     WORKLOADS,
@@ -70,9 +74,9 @@ from harness.core.workload import (
     transactional_ids_of,
 )
 from harness.core.workload_hooks import workload_hooks
-from harness.inputs.spellings import registered_spelling
 from harness.journals.run_dir import RunDir
 from harness.journals.run_info import salvage_info
+from harness.parsers.spellings import registered_spelling
 from harness.scenarios.checklist import CHECKLIST_S
 from harness.security.access import has_client_tls
 from harness.security.client_properties import read_client_properties

@@ -5,7 +5,7 @@ from typing import Any
 
 from harness.app_records.templates import stored_header
 from harness.configuration.descriptions import hide_fault_passwords
-from harness.core.command_secrets import hide_passwords
+from harness.core.secrets.commands import hide_passwords
 
 SECRET_FLAGS = ("app", "app_feed", "app_dump", "app_setup", "app_registry", "client_cmd", "faults")
 """The settings that hold a run's commands."""

@@ -14,8 +14,8 @@ from harness.configuration.field_values import field_values
 from harness.core.contract import Contract, ContractSource
 from harness.core.errors import UsageError
 from harness.core.scenario import Scenario
-from harness.inputs.client_overrides import Pairs
-from harness.inputs.spellings import parse_switch
+from harness.parsers.client_overrides import Pairs
+from harness.parsers.spellings import parse_switch
 
 _BROKER_KEYS = {
     "default.replication.factor": "replication_factor",

@@ -2,10 +2,10 @@
 
 import re
 
-from harness.core.cluster_needs import cluster_to_start
+from harness.core.builds.upgrade_paths import is_release
+from harness.core.deployment.needs import cluster_to_start
 from harness.core.errors import UsageError
 from harness.core.scenario import Scenario
-from harness.core.upgrade_paths import is_release
 from harness.core.version import DEFAULT_KAFKA, numbers
 
 _RELEASE = re.compile(r"0\.1[01]\.\d\.\d|[1-9]\d?\.(0|[1-9]\d?)\.\d", re.ASCII)

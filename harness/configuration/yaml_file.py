@@ -46,7 +46,7 @@ def read_yaml(path: Path, *, what: str) -> YamlFile:
     """
     import yaml
 
-    from harness.machine.user_yaml import read_yaml_text
+    from harness.provision.user_yaml import read_yaml_text
 
     text = read_yaml_text(path, what=what)
     try:

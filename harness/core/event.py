@@ -4,7 +4,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Literal, Protocol, runtime_checkable
 
-from harness.core.registry import Registry
+from harness.core.support.registry import Registry
 from harness.core.view import View
 
 Need = Literal["controller", "committed", "groups", "transactions", "hits"]

@@ -6,8 +6,8 @@ from dataclasses import dataclass
 from fnmatch import fnmatchcase
 from typing import Any
 
-from harness.core.grouping import by_key
 from harness.core.hit import HIT_COUNT, HITS, recorded_hits
+from harness.core.support.grouping import by_key
 
 
 @dataclass(frozen=True, slots=True)

@@ -7,9 +7,9 @@ from random import Random
 from typing import Any, Literal, Protocol, runtime_checkable
 
 from harness.core.cluster import Broker, Cluster
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.evidence import EvidenceLabels
-from harness.core.registry import Registry, registered_name
+from harness.core.support.registry import Registry, registered_name
 
 ALSO_AFFECTED = "also_affected"
 """A key of an injection's details: ids of further nodes that the verifier treats as victims."""

@@ -5,12 +5,12 @@ from random import Random
 from types import MappingProxyType
 
 from harness.core.cluster import Broker, Cluster
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.evidence import EvidenceLabels
 from harness.core.fault import Fault, FaultTraits, Target
 from harness.core.hit import Hit
-from harness.core.hooks import hooks_of
 from harness.core.scenario import Scenario, Step
+from harness.core.support.hooks import hooks_of
 
 
 class FaultHooks:
@@ -28,7 +28,7 @@ class FaultHooks:
     """Returns one sentence if the fault cannot run on a cluster. Called before anything starts."""
 
     capability: str = "reaches_nodes"
-    """The attribute of `harness.core.backends.Backend` that it needs. Without the trait
+    """The attribute of `harness.core.deployment.backends.Backend` that it needs. Without the trait
     `needs_container`, the default is none."""
 
     replaces_pods: bool = False

@@ -17,8 +17,8 @@ from harness.core.fault import (
     target_traits,
 )
 from harness.core.fault_hooks import fault_hooks
-from harness.core.registry import Registry
 from harness.core.scenario import Step
+from harness.core.support.registry import Registry
 
 _Thing = TypeVar("_Thing", bound=Fault | Target | Event)
 

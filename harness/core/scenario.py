@@ -6,16 +6,16 @@ from dataclasses import dataclass, field
 from random import Random
 from typing import Protocol
 
-from harness.core.app_case import Case
-from harness.core.client_library import ClientLibrary
+from harness.core.app.case import Case
+from harness.core.clients.library import ClientLibrary
 from harness.core.cluster import LEASE_MARGIN_S
-from harness.core.cluster_spec import ClusterSpec
 from harness.core.contract import Contract, ContractSource
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import UsageError
 from harness.core.event import Event
 from harness.core.fault import Fault, Lane, Target, brief, describe, fault_traits, lane_of, phrase
-from harness.core.input_limits import DAY_S, MAX_RUN_S
-from harness.core.registry import Registry
+from harness.core.support.input_limits import DAY_S, MAX_RUN_S
+from harness.core.support.registry import Registry
 from harness.core.workload import Grouped, Move, Workload
 from harness.core.workload_hooks import workload_hooks
 from harness.deprecated.members import renamed_field

@@ -19,10 +19,10 @@ from harness.core.fault import (
     target_traits,
 )
 from harness.core.fault_hooks import fault_hooks
-from harness.core.input_limits import MAX_STEPS
 from harness.core.pattern import FAR_ENOUGH, Alone, Deck, Pattern, fitting, lot
-from harness.core.rotation import cycled
 from harness.core.scenario import Schedule, Step, check_dense
+from harness.core.support.input_limits import MAX_STEPS
+from harness.core.support.rotation import cycled
 from harness.deprecated.members import renamed_field
 
 

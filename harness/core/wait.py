@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from typing import TypeVar
 
 from harness.core.errors import WaitTimeout
-from harness.core.progress import Say
+from harness.core.support.progress import Say
 
 T = TypeVar("T")
 

@@ -7,8 +7,8 @@ from typing import Any, Literal, Protocol, runtime_checkable
 
 from harness.core.cluster import TopicSpec
 from harness.core.contract import Contract
-from harness.core.registry import Registry
-from harness.core.share import ShareLimits
+from harness.core.kafka.share import ShareLimits
+from harness.core.support.registry import Registry
 
 CALM_SHARE = 0.25
 """The `calm_share` of the workloads whose checkers must be able to fail in a fifth of the load."""

@@ -3,13 +3,13 @@
 from collections.abc import Callable, Sequence
 from typing import Protocol
 
-from harness.core.app import AppSpec
-from harness.core.app_formats import AppSetup
-from harness.core.client_library import ClientLibrary
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.app.formats import AppSetup
+from harness.core.app.model import AppSpec
+from harness.core.clients.library import ClientLibrary
 from harness.core.contract import Contract
-from harness.core.hooks import hooks_of
-from harness.core.membership import Membership
+from harness.core.deployment.spec import ClusterSpec
+from harness.core.kafka.membership import Membership
+from harness.core.support.hooks import hooks_of
 from harness.core.workload import Workload
 from harness.core.workload_settings import Flag, Sample
 

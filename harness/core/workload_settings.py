@@ -1,7 +1,9 @@
 """The flags and search samples that a workload declares in its own module."""
 
+import dataclasses
 from collections.abc import Sequence
 from dataclasses import dataclass
+from typing import Any
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,6 +47,17 @@ class Sample:
     since: tuple[int, ...] = ()
     built_in_only: bool = False
     then: Sequence["Sample"] = ()
+
+
+def setting(default: object, help: str, metavar: str | None = None) -> Any:  # noqa: ANN401 (a field)
+    """Return a dataclass field with a flag of the same name, without the `_s` of a duration."""
+    return dataclasses.field(default=default, metadata={"help": help, "metavar": metavar})
+
+
+def flags_of_fields(kind: type) -> tuple[Flag, ...]:
+    """Return the flags of the fields that `setting` declares."""
+    own = (each for each in dataclasses.fields(kind) if each.metadata)
+    return tuple(Flag(f.name.removesuffix("_s"), field=f.name, **f.metadata) for f in own)
 
 
 def declared_flags(workload: type) -> list[Flag]:

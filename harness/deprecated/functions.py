@@ -11,8 +11,10 @@ _LEGACY_CHECKERS = "verifiers.op_history.legacy_checkers"
 
 
 def session_timeout(kafka: str, seconds: float) -> dict[str, str]:
-    spec = importlib.import_module("harness.core.cluster_spec").ClusterSpec(kafka=kafka)
-    return dict(importlib.import_module("harness.core.time_limits").session_timeout(spec, seconds))
+    spec = importlib.import_module("harness.core.deployment.spec").ClusterSpec(kafka=kafka)
+    return dict(
+        importlib.import_module("harness.core.kafka.time_limits").session_timeout(spec, seconds)
+    )
 
 
 def op_checker(anomaly: str) -> Callable[[Callable[..., DataFrame]], Callable[..., DataFrame]]:

@@ -61,7 +61,7 @@ REMOVED_MODULES: Mapping[str, Mapping[str, str]] = {
 
 REMOVED_NAMES: Mapping[str, Mapping[str, str]] = {
     "harness.core.cluster": _moved(
-        "harness.core.cluster_spec",
+        "harness.core.deployment.spec",
         "FIRST_CONTROLLER FIRST_ZOOKEEPER KRAFT_VERSION MAX_BROKERS MAX_LOG_DIRS MIN_DISK_MIB "
         "Metadata Sasl Security ZOOKEEPER_PORT voters",
     ),

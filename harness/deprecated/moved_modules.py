@@ -4,8 +4,8 @@ MOVED_MODULES = {
     "faults.checks": "faults.support.checks",
     "faults.events": "faults.scheduling.events",
     "faults.impairment": "faults.support.impairment",
-    "faults.kafka_apis": "harness.core.kafka_apis",
-    "faults.support.kafka_apis": "harness.core.kafka_apis",
+    "faults.kafka_apis": "harness.core.kafka.apis",
+    "faults.support.kafka_apis": "harness.core.kafka.apis",
     "faults.loop_disks": "faults.support.loop_disks",
     "faults.node_version": "faults.support.node_version",
     "faults.partition_shapes": "faults.support.partition_shapes",
@@ -19,25 +19,25 @@ MOVED_MODULES = {
     "harness.core.access": "harness.security.access",
     "harness.core.cache": "harness.host.cache",
     "harness.core.niceness": "harness.host.niceness",
-    "harness.core.markdown": "harness.outputs.markdown",
+    "harness.core.markdown": "harness.markdown",
     "harness.core.change_checks": "harness.operations.change_checks",
     "harness.core.change_history": "harness.journals.operations",
-    "harness.core.client_overrides": "harness.inputs.client_overrides",
+    "harness.core.client_overrides": "harness.parsers.client_overrides",
     "harness.core.client_properties": "harness.security.client_properties",
     "harness.core.clock": "harness.journals.clock",
-    "harness.core.duration": "harness.inputs.duration",
+    "harness.core.duration": "harness.parsers.duration",
     "harness.core.heal_guard": "harness.operations.heal_guard",
     "harness.core.internal_topics": "harness.journals.internal_topics",
     "harness.core.jaas": "harness.security.jaas",
     "harness.core.jks": "harness.security.jks",
     "harness.core.key_stores": "harness.security.key_stores",
-    "harness.core.limits": "harness.core.time_limits",
+    "harness.core.limits": "harness.core.kafka.time_limits",
     "harness.core.operation": "harness.operations.operation",
     "harness.core.operations_client": "harness.operations.client",
     "harness.core.run_dir": "harness.journals.run_dir",
-    "harness.core.size": "harness.inputs.size",
+    "harness.core.size": "harness.parsers.size",
     "harness.core.topic_cleanup": "harness.journals.topic_cleanup",
-    "harness.core.topic_config": "harness.inputs.topic_config",
+    "harness.core.topic_config": "harness.parsers.topic_config",
     "harness.run.fault_journal": "harness.journals.fault_table",
     "verifiers.checking": "verifiers.checks",
     "verifiers.checking.checker": "verifiers.checks.checker",
@@ -104,4 +104,23 @@ MOVED_MODULES = {
     "workloads.txn_consumer": "workloads.clients.txn_consumer",
     "workloads.txn_outcome": "workloads.clients.txn_outcome",
     "workloads.verifiable_consumer": "workloads.clients.verifiable_consumer",
+}
+_GROUPED = {
+    "app": "app_advice app_case app_dependencies app_formats app_outputs app_queries app_traffic "
+    "event_clock exec_targets frameworks",
+    "builds": "distribution upgrade_paths",
+    "clients": "client_adapters client_fixes client_library producer_settings",
+    "kafka": "kafka_apis kafka_areas log_layouts membership share stacks time_limits",
+    "secrets": "masking passwords",
+    "support": "grouping hooks input_limits patience progress registry rotation text",
+}
+MOVED_MODULES |= {
+    f"harness.core.{name}": f"harness.core.{group}.{name.removeprefix(group.rstrip('s') + '_')}"
+    for group, names in _GROUPED.items()
+    for name in names.split()
+} | {
+    "harness.core.app": "harness.core.app.model",
+    "harness.core.cluster_needs": "harness.core.deployment.needs",
+    "harness.core.cluster_spec": "harness.core.deployment.spec",
+    "harness.core.kafka_patch": "harness.core.builds.patch",
 }

@@ -15,8 +15,8 @@ from typing import Any
 
 import orjson
 
+from harness.core.clients.producer_settings import ProducerGuarantees
 from harness.core.errors import UsageError
-from harness.core.producer_settings import ProducerGuarantees
 from harness.journals.clock import clock_name
 
 Event = dict[str, Any]

@@ -4,8 +4,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Any, Literal, get_args
 
-from harness.core.app_outputs import OutputRule
-from harness.core.app_traffic import AppProfile
+from harness.core.app.outputs import OutputRule
+from harness.core.app.traffic import AppProfile
 from harness.journals.files import LinesFile
 from harness.journals.records import optional
 

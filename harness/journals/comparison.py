@@ -3,10 +3,10 @@
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
-from harness.core.app import AppSpec
-from harness.core.app_outputs import output_text
-from harness.core.app_queries import ROUNDING_FIX, UNREADABLE, Queries
-from harness.core.text import visible
+from harness.core.app.model import AppSpec
+from harness.core.app.outputs import output_text
+from harness.core.app.queries import ROUNDING_FIX, UNREADABLE, Queries
+from harness.core.support.text import visible
 from harness.journals.app import AppCompared
 from harness.journals.verdict_sections import DifferentRow, OutputCheck
 

@@ -6,10 +6,10 @@ from operator import attrgetter
 from pathlib import Path
 from typing import Any
 
-from harness.core.app import INSTANCES
+from harness.core.app.model import INSTANCES
+from harness.core.deployment.pods import KILLED_AFTER_GRACE
 from harness.core.fault import ALSO_AFFECTED, FaultTraits, recorded_traits
 from harness.core.hit import Hit, recorded_hits, without_hits
-from harness.core.pods import KILLED_AFTER_GRACE
 from harness.journals.files import LinesFile
 from harness.journals.old_sentences import old_corrupted_log
 from harness.journals.records import optional

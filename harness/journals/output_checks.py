@@ -2,10 +2,10 @@
 
 from collections.abc import Sequence
 
-from harness.core.app import AppSpec
-from harness.core.app_outputs import output_text
-from harness.core.app_queries import table_name
-from harness.core.text import visible
+from harness.core.app.model import AppSpec
+from harness.core.app.outputs import output_text
+from harness.core.app.queries import table_name
+from harness.core.support.text import visible
 from harness.journals.verdict_sections import OutputCheck
 
 _DAMAGES = {

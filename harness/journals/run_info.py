@@ -8,13 +8,13 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from harness.core.app import AppSpec
-from harness.core.backends import Backend, backend_of, backend_of_pods
-from harness.core.cluster_spec import voters
+from harness.core.app.model import AppSpec
+from harness.core.deployment.backends import Backend, backend_of, backend_of_pods
+from harness.core.deployment.pods import PodFacts
+from harness.core.deployment.spec import voters
+from harness.core.kafka.membership import Membership
+from harness.core.kafka.share import ShareLimits
 from harness.core.keys import KeySpace
-from harness.core.membership import Membership
-from harness.core.pods import PodFacts
-from harness.core.share import ShareLimits
 from harness.journals.internal_topics import ReplicationSettings
 from harness.journals.parsing import InvalidFieldsError, as_unreadable, parse
 from harness.journals.run_dir import RunDir

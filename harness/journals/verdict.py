@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from harness.core.errors import HistoryUnreadable, UsageError
-from harness.core.grouping import by_key
+from harness.core.support.grouping import by_key
 from harness.core.verdict import Verdict
 from harness.journals.old_sentences import old_loss_causes, old_reasons
 from harness.journals.parsing import InvalidFieldsError, parse

@@ -192,7 +192,7 @@ class AppCause(_Section):
 
     `group` has committed past them, and `was_committed` means that it had when the fault hit.
     `missing_from` and `pending_in` are the details of `app-missing`. `own_stop`, `is_partial`,
-    `is_calm`, `is_overwritten` and `is_reset` are as in `harness.core.app_advice.Symptom`.
+    `is_calm`, `is_overwritten` and `is_reset` are as in `harness.core.app.advice.Symptom`.
     """
 
     anomaly: str

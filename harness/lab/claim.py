@@ -7,7 +7,7 @@ from typing import Literal, get_args
 
 from harness.core.contract import Contract
 from harness.core.errors import UsageError
-from harness.core.registry import Registry
+from harness.core.support.registry import Registry
 from harness.core.version import Versions
 from harness.deprecated.members import renamed_field
 from harness.lab.finding import Test

@@ -8,8 +8,8 @@ from typing import Any
 
 from harness.cluster.pool import ClusterPool
 from harness.core.cluster import TopicSpec
-from harness.core.cluster_spec import ClusterSpec
 from harness.core.contract import Contract
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import PreconditionUnmet, WaitTimeout
 from harness.core.workload import ClientSpec
 from harness.journals.run_dir import SCHEMA, canonical_json

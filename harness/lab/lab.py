@@ -9,7 +9,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Any
 
-from harness.core.client_library import ClientLibrary
+from harness.core.clients.library import ClientLibrary
 from harness.core.contract import Contract
 from harness.core.coordinators import transactional_id_in_run
 from harness.deprecated.members import lab_aliases
@@ -25,7 +25,7 @@ from harness.lab.groups import LabGroup
 from harness.lab.probes import Probe
 from harness.lab.script_context import letter
 from harness.lab.transactions import TIMEOUT_S, LabTransactor, last_stable_offsets
-from harness.machine.client_packages import ensure_client
+from harness.provision.client_packages import ensure_client
 from harness.run.context import RunContext
 from workloads.clients.client_config import Isolation, consumer_config, producer_config
 from workloads.clients.outcome import single_attempt

@@ -6,7 +6,7 @@ from typing import Any, cast
 
 from harness.cluster.docker.docker_cluster import DockerCluster
 from harness.core.cluster import Broker
-from harness.core.cluster_spec import FIRST_CONTROLLER, FIRST_ZOOKEEPER
+from harness.core.deployment.spec import FIRST_CONTROLLER, FIRST_ZOOKEEPER
 from harness.core.errors import PreconditionUnmet
 from harness.core.version import Versions
 from harness.core.wait import pause, waiting_for

@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from harness.core.kafka_patch import KafkaPatch
+from harness.core.builds.patch import KafkaPatch
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 
 from harness.core.changes import Reading
 from harness.core.errors import WaitTimeout
-from harness.core.patience import Patience
+from harness.core.support.patience import Patience
 from harness.core.wait import wait_until
 from harness.journals.operations import Check, RequestedChange
 from harness.operations.client import OperationsClient

@@ -15,7 +15,7 @@ from harness.core.changes import Change
 from harness.core.cluster import Broker, Cluster
 from harness.core.errors import ClusterBroken, HealFailed, KafkaChaosError, UsageError, WaitTimeout
 from harness.core.fault import Evidence, Fault
-from harness.core.patience import Patience
+from harness.core.support.patience import Patience
 from harness.core.wait import pause, wait_until
 from harness.journals.operations import RequestedChange, Response
 from harness.operations.change_checks import CHECK_TIMEOUT_S, check_changes

@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from contextlib import suppress
 from typing import IO
 
-from harness.core.command_secrets import with_passwords
+from harness.core.secrets.commands import with_passwords
 from harness.processes import supervisor
 
 Stream = int | IO[bytes] | None

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import IO
 
-from harness.core.masking import MASKS
+from harness.core.secrets.masking import MASKS
 
 _DRAIN_S = 5.0
 _MAX_LINE_BYTES = 1 << 24

@@ -13,7 +13,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
 
-from harness.core.masking import MASKS
+from harness.core.secrets.masking import MASKS
 from harness.processes.stacks import is_jvm, native_stacks, printed_on
 
 _MAX_PROCESSES = 3

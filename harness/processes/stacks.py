@@ -11,7 +11,7 @@ from collections import defaultdict
 from contextlib import suppress
 from pathlib import Path
 
-from harness.core.masking import MASKS
+from harness.core.secrets.masking import MASKS
 from harness.core.wait import occurs
 
 DUMP_S = 2.0

@@ -8,7 +8,7 @@ from contextlib import suppress
 from harness.cluster.kafka_cluster import KafkaCluster
 from harness.core.cluster import Cluster, Lease
 from harness.core.errors import KafkaChaosError
-from harness.core.progress import Say
+from harness.core.support.progress import Say
 
 _POLL_S = 2.0
 _GONE_S = 10.0

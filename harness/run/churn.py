@@ -14,7 +14,7 @@ from random import Random
 from typing import Any
 
 from harness.core.errors import KafkaChaosError, WaitTimeout
-from harness.core.membership import SESSIONS, Membership
+from harness.core.kafka.membership import SESSIONS, Membership
 from harness.core.wait import pause, wait_until
 from harness.core.workload import ClientSpec, Grouped, Move
 from harness.core.workload_hooks import workload_hooks

@@ -12,8 +12,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import IO, Protocol
 
-from harness.core.client_library import CLIENT_COMMAND, ClientRuntime
-from harness.core.command_secrets import password_variables
+from harness.core.clients.library import CLIENT_COMMAND, ClientRuntime
+from harness.core.secrets.commands import password_variables
 from harness.core.workload import ClientSpec
 from harness.deprecated.moved_modules import MOVED_MODULES
 from harness.processes.masked_log import MaskedLog

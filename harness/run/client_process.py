@@ -11,9 +11,9 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import IO, Any
 
-from harness.core.client_library import ClientLibrary, ClientRuntime
+from harness.core.clients.library import ClientLibrary, ClientRuntime
 from harness.core.errors import ClusterBroken, EnvironmentBroken, WaitTimeout
-from harness.core.masking import MASKS
+from harness.core.secrets.masking import MASKS
 from harness.core.wait import wait_until
 from harness.core.workload import ClientSpec
 from harness.journals.clients import ClientExit

@@ -5,7 +5,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from harness.core.grouping import by_key
+from harness.core.support.grouping import by_key
 from harness.history.work import ClientWork
 from harness.journals.clients import TaskKind
 

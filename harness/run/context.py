@@ -10,12 +10,12 @@ from pathlib import Path
 from typing import Any, Protocol
 
 from harness.cluster.kafka_cluster import KafkaCluster
-from harness.core.client_library import ClientLibrary, ClientRuntime
+from harness.core.clients.library import ClientLibrary, ClientRuntime
 from harness.core.cluster import TopicSpec
-from harness.core.cluster_spec import ClusterSpec
 from harness.core.contract import Contract
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import ClusterBroken
-from harness.core.progress import Progress
+from harness.core.support.progress import Progress
 from harness.core.wait import waiting_for
 from harness.core.workload import ClientSpec
 from harness.journals.clients import CLIENT_EXITS

@@ -8,7 +8,7 @@ from harness.cluster.kafka_cluster import KafkaCluster
 from harness.cluster.protocol.admin_requests import error_code
 from harness.core.cluster import TopicSpec
 from harness.core.errors import UsageError
-from harness.core.progress import Say
+from harness.core.support.progress import Say
 from harness.core.wait import wait_until
 
 _REPLACE_S = 60.0

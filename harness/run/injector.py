@@ -13,7 +13,7 @@ from dataclasses import asdict, dataclass, field
 from functools import partial
 from typing import Any, Protocol, runtime_checkable
 
-from harness.core.app import APP, THE_APP, Application
+from harness.core.app.model import APP, Application, Program
 from harness.core.cluster import LEASE_MARGIN_S, Broker, Cluster, Lease
 from harness.core.errors import HealFailed, KafkaChaosError, NotInjected, UsageError
 from harness.core.evidence import format_details, sources_of
@@ -32,7 +32,7 @@ from harness.core.fault import (
 )
 from harness.core.fault_hooks import fault_hooks
 from harness.core.hit import Hit, has_missed, recorded_hits
-from harness.core.patience import Patience
+from harness.core.support.patience import Patience
 from harness.core.wait import wait_until
 from harness.journals.faults import FaultEvent
 from harness.journals.run_dir import Journal
@@ -401,7 +401,7 @@ def _has_changed_nothing(fault: Fault, cluster: Cluster) -> bool:
 
 def who(brokers: Sequence[Broker]) -> str:
     """Return "broker 1", "brokers 1, 2" or "the program"."""
-    if THE_APP in brokers:
+    if Program() in brokers:
         return "the program"
     ids = ", ".join(str(broker.node_id) for broker in brokers)
     return f"broker{'s' if len(brokers) > 1 else ''} {ids}"

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from typing import get_args
 
 from harness.core.errors import KafkaChaosError
-from harness.core.grouping import by_key
+from harness.core.support.grouping import by_key
 from harness.core.wait import occurs
 from harness.history.work import ClientWork
 from harness.journals.clients import STUCK_CLIENTS, StuckClient, TaskKind

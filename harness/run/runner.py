@@ -17,11 +17,11 @@ from typing import Any, Literal
 from harness.cluster.kafka_cluster import KafkaCluster
 from harness.cluster.pool import ClusterPool
 from harness.cluster.protocol.metadata import Shortfall
-from harness.core.client_library import ClientRuntime
+from harness.core.clients.library import ClientRuntime
 from harness.core.cluster import TopicSpec
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import KafkaChaosError, WaitTimeout
-from harness.core.progress import Progress
+from harness.core.support.progress import Progress
 from harness.core.wait import StopOf, occurs, wait_until
 from harness.core.workload import ClientSpec
 from harness.history.manifest import write_manifest
@@ -34,10 +34,10 @@ from harness.journals.run_dir import FOLDER_SCHEMA, RunDir, write_atomically
 from harness.journals.run_info import RecoveryInfo, TopicInfo, UnrecoveredPartition
 from harness.journals.samples import SAMPLES
 from harness.journals.timeline import INTERNAL_TIMELINE, TIMELINE
-from harness.machine.agent_check import require_checks
-from harness.machine.client_packages import ensure_client
-from harness.machine.versions import reject_unknown_versions
 from harness.operations.change_checks import HEALTHY_BOUND_S, check_at_end
+from harness.provision.agent_check import require_checks
+from harness.provision.client_packages import ensure_client
+from harness.provision.versions import reject_unknown_versions
 from harness.run.broker_exits import BrokerExits
 from harness.run.context import Phases, Run, RunContext
 from harness.run.existing_topics import create_topics

@@ -13,18 +13,18 @@ from pathlib import Path
 from typing import Any
 
 from harness.cluster.kafka_cluster import for_faults
-from harness.core.app import Application
-from harness.core.client_library import ClientLibrary, known_defaults
+from harness.core.app.model import Application
+from harness.core.clients.library import ClientLibrary, known_defaults
+from harness.core.clients.producer_settings import require_settings
 from harness.core.cluster import TopicSpec
-from harness.core.cluster_needs import cluster_to_start, doctor_checks
-from harness.core.cluster_spec import KUBERNETES_FIELDS, ClusterSpec
-from harness.core.command_secrets import require_passwords
 from harness.core.contract import Contract
+from harness.core.deployment.needs import cluster_to_start, doctor_checks
+from harness.core.deployment.spec import KUBERNETES_FIELDS, ClusterSpec
 from harness.core.errors import ClusterBroken, WaitTimeout
 from harness.core.fault import brief, describe
-from harness.core.producer_settings import require_settings
 from harness.core.scenario import Scenario, Step
 from harness.core.schedule import Mix, explicit_steps, longest_outage_s
+from harness.core.secrets.commands import require_passwords
 from harness.core.wait import occurs, wait_until
 from harness.core.workload import (
     WORKLOADS,

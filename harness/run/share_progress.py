@@ -9,9 +9,9 @@ from collections.abc import Iterator, Mapping
 from dataclasses import asdict
 from typing import Any
 
-from harness.core import share
+from harness.core.kafka import share
+from harness.core.kafka.share import ShareLimits
 from harness.core.op import OpType
-from harness.core.share import ShareLimits
 from harness.core.workload import Sharing
 from harness.history.format import SEND_TYPES, read_frames
 from harness.run.context import RunContext

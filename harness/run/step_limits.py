@@ -8,8 +8,8 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from harness.core.fault import brief
-from harness.core.progress import Say
 from harness.core.scenario import Step
+from harness.core.support.progress import Say
 from harness.journals.faults import read_faults
 from harness.journals.run_dir import RunDir
 from harness.journals.run_info import read_info

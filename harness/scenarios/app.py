@@ -7,11 +7,11 @@ from faults.app_stop import AppStop
 from faults.broker_kill import BrokerKill
 from faults.partition import Partition
 from faults.scheduling.targets import LeaderOf, RandomBroker
-from harness.core.cluster_spec import ClusterSpec
 from harness.core.contract import Contract
+from harness.core.deployment.spec import ClusterSpec
+from harness.core.kafka.time_limits import short_limits
 from harness.core.scenario import Scenario, scenario
 from harness.core.schedule import Mix
-from harness.core.time_limits import short_limits
 from workloads.app import App
 
 APP_FAULTS = (AppKill(), AppKill(), AppStop(), AppPause(), AppScale())

@@ -3,7 +3,7 @@
 from dataclasses import replace
 
 from faults.scheduling.targets import RandomBroker, TheApp
-from harness.core.app_case import CASES, Case
+from harness.core.app.case import CASES, Case
 from harness.core.fault import fault_traits
 from harness.core.scenario import Scenario, Step, scenario
 from harness.core.schedule import Checklist

@@ -4,8 +4,8 @@ from faults.broker_kill import BrokerKill
 from faults.broker_pause import BrokerPause
 from faults.partition import Partition
 from faults.scheduling.targets import IsrDownTo, LeaderOf
-from harness.core.cluster_spec import ClusterSpec
 from harness.core.contract import Contract
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.scenario import Scenario, Step, scenario
 from harness.core.schedule import Script
 from workloads.send_poll import SendPoll

@@ -2,11 +2,11 @@
 
 from faults.broker_kill import BrokerKill
 from faults.scheduling.targets import BrokerOfId
-from harness.core.cluster_spec import ClusterSpec
 from harness.core.contract import Contract
+from harness.core.deployment.spec import ClusterSpec
+from harness.core.kafka.time_limits import short_limits
 from harness.core.scenario import Scenario, Step, scenario
 from harness.core.schedule import Script
-from harness.core.time_limits import short_limits
 from workloads.compacted import Compacted
 
 

@@ -35,11 +35,11 @@ from faults.scheduling.targets import (
     TransactionCoordinatorOf,
     TwoFollowers,
 )
-from harness.core.cluster_spec import ClusterSpec
 from harness.core.contract import Contract
+from harness.core.deployment.spec import ClusterSpec
+from harness.core.kafka.time_limits import frequent_upkeep, short_limits
 from harness.core.scenario import Scenario, scenario
 from harness.core.schedule import Mix
-from harness.core.time_limits import frequent_upkeep, short_limits
 from workloads.send_poll import SendPoll
 
 

@@ -5,8 +5,8 @@ from faults.client_link import ClientLink
 from faults.partition import Partition
 from faults.power_loss import PowerLoss
 from faults.scheduling.targets import LeaderOf
-from harness.core.cluster_spec import ClusterSpec
 from harness.core.contract import Contract
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.scenario import Scenario, Step, scenario
 from harness.core.schedule import Script
 from workloads.send_poll import SendPoll

@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 from harness.security.client_properties import read_client_properties
 
 OBSERVER_CIPHERS = "DEFAULT:+ECDHE-ECDSA-AES256-GCM-SHA384"

@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from harness.core.errors import UsageError
-from harness.core.input_limits import read_limited
+from harness.core.support.input_limits import read_limited
 from harness.security.jaas import parse_login
 
 Config = dict[str, str]

@@ -13,11 +13,11 @@ from typing import Any, Literal
 
 from harness.campaigns.shared.coverage import methods_by_build
 from harness.cli.console import say
-from harness.core.cluster_spec import ClusterSpec
-from harness.core.upgrade_paths import previous_release
+from harness.core.builds.upgrade_paths import previous_release
+from harness.core.deployment.spec import ClusterSpec
 from harness.journals.run_dir import Journal, read_lines
-from harness.machine.derived_images import ensure_cluster_image
-from harness.machine.jacoco import Method
+from harness.provision.derived_images import ensure_cluster_image
+from harness.provision.jacoco import Method
 from tests.bench._bugs import counted
 from tests.bench._goals import Goal
 from tests.bench._power_trial import commit, document_of, remove_runs

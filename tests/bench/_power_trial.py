@@ -20,8 +20,8 @@ from typing import Any
 from harness.cli.console import say
 from harness.cli.process import INTERRUPTED
 from harness.configuration.overrides import Overrides, configure
-from harness.core.client_library import ClientLibrary
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.clients.library import ClientLibrary
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import (
     EnvironmentBroken,
     HealFailed,
@@ -34,9 +34,9 @@ from harness.core.schedule import Mix
 from harness.core.verdict import Verdict
 from harness.host.cache import cache_folder
 from harness.journals.run_dir import canonical_json, write_atomically
-from harness.machine.client_packages import ensure_client
-from harness.machine.derived_images import ensure_cluster_image
-from harness.machine.images import ensure_agent_image, ensure_broker_image
+from harness.provision.client_packages import ensure_client
+from harness.provision.derived_images import ensure_cluster_image
+from harness.provision.images import ensure_agent_image, ensure_broker_image
 from tests.bench._bugs import Bug, Side, counted
 from tests.bench._power_figures import (
     Trial,

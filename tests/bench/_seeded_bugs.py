@@ -6,7 +6,7 @@ from itertools import cycle
 from pathlib import Path
 from random import Random
 
-from harness.core.grouping import by_key
+from harness.core.support.grouping import by_key
 from tests.bench._bugs import Bug, BugSet, Version
 from tests.patches.edits import read_edits
 

@@ -16,9 +16,9 @@ from faults.support.checks import await_answers
 from harness.cluster.docker.docker_cluster import DockerCluster
 from harness.cluster.docker.launch import launch
 from harness.core.cluster import Broker, Lease
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.wait import wait_until
-from harness.machine.programs import run
+from harness.provision.programs import run
 from tests.bench._goals import Goal, against_record, exit_code
 
 PEER = "docker exec"

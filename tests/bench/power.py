@@ -37,8 +37,8 @@ from harness.cli.process import INTERRUPTED, stoppable
 from harness.core.errors import (
     UsageError,
 )
-from harness.inputs.duration import parse_duration_s
 from harness.journals.run_dir import SCHEMA, Journal, canonical_json, write_atomically
+from harness.parsers.duration import parse_duration_s
 from tests.bench._bugs import BUGS, SET_NAMES, Bug, BugSet
 from tests.bench._client_bugs import CLIENT_BUGS, chosen_client_bugs
 from tests.bench._goals import Goal, exit_code

@@ -19,7 +19,7 @@ from faults.connection_reset import ConnectionReset
 from harness.cli.console import say
 from harness.cluster.docker.docker_cluster import DockerCluster
 from harness.core.cluster import Lease, TopicSpec
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 from kafka_chaos import launch
 from tests.bench._goals import against_record, exit_code
 

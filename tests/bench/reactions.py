@@ -22,7 +22,7 @@ from harness.cli.console import say
 from harness.cli.settings import scenario_of
 from harness.configuration.descriptions import parse_event
 from harness.core.errors import UsageError
-from harness.core.progress import Progress
+from harness.core.support.progress import Progress
 from harness.core.version import DEFAULT_KAFKA
 from harness.core.view import PartitionState, View
 from harness.journals.run_dir import RunDir

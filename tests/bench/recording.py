@@ -24,8 +24,8 @@ from confluent_kafka import KafkaError, Message, Producer
 from confluent_kafka.admin import AdminClient, NewTopic
 
 from harness.cluster.docker.launch import launch
-from harness.core.cluster_spec import ClusterSpec
 from harness.core.contract import Contract
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.wait import wait_until
 from harness.history.sends import SendRecorder
 from tests.bench._goals import against_record, exit_code

@@ -17,11 +17,11 @@ from statistics import median
 
 from harness.cli.console import say
 from harness.core.cluster import TopicSpec
-from harness.core.cluster_spec import ClusterSpec
-from harness.machine.agent_check import scratch_labels
-from harness.machine.engine import connect
-from harness.machine.images import agent_image
-from harness.machine.routes import Routes
+from harness.core.deployment.spec import ClusterSpec
+from harness.provision.agent_check import scratch_labels
+from harness.provision.engine import connect
+from harness.provision.images import agent_image
+from harness.provision.routes import Routes
 from kafka_chaos import launch
 from tests.bench._goals import against_record, exit_code
 from tests.bench.proxy import PARTITIONS, TOPIC, produce

@@ -12,7 +12,7 @@ from statistics import median
 
 from harness.cli.console import say
 from harness.core.cluster import TopicSpec
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 from kafka_chaos import launch
 from tests.bench._goals import against_record, exit_code
 from tests.bench.proxy import PARTITIONS, TOPIC, records_per_s

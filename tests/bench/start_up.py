@@ -13,10 +13,10 @@ import time
 from pathlib import Path
 
 from harness.cluster.docker.launch import launch
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 from harness.host.cache import cache_folder
-from harness.machine.images import broker_image, ensure_broker_image, image_exists
-from harness.machine.programs import run
+from harness.provision.images import broker_image, ensure_broker_image, image_exists
+from harness.provision.programs import run
 from tests.bench._goals import against_record, exit_code
 
 _BOTH_MODES = "3.9.1"

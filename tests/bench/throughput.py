@@ -30,11 +30,11 @@ from statistics import median
 from confluent_kafka.admin import AdminClient, NewTopic
 
 from harness.cluster.docker.launch import launch
-from harness.core.cluster_spec import ClusterSpec
 from harness.core.contract import Contract
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import EnvironmentBroken
 from harness.host.niceness import lower_priority
-from harness.machine.images import broker_image
+from harness.provision.images import broker_image
 from tests.bench._goals import against_record, exit_code
 from tests.bench.recording import BATCH, open_recorded
 from workloads.clients.client_config import PRODUCER_NICENESS

@@ -28,8 +28,8 @@ COMPARISONS, DUMP_ROWS = 10, 1_000_000
 CHILD = f"""
 import json, sys
 from pathlib import Path
-from harness.core.app import AppSpec
-from harness.core.app_queries import Queries
+from harness.core.app.model import AppSpec
+from harness.core.app.queries import Queries
 from harness.history.tables import table_file
 from harness.journals.app import AppCompared, TableCut
 from tests.bench._usage import cpu_s, peak_mib
@@ -79,7 +79,7 @@ print(json.dumps({"cpu_s": round(time.process_time() - begin_s, 2), "wrong": len
 DUMP = f"""
 import json, sys, time
 from pathlib import Path
-from harness.core.app_formats import AppFormats, InputFormat
+from harness.core.app.formats import AppFormats, InputFormat
 from harness.run.app.tables import Table
 from tests.bench._usage import peak_mib
 content = b"customer,n,total\\n" + b"".join(

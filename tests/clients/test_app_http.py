@@ -14,16 +14,16 @@ from faults.endpoint_error import EndpointError
 from harness.app_records.finder import IdFinder
 from harness.app_records.render import Renderer
 from harness.app_records.templates import SAMPLE_RUN
-from harness.core.app import APP, ENDPOINT, FEED, AppSpec, id_of, values_of_ids
-from harness.core.app_dependencies import RELAY_GREETING
-from harness.core.app_formats import AppFormats, InputFormat
+from harness.core.app.dependencies import RELAY_GREETING
+from harness.core.app.formats import AppFormats, InputFormat
+from harness.core.app.model import APP, ENDPOINT, FEED, AppSpec, id_of, values_of_ids
 from harness.core.cluster import Lease
 from harness.core.errors import ClusterBroken
-from harness.core.masking import MASKS
 from harness.core.op import OpType
+from harness.core.secrets.masking import MASKS
 from harness.core.wait import wait_until
 from harness.history.format import SEND_TYPES
-from harness.machine.routes import Relay, free_ports
+from harness.provision.routes import Relay, free_ports
 from harness.run.app import readiness
 from harness.run.app.endpoint import RecordingEndpoint
 from harness.run.app.ledger import Ledger

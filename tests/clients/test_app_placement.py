@@ -11,7 +11,7 @@ from confluent_kafka import OFFSET_BEGINNING, Consumer, Producer, TopicPartition
 from harness.app_records.placement import partition_of
 from harness.app_records.render import Renderer
 from harness.cli.settings import scenario_of
-from harness.core.app import BAD_INPUT_HEADER, KEYS, key_of
+from harness.core.app.model import BAD_INPUT_HEADER, KEYS, key_of
 from harness.core.wait import wait_until
 from harness.run.app import bad_inputs
 from harness.run.app.preparation import write_reference_data

@@ -14,7 +14,7 @@ from harness.app_records.numbers import NUMBER_FORMS
 from harness.app_records.rows import KeyDecoder
 from harness.app_records.schema import load_schema
 from harness.cli.settings import scenario_of
-from harness.core.app_formats import AppFormats, InputFormat
+from harness.core.app.formats import AppFormats, InputFormat
 from harness.core.errors import UsageError
 from harness.run.app.preparation import register_schemas
 

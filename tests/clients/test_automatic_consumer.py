@@ -5,7 +5,7 @@ import sys
 
 import pytest
 
-from harness.core.client_library import CLIENT_COMMAND
+from harness.core.clients.library import CLIENT_COMMAND
 from workloads.clients.foreign_client import Consumer
 from workloads.clients.foreign_pipe import AUTOMATIC
 

@@ -11,14 +11,14 @@ import pyarrow.parquet as pq
 import pytest
 
 from harness.cluster.docker.docker_cluster import DockerCluster
-from harness.core.client_library import ClientLibrary
+from harness.core.clients.library import ClientLibrary
 from harness.core.contract import Contract
 from harness.core.errors import EnvironmentBroken
-from harness.core.progress import Progress
+from harness.core.support.progress import Progress
 from harness.core.wait import wait_until
 from harness.history.seal import seal
 from harness.journals.run_dir import RunDir
-from harness.machine.client_packages import ensure_client, reject_unknown_client
+from harness.provision.client_packages import ensure_client, reject_unknown_client
 from harness.run.context import Phases, RunContext
 from harness.security.access import Access
 from tests.clients.mock_kafka import RUN_ID, TOPIC, MockKafka

@@ -10,9 +10,9 @@ import urllib3
 from harness.app_records import requests
 from harness.app_records.templates import SAMPLE_RUN
 from harness.cluster.docker.compose_files.redaction import add_secrets
-from harness.core.app import id_of
-from harness.core.app_formats import AppFormats, InputFormat
-from harness.core.masking import Masks
+from harness.core.app.formats import AppFormats, InputFormat
+from harness.core.app.model import id_of
+from harness.core.secrets.masking import Masks
 from harness.run.app.endpoint import RecordingEndpoint
 from harness.run.app.tables import Table
 

@@ -8,7 +8,7 @@ import weakref
 import pytest
 from confluent_kafka import Consumer, KafkaError, KafkaException, Producer
 
-from harness.core.client_library import CLIENT_COMMAND
+from harness.core.clients.library import CLIENT_COMMAND
 from harness.core.wait import wait_until
 from harness.history.seal import seal
 from kafka_chaos.recorder import Recorder

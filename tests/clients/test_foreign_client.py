@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 from confluent_kafka import KafkaError, KafkaException, TopicPartition
 
-from harness.core.client_library import CLIENT_COMMAND
+from harness.core.clients.library import CLIENT_COMMAND
 from harness.core.wait import wait_until
 from tests.clients.mock_kafka import PARTITIONS, TOPIC, MockKafka
 from workloads.clients import foreign_client

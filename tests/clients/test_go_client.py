@@ -13,7 +13,7 @@ import confluent_kafka
 import pytest
 from confluent_kafka import KafkaError, KafkaException, TopicPartition
 
-from harness.core.client_library import CLIENT_COMMAND
+from harness.core.clients.library import CLIENT_COMMAND
 from tests.clients.mock_kafka import PARTITIONS, TOPIC, MockKafka
 from tests.clients.mock_proxy import CORRUPTED_PAYLOAD, proxy
 from workloads.clients.foreign_client import Consumer, Producer

@@ -5,9 +5,9 @@ import json
 import pytest
 from confluent_kafka import KafkaError, KafkaException, TopicPartition
 
-from harness.core.client_library import CLIENT_COMMAND
+from harness.core.clients.library import CLIENT_COMMAND
 from harness.core.wait import wait_until
-from harness.machine.java_client import java_command
+from harness.provision.java_client import java_command
 from tests.clients.mock_kafka import END_TXN, PRODUCE, TOPIC, MockKafka
 from tests.clients.mock_proxy import CORRUPTED_PAYLOAD, proxy
 from workloads.clients.foreign_client import Consumer, Producer

@@ -11,13 +11,13 @@ from pathlib import Path
 import pytest
 
 from harness.cli.settings import scenario_of
-from harness.core.client_adapters import ADAPTERS
-from harness.core.client_library import ClientLibrary
+from harness.core.clients.adapters import ADAPTERS
+from harness.core.clients.library import ClientLibrary
 from harness.core.errors import UsageError
 from harness.core.version import DEFAULT_KAFKA
-from harness.machine.adapter_builds import adapter_command, adapter_folder
-from harness.machine.client_packages import ensure_client
-from harness.machine.java_client import java_command
+from harness.provision.adapter_builds import adapter_command, adapter_folder
+from harness.provision.client_packages import ensure_client
+from harness.provision.java_client import java_command
 from workloads.clients.conformance.session import check_client, needed_ops
 from workloads.clients.foreign_pipe import identify
 

@@ -6,7 +6,7 @@ from unittest.mock import MagicMock
 import pytest
 from confluent_kafka import Producer, SerializingProducer
 
-from harness.core.producer_settings import ProducerGuarantees
+from harness.core.clients.producer_settings import ProducerGuarantees
 from harness.history.op_history import producers_in
 from kafka_chaos import Contract, Recorder, UsageError, Verdict, verify
 from kafka_chaos.recorded_contract import effective_contract, without_unearned_valid

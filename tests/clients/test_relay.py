@@ -14,7 +14,7 @@ import pytest
 
 from harness.core.errors import ClusterBroken
 from harness.core.wait import wait_until
-from harness.machine.routes import LOOPBACK, Relay, free_ports, is_in_use
+from harness.provision.routes import LOOPBACK, Relay, free_ports, is_in_use
 
 LIMIT_S = 60
 
@@ -179,7 +179,7 @@ def test_it_outlives_the_harness():
     (port,) = free_ports(1)
     with socket.create_server((LOOPBACK, 0)) as listener:
         program = (
-            "import sys; from harness.machine.routes import Relay; r = Relay([sys.executable]); "
+            "import sys; from harness.provision.routes import Relay; r = Relay([sys.executable]); "
             f"r.forward({port}, {listener.getsockname()}, '+'); print(r._process.pid)"
         )
         pid = int(subprocess.check_output([sys.executable, "-c", program]))

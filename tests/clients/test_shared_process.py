@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.core.client_library import ClientRuntime
+from harness.core.clients.library import ClientRuntime
 from harness.core.contract import Contract
 from harness.core.wait import wait_until
 from harness.core.workload import ClientSpec

@@ -9,13 +9,13 @@ from pathlib import Path
 
 import pytest
 
-from harness.core.client_library import ClientLibrary
+from harness.core.clients.library import ClientLibrary
 from harness.core.wait import wait_until
 from harness.core.workload import ClientSpec
 from harness.journals.run_dir import RunDir
-from harness.machine.client_packages import ensure_client
-from harness.machine.java_client import _FLAGS
 from harness.processes import stacks
+from harness.provision.client_packages import ensure_client
+from harness.provision.java_client import _FLAGS
 from harness.run.client_process import ClientProcess, stop_all
 from workloads.clients.foreign_pipe import Pipe
 

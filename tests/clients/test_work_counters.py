@@ -2,13 +2,13 @@
 
 import pytest
 
-from harness.core.client_adapters import ADAPTERS
-from harness.core.client_library import ClientLibrary, ClientRuntime
+from harness.core.clients.adapters import ADAPTERS
+from harness.core.clients.library import ClientLibrary, ClientRuntime
 from harness.core.contract import Contract
 from harness.core.wait import wait_until
 from harness.history.work import ClientWork
 from harness.journals.run_dir import RunDir
-from harness.machine.client_packages import ensure_client
+from harness.provision.client_packages import ensure_client
 from harness.run.client_process import ClientProcess
 from tests.clients.mock_kafka import PARTITIONS, RUN_ID, MockKafka
 from workloads.clients.conformance.mock_cluster import proxy

@@ -12,12 +12,12 @@ from harness.cluster.docker.containers import ComposeProject
 from harness.cluster.docker.docker_cluster import DockerCluster
 from harness.cluster.docker.loop_disks import create_disks, disk_labels
 from harness.cluster.docker.topology import labels, render
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.wait import wait_until
 from harness.host.owner import owner
-from harness.machine import images
-from harness.machine.programs import run_checked
-from harness.machine.templates import agent_service
+from harness.provision import images
+from harness.provision.programs import run_checked
+from harness.provision.templates import agent_service
 from tests.guest.machine import STEP_S, running_guest
 
 # A broker needs minutes to start in the guest. The stand-in has the real supervisor, and a shell
@@ -52,7 +52,7 @@ def guest(tmp_path_factory):
         patch.setenv("DOCKER_HOST", host)
         # On a busy machine the guest needs minutes to create a file system or to start a JVM.
         patch.setattr("harness.cluster.agent._RESPONSE_TIMEOUT_S", STEP_S)
-        patch.setattr("harness.machine.agent_check._CHECKS_S", STEP_S)
+        patch.setattr("harness.provision.agent_check._CHECKS_S", STEP_S)
         for name in ("DOCKER_CONTEXT", "DOCKER_TLS_VERIFY", "DOCKER_CERT_PATH"):
             patch.delenv(name, raising=False)
         yield host

@@ -18,9 +18,9 @@ import docker
 from harness.core.errors import EnvironmentBroken
 from harness.core.wait import wait_until
 from harness.host.cache import cache_folder
-from harness.machine import apt
-from harness.machine.engine import ENGINE_ERRORS
-from harness.machine.programs import run_logged
+from harness.provision import apt
+from harness.provision.engine import ENGINE_ERRORS
+from harness.provision.programs import run_logged
 
 HOST_PACKAGES = {
     "qemu-system-x86_64": "qemu-system-x86",

@@ -11,8 +11,8 @@ from faults.packet_loss import PacketLoss
 from faults.support.loop_disks import try_writes
 from harness.core.cluster import Lease
 from harness.core.wait import wait_until
-from harness.machine.agent_check import try_agent
-from harness.machine.images import agent_image
+from harness.provision.agent_check import try_agent
+from harness.provision.images import agent_image
 
 pytestmark = pytest.mark.timeout(4 * 3600)
 

@@ -3,7 +3,7 @@
 import pytest
 
 from harness.core.version import DEFAULT_KAFKA
-from harness.machine import images
+from harness.provision import images
 from tests.hosts.environments import KINDS, running_host
 from tests.suites.conftest import build_foreign_image
 

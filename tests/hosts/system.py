@@ -7,8 +7,8 @@ import subprocess
 
 from harness.core.errors import EnvironmentBroken
 from harness.host.cache import cache_folder
-from harness.machine import install
-from harness.machine.programs import run_logged
+from harness.provision import install
+from harness.provision.programs import run_logged
 
 SUITE = "forky"
 PACKAGES = (

@@ -14,7 +14,7 @@ from junitparser import JUnitXml
 
 from harness.core.wait import wait_until
 from harness.host.cache import cache_folder
-from harness.machine.images import agent_image
+from harness.provision.images import agent_image
 from tests.hosts.environments import CHECKOUT, HERE
 from tests.suites.test_applications import BILLING, CLI, EXAMPLES, TOPICS, verdict_of
 from tests.suites.test_other_engines import HELD_REQUESTS, assert_invariants_checked
@@ -150,7 +150,7 @@ def test_a_disk_fault(host, tmp_path):
 
 def test_the_java_client_is_built_without_a_shared_folder(host, tmp_path):
     only_in(host, "podman", "dind")
-    build = "from harness.machine.java_client import *; print(java_command('4.4.0', say=print))"
+    build = "from harness.provision.java_client import *; print(java_command('4.4.0', say=print))"
 
     done = host.run(sys.executable, "-c", build, XDG_CACHE_HOME=str(tmp_path))
 

@@ -5,7 +5,7 @@
 import json
 from contextlib import contextmanager
 
-from harness.core.pods import CONSENT_LABEL
+from harness.core.deployment.pods import CONSENT_LABEL
 
 PASSWORD = "planted-password-5821"
 _PROPERTIES = f"""

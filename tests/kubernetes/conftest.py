@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from harness.core.version import DEFAULT_KAFKA
-from harness.machine import images
+from harness.provision import images
 from tests.kubernetes import clusters
 from tests.kubernetes.system import CHECKOUT, Nodes, running_nodes, step
 

@@ -11,8 +11,8 @@ from pathlib import Path
 
 from harness.core.errors import EnvironmentBroken
 from harness.host.cache import cache_folder
-from harness.machine import install
-from harness.machine.programs import run_logged
+from harness.provision import install
+from harness.provision.programs import run_logged
 
 SCRIPTS = Path(__file__).resolve().with_name("nodes")
 CHECKOUT = SCRIPTS.parents[2]

@@ -6,7 +6,7 @@ import sys
 import pytest
 import yaml
 
-from harness.core.pods import CONSENT_LABEL
+from harness.core.deployment.pods import CONSENT_LABEL
 from tests.kubernetes import clusters
 from tests.kubernetes.checks import administer, files_with, leftovers, scenario
 from tests.kubernetes.system import CHECKOUT

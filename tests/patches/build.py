@@ -18,9 +18,9 @@ from pathlib import Path
 
 from harness.cli.console import say
 from harness.core.errors import EnvironmentBroken, KafkaChaosError, UsageError
-from harness.machine.image_jars import jars_of
-from harness.machine.images import ensure_agent_image, ensure_broker_image
-from harness.machine.programs import run
+from harness.provision.image_jars import jars_of
+from harness.provision.images import ensure_agent_image, ensure_broker_image
+from harness.provision.programs import run
 from tests.patches.edits import Edit, read_edits
 
 _PROGRAM = Path(__file__).with_name("ApplyEdits.java")

@@ -1,6 +1,6 @@
 """Builders for the history and the journal of a run with a user's application."""
 
-from harness.core.app import DUMP, FEED, VANISHED, id_of
+from harness.core.app.model import DUMP, FEED, VANISHED, id_of
 from harness.core.op import value_of
 from tests.spark.ops import TOPIC, Op, Rec, final, ok
 from tests.spark.removal_runs import at

@@ -7,8 +7,8 @@ from tempfile import TemporaryDirectory
 
 from harness.app_records import rows
 from harness.app_records.templates import SAMPLE_RUN
-from harness.core.app import AppSpec
-from harness.core.app_formats import AppFormats, InputFormat
+from harness.core.app.formats import AppFormats, InputFormat
+from harness.core.app.model import AppSpec
 from harness.history.tables import table_file
 from harness.journals.app import AppCompared
 from harness.run.app.tables import Table

@@ -3,8 +3,8 @@
 import pytest
 
 from harness.app_records.templates import SAMPLE_RUN
-from harness.core.app import id_of
-from harness.core.app_queries import Queries
+from harness.core.app.model import id_of
+from harness.core.app.queries import Queries
 from harness.journals.output_checks import check_line, why_blind
 from tests.spark.result_runs import queries_on
 from verifiers.facts.results.damage import check_outputs

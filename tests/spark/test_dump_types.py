@@ -2,8 +2,8 @@
 
 import pytest
 
-from harness.core.app import DUMP
-from harness.core.app_queries import Queries
+from harness.core.app.model import DUMP
+from harness.core.app.queries import Queries
 from tests.spark.result_runs import queries_on
 from verifiers.spark.session import tuned
 

@@ -13,8 +13,8 @@ from tests.spark.formats.cases import FILES, LOGS, write_inputs
 from tests.tool_logs import acked, failed, read, whole
 from verifiers.checks.checker import checkers_of_ops
 from verifiers.op_history import reading
-from verifiers.op_history.formats import tool_job
 from verifiers.op_history.formats.origin import ToolLogs
+from verifiers.op_history.formats.tool_logs import job as tool_job
 from verifiers.op_history.job import verify_histories
 from verifiers.op_history.verdict import HistoryVerdict, OpOptions
 

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from harness.core.app_queries import Queries
+from harness.core.app.queries import Queries
 from harness.core.errors import UsageError
 from tests.spark.result_runs import queries_on
 from verifiers.facts.app.results import _totals

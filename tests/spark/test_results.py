@@ -7,8 +7,8 @@ from dataclasses import replace
 import pytest
 
 from harness.app_records.templates import SAMPLE_RUN
-from harness.core.app import FEED, id_of
-from harness.core.app_queries import Queries
+from harness.core.app.model import FEED, id_of
+from harness.core.app.queries import Queries
 from harness.core.errors import UsageError
 from tests.spark.result_runs import queries_on
 from verifiers.facts.results.functions import PERMITTED_FUNCTIONS

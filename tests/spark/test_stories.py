@@ -10,7 +10,7 @@ import pyarrow.parquet as pq
 import pytest
 from pyspark.sql import functions as F
 
-from harness.core.grouping import by_key
+from harness.core.support.grouping import by_key
 from harness.journals.verdict import AnomalyFinding
 from tests.spark.skipping import column_types
 from tests.spark.stories import STORIES

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.machine.images import recipe_hash
+from harness.provision.images import recipe_hash
 
 CHECKOUT = Path(__file__).parents[2]
 PACKAGES = ("kafka_chaos", "harness", "faults", "workloads", "verifiers")
@@ -67,7 +67,7 @@ def test_every_file_of_our_packages_is_in_the_wheel(site: Path) -> None:
 
 def test_images_have_the_same_tags_as_in_the_checkout(site: Path, tmp_path: Path) -> None:
     code = (
-        "import json, kafka_chaos; from harness.machine.images import recipe_hash; "
+        "import json, kafka_chaos; from harness.provision.images import recipe_hash; "
         f"print(json.dumps([kafka_chaos.__file__, *map(recipe_hash, {RECIPES})]))"
     )
 

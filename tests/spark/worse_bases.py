@@ -8,7 +8,7 @@ import numpy as np
 import pyarrow.compute as pc
 import pyarrow.parquet as pq
 
-from harness.core.app import DUMP
+from harness.core.app.model import DUMP
 from harness.history.seal import seal
 from tests.spark.drawn import draw_run
 from tests.spark.everything import write_everything

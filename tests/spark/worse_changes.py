@@ -9,9 +9,9 @@ from pathlib import Path
 
 import numpy as np
 
-from harness.core.app_dependencies import KILLED_SERVICE
+from harness.core.app.dependencies import KILLED_SERVICE
 from harness.core.fault import FAULTS, fault_traits
-from harness.core.grouping import by_key
+from harness.core.support.grouping import by_key
 from harness.history.seal import INVENTORY
 from tests.spark.run_events import Fault, ns, request_fault
 from verifiers.oracle.causes import Cause

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from harness.core.version import DEFAULT_KAFKA
-from harness.machine.images import broker_image, ensure_broker_image
+from harness.provision.images import broker_image, ensure_broker_image
 
 HERE = Path(__file__).resolve().parent
 FOREIGN_IMAGE = "kafka-chaos/plain-broker:suite"

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import yaml
 
-from harness.machine import images
+from harness.provision import images
 
 RECIPE = Path(__file__).with_name("example_images")
 

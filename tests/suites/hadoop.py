@@ -22,7 +22,7 @@ import pyspark
 from harness.core.wait import wait_until
 from harness.host.cache import cache_folder
 from harness.host.java import find_java
-from harness.machine import apt
+from harness.provision import apt
 from tests.spark.verifying import environment
 
 SPARK_JARS = Path(pyspark.__file__).parent / "jars"

@@ -5,7 +5,7 @@ import tarfile
 import tempfile
 from pathlib import Path
 
-from harness.machine.images import ensure_broker_image
+from harness.provision.images import ensure_broker_image
 
 
 def release_tarball(kafka, folder):

@@ -7,7 +7,7 @@ import pytest
 from harness.campaigns.shared.single_run import run_and_verify
 from harness.cli.settings import scenario_of
 from harness.cluster.pool import ClusterPool
-from harness.core.client_adapters import ADAPTERS
+from harness.core.clients.adapters import ADAPTERS
 from harness.journals.reasons import ReasonCode
 from harness.run.runner import Runner
 from harness.run.scenario_run import ScenarioRun

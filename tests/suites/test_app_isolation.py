@@ -8,9 +8,9 @@ import pytest
 import yaml
 
 from harness.core.wait import wait_until
-from harness.machine.engine import connect
-from harness.machine.images import ensure_agent_image
-from harness.machine.routes import free_ports
+from harness.provision.engine import connect
+from harness.provision.images import ensure_agent_image
+from harness.provision.routes import free_ports
 from tests.suites.leftovers import left_behind
 
 pytestmark = [pytest.mark.docker, pytest.mark.nightly]

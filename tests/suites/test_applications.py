@@ -16,8 +16,8 @@ from harness.core.verdict import Verdict
 from harness.core.wait import wait_until
 from harness.journals.run_dir import RunDir
 from harness.journals.verdict import read_verdict
-from harness.machine import apt
 from harness.processes.supervisor import descendants
+from harness.provision import apt
 from tests.bench.checklist import PROGRAMS
 from tests.suites.console import console_of
 from tests.suites.leftovers import left_behind

@@ -12,9 +12,9 @@ from uuid import uuid4
 import pytest
 from confluent_kafka import Consumer, KafkaException, TopicPartition
 
-from harness.core.client_library import ClientLibrary
+from harness.core.clients.library import ClientLibrary
 from harness.core.wait import wait_until
-from harness.machine.client_packages import ensure_client
+from harness.provision.client_packages import ensure_client
 from kafka_chaos import BrokerKill, ResponseDelay, ResponseDrop, TopicSpec
 from workloads.clients.foreign_pipe import Pipe, to_text
 

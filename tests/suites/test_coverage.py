@@ -6,7 +6,7 @@ import pytest
 
 from harness.core.version import DEFAULT_KAFKA
 from harness.journals.coverage import COVERED_BUILDS
-from harness.machine.jacoco import covered_methods
+from harness.provision.jacoco import covered_methods
 from tests.suites.console import console_of
 from tests.suites.test_applications import CLI, execute, verdict_of
 from tests.suites.test_kafka_patch import announcing_patch

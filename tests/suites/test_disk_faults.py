@@ -19,9 +19,9 @@ from faults.disk_wipe import DiskWipe
 from faults.power_loss import PowerLoss
 from harness.cluster.docker.launch import launch
 from harness.core.cluster import Lease, TopicSpec
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.wait import wait_until
-from harness.machine.templates import read_yaml
+from harness.provision.templates import read_yaml
 from tests.suites.disk_checks import loop_images, write_error
 from tests.suites.witnesses import READY, await_connects, await_end, log_end, produce, shell
 

@@ -25,9 +25,9 @@ from faults.scheduling.targets import (
 )
 from faults.support.checks import await_answers
 from harness.core.cluster import Lease, TopicSpec
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import ClusterBroken, WaitTimeout
-from harness.core.time_limits import lag_and_session
+from harness.core.kafka.time_limits import lag_and_session
 from harness.core.version import numbers
 from harness.core.wait import wait_until
 from kafka_chaos import launch

@@ -24,7 +24,7 @@ from faults.response_drop import ResponseDrop
 from harness.cluster.docker.docker_cluster import DockerCluster
 from harness.cluster.docker.launch import launch
 from harness.core.cluster import Broker, ClientDirection, Direction, Lease, TopicSpec
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import ClusterBroken, WaitTimeout
 from harness.core.fault import Fault, fault_traits, registered_name
 from harness.core.wait import wait_until

@@ -10,9 +10,9 @@ from confluent_kafka import KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient
 
 from harness.cluster.node_storage import VOLUME
-from harness.core.client_library import ClientLibrary
+from harness.core.clients.library import ClientLibrary
 from harness.core.wait import wait_until
-from harness.machine.client_packages import ensure_client
+from harness.provision.client_packages import ensure_client
 from kafka_chaos import BrokerKill, LeaderOf, ResponseDrop, TopicSpec
 
 pytestmark = [pytest.mark.docker, pytest.mark.nightly]

@@ -4,7 +4,7 @@ import docker
 import pytest
 
 from harness.core.errors import EnvironmentBroken
-from harness.machine import images
+from harness.provision import images
 
 pytestmark = [pytest.mark.docker, pytest.mark.nightly]
 

@@ -7,7 +7,7 @@ from faults.disk_stall import DiskStall
 from harness.cluster.docker.cleanup import clean
 from harness.cluster.docker.launch import launch
 from harness.core.cluster import Lease
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import ClusterBroken, EnvironmentBroken
 from harness.core.wait import wait_until
 from harness.host.owner import owner

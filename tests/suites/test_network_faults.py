@@ -19,7 +19,7 @@ from faults.packet_loss import PacketLoss
 from faults.partition import Partition
 from faults.scheduling.racks import Rack
 from harness.core.cluster import Answer, Lease, TopicSpec
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import ClusterBroken
 from harness.core.wait import wait_until
 from kafka_chaos import Chaos, launch

@@ -17,7 +17,7 @@ from harness.cluster.outside_cluster import connect
 from harness.cluster.protocol.change_admin import ChangeAdmin
 from harness.core.changes import Change
 from harness.core.cluster import Broker, Lease, TopicSpec
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import ClusterBroken, UsageError
 from harness.core.wait import wait_until
 from kafka_chaos import Chaos, launch

@@ -11,11 +11,11 @@ import pytest
 import yaml
 
 from harness.core.cluster import Answer, Lease
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.wait import wait_until
 from harness.journals.samples import SAMPLES, ClockSample, samples_of
-from harness.machine.images import agent_image
-from harness.machine.routes import free_ports
+from harness.provision.images import agent_image
+from harness.provision.routes import free_ports
 from kafka_chaos import launch
 from tests.hosts.environments import OWN_CLOCK
 from tests.suites.console import console_of

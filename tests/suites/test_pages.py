@@ -10,7 +10,7 @@ from playwright.sync_api import Browser, ConsoleMessage, Page, sync_playwright
 
 from harness.campaigns.nightly.index_page import write_index
 from harness.campaigns.nightly.known_findings import KnownFindings
-from harness.machine import apt
+from harness.provision import apt
 from tests.unit import report_fixture as fixture
 from tests.unit.harness.campaigns.test_known import LOSS, OTHER, TODAY, nights_before
 from tests.unit.harness.campaigns.test_night_index import ran

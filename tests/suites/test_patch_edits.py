@@ -5,8 +5,8 @@ from dataclasses import replace
 
 import pytest
 
+from harness.core.builds.patch import read_patch
 from harness.core.errors import UsageError
-from harness.core.kafka_patch import read_patch
 from tests.bench._seeded_bugs import SEEDED
 from tests.patches.build import build_patch, main
 from tests.patches.edits import Edit, read_edits

@@ -11,7 +11,7 @@ from confluent_kafka.admin import AdminClient
 
 from faults.scheduling.targets import LeaderOf
 from harness.core.cluster import Broker, Cluster
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.fault import Evidence, fault
 from harness.core.scenario import SCENARIOS, Step
 from harness.core.schedule import Script

@@ -22,7 +22,7 @@ from faults.response_drop import ResponseDrop
 from faults.scheduling.targets import Receivers
 from harness.configuration.overrides import Overrides, configure
 from harness.core.cluster import Lease, TopicSpec
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import ClusterBroken
 from harness.core.hit import recorded_hits
 from harness.core.wait import pause, wait_until

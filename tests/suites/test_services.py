@@ -17,11 +17,11 @@ from confluent_kafka.serialization import SerializationContext
 
 from harness.app_records.registry import Registry
 from harness.app_records.render import Renderer
-from harness.core.app_formats import AppFormats, InputFormat
+from harness.core.app.formats import AppFormats, InputFormat
 from harness.core.errors import ClusterBroken, UsageError
 from harness.core.wait import wait_until
-from harness.machine.images import ensure_agent_image
-from harness.machine.routes import free_ports
+from harness.provision.images import ensure_agent_image
+from harness.provision.routes import free_ports
 from harness.run.app.preparation import register_schemas
 from tests.suites.console import console_of
 from tests.suites.example_overrides import example_image, write_override

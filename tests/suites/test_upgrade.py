@@ -15,9 +15,9 @@ from faults.scheduling.targets import AllBrokers
 from faults.support.node_version import running_version, version_of
 from harness.cluster.container_agent import ContainerAgent
 from harness.cluster.docker import cleanup
+from harness.core.builds.distribution import read_distribution
 from harness.core.cluster import Lease
-from harness.core.cluster_spec import ClusterSpec
-from harness.core.distribution import read_distribution
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.version import DEFAULT_KAFKA
 from harness.core.wait import wait_until
 from harness.journals.run_dir import read_lines

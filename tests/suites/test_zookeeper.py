@@ -17,7 +17,7 @@ from harness.campaigns.shared.single_run import RunResult
 from harness.cluster.docker.docker_cluster import DockerCluster
 from harness.cluster.docker.launch import launch
 from harness.core.cluster import Answer, Broker, Lease, TopicSpec
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import UsageError
 from harness.core.verdict import Verdict
 from harness.core.wait import wait_until

@@ -10,7 +10,7 @@ import docker
 import yaml
 from confluent_kafka import Producer
 
-from harness.machine.routes import free_ports
+from harness.provision.routes import free_ports
 
 LOG_DIR = "/var/lib/plain/data"
 """The image's default, which the Compose file does not mention."""

@@ -32,7 +32,7 @@ class Machine:
         self.report: Callable[[Runner], Report | KafkaChaosError] = lambda runner: report(runner)
         self.reports: dict[str, Report | KafkaChaosError] = {}
         monkeypatch.setattr(Runner, "execute", lambda runner: self.record_run(runner))
-        monkeypatch.setattr("harness.machine.agent_check.failed_checks", lambda *_, **__: {})
+        monkeypatch.setattr("harness.provision.agent_check.failed_checks", lambda *_, **__: {})
         monkeypatch.setattr("harness.campaigns.shared.jobs.default_jobs", lambda: 1)
         self.queue = Queue(self)
         monkeypatch.setattr(
@@ -138,5 +138,5 @@ def machine(monkeypatch: pytest.MonkeyPatch) -> Machine:
 @pytest.fixture
 def any_version(monkeypatch: pytest.MonkeyPatch) -> None:
     """Accept every Kafka version without a request to Maven Central."""
-    for module in ("harness.machine.versions", "harness.machine.images"):
+    for module in ("harness.provision.versions", "harness.provision.images"):
         monkeypatch.setattr(f"{module}.reject_unknown_kafka", lambda *_, **__: None)

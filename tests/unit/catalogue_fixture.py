@@ -7,8 +7,8 @@ import pyarrow.parquet as pq
 from pyspark.sql.pandas.types import to_arrow_schema
 
 from faults.request_hold import RequestHold
+from harness.core.builds.upgrade_paths import PROTOCOL_VERSION
 from harness.core.hit import Hit, hit_details
-from harness.core.upgrade_paths import PROTOCOL_VERSION
 from harness.core.verdict import Verdict
 from harness.history.format import EVENT_SCHEMA, POLL_SCHEMA, SEND_SCHEMA, TXN_SCHEMA
 from harness.journals.reasons import LossCause, LossCode

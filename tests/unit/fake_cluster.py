@@ -22,7 +22,7 @@ from harness.core.cluster import (
     NodeLayout,
     ProcessState,
 )
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import ClusterBroken
 from harness.deprecated.fault_methods import FaultMethodAliases
 

@@ -8,7 +8,7 @@ from typing import Any
 
 from harness.core.changes import Change, Reading, Subject, Value, Voter
 from harness.core.cluster import Broker, Lease, NodeLayout
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.view import Partition, PartitionState
 from harness.journals.operations import OPERATIONS_JOURNAL, ChangeJournal
 from tests.unit.fake_cluster import FakeCluster

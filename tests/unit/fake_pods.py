@@ -7,8 +7,8 @@ from harness.cluster.kubernetes import discovery
 from harness.cluster.kubernetes.discovery import FoundCluster, PodNode
 from harness.cluster.node import Node
 from harness.core.cluster import Lease
-from harness.core.cluster_spec import ClusterSpec
-from harness.core.pods import Pod, PodFacts
+from harness.core.deployment.pods import Pod, PodFacts
+from harness.core.deployment.spec import ClusterSpec
 from tests.unit.fake_cluster import FakeCluster
 
 FLAGS = {"kubernetes": "kafka/main", "kube_context": "staging"}

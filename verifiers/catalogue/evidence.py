@@ -7,7 +7,7 @@ from functools import cached_property, wraps
 from operator import attrgetter
 from typing import Any, NamedTuple, TypeVar, cast
 
-from harness.core.client_library import ClientLibrary
+from harness.core.clients.library import ClientLibrary
 from harness.core.op import producer_of
 from harness.journals.verdict import Report, ViolationExample
 from verifiers.catalogue.datasets import read_violations

@@ -7,7 +7,7 @@ from typing import Any, NamedTuple
 
 import pyarrow.compute as pc
 
-from harness.core.grouping import by_key
+from harness.core.support.grouping import by_key
 from harness.journals.verdict import ViolationExample
 from verifiers.catalogue.datasets import read_rows
 from verifiers.catalogue.evidence import (

@@ -7,7 +7,7 @@ import re
 from collections import Counter
 from dataclasses import dataclass
 
-from harness.core.grouping import by_key
+from harness.core.support.grouping import by_key
 from harness.core.version import Versions
 from harness.journals.verdict import ViolationExample
 from verifiers.catalogue.defect import Defect, Sign

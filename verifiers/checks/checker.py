@@ -13,7 +13,7 @@ from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
 from harness.core.errors import UsageError
-from harness.core.registry import Registry
+from harness.core.support.registry import Registry
 from verifiers.checks.frame import Frame, Input, frame_named, requested_by
 from verifiers.facts.causes.matching import SPAN
 from verifiers.oracle.rules import RuleSet

@@ -7,7 +7,7 @@ from pathlib import Path
 from urllib.parse import quote
 
 from harness.core.contract import Contract
-from harness.outputs.markdown import Markdown, code, escape
+from harness.markdown import Markdown, code, escape
 from verifiers.checks.checker import CHECKERS
 from verifiers.oracle import reach
 from verifiers.oracle.circumstances import Circumstances

@@ -11,7 +11,7 @@ from typing import Any
 from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql.types import StructType
 
-from harness.core.registry import Registry, first_sentence
+from harness.core.support.registry import Registry, first_sentence
 from verifiers.checks.absences import Absence, RunFacts
 from verifiers.facts.causes.matching import RunWindows
 from verifiers.facts.features.feature import FEATURES

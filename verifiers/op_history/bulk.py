@@ -15,7 +15,7 @@ import numpy as np
 import orjson
 import pyarrow as pa
 
-from harness.core.input_limits import MAX_OP_LINE_BYTES
+from harness.core.support.input_limits import MAX_OP_LINE_BYTES
 from verifiers.facts.cycles.arrays import Flags, Longs
 from verifiers.op_history.line_shapes import (
     NO_NUMBER,

@@ -14,7 +14,7 @@ from pyspark.sql import DataFrame, Window
 from pyspark.sql import functions as F
 
 from harness.core.errors import UsageError
-from harness.core.grouping import by_key
+from harness.core.support.grouping import by_key
 from verifiers.checks.checker import CHECKERS, Checker
 from verifiers.checks.crashes import Crashes
 from verifiers.checks.details import columns

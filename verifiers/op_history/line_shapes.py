@@ -13,7 +13,7 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from harness.core.input_limits import MAX_OP_KEY_CHARS
+from harness.core.support.input_limits import MAX_OP_KEY_CHARS
 from verifiers.facts.cycles.arrays import Flags, Longs
 from verifiers.op_history import schema
 from verifiers.op_history.parser import OP_COLUMNS, VALUE_GROUP_COLUMNS, WITH_MOPS, Parser

@@ -9,8 +9,8 @@ from typing import Any, Final
 
 import orjson
 
-from harness.core.input_limits import MAX_OP_KEY_CHARS, MAX_OP_LINE_BYTES, MIB
-from harness.core.text import visible
+from harness.core.support.input_limits import MAX_OP_KEY_CHARS, MAX_OP_LINE_BYTES, MIB
+from harness.core.support.text import visible
 from harness.history.op_history import ABSENT
 from verifiers.op_history import schema
 

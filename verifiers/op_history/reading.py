@@ -13,13 +13,13 @@ from pyspark.sql import functions as F
 from pyspark.sql.types import StructType
 
 from harness.core.errors import EnvironmentBroken
-from harness.core.grouping import by_key
+from harness.core.support.grouping import by_key
 from verifiers.op_history import pairing, schema
 from verifiers.op_history.file_summary import FileSummary, Problem, describe
 from verifiers.op_history.formats.converter import convert
 from verifiers.op_history.formats.origin import HistoryInput, Origin, files_of
 from verifiers.op_history.formats.source import Unreadable
-from verifiers.op_history.formats.tool_job import in_driver
+from verifiers.op_history.formats.tool_logs.job import in_driver
 from verifiers.op_history.frame_cache import FrameCache
 from verifiers.op_history.lags import precomputed_lags, realtime_lags
 from verifiers.op_history.splits import SPLITS_SCHEMA, balanced, parse, splits_of

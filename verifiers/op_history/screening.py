@@ -29,7 +29,7 @@ import pyarrow.compute as pc
 from pyspark.sql.pandas.types import to_arrow_schema
 from pyspark.sql.types import StructType
 
-from harness.core.grouping import by_key
+from harness.core.support.grouping import by_key
 from verifiers.facts.cycles.arrays import Longs, changes, longs, numbered
 from verifiers.facts.cycles.row_groups import whole_groups
 from verifiers.spark.columns import INT, LONG, TEXT, declared, struct

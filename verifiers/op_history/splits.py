@@ -17,8 +17,8 @@ from pyspark import TaskContext
 from pyspark.sql.pandas.types import to_arrow_schema
 from pyspark.sql.types import StructType
 
-from harness.core.grouping import by_key
-from harness.core.input_limits import MAX_OP_LINE_BYTES
+from harness.core.support.grouping import by_key
+from harness.core.support.input_limits import MAX_OP_LINE_BYTES
 from verifiers.op_history.bulk import feed_in_bulk
 from verifiers.op_history.lags import worst_lags_of
 from verifiers.op_history.parser import OP_COLUMNS, VALUE_GROUP_COLUMNS, Parser, Row

@@ -1,6 +1,6 @@
 """Rule sets for a user's application, which is judged by its `--guarantee`."""
 
-from harness.core.app_queries import ROUNDING, ROUNDING_FIX
+from harness.core.app.queries import ROUNDING, ROUNDING_FIX
 from verifiers.oracle.causes import Cause
 from verifiers.oracle.circumstances import Condition
 from verifiers.oracle.machine import busy_machine

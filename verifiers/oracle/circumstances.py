@@ -4,7 +4,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
-from harness.core.app import Guarantee
+from harness.core.app.model import Guarantee
 from harness.core.contract import Contract
 from harness.core.coordinators import OFFSETS_TOPIC, SHARE_TOPIC, TRANSACTIONS_TOPIC
 from harness.core.version import FIRST_RENEWED_EPOCHS, numbers

@@ -4,11 +4,11 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
-from harness.core.app_advice import Advice, Symptom, advice_lines
-from harness.core.app_case import CASES
-from harness.core.app_queries import RESULT, WRONG_SUMS
+from harness.core.app.advice import Advice, Symptom, advice_lines
+from harness.core.app.case import CASES
+from harness.core.app.queries import RESULT, WRONG_SUMS
 from harness.core.fault import describe
-from harness.core.grouping import by_key
+from harness.core.support.grouping import by_key
 from harness.core.verdict import Verdict
 from harness.journals.app import STOPPED, AppHang
 from harness.journals.comparison import row_lines

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from itertools import pairwise
 from operator import attrgetter
 
-from harness.core.grouping import by_key
+from harness.core.support.grouping import by_key
 from harness.journals.lanes import TimeBin
 from verifiers.report import units
 from verifiers.report.app_checklist import cases, detail

@@ -2,9 +2,9 @@
 
 from collections import Counter
 
-from harness.core.app import EXPIRED, FEED, AppSpec
-from harness.core.app_outputs import output_text, rule_text
-from harness.core.app_queries import RESULT
+from harness.core.app.model import EXPIRED, FEED, AppSpec
+from harness.core.app.outputs import output_text, rule_text
+from harness.core.app.queries import RESULT
 from harness.journals.output_checks import check_line
 from harness.journals.verdict import AnomalyFinding
 from harness.journals.verdict_sections import AppCause, AppSection

@@ -4,9 +4,9 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from harness.core.text import visible
+from harness.core.support.text import visible
 from harness.journals.verdict import AnomalyFinding, ViolationExample
-from harness.outputs.markdown import code, escape
+from harness.markdown import code, escape
 from verifiers.report import sentences
 from verifiers.report.model import FaultRecord, RunRecord
 from verifiers.verdict.findings import other_counts

@@ -4,7 +4,7 @@ import re
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 
-from harness.core.grouping import by_key
+from harness.core.support.grouping import by_key
 from harness.journals.log_starts import LOG_STARTS
 from harness.journals.run_dir import RunDir
 from harness.journals.run_info import RunInfo

@@ -3,8 +3,8 @@
 from collections import Counter
 from collections.abc import Sequence
 
-from harness.core.grouping import by_key
-from harness.core.kafka_apis import api_key
+from harness.core.kafka.apis import api_key
+from harness.core.support.grouping import by_key
 from harness.journals.verdict import ERROR_OUTCOMES, ErrorCell
 from verifiers.report import units
 

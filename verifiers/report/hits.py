@@ -2,8 +2,8 @@
 
 from operator import attrgetter
 
-from harness.core.grouping import by_key
 from harness.core.hit import Hit
+from harness.core.support.grouping import by_key
 from harness.journals.verdict import ViolationExample
 from verifiers.facts.timeline.explanations import AFTER_S
 from verifiers.facts.timeline.late_requests import sender_of

@@ -8,7 +8,7 @@ from typing import TypeVar
 
 from markupsafe import Markup
 
-from harness.core.grouping import by_key
+from harness.core.support.grouping import by_key
 from harness.journals.verdict import AnomalyFinding
 from verifiers.report import units
 from verifiers.report.model import (

@@ -1,6 +1,6 @@
 """How often each invariant of the replication protocol was checked, as text."""
 
-from harness.core.grouping import by_key
+from harness.core.support.grouping import by_key
 from verifiers.facts.features.invariants import NOT_CHECKED
 from verifiers.facts.invariants.findings import Invariant
 from verifiers.report import units

@@ -7,10 +7,10 @@ from typing import Any
 
 from markupsafe import Markup
 
-from harness.core.app import is_app_anomaly
-from harness.core.app_queries import RESULT
+from harness.core.app.model import is_app_anomaly
+from harness.core.app.queries import RESULT
 from harness.core.op import producer_of, sequence_of
-from harness.core.registry import first_sentence
+from harness.core.support.registry import first_sentence
 from harness.journals.verdict import RULINGS, AnomalyFinding
 from harness.journals.verdict_sections import SituationEntry
 from verifiers.facts.situations.situation import SITUATIONS

@@ -5,7 +5,7 @@ from collections.abc import Callable, Sequence
 
 from markupsafe import Markup
 
-from harness.core.grouping import by_key
+from harness.core.support.grouping import by_key
 from harness.journals.lanes import TimeBin
 from verifiers.report import units
 from verifiers.report.model import Lag, Lanes, Phase

@@ -11,9 +11,9 @@ import pyarrow.compute as pc
 import pyarrow.dataset as ds
 
 from harness.app_records.templates import id_as
-from harness.core import share
-from harness.core.app import VANISHED
-from harness.core.app_outputs import output_text
+from harness.core.app.model import VANISHED
+from harness.core.app.outputs import output_text
+from harness.core.kafka import share
 from harness.core.op import producer_of, sequence_of
 from harness.history.seal import SCHEMAS, Dataset
 from harness.journals.verdict import ViolationExample

@@ -4,13 +4,13 @@ from collections import Counter
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from harness.core.app import FEED
-from harness.core.app_queries import RESULT
-from harness.core.client_fixes import upgrade_advice
+from harness.core.app.model import FEED
+from harness.core.app.queries import RESULT
+from harness.core.clients.fixes import upgrade_advice
+from harness.core.deployment.pods import CAME_BACK_EMPTY
 from harness.core.evidence import format_details, format_value
-from harness.core.grouping import by_key
 from harness.core.hit import has_missed
-from harness.core.pods import CAME_BACK_EMPTY
+from harness.core.support.grouping import by_key
 from harness.core.verdict import Verdict
 from harness.journals.verdict import AnomalyFinding, DefectMatch, ViolationExample
 from harness.journals.verdict_sections import UnknownCause

@@ -3,13 +3,13 @@
 import shlex
 from collections.abc import Iterator
 
-from harness.core.app import is_app_anomaly
-from harness.core.app_queries import RESULT
-from harness.core.grouping import by_key
+from harness.core.app.model import is_app_anomaly
+from harness.core.app.queries import RESULT
+from harness.core.support.grouping import by_key
 from harness.core.verdict import Verdict
 from harness.journals.app import stacks_name
 from harness.journals.verdict import AnomalyFinding, ViolationExample
-from harness.outputs.markdown import code, escape
+from harness.markdown import code, escape
 from verifiers.report import app_checklist, app_sentences, sentences, units
 from verifiers.report.error_table import error_line
 from verifiers.report.hits import preceding_hit

@@ -7,9 +7,9 @@ from pathlib import Path
 import jinja2
 from markupsafe import Markup
 
-from harness.core.text import LONGEST_TEXT as LONGEST_TEXT
-from harness.core.text import visible_lines
-from harness.outputs import markdown
+from harness import markdown
+from harness.core.support.text import LONGEST_TEXT as LONGEST_TEXT
+from harness.core.support.text import visible_lines
 from verifiers.report import units
 
 

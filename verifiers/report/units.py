@@ -3,7 +3,7 @@
 import math
 from collections.abc import Sequence
 
-from harness.core.text import visible as visible
+from harness.core.support.text import visible as visible
 
 THIN = "\u202f"
 """Narrow no-break space, between a number and its unit."""

@@ -5,8 +5,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TypeVar
 
-from harness.core.app import AppSpec
-from harness.core.app_traffic import AppProfile
+from harness.core.app.model import AppSpec
+from harness.core.app.traffic import AppProfile
 from harness.journals.app import (
     APP_EVENTS,
     AppAwaited,

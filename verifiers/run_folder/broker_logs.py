@@ -9,7 +9,11 @@ from functools import lru_cache
 from pathlib import Path
 from typing import BinaryIO, NamedTuple, TextIO
 
-from harness.core.log_layouts import MAY_NEED_CONVERSION, WITHOUT_MILLISECONDS, in_default_layout
+from harness.core.kafka.log_layouts import (
+    MAY_NEED_CONVERSION,
+    WITHOUT_MILLISECONDS,
+    in_default_layout,
+)
 from harness.journals.replicas import COPIED_LOGS, CopiedLogs
 from harness.journals.run_dir import RunDir
 from harness.journals.run_info import salvage_info

@@ -3,7 +3,7 @@
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
-from harness.core.client_library import ClientLibrary
+from harness.core.clients.library import ClientLibrary
 from harness.core.contract import Contract
 from harness.core.errors import HistoryUnreadable
 from harness.journals.clients import STUCK_CLIENTS, StuckClient

@@ -6,9 +6,9 @@ from dataclasses import dataclass, field
 from itertools import accumulate
 from typing import Any, TypeVar
 
-from harness.core.grouping import by_key
-from harness.core.membership import Membership
-from harness.core.share import ShareLimits
+from harness.core.kafka.membership import Membership
+from harness.core.kafka.share import ShareLimits
+from harness.core.support.grouping import by_key
 from harness.journals.faults import seconds_since
 from harness.journals.members import (
     GroupAwaited,

@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from harness.core.upgrade_paths import INSTALLED_VERSION, PROTOCOL_VERSION, protocol_of
+from harness.core.builds.upgrade_paths import INSTALLED_VERSION, PROTOCOL_VERSION, protocol_of
 from harness.journals.faults import RecordedFault
 from verifiers.run_folder.folder import RunInput
 

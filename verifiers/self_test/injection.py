@@ -4,7 +4,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, replace
 from typing import Any
 
-from harness.core.registry import Registry
+from harness.core.support.registry import Registry
 from verifiers.run_folder.folder import TopicPartition
 from verifiers.self_test.run_contents import AnomalyRow, Record
 from verifiers.self_test.run_copy import RunCopy

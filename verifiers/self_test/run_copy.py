@@ -14,7 +14,7 @@ import pyarrow as pa
 import pyarrow.compute as pc
 import pyarrow.parquet as pq
 
-from harness.core.grouping import by_key
+from harness.core.support.grouping import by_key
 from harness.deprecated.members import renamed_members
 from harness.history.seal import INVENTORY
 from harness.journals.files import JsonFile, LinesFile

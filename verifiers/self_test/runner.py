@@ -12,9 +12,9 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
-from harness.core.app import FEED
+from harness.core.app.model import FEED
 from harness.core.errors import KafkaChaosError, UsageError
-from harness.core.grouping import by_key
+from harness.core.support.grouping import by_key
 from harness.core.verdict import Verdict
 from harness.history.seal import seal
 from harness.journals.machine import MACHINE, ClockStep

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator, Mapping, Sequence
 
-from harness.core.app_queries import RESULT
+from harness.core.app.queries import RESULT
 from harness.core.hit import has_missed
 from harness.core.verdict import Verdict
 from harness.journals.reasons import LossCause, ReasonCode, VerdictReason

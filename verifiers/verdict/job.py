@@ -10,13 +10,13 @@ from tempfile import TemporaryDirectory
 
 from pyspark.sql import SparkSession
 
-from harness.core.app_queries import Queries
+from harness.core.app.queries import Queries
 from harness.core.errors import (
     KafkaChaosError,
     UsageError,
 )
-from harness.core.grouping import by_key
-from harness.core.progress import Say
+from harness.core.support.grouping import by_key
+from harness.core.support.progress import Say
 from harness.core.wait import waiting_for
 from harness.journals.parsing import result_or_error
 from harness.journals.verdict import Report, write_verdict

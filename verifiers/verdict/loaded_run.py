@@ -5,9 +5,9 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
-from harness.core.app_queries import Queries
+from harness.core.app.queries import Queries
 from harness.core.errors import UsageError
-from harness.core.grouping import by_key
+from harness.core.support.grouping import by_key
 from harness.history.seal import seal
 from harness.journals.final_read import read_ends
 from verifiers.facts.causes.internal_topics import internal_topics

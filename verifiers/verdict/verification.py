@@ -9,7 +9,7 @@ from functools import cache
 
 from pyspark.sql import DataFrame, SparkSession
 
-from harness.core.app import FEED
+from harness.core.app.model import FEED
 from harness.core.errors import HistoryUnreadable
 from harness.journals.faults import by_decision
 from harness.journals.parsing import as_unreadable

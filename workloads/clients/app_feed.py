@@ -8,7 +8,7 @@ from dataclasses import dataclass
 
 from harness.app_records.placement import partition_of
 from harness.app_records.render import InputRecord
-from harness.core.event_clock import EventClock
+from harness.core.app.event_clock import EventClock
 from harness.core.op import OpType, sequence_of
 from harness.history.sends import SendRecorder
 from workloads.clients.control import Control

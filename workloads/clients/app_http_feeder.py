@@ -15,9 +15,9 @@ from urllib3.connection import HTTPConnection, HTTPSConnection
 from urllib3.exceptions import ConnectTimeoutError, HTTPError, NewConnectionError
 
 from harness.app_records.render import InputRecord
-from harness.core.app import INPUT_HEADER, key_of
-from harness.core.app_dependencies import RELAY_GREETING
-from harness.core.command_secrets import with_passwords
+from harness.core.app.dependencies import RELAY_GREETING
+from harness.core.app.model import INPUT_HEADER, key_of
+from harness.core.secrets.commands import with_passwords
 from harness.core.wait import pause
 from workloads.clients.app_feed import DRAIN_S, POLL_S, Feed, FeedSettings
 from workloads.clients.control import Control, main

@@ -5,8 +5,8 @@ from dataclasses import replace
 from confluent_kafka import KafkaError, Producer
 
 from harness.app_records.render import Renderer
+from harness.core.app.event_clock import EventClock
 from harness.core.errors import ClusterBroken
-from harness.core.event_clock import EventClock
 from harness.history.recorder import Delivered
 from workloads.clients.keyed_records import Produce, WithPayload
 from workloads.clients.record import value_in

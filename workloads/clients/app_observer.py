@@ -20,8 +20,8 @@ from typing import IO, Any
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaException, TopicPartition
 
-from harness.core.app import VANISHED
-from harness.core.command_secrets import with_passwords
+from harness.core.app.model import VANISHED
+from harness.core.secrets.commands import with_passwords
 from harness.history.format import read_frames
 from harness.history.recorder import Delivered, RawRecorder
 from harness.processes.command import ShellCommand

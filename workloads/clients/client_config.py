@@ -7,11 +7,11 @@ partition would cause a minute of silence that reveals nothing about the cluster
 from collections.abc import Iterable
 from typing import Literal
 
+from harness.core.clients.producer_settings import GUARANTEE_KEYS
 from harness.core.contract import Contract
 from harness.core.errors import UsageError
-from harness.core.producer_settings import GUARANTEE_KEYS
 from harness.core.workload import ClientSpec
-from harness.inputs.client_overrides import Pairs, Side, parse_overrides
+from harness.parsers.client_overrides import Pairs, Side, parse_overrides
 
 ConfigValue = str | int | float | bool
 Config = dict[str, ConfigValue]

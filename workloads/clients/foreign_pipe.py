@@ -16,9 +16,9 @@ from weakref import WeakSet
 
 from confluent_kafka import KafkaError, KafkaException
 
-from harness.core.client_library import CLIENT_COMMAND
+from harness.core.clients.library import CLIENT_COMMAND
+from harness.core.clients.producer_settings import GUARANTEE_KEYS
 from harness.core.errors import EnvironmentBroken
-from harness.core.producer_settings import GUARANTEE_KEYS
 from harness.processes.stacks import DUMP_S, request_dump
 from harness.security.jaas import format_login
 

@@ -9,8 +9,8 @@ from functools import cache
 
 from confluent_kafka import KafkaError, __version__, cimpl
 
+from harness.core.clients.producer_settings import ProducerGuarantees
 from harness.core.contract import Acks
-from harness.core.producer_settings import ProducerGuarantees
 
 _KNOWN_MAJOR_VERSION = "2"
 """In these releases a client's `rd_kafka_t *` directly follows its Python object header."""

@@ -30,7 +30,7 @@ from collections.abc import Iterable
 from functools import cache
 from typing import NamedTuple
 
-from harness.core.client_adapters import ADAPTERS
+from harness.core.clients.adapters import ADAPTERS
 from harness.core.contract import Contract
 from harness.core.op import OpType
 

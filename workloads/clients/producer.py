@@ -11,7 +11,7 @@ from typing import Any
 
 from confluent_kafka import KafkaError, KafkaException, Message, Producer
 
-from harness.core.event_clock import CLOSING_INPUTS, EventClock
+from harness.core.app.event_clock import CLOSING_INPUTS, EventClock
 from harness.core.op import sequence_of
 from harness.history.sends import SendRecorder
 from workloads.clients.app_inputs import AppInputs

@@ -9,9 +9,9 @@ from typing import Any, Literal, TypeVar, get_args, get_origin, get_type_hints
 
 from harness.app_records.finder import IdFinder
 from harness.app_records.render import Renderer
-from harness.core.app import BAD_INPUT_HEADER, INPUT_HEADER
-from harness.core.app_formats import AppFormats
-from harness.core.app_traffic import client_prefix
+from harness.core.app.formats import AppFormats
+from harness.core.app.model import BAD_INPUT_HEADER, INPUT_HEADER
+from harness.core.app.traffic import client_prefix
 from harness.core.errors import UsageError
 from harness.core.keys import KeySpace
 from harness.core.workload import Role

@@ -1,6 +1,6 @@
 """The share group member process: polls, then accepts, releases or rejects each record.
 
-`harness.core.share` lists its events. They are flushed before the acknowledgements are sent, so
+`core.kafka.share` lists its events. They are flushed before the acknowledgements are sent, so
 the history of a killed member shows every acknowledgement that a broker may have received. It
 obeys `workloads.clients.member_orders`, where acknowledging a poll is the step "commit".
 """
@@ -15,7 +15,7 @@ from random import Random
 import confluent_kafka
 from confluent_kafka import KafkaError, KafkaException, Message, ShareConsumer
 
-from harness.core import share
+from harness.core.kafka import share
 from harness.core.wait import pause
 from harness.history.work import ClientWork
 from workloads.clients.consumer import CLOSE_S, POLL_S

@@ -3,7 +3,7 @@
 import os
 import re
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, fields
 from typing import get_args
 from urllib.parse import urlsplit
 
@@ -16,7 +16,17 @@ from harness.app_records.templates import (
     stored_header,
     stored_record,
 )
-from harness.core.app import (
+from harness.core.app.dependencies import AUTO_ENDPOINT, require_error_status
+from harness.core.app.event_clock import EventClock
+from harness.core.app.formats import (
+    DEFAULT_KEY,
+    DEFAULT_RECORD,
+    AppFormats,
+    AppSetup,
+    InputFormat,
+    Partitioner,
+)
+from harness.core.app.model import (
     DUMP,
     ENDPOINT,
     ENDPOINT_STATUSES,
@@ -26,20 +36,11 @@ from harness.core.app import (
     AppSpec,
     Guarantee,
 )
-from harness.core.app_dependencies import AUTO_ENDPOINT, require_error_status
-from harness.core.app_formats import (
-    DEFAULT_KEY,
-    DEFAULT_RECORD,
-    AppFormats,
-    AppSetup,
-    InputFormat,
-    Partitioner,
-)
-from harness.core.app_outputs import parse_rule
-from harness.core.app_queries import Queries, table_name
-from harness.core.command_secrets import hide_passwords
+from harness.core.app.outputs import parse_rule
+from harness.core.app.queries import Queries, table_name
 from harness.core.errors import UsageError
-from harness.core.event_clock import EventClock
+from harness.core.secrets.commands import hide_passwords
+from harness.core.workload_settings import setting
 from harness.processes.launchers import launcher_in
 from workloads.support.load import Load
 
@@ -58,51 +59,134 @@ _NO_TOPIC = "kafka-chaos-app"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AppSettings(Load):
-    """`workloads.support.app_flags` describes the fields."""
+    """Each `setting` is also a flag, an environment variable and a key in files."""
 
     producers: int = 1
     consumers: int = 0
     subscribers: int = 0
     rate_per_s: float = 200
-    app: str | None = None
-    app_service: str | None = None
-    app_instances: int = 2
-    app_input: Names = None
-    app_feed: str | None = None
-    app_record: str | Callable[[str, str], bytes] = DEFAULT_RECORD
-    app_output: Names = None
-    app_dump: str | None = None
-    app_require: Names = None
-    guarantee: Guarantee = "at-least-once"
-    app_cases: Names = None
-    app_ordered: bool = False
-    app_ready_within_s: float = 90.0
-    app_stuck_after_s: float = STUCK_AFTER_S
-    app_key: str = DEFAULT_KEY
-    app_header: Pairs = ()
-    app_schema: str | None = None
-    app_registry: str | None = None
-    app_register_schemas: bool = False
-    app_topic_record: Pairs = ()
-    app_topic_key: Pairs = ()
-    app_topic_header: Pairs = ()
-    app_topic_schema: Pairs = ()
-    app_joined: Names = None
-    app_setup: str | None = None
-    app_endpoint: str | None = None
-    app_endpoint_response: str | None = None
-    app_endpoint_status: Names = None
-    app_outage_s: float | None = None
-    app_liveness_s: float | None = None
-    fail_fast: bool = False
-    app_expect: str | None = None
-    app_actual: str | None = None
-    app_where: str | None = None
-    app_close_windows_s: float | None = None
-    app_tolerance: str | None = None
-    app_partitioner: Partitioner | None = None
-    app_event_gap_s: float | None = None
-    app_key_schema: str | None = None
+    app: str | None = setting(
+        None,
+        "Test your own program, started by this shell command; see docs/guides/applications.md.",
+        "COMMAND",
+    )
+    app_service: str | None = setting(
+        None, "Instead of --app, a service of the --compose file.", "NAME"
+    )
+    app_instances: int = setting(2, "Number of instances of the program.")
+    app_input: Names = setting(None, "The topics that the program reads.", "TOPIC,…")
+    app_feed: str | None = setting(
+        None,
+        "Instead of --app-input, a command that stores each line of its stdin, and then prints "
+        "its id; or a URL that each input is posted to.",
+        "COMMAND|URL",
+    )
+    app_record: str | Callable[[str, str], bytes] = setting(
+        DEFAULT_RECORD, "Template of an input, with {id}, {uuid} or {number}, or @FILE.", "TEMPLATE"
+    )
+    app_key: str = setting(
+        DEFAULT_KEY,
+        "Template of an input's key, none, or a binary number such as int64:{number}. "
+        "Default: {key}.",
+        "TEMPLATE",
+    )
+    app_key_schema: str | None = setting(None, "Encode the key by this Avro schema.", "FILE[#NAME]")
+    app_partitioner: Partitioner | None = setting(
+        None, "How keys are placed in the input's partitions. Default: murmur2, as in Java."
+    )
+    app_header: Pairs = setting((), "A header of each input. Repeatable.", "NAME=TEMPLATE")
+    app_schema: str | None = setting(
+        None, "Encode the JSON template by this .avsc, .proto or .json schema.", "FILE[#NAME]"
+    )
+    app_registry: str | None = setting(
+        None, "The schema registry: a URL, or a service of the --compose file.", "URL|NAME"
+    )
+    app_register_schemas: bool = setting(
+        False, "Permit new schemas in a registry outside the run's services."
+    )
+    app_topic_record: Pairs = setting((), "--app-record for one topic.", "TOPIC=TEMPLATE")
+    app_topic_key: Pairs = setting((), "--app-key for one topic.", "TOPIC=TEMPLATE")
+    app_topic_header: Pairs = setting((), "--app-header for one topic.", "TOPIC/NAME=TEMPLATE")
+    app_topic_schema: Pairs = setting(
+        (), "--app-schema for one input or output, or for its keys.", "TOPIC[/key]=FILE"
+    )
+    app_joined: Names = setting(
+        None, "Inputs that get a record with the id of each record of the first input.", "TOPIC,…"
+    )
+    app_setup: str | None = setting(
+        None, "A command that runs once before the program, such as a migration.", "COMMAND"
+    )
+    app_endpoint: str | None = setting(
+        None, "Record the program's HTTP requests to this address as an output.", "HOST:PORT|auto"
+    )
+    app_endpoint_response: str | None = setting(
+        None, "The endpoint's response. Default: {}.", "JSON"
+    )
+    app_endpoint_status: Names = setting(
+        None, "The endpoint's statuses in the case endpoint-refuses. Default: 401,429.", "STATUS,…"
+    )
+    app_outage_s: float | None = setting(
+        None,
+        "For how long the checklist takes a dependency or the input away. Default: 35s, and once "
+        "330s for Java.",
+    )
+    app_output: Names = setting(None, "The topics that the program writes.", "TOPIC,…")
+    app_dump: str | None = setting(
+        None, "A command that prints what the program has stored, one record per line.", "COMMAND"
+    )
+    app_require: Names = setting(
+        None,
+        "The outputs that must each have every input: all, any, or a list such as "
+        "'dump,invoices|dead'. Default: what the program does in a calm period. With "
+        "--app-expect, those that the queries must check.",
+        "OUTPUT,…",
+    )
+    app_expect: str | None = setting(
+        None,
+        "A query on the inputs that gives the right result; see docs/guides/results.md.",
+        "SQL",
+    )
+    app_actual: str | None = setting(
+        None, "A query on the outputs that must give the same rows.", "SQL"
+    )
+    app_where: str | None = setting(
+        None,
+        "Instead of both queries, for a filter: exactly the inputs that match must come out.",
+        "CONDITION",
+    )
+    app_tolerance: str | None = setting(
+        None,
+        "By how much a fraction, or a named column, may differ: 0.01, 0.1% or total=0.01,….",
+        "[COLUMN=]AMOUNT,…",
+    )
+    app_event_gap_s: float | None = setting(
+        None, "Let the event time jump by this much after every 960 inputs, so that sessions end."
+    )
+    app_close_windows_s: float | None = setting(
+        None, "Before each comparison, send inputs whose event time is this much later."
+    )
+    guarantee: Guarantee = setting("at-least-once", "How often each input must reach the output.")
+    app_cases: Names = setting(
+        None,
+        "Try only these cases of the checklist; `list cases` names them. `default` and `all` "
+        "stand for several.",
+        "CASE,…",
+    )
+    app_ordered: bool = setting(False, "Also require the order of the inputs of each key.")
+    app_ready_within_s: float = setting(90.0, "Time limit for the program's first output.")
+    app_stuck_after_s: float = setting(
+        STUCK_AFTER_S,
+        "The program is stuck after this long without progress. It must exceed its session "
+        "and transaction timeouts.",
+    )
+    app_liveness_s: float | None = setting(
+        None,
+        "Your liveness probe restarts a process that does no work for this long. The run does the "
+        "same, and a hang then fails no case.",
+    )
+    fail_fast: bool = setting(
+        False, "Skip the remaining cases of the checklist once one has failed."
+    )
 
     def __post_init__(self) -> None:
         self.reject_beyond(app_instances=(1, _MAX_INSTANCES), partitions=(1, KEYS))
@@ -213,10 +297,14 @@ class AppSettings(Load):
         others = {DUMP: (self.app_dump or "").strip(), ENDPOINT: self.app_endpoint}
         outputs = (*self.output_topics, *(name for name in others if others[name]))
         is_stated, inputs = outputs and self.app_require, self._numbered_inputs()
+        named_alike = {
+            each.name: getattr(self, f"app_{each.name}")
+            for each in fields(AppSpec)
+            if hasattr(self, f"app_{each.name}") and each.name not in ("input", "endpoint")
+        }
         return AppSpec(
+            **named_alike,
             command=self.app,
-            service=self.app_service,
-            instances=self.app_instances,
             input=inputs[0],
             more_inputs=inputs[1:],
             side_inputs=tuple(topic for topic in self.input_topics if topic not in inputs),
@@ -225,14 +313,8 @@ class AppSettings(Load):
             required=parse_rule(str(self.app_require), outputs) if is_stated else None,
             partitions=self.partitions,
             guarantee=self.guarantee,
-            ordered=self.app_ordered,
-            ready_within_s=self.app_ready_within_s,
-            stuck_after_s=self.app_stuck_after_s,
             endpoint=self.app_endpoint and self._endpoint_address(self.app_endpoint),
             endpoint_statuses=self.endpoint_statuses or ENDPOINT_STATUSES,
-            registry=self.app_registry,
-            outage_s=self.app_outage_s,
-            liveness_s=self.app_liveness_s,
             fails_fast=self.fail_fast,
             spread_inputs=tuple(
                 topic for topic in inputs if placeholders_in(self._format_of(topic).key) - {"key"}
@@ -240,7 +322,6 @@ class AppSettings(Load):
             queries=Queries.given(
                 self.app_expect, self.app_actual, self.app_where, self.app_tolerance
             ),
-            close_windows_s=self.app_close_windows_s,
         )
 
     @property

@@ -8,9 +8,9 @@ from harness.core.contract import Contract
 from harness.core.errors import UsageError
 from harness.core.workload import WORKLOADS
 from harness.core.workload_settings import Flag
-from harness.inputs.client_overrides import FLAG_OF_PRODUCER_KEY, Pairs, parse_overrides
-from harness.inputs.topic_config import parse_topic_config, reject_unusable
 from harness.journals.topic_cleanup import Removal, TopicCleanup
+from harness.parsers.client_overrides import FLAG_OF_PRODUCER_KEY, Pairs, parse_overrides
+from harness.parsers.topic_config import parse_topic_config, reject_unusable
 from workloads.clients.client_config import Compression
 
 _OVERHEAD_BYTES = 128

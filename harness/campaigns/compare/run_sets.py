@@ -10,9 +10,9 @@ from harness.campaigns.nightly.run_log import NIGHTS, read_nights
 from harness.campaigns.shared.campaign import RESULTS, key_of
 from harness.campaigns.shared.repetitions import AGAIN
 from harness.campaigns.shared.scenario_result import ScenarioResult, stored_result, tally_of
-from harness.core.distribution import read_distribution
+from harness.core.builds.distribution import read_distribution
+from harness.core.builds.patch import read_patch
 from harness.core.errors import HistoryUnreadable, UsageError
-from harness.core.kafka_patch import read_patch
 from harness.core.verdict import Verdict
 from harness.core.version import BUILD_MARK, numbers
 from harness.journals.run_dir import RunDir, read_lines

@@ -28,14 +28,14 @@ from harness.campaigns.shared.campaign_state import CampaignState
 from harness.campaigns.shared.pages import render
 from harness.campaigns.shared.resume import MakeScenario, Settings, plain
 from harness.campaigns.shared.scenario_result import scenario_cell, tally_of
-from harness.core.client_adapters import ADAPTERS
-from harness.core.client_library import INSTALLED, ClientLibrary
+from harness.core.clients.adapters import ADAPTERS
+from harness.core.clients.library import INSTALLED, ClientLibrary
 from harness.core.errors import UsageError
 from harness.core.scenario import Scenario
 from harness.core.verdict import Verdict
 from harness.core.version import DEFAULT_KAFKA
 from harness.journals.run_dir import SCHEMA, read_lines, write_atomically
-from harness.machine.versions import reject_unknown_versions
+from harness.provision.versions import reject_unknown_versions
 
 LIBRARIES = (INSTALLED, "java", *ADAPTERS)
 _SIMPLEST = GUARANTEES["durability"]

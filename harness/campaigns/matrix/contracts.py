@@ -22,8 +22,8 @@ from harness.campaigns.shared.pages import MARKS, render, tally
 from harness.campaigns.shared.scenario_result import HEADLINES, ScenarioResult, scenario_cell
 from harness.core.contract import Contract
 from harness.core.errors import UsageError
-from harness.core.input_limits import check_combinations
 from harness.core.scenario import Scenario
+from harness.core.support.input_limits import check_combinations
 from harness.core.verdict import Verdict
 from harness.journals.run_dir import SCHEMA, write_atomically
 from harness.run.scenario_run import ScenarioRun

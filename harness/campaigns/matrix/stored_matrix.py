@@ -7,8 +7,8 @@ from typing import Any
 
 from harness.campaigns.shared.resume import Settings, plain, with_defaults
 from harness.configuration.descriptions import parse_step
-from harness.core.cluster_spec import ClusterSpec
 from harness.core.contract import Contract
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import UsageError
 from harness.core.scenario import Scenario
 from harness.core.workload import Move

@@ -17,7 +17,7 @@ from harness.campaigns.shared.campaign import Campaign, Cell, Session, open_fold
 from harness.campaigns.shared.campaign_state import CampaignState
 from harness.campaigns.shared.scenario_result import ScenarioResult, scenario_cell
 from harness.configuration.overrides import with_topic
-from harness.core.cluster_needs import cluster_for_workload
+from harness.core.deployment.needs import cluster_for_workload
 from harness.core.errors import UsageError
 from harness.core.fault import unmet_requirement
 from harness.core.scenario import Scenario

@@ -5,9 +5,9 @@ from dataclasses import replace
 from typing import Any
 
 from harness.core.hit import POINT_HITS
-from harness.core.input_limits import MAX_VALUE_CHARS
 from harness.core.scenario import Scenario, Step
 from harness.core.schedule import explicit_steps, schedule_of
+from harness.core.support.input_limits import MAX_VALUE_CHARS
 from harness.journals.verdict import Report
 
 

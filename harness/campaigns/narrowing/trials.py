@@ -12,7 +12,7 @@ from harness.core.errors import UsageError
 from harness.core.verdict import Verdict
 from harness.journals.run_dir import RunDir, canonical_json, write_atomically
 from harness.journals.verdict import Report
-from harness.outputs.markdown import escape
+from harness.markdown import escape
 
 MISSED = 0.1
 """The accepted probability of rejecting a candidate that reproduces as often as the base."""

@@ -42,10 +42,10 @@ from harness.campaigns.shared.scenario_result import ScenarioResult, scenario_ce
 from harness.campaigns.shared.shard import WHOLE, Shard
 from harness.campaigns.shared.time_spent import TimeSpent
 from harness.configuration.overrides import DEFAULT_SCENARIO, Overrides, configure
-from harness.core.distribution import read_distribution
-from harness.core.kafka_patch import read_patch
-from harness.core.progress import Say
+from harness.core.builds.distribution import read_distribution
+from harness.core.builds.patch import read_patch
 from harness.core.scenario import Scenario
+from harness.core.support.progress import Say
 from harness.core.verdict import Verdict
 from harness.core.version import DEFAULT_KAFKA, without_patch
 from harness.journals.run_dir import SCHEMA, canonical_json, write_atomically

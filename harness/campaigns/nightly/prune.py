@@ -13,10 +13,10 @@ from typing import Any
 from harness.core.errors import HistoryUnreadable
 from harness.core.verdict import Verdict
 from harness.host.owner import is_owned
-from harness.inputs.size import size_text
 from harness.journals.run_dir import RunDir, read_lines
 from harness.journals.run_info import salvage_info
 from harness.journals.verdict import stored_verdict_name
+from harness.parsers.size import size_text
 
 KEPT = frozenset(
     {

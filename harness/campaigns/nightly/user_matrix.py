@@ -19,11 +19,11 @@ from harness.campaigns.shared.resume import on_default_kafka, plain
 from harness.campaigns.shared.scenario_result import ScenarioResult, scenario_cell
 from harness.campaigns.shared.shard import WHOLE, Shard
 from harness.configuration.overrides import SCHEDULE_FLAGS
-from harness.core.cluster_spec import KUBERNETES_FIELDS
+from harness.core.builds.patch import read_patch
+from harness.core.deployment.spec import KUBERNETES_FIELDS
 from harness.core.errors import UsageError
-from harness.core.input_limits import check_combinations
-from harness.core.kafka_patch import read_patch
 from harness.core.scenario import Scenario
+from harness.core.support.input_limits import check_combinations
 from harness.run.nemesis import plan
 
 Flags = Mapping[str, Any]

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from harness.campaigns.search.swarm import Swarm
-from harness.core.rotation import cycled
+from harness.core.support.rotation import cycled
 from harness.core.workload_hooks import workload_hooks
 
 APP_FAMILY = ("app_stop", "app_pause", "app_scale")

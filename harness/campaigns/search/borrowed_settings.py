@@ -9,8 +9,8 @@ from harness.campaigns.search.sampled_settings import Flags, is_built_in
 from harness.campaigns.search.steering import OPENINGS, Recipe
 from harness.campaigns.search.swarm import OUTAGES
 from harness.core.errors import UsageError
-from harness.core.rotation import cycled
 from harness.core.scenario import Scenario
+from harness.core.support.rotation import cycled
 from harness.core.workload import transactional_ids_of
 
 _TIMING = ("hold", "gap", "max_at_once", "duration")

@@ -8,7 +8,7 @@ from typing import Any
 from harness.campaigns.search.sampled_settings import Flags, is_built_in
 from harness.campaigns.search.steering import Recipe
 from harness.campaigns.search.swarm import BURST, Swarm
-from harness.core.rotation import cycled
+from harness.core.support.rotation import cycled
 
 CLIENT_WORKLOADS = ("send_poll", "consumer_group", "transactional")
 """They take turns, unless the user chooses a workload."""

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from harness.campaigns.shared.scenario_result import ScenarioResult
-from harness.core.grouping import by_key
+from harness.core.support.grouping import by_key
 from harness.journals.verdict import BrokerException
 from verifiers.catalogue.matching import defect_of
 

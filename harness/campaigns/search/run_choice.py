@@ -29,11 +29,11 @@ from harness.campaigns.shared.campaign import RUNS_PER_CLUSTER
 from harness.campaigns.shared.rarity import rarity_weights
 from harness.campaigns.shared.repetitions import topic_of
 from harness.campaigns.shared.shard import Shard
+from harness.core.builds.upgrade_paths import previous_release
 from harness.core.errors import UsageError
 from harness.core.fault import describe, parameter_text
 from harness.core.fault_hooks import fault_hooks
 from harness.core.scenario import Scenario
-from harness.core.upgrade_paths import previous_release
 from harness.core.version import FIRST_SAMPLED_REPLICAS, numbers
 from harness.run.nemesis import plan
 

@@ -6,10 +6,10 @@ from itertools import combinations
 from random import Random
 from typing import Any
 
-from harness.core.cluster_spec import KRAFT_VERSION
+from harness.core.builds.upgrade_paths import earlier_feature_levels
 from harness.core.contract import Contract
-from harness.core.rotation import cycled
-from harness.core.upgrade_paths import earlier_feature_levels
+from harness.core.deployment.spec import KRAFT_VERSION
+from harness.core.support.rotation import cycled
 from harness.core.version import (
     FIRST_DYNAMIC_QUORUM,
     FIRST_IDEMPOTENCE,

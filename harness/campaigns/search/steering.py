@@ -13,7 +13,7 @@ from harness.campaigns.search.tour import (
     STALLED_REPLICATION,
     Tour,
 )
-from harness.core.app import APP_WORKLOAD
+from harness.core.app.model import APP_WORKLOAD
 from harness.core.version import SMALLEST_SEGMENT
 
 

@@ -15,12 +15,12 @@ from faults.failpoints.catalog import built_in_failpoints
 from faults.gc_pause import GcPause
 from faults.support.request_selection import busy_apis
 from harness.configuration.descriptions import call, parse_fault
-from harness.core.cluster_needs import cluster_for_workload
+from harness.core.deployment.needs import cluster_for_workload
 from harness.core.fault import FAULTS, Fault, describe, fault_traits, unmet_requirement
 from harness.core.fault_hooks import fault_hooks
-from harness.core.rotation import cycled
 from harness.core.scenario import Scenario
 from harness.core.schedule import Mix
+from harness.core.support.rotation import cycled
 from harness.core.workload import WORKLOADS, transactional_ids_of
 from harness.core.workload_hooks import workload_hooks
 from harness.security.access import has_client_tls

@@ -36,7 +36,7 @@ from harness.core.errors import (
     KafkaChaosError,
     UsageError,
 )
-from harness.core.progress import Progress
+from harness.core.support.progress import Progress
 from harness.core.version import DEFAULT_KAFKA
 from harness.core.wait import StopOf, pause
 from harness.host.owner import is_owned, owning

@@ -3,9 +3,9 @@
 import re
 from collections.abc import Collection
 
-from harness.core.kafka_areas import AREA_PATTERNS
+from harness.core.kafka.areas import AREA_PATTERNS
 from harness.journals.run_info import ClusterInfo
-from harness.machine.jacoco import Method
+from harness.provision.jacoco import Method
 
 _SMALLEST = 10
 """Methods with fewer instructions are mostly accessors and Scala's forwarders."""

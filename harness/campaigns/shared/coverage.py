@@ -8,11 +8,11 @@ from pathlib import Path
 from harness.campaigns.shared.code_areas import AREAS, area_of
 from harness.campaigns.shared.pages import render
 from harness.core.errors import KafkaChaosError, UsageError
-from harness.core.grouping import by_key
+from harness.core.support.grouping import by_key
 from harness.journals.coverage import COVERED_BUILDS, EXECUTION_DATA
 from harness.journals.run_dir import SCHEMA, RunDir, canonical_json, write_atomically
 from harness.journals.run_info import ClusterInfo, read_info
-from harness.machine.jacoco import Method, covered_methods
+from harness.provision.jacoco import Method, covered_methods
 
 _PATCH = "patched classes"
 

@@ -8,9 +8,9 @@ import threading
 from dataclasses import replace
 from pathlib import Path
 
-from harness.core.progress import Progress
 from harness.core.scenario import Scenario
 from harness.core.schedule import Checklist
+from harness.core.support.progress import Progress
 from harness.core.workload_hooks import workload_hooks
 from harness.host.niceness import VERIFIER_NICENESS, lower_thread_priority
 from verifiers.spark.session import TINY_ROWS, open_session

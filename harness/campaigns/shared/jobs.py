@@ -9,7 +9,7 @@ from typing import Generic, TypeVar
 
 from harness.cluster.pool import ClusterPool
 from harness.core.errors import KafkaChaosError
-from harness.core.progress import Say
+from harness.core.support.progress import Say
 from harness.core.wait import first_done
 from harness.journals.run_dir import RunDir
 

@@ -7,9 +7,9 @@ from dataclasses import dataclass
 from functools import partial
 
 from harness.campaigns.shared.early_spark import EarlySpark
-from harness.core.app_queries import Queries
+from harness.core.app.queries import Queries
 from harness.core.errors import KafkaChaosError
-from harness.core.progress import Progress
+from harness.core.support.progress import Progress
 from harness.core.verdict import Verdict
 from harness.history.manifest import MANIFEST, check_manifest
 from harness.journals.parsing import as_unreadable, result_or_error

@@ -20,7 +20,7 @@ from typing import Generic, TypeVar
 
 from harness.campaigns.shared.single_run import RunResult, verify_and_report
 from harness.core.errors import EnvironmentBroken, KafkaChaosError, SparkEnded
-from harness.core.text import VisibleFormatter
+from harness.core.support.text import VisibleFormatter
 from harness.core.wait import first_done, waiting_for
 from harness.host.niceness import VERIFIER_NICENESS, lower_priority
 from harness.journals.run_dir import RunDir

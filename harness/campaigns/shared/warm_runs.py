@@ -5,11 +5,11 @@ from dataclasses import replace
 from harness.campaigns.shared.early_spark import EarlySpark
 from harness.campaigns.shared.single_run import RunResult, run_and_verify
 from harness.cluster.pool import ClusterPool
-from harness.core.app import is_app_anomaly
+from harness.core.app.model import is_app_anomaly
 from harness.core.fault import fault_traits
-from harness.core.progress import Say
 from harness.core.scenario import Scenario
 from harness.core.schedule import Checklist
+from harness.core.support.progress import Say
 from harness.core.verdict import Verdict
 from harness.core.workload_hooks import workload_hooks
 from harness.journals.operations import OPERATIONS_JOURNAL

@@ -15,10 +15,10 @@ from harness.cluster.docker.compose_files.app_service import DEPENDENCY_LABEL
 from harness.cluster.docker.containers import PROJECT_LABEL
 from harness.cluster.docker.loop_disks import DISKS_LABEL, release_disks
 from harness.core.errors import HealFailed, KafkaChaosError
-from harness.core.grouping import by_key
-from harness.core.progress import Say
+from harness.core.support.grouping import by_key
+from harness.core.support.progress import Say
 from harness.host.owner import is_foreign, is_running
-from harness.machine.engine import ENGINE_ERRORS, connect
+from harness.provision.engine import ENGINE_ERRORS, connect
 
 LABEL = "kafka-chaos"
 RUN_LABEL = "kafka-chaos.run"

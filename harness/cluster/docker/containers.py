@@ -23,14 +23,14 @@ from harness.cluster.docker.loop_disks import release_disks
 from harness.cluster.docker.mount_check import RunStorage
 from harness.cluster.docker.topology import Topology
 from harness.core.errors import ClusterBroken, EnvironmentBroken
-from harness.core.masking import MASKS
+from harness.core.secrets.masking import MASKS
 from harness.core.wait import waiting_for
-from harness.machine.engine import ENGINE_ERRORS, connect, exec_command, is_podman
-from harness.machine.execution import READABLE_LOG, run_to_end
-from harness.machine.images import agent_image
-from harness.machine.programs import last_error_line, run
-from harness.machine.routes import Routes, is_in_use, published_ports
-from harness.machine.templates import read_yaml
+from harness.provision.engine import ENGINE_ERRORS, connect, exec_command, is_podman
+from harness.provision.execution import READABLE_LOG, run_to_end
+from harness.provision.images import agent_image
+from harness.provision.programs import last_error_line, run
+from harness.provision.routes import Routes, is_in_use, published_ports
+from harness.provision.templates import read_yaml
 
 PROJECT_LABEL = "com.docker.compose.project"
 

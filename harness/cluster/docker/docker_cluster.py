@@ -47,16 +47,16 @@ from harness.core.cluster import (
     Listener,
     NodeLayout,
 )
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import ClusterBroken
-from harness.core.log_layouts import in_default_layout
+from harness.core.kafka.log_layouts import in_default_layout
 from harness.deprecated.members import renamed_methods
 from harness.journals.coverage import COVERED_BUILDS, CoveredBuilds
 from harness.journals.processes import PROCESSES
 from harness.journals.quorum import QUORUM
 from harness.journals.replicas import REPLICA_LIMIT_BYTES
 from harness.journals.samples import ClockSample
-from harness.machine.engine import ENGINE_ERRORS
+from harness.provision.engine import ENGINE_ERRORS
 
 log = logging.getLogger(__name__)
 

@@ -41,17 +41,17 @@ from harness.cluster.protocol.effective_config import reject_ignored_config
 from harness.cluster.protocol.kafka_messages import InitProducerIdRequest
 from harness.cluster.protocol.zookeeper import ZooKeeper
 from harness.core.cluster import Broker, TopicSpec
-from harness.core.cluster_spec import ClusterSpec
 from harness.core.coordinators import OFFSETS_TOPIC, TRANSACTIONS_TOPIC
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import ClusterBroken, EnvironmentBroken, UsageError, WaitTimeout
-from harness.core.masking import MASKS
-from harness.core.progress import Say
+from harness.core.secrets.masking import MASKS
+from harness.core.support.progress import Say
 from harness.core.version import FIRST_IDEMPOTENCE, numbers
 from harness.core.wait import wait_until
 from harness.host.owner import owner
-from harness.machine.derived_images import ensure_cluster_image, ensure_version_images
-from harness.machine.images import ensure_agent_image
-from harness.machine.routes import is_in_use
+from harness.provision.derived_images import ensure_cluster_image, ensure_version_images
+from harness.provision.images import ensure_agent_image
+from harness.provision.routes import is_in_use
 
 log = logging.getLogger(__name__)
 

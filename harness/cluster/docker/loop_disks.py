@@ -9,11 +9,11 @@ import docker
 
 from harness.cluster.agent import Agent
 from harness.cluster.node_storage import LoopDisk
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import ClusterBroken, EnvironmentBroken
-from harness.machine.engine import ENGINE_ERRORS
-from harness.machine.execution import run_to_end
-from harness.machine.templates import agent_rights
+from harness.provision.engine import ENGINE_ERRORS
+from harness.provision.execution import run_to_end
+from harness.provision.templates import agent_rights
 
 DISKS_LABEL = "kafka-chaos.disks"
 """On every Docker object of such a cluster. Its value is the image of the cluster's agent."""

@@ -14,7 +14,7 @@ from harness.cluster.docker.topology import Topology
 from harness.cluster.evidence.logs import ClusterLogs
 from harness.core.errors import ClusterBroken
 from harness.journals.processes import ContainerState, NodeProcesses, Processes, ProcessExit
-from harness.machine.engine import ENGINE_ERRORS
+from harness.provision.engine import ENGINE_ERRORS
 
 _EXIT_TOLERANCE_S = 0.2
 """Covers the supervisor's polling interval and the rounding of uptimes."""

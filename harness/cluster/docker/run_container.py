@@ -7,7 +7,7 @@ import docker.errors
 from docker.models.containers import Container
 
 from harness.core.errors import ClusterBroken
-from harness.machine.engine import ENGINE_ERRORS, exec_command
+from harness.provision.engine import ENGINE_ERRORS, exec_command
 
 
 class RunContainer:

@@ -8,10 +8,10 @@ from docker.models.containers import Container
 
 from harness.cluster.agent import Agent
 from harness.cluster.docker.containers import ComposeProject, NodeContainer
-from harness.core.app_dependencies import ServiceAction
+from harness.core.app.dependencies import ServiceAction
 from harness.core.cluster import Address, Answer, Lease
 from harness.core.errors import ClusterBroken
-from harness.machine.programs import last_error_line, run
+from harness.provision.programs import last_error_line, run
 
 _PROBE_S = 2.0
 _DOCKER_S = 60.0
@@ -19,7 +19,7 @@ _TABLES = ("tcp", "tcp6")
 
 
 class ServiceDependency:
-    """Implements `harness.core.app_dependencies.Dependency`.
+    """Implements `harness.core.app.dependencies.Dependency`.
 
     `program` returns the networks of the program's instances, and none for a command.
     """

@@ -7,7 +7,7 @@ from harness.cluster.docker.docker_cluster import DockerCluster
 from harness.cluster.evidence.logs import EXITS
 from harness.core.cluster import Answer, Broker
 from harness.core.errors import ClusterBroken
-from harness.machine.routes import LOOPBACK
+from harness.provision.routes import LOOPBACK
 
 _EVERY_S = 1.0
 _USUAL_START_S = 5.0

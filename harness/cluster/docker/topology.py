@@ -17,7 +17,7 @@ from harness.cluster.node import (
 )
 from harness.cluster.node_storage import node_storage
 from harness.core.cluster import Listener, NodeKind
-from harness.core.cluster_spec import (
+from harness.core.deployment.spec import (
     FIRST_CONTROLLER,
     FIRST_ZOOKEEPER,
     KRAFT_VERSION,
@@ -25,15 +25,15 @@ from harness.core.cluster_spec import (
     ClusterSpec,
 )
 from harness.core.errors import ClusterBroken
-from harness.core.kafka_uuid import random_uuid
+from harness.core.kafka.uuids import random_uuid
 from harness.core.version import (
     FIRST_FOLLOWER_FETCH,
     FIRST_IDEMPOTENCE,
     FIRST_SAMPLED_REPLICAS,
     numbers,
 )
-from harness.machine.routes import free_ports
-from harness.machine.templates import read_yaml, rendered
+from harness.provision.routes import free_ports
+from harness.provision.templates import read_yaml, rendered
 from harness.security.access import Access
 
 OFFSETS_PARTITIONS = 6

@@ -3,11 +3,11 @@
 import re
 from collections.abc import Collection, Iterable, Iterator
 
-from harness.core.masking import MASKS
+from harness.core.secrets.masking import MASKS
 
 OTHER_TOPIC = "<other-topic>"
 _HEAD = re.compile(r"\[?\d{4}-\d\d-\d\d[ T]\d|(?:, )?\{")
-"""The start of an entry, in each layout of `harness.core.log_layouts`."""
+"""The start of an entry, in each layout of `harness.core.kafka.log_layouts`."""
 _SEVERE = re.compile(r"\b(?:WARN|ERROR|FATAL)\b")
 _TRACE = re.compile(r"\s+at |\s+\.\.\. |\s*(?:Caused by|Suppressed): |[\w.$]+(?:Exception|Error)\b")
 _SECURITY = re.compile(

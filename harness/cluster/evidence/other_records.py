@@ -10,6 +10,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator
 from pathlib import Path
 from typing import Any
 
+from harness.cluster.protocol.compact import Reader, varint
 from harness.cluster.protocol.kafka_messages import DefaultRecordBatch, DefaultRecordBatchBuilder
 from harness.journals.replicas import METADATA_SNAPSHOT
 
@@ -38,7 +39,11 @@ def own_checkpoints(topics: Collection[str], content: bytes) -> bytes:
 def write_own_transactions(source: Path, target: Path, topics: Collection[str]) -> None:
     """Write the transaction logs, with only the ids that ever had a partition of some topics."""
     names = [topic.encode() for topic in topics]
-    marks = [size + name for name in names for size in (struct.pack(">h", len(name)), _size(name))]
+    marks = [
+        size + name
+        for name in names
+        for size in (struct.pack(">h", len(name)), varint(len(name) + 1))
+    ]
     files = sorted(source.glob("*/transactions*/*/*.log"))
     own = {
         record.key
@@ -109,17 +114,10 @@ def _topic_in(value: bytes) -> tuple[str, bytes] | None:
     return name, rest[:_UUID_BYTES]
 
 
-def _size(name: bytes) -> bytes:
-    """Return the compact length of a topic's name, which is at most 249."""
-    size = len(name) + 1
-    return bytes([size]) if size < 0x80 else bytes([size & 0x7F | 0x80, size >> 7])
-
-
 def _text_in(body: bytes) -> tuple[str, bytes]:
     """Return the name of a topic that a record begins with, and the rest."""
-    size, at = (body[0], 1) if body[0] < 0x80 else (body[0] & 0x7F | body[1] << 7, 2)
-    end = at + max(0, size - 1)
-    return body[at:end].decode(errors="replace"), body[end:]
+    reader = Reader(body)
+    return reader.text(), reader.read()
 
 
 def _batches(content: bytes) -> Iterator[bytes]:

@@ -8,7 +8,7 @@ from dataclasses import replace
 from harness.cluster.agent import Agent
 from harness.cluster.node import Node
 from harness.core.errors import ClusterBroken
-from harness.core.stacks import KAFKA_PACKAGES
+from harness.core.kafka.stacks import KAFKA_PACKAGES
 from harness.journals.threads import ThreadDump, WaitingThread
 
 _DEADLOCK = "Found one Java-level deadlock:"

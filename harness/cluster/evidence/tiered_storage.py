@@ -5,7 +5,7 @@ from pathlib import Path
 
 from harness.cluster.agent import Agent
 from harness.cluster.node import REMOTE_STORAGE
-from harness.core.grouping import by_key
+from harness.core.support.grouping import by_key
 from harness.journals.topic_cleanup import REMOTE_SEGMENTS
 
 _LAST_SEGMENTS = 3

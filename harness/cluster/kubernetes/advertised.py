@@ -7,8 +7,9 @@ Source: the message definitions of Metadata, FindCoordinator and DescribeCluster
 """
 
 import struct
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 
+from harness.cluster.protocol.compact import Reader, text, varint
 from harness.core.cluster import Address
 
 _METADATA = 3
@@ -43,7 +44,7 @@ class Readdresser:
             return response
         head, leaders = response[:begin], self._replaced(response[begin:])
         if api in _TAGGED:
-            head = head.removesuffix(_varint(len(response) - begin)) + _varint(len(leaders))
+            head = head.removesuffix(varint(len(response) - begin)) + varint(len(leaders))
         return head + leaders
 
     def _replaced(self, content: bytes) -> bytes:
@@ -57,13 +58,14 @@ class Readdresser:
         for at in sorted(response.rfind(each, since) for each in self._replacements):
             if at < 1:
                 continue
+            count, reader = response[at - 1] - 1, Reader(response[at:])
             try:
-                count, end = response[at - 1] - 1, at
                 for _ in range(count):
-                    end = _broker_at(response, end, is_flexible=True)[2]
-            except (IndexError, struct.error):
+                    _broker(reader, is_flexible=True)
+            except (OverflowError, RecursionError, struct.error):
                 continue
-            size = _varint(len(response) - at + 1)
+            end = at + reader.tell()
+            size = varint(len(response) - at + 1)
             is_field = response[: at - 1].endswith(b"\0" + size) and end == len(response)
             if count > 0 and (is_field if is_tagged else response[end:] == b"\0"):
                 return at - 1
@@ -80,63 +82,29 @@ class Readdresser:
                     self._replacements[old] = new
 
 
-def _brokers_in(version: int, response: bytes) -> Iterator[tuple[int, Address]]:
-    is_flexible, at = version >= _FIRST_FLEXIBLE, _INT.size
-    at = _after_tags(response, at) if is_flexible else at
-    at += _INT.size * (version >= _FIRST_THROTTLED)
+def _brokers_in(version: int, response: bytes) -> list[tuple[int, Address]]:
+    reader, is_flexible = Reader(response), version >= _FIRST_FLEXIBLE
+    reader.number("i")  # correlation id
     if is_flexible:
-        count, at = _read_varint(response, at)
-    else:
-        count, at = _INT.unpack_from(response, at)[0] + 1, at + _INT.size
-    for _ in range(count - 1):
-        node_id, address, at = _broker_at(
-            response, at, is_flexible=is_flexible, has_rack=version > 0
-        )
-        yield node_id, address
+        reader.skip_tags()
+    reader.read(_INT.size * (version >= _FIRST_THROTTLED))
+    count = reader.varint() - 1 if is_flexible else reader.number("i")
+    return [_broker(reader, is_flexible=is_flexible, has_rack=version > 0) for _ in range(count)]
 
 
-def _broker_at(
-    content: bytes, at: int, *, is_flexible: bool, has_rack: bool = True
-) -> tuple[int, Address, int]:
-    """Return a broker's id and address, and the position after it."""
-    (node_id,) = _INT.unpack_from(content, at)
-    host, at = _text_at(content, at + _INT.size, is_flexible=is_flexible)
-    (port,), at = _INT.unpack_from(content, at), at + _INT.size
-    at = _text_at(content, at, is_flexible=is_flexible)[1] if has_rack else at
-    return node_id, (host, port), _after_tags(content, at) if is_flexible else at
+def _broker(reader: Reader, *, is_flexible: bool, has_rack: bool = True) -> tuple[int, Address]:
+    def string() -> str:
+        return reader.text() if is_flexible else reader.read(max(0, reader.number("h"))).decode()
 
-
-def _text_at(content: bytes, at: int, *, is_flexible: bool) -> tuple[str, int]:
+    node_id, host, port = reader.number("i"), string(), reader.number("i")
+    if has_rack:
+        string()
     if is_flexible:
-        size, at = _read_varint(content, at)
-    else:
-        size, at = _SHORT.unpack_from(content, at)[0] + 1, at + _SHORT.size
-    end = at + max(0, size - 1)
-    return content[at:end].decode(errors="replace"), end
-
-
-def _after_tags(content: bytes, at: int) -> int:
-    count, at = _read_varint(content, at)
-    for _ in range(count):
-        size, at = _read_varint(content, _read_varint(content, at)[1])
-        at += size
-    return at
+        reader.skip_tags()
+    return node_id, (host, port)
 
 
 def _encoded(node_id: int, address: Address, *, is_flexible: bool) -> bytes:
     host = address[0].encode()
-    size = _varint(len(host) + 1) if is_flexible else _SHORT.pack(len(host))
-    return _INT.pack(node_id) + size + host + _INT.pack(address[1])
-
-
-def _read_varint(content: bytes, at: int) -> tuple[int, int]:
-    number = shift = 0
-    while content[at] & 0x80:
-        number, shift, at = number | (content[at] & 0x7F) << shift, shift + 7, at + 1
-    return number | content[at] << shift, at + 1
-
-
-def _varint(number: int) -> bytes:
-    return (
-        bytes([number]) if number < 0x80 else bytes([number & 0x7F | 0x80]) + _varint(number >> 7)
-    )
+    string = text(address[0]) if is_flexible else _SHORT.pack(len(host)) + host
+    return _INT.pack(node_id) + string + _INT.pack(address[1])

@@ -12,7 +12,7 @@ from harness.cluster.kubernetes.agent_pods import AgentPods
 from harness.cluster.kubernetes.cluster import Connection, KubernetesCluster
 from harness.cluster.node import Node
 from harness.core.cluster import Answer, Broker, Listener, NodeLayout
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import ClusterBroken
 
 _NO_PROCESS = 2**22

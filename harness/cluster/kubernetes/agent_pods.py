@@ -14,10 +14,10 @@ from harness.cluster.agent_channel import SERVE
 from harness.cluster.kubernetes.api import Api, Object, path_of
 from harness.cluster.kubernetes.execution import Execution, PodContainer
 from harness.cluster.kubernetes.ledger import RUN_LABEL, Ledger
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import ClusterBroken, WaitTimeout
 from harness.core.wait import pause, wait_until
-from harness.machine.programs import in_parallel
+from harness.provision.programs import in_parallel
 
 _CONTAINER = "agent"
 _START_S = 300.0

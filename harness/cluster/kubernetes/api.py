@@ -10,8 +10,8 @@ from urllib.request import getproxies, proxy_bypass
 
 import urllib3
 
+from harness.core.deployment.pods import IN_CLUSTER
 from harness.core.errors import ClusterBroken, EnvironmentBroken, UsageError
-from harness.core.pods import IN_CLUSTER
 
 Object = dict[str, Any]
 """A Kubernetes object, as JSON."""

@@ -14,9 +14,9 @@ from harness.cluster.kubernetes.client_access import ClientAccess
 from harness.cluster.kubernetes.discovery import FoundCluster, discover, find_resource
 from harness.cluster.kubernetes.ledger import RUN_LABEL, Changes, Ledger
 from harness.cluster.protocol.admin import Admin
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import ClusterBroken, KafkaChaosError
-from harness.core.progress import Say
+from harness.core.support.progress import Say
 from harness.core.wait import pause, wait_until
 from harness.operations.heal_guard import HealGuard
 

@@ -17,7 +17,7 @@ from harness.cluster.kubernetes.gateway import BrokerPort, Gateway
 from harness.cluster.protocol.broker_socket import BrokerSocket
 from harness.cluster.protocol.kafka_messages import MetadataRequest
 from harness.core.cluster import Address
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import ClusterBroken, UsageError
 from harness.security.access import Access
 

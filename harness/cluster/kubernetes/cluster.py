@@ -25,15 +25,15 @@ from harness.cluster.protocol.admin import Admin
 from harness.cluster.protocol.admin_requests import error_code
 from harness.cluster.protocol.quorum import QuorumState, describe_quorum
 from harness.core.cluster import Address, Answer, Broker, ProcessState, TopicSpec
-from harness.core.cluster_spec import ClusterSpec
 from harness.core.coordinators import OFFSETS_TOPIC, SHARE_TOPIC, TRANSACTIONS_TOPIC
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import ClusterBroken, KafkaChaosError, UsageError, WaitTimeout
 from harness.core.fault import Fault, fault_traits
 from harness.core.fault_hooks import fault_hooks
 from harness.core.wait import wait_until
 from harness.journals.replicas import REPLICA_LIMIT_BYTES
 from harness.journals.samples import ClockSample
-from harness.machine.programs import in_parallel
+from harness.provision.programs import in_parallel
 from harness.security.access import Access
 
 log = logging.getLogger(__name__)

@@ -15,9 +15,9 @@ from harness.cluster.kubernetes.ledger import Ledger
 from harness.cluster.kubernetes.node_shell import NodeShell
 from harness.cluster.kubernetes.pod_watch import PodWatch
 from harness.cluster.protocol.admin import Admin
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import UsageError
-from harness.core.progress import Say
+from harness.core.support.progress import Say
 
 _FOR_EVER_S = 10**8
 

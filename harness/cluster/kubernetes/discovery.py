@@ -27,11 +27,11 @@ from harness.cluster.kubernetes.api import FORBIDDEN, Api, ApiError, Object, pat
 from harness.cluster.kubernetes.execution import PodContainer
 from harness.cluster.kubernetes.node_shell import ContainerDown, NodeShell
 from harness.cluster.node import Node
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.pods import CONSENT_LABEL, PodFacts
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import ClusterBroken, UsageError, WaitTimeout
-from harness.core.pods import CONSENT_LABEL, PodFacts
 from harness.core.wait import wait_until
-from harness.machine.programs import in_parallel
+from harness.provision.programs import in_parallel
 
 _RUNNING_S = 120.0
 _STRIMZI_VERSIONS = ("v1", "v1beta2")

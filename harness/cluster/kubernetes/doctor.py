@@ -7,10 +7,10 @@ from harness.cluster.kubernetes.api import Api, ApiError
 from harness.cluster.kubernetes.client_access import ClientAccess
 from harness.cluster.kubernetes.discovery import discover, find_resource
 from harness.cluster.kubernetes.rights import is_granted, rights
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import KafkaChaosError
 from harness.host.java import find_java
-from harness.machine.doctor import CheckResult
+from harness.provision.doctor import CheckResult
 
 
 def diagnose(spec: ClusterSpec) -> Iterator[CheckResult]:

@@ -37,7 +37,7 @@ from harness.journals.processes import (
 )
 from harness.journals.quorum import QUORUM, Quorum, VoterState
 from harness.journals.samples import ClockSample
-from harness.machine.programs import in_parallel
+from harness.provision.programs import in_parallel
 
 log = logging.getLogger(__name__)
 

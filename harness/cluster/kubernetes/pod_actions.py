@@ -1,4 +1,4 @@
-"""Changes pods, volumes and nodes through the API server. Implements `harness.core.pods.Pods`."""
+"""Changes pods, volumes and nodes through the API server. Implements the protocol `Pods`."""
 
 from collections.abc import Mapping
 
@@ -9,9 +9,9 @@ from harness.cluster.kubernetes.ledger import RUN_LABEL, Ledger
 from harness.cluster.kubernetes.pod_watch import PodWatch
 from harness.cluster.kubernetes.strimzi import Strimzi
 from harness.core.cluster import Broker
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.pods import Pod
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import ClusterBroken, NotInjected
-from harness.core.pods import Pod
 from harness.operations.heal_guard import HealGuard
 
 

@@ -10,7 +10,7 @@ from datetime import datetime
 
 from harness.cluster.kubernetes.api import ApiError, Lines, Object, path_of
 from harness.cluster.kubernetes.discovery import FoundCluster
-from harness.core.pods import Pod
+from harness.core.deployment.pods import Pod
 from harness.core.wait import pause
 
 log = logging.getLogger(__name__)

@@ -8,7 +8,7 @@ import yaml
 from harness.cluster.kubernetes.api import Api, Object, path_of
 from harness.cluster.kubernetes.client_access import USER
 from harness.cluster.kubernetes.ledger import lease_name
-from harness.core.grouping import by_key
+from harness.core.support.grouping import by_key
 
 ACCOUNT = "kafka-chaos"
 _RBAC = "rbac.authorization.k8s.io"

@@ -11,8 +11,8 @@ from harness.cluster.kubernetes.api import ApiError, Object, path_of
 from harness.cluster.kubernetes.discovery import FoundCluster
 from harness.cluster.kubernetes.ledger import RUN_LABEL, Ledger
 from harness.cluster.kubernetes.pod_watch import PodWatch
+from harness.core.deployment.pods import Pod
 from harness.core.errors import ClusterBroken
-from harness.core.pods import Pod
 
 _ROLL = "strimzi.io/manual-rolling-update"
 _DELETE = "strimzi.io/delete-pod-and-pvc"

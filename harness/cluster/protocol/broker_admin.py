@@ -16,7 +16,7 @@ from harness.cluster.protocol.kafka_messages import (
 )
 from harness.core.changes import Change
 from harness.core.errors import ClusterBroken
-from harness.core.grouping import by_key
+from harness.core.support.grouping import by_key
 
 _TIMEOUT_MS = 1_500
 _PREFERRED = 0

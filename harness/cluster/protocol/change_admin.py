@@ -24,7 +24,7 @@ from harness.cluster.protocol.effective_config import takes_effect
 from harness.core.changes import Change, FeatureLevels, Reading, Voter
 from harness.core.cluster import TopicSpec
 from harness.core.errors import ClusterBroken, UsageError
-from harness.core.grouping import by_key
+from harness.core.support.grouping import by_key
 from harness.core.view import Partition, PartitionState
 from harness.security.access import Access
 

@@ -9,7 +9,7 @@ from typing import Any
 from harness.cluster.protocol.broker_socket import verifying_context
 from harness.core.changes import FeatureLevels, Reading, Voter
 from harness.core.errors import ClusterBroken, UsageError
-from harness.core.kafka_uuid import uuid_text
+from harness.core.kafka.uuids import uuid_text
 from harness.core.view import Partition
 from harness.security.access import Access
 

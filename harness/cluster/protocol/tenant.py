@@ -19,8 +19,9 @@ from harness.cluster.protocol import kafka_messages as messages
 from harness.cluster.protocol.broker_socket import BrokerSocket
 from harness.cluster.protocol.coordinator_socket import GROUP, TRANSACTION, coordinator_socket
 from harness.cluster.protocol.flexible_requests import GroupMember
+from harness.cluster.protocol.share_groups import request_description
 from harness.core.cluster import Address
-from harness.core.grouping import by_key
+from harness.core.support.grouping import by_key
 from harness.core.version import FIRST_CONSUMER_PROTOCOL, numbers
 from harness.core.view import Partition
 from harness.core.wait import pause
@@ -153,7 +154,8 @@ class Tenant:
                 self._succeeded["ShareGroupHeartbeat"] += not flexible_requests.share_heartbeat(
                     coordinator, group, member, topics, leaves=leaves
                 )
-            flexible_requests.describe_share_group(coordinator, group)
+            request_description(coordinator, group)
+            flexible_requests.describe_share_offsets(coordinator, group)
         self.random.choice(
             (
                 lambda: flexible_requests.rewind_share_group(coordinator, group, topic, number),

@@ -4,8 +4,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from harness.core.app import AppSpec
-from harness.core.app_formats import AppSetup
+from harness.core.app.formats import AppSetup
+from harness.core.app.model import AppSpec
 from harness.core.fault import fault_traits
 from harness.core.scenario import Scenario
 from harness.core.schedule import Checklist

@@ -1,10 +1,10 @@
 """Decides whether a case of the checklist can be tried with a program and a cluster."""
 
-from harness.core.app import FEED, AppSpec
-from harness.core.app_case import Case
-from harness.core.app_traffic import AppProfile
+from harness.core.app.case import Case
+from harness.core.app.model import FEED, AppSpec
+from harness.core.app.traffic import AppProfile
 from harness.core.fault import fault_traits, unmet_requirement
-from harness.core.kafka_apis import API_NAMES
+from harness.core.kafka.apis import API_NAMES
 from harness.core.scenario import Scenario
 from harness.journals.app import CaseOutcome
 from harness.security.access import why_requests_are_unseen

@@ -10,7 +10,14 @@ from harness.app_records.numbers import UNUSED_PRODUCER, UNUSED_VALUES
 from harness.app_records.render import Renderer
 from harness.cluster.protocol.admin import CLIENT_CONFIG, Admin
 from harness.cluster.protocol.empty_transaction import commit_empty_transaction
-from harness.core.app import BAD_INPUT_HEADER, INPUT_HEADER, KEY_BURST, KEYS, AppSpec, BadInput
+from harness.core.app.model import (
+    BAD_INPUT_HEADER,
+    INPUT_HEADER,
+    KEY_BURST,
+    KEYS,
+    AppSpec,
+    BadInput,
+)
 from harness.core.errors import ClusterBroken
 from harness.core.op import sequence_of, value_of
 from harness.core.wait import occurs

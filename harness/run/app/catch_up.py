@@ -4,7 +4,7 @@ import math
 import time
 from contextlib import suppress
 
-from harness.core.app import AppSpec
+from harness.core.app.model import AppSpec
 from harness.core.errors import WaitTimeout
 from harness.core.wait import occurs, pause, wait_until
 from harness.journals.app import AppAwaited, AppBaseline, Outcome

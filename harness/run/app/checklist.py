@@ -11,9 +11,9 @@ from itertools import product
 from random import Random
 
 from harness.cluster.kafka_cluster import for_faults
-from harness.core.app import EXPIRED, FEED, INPUTS_PAUSED, THE_APP
-from harness.core.app_case import Attempt, Case
-from harness.core.app_traffic import AppProfile
+from harness.core.app.case import Attempt, Case
+from harness.core.app.model import EXPIRED, FEED, INPUTS_PAUSED, Program
+from harness.core.app.traffic import AppProfile
 from harness.core.cluster import Broker
 from harness.core.fault import Fault
 from harness.core.fault_hooks import fault_hooks
@@ -144,7 +144,7 @@ class ChecklistRun:
                 app.launch(clients)
                 has_begun = self._await_work(lambda: bool(gate.journal().get("blocked")))
                 skipped = self._first_skipped(first, has_begun=has_begun)
-                active = None if skipped else self._inject(first, first.step.fault, (THE_APP,))
+                active = None if skipped else self._inject(first, first.step.fault, (Program(),))
             finally:
                 gate.disarm()
         else:

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import psutil
 
-from harness.core.app import Signal
+from harness.core.app.model import Signal
 from harness.processes.command import ShellCommand
 from harness.processes.crashes import OUTPUT_BYTES
 from harness.processes.masked_log import MaskedLog

@@ -10,7 +10,7 @@ from statistics import median
 
 from harness.cluster.protocol.admin import Admin
 from harness.cluster.protocol.kafka_python import group_ids
-from harness.core.app import FEED, AppSpec
+from harness.core.app.model import FEED, AppSpec
 from harness.core.errors import KafkaChaosError
 from harness.journals.app import AppCommits, AppEvent
 from harness.security.access import Access

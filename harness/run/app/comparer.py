@@ -18,10 +18,10 @@ from harness.app_records import rows
 from harness.app_records.render import Renderer
 from harness.app_records.schema import load_schema
 from harness.app_records.templates import SAMPLE_RUN
-from harness.core.app import FEED, AppSpec
-from harness.core.app_formats import AppFormats
+from harness.core.app.event_clock import CLOSING_INPUTS
+from harness.core.app.formats import AppFormats
+from harness.core.app.model import FEED, AppSpec
 from harness.core.errors import EnvironmentBroken, UsageError
-from harness.core.event_clock import CLOSING_INPUTS
 from harness.core.wait import occurs
 from harness.history.tables import table_file
 from harness.journals.app import AppCompared

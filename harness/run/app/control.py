@@ -5,8 +5,8 @@ import time
 from collections.abc import Callable, Collection
 from dataclasses import dataclass
 
-from harness.core.app import STUCK_AFTER_S, AppSpec
-from harness.core.app_outputs import OutputRule, bits_of, infer_rule, output_text
+from harness.core.app.model import STUCK_AFTER_S, AppSpec
+from harness.core.app.outputs import OutputRule, bits_of, infer_rule, output_text
 from harness.core.errors import UsageError
 from harness.core.wait import occurs, pause
 from harness.journals.app import AppBaseline

@@ -4,7 +4,7 @@ import time
 from contextlib import suppress
 
 from harness.core.errors import KafkaChaosError
-from harness.core.grouping import by_key
+from harness.core.support.grouping import by_key
 from harness.run.app.session import AppSession
 
 _AFTER_EXIT_S = 1.5

@@ -12,8 +12,8 @@ from harness.app_records.finder import IdFinder
 from harness.app_records.requests import masked_request
 from harness.app_records.templates import SAMPLE_RUN
 from harness.cluster.docker.run_container import RunContainer
-from harness.core.app_dependencies import UNAVAILABLE, EndpointMode, EndpointState
-from harness.core.app_formats import AppFormats
+from harness.core.app.dependencies import UNAVAILABLE, EndpointMode, EndpointState
+from harness.core.app.formats import AppFormats
 from harness.core.errors import ClusterBroken
 from harness.core.wait import occurs
 from harness.processes.masked_log import MaskedLog
@@ -22,7 +22,7 @@ _RESPONSE_S = 30.0
 
 
 class RecordingEndpoint:
-    """Implements `harness.core.app_dependencies.Endpoint`.
+    """Implements `harness.core.app.dependencies.Endpoint`.
 
     `log` gets the accepted writes without secrets, and an idempotent one only once. If it
     `compares_bodies`, a PUT or DELETE is a repeat only if it equals the last one to its target.

@@ -5,7 +5,7 @@ from collections.abc import Callable
 
 from harness.cluster.protocol.admin import Admin
 from harness.cluster.protocol.log_offsets import EARLIEST, LogOffsets
-from harness.core.app import AppSpec
+from harness.core.app.model import AppSpec
 from harness.core.errors import ClusterBroken
 from harness.core.wait import occurs
 from harness.journals.app import AppEvent, InputsExpired
@@ -16,7 +16,7 @@ _REQUEST_S = 10.0
 
 
 class InputExpiry:
-    """Implements `harness.core.app.Expiry`. `save_inputs` copies the inputs for the queries."""
+    """Implements `core.app.model.Expiry`. `save_inputs` copies the inputs for the queries."""
 
     def __init__(
         self,

@@ -2,8 +2,8 @@
 
 from collections.abc import Sequence
 
-from harness.core.app import AppSpec
-from harness.core.app_outputs import output_text
+from harness.core.app.model import AppSpec
+from harness.core.app.outputs import output_text
 from harness.core.workload import ClientSpec
 from harness.run.client_process import ClientProcess
 from harness.run.context import RunContext

@@ -8,7 +8,7 @@ import time
 from collections.abc import Callable, Sequence
 from itertools import product
 
-from harness.core.app import AppSpec
+from harness.core.app.model import AppSpec
 from harness.run.app.traffic import TrafficWatch
 
 _PARTLY_S = 10.0

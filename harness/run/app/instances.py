@@ -6,7 +6,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Protocol
 
-from harness.core.app import InstanceState, Signal
+from harness.core.app.model import InstanceState, Signal
 from harness.core.wait import occurs
 from harness.journals.app import AppEvent, InstanceChange
 from harness.processes.crashes import crash_of
@@ -55,7 +55,7 @@ class _Slot:
 
 
 class InstanceSet:
-    """Implements `harness.core.app.Instances`.
+    """Implements `harness.core.app.model.Instances`.
 
     Attributes:
         unexpected_exits: the status of each exit that the harness did not cause.

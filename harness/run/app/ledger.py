@@ -17,8 +17,8 @@ from typing import Any
 import pyarrow as pa
 
 from harness.app_records.numbers import UNUSED_PRODUCER
-from harness.core.app import KEY_BURST, KEYS, AppSpec, key_of
-from harness.core.app_outputs import OutputRule, bits_of
+from harness.core.app.model import KEY_BURST, KEYS, AppSpec, key_of
+from harness.core.app.outputs import OutputRule, bits_of
 from harness.core.op import OpType, producer_of
 from harness.history.format import SEND_TYPES, read_frames
 from harness.journals.app import AppEvent, InputsExpired

@@ -5,9 +5,9 @@ from collections.abc import Iterator, Sequence
 
 from harness.app_records.finder import IdFinder
 from harness.cluster.protocol.admin import Admin
-from harness.core.app import AppSpec
+from harness.core.app.model import AppSpec
 from harness.core.errors import ClusterBroken
-from harness.core.grouping import by_key
+from harness.core.support.grouping import by_key
 from harness.journals.app import AppPending, Unreplicated
 from harness.run.app.topic_reader import TopicReader
 from harness.run.context import RunContext

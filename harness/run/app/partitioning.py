@@ -7,8 +7,8 @@ from collections.abc import Callable, Mapping
 from itertools import islice
 
 from harness.app_records.placement import HASHES, partition_of
-from harness.core.app import AppSpec
-from harness.core.app_formats import DEFAULT_PARTITIONER, Partitioner
+from harness.core.app.formats import DEFAULT_PARTITIONER, Partitioner
+from harness.core.app.model import AppSpec
 from harness.core.errors import UsageError
 from harness.run.app.topic_reader import TopicReader
 from harness.run.context import RunContext

@@ -13,8 +13,8 @@ from harness.app_records.render import Renderer
 from harness.app_records.schema import load_schema
 from harness.cluster.protocol.admin import CLIENT_CONFIG
 from harness.cluster.protocol.coordinator_socket import GROUP, TRANSACTION, coordinator_socket
-from harness.core.app import FEED, KEY_BURST, KEYS, AppSpec
-from harness.core.app_formats import AppFormats
+from harness.core.app.formats import AppFormats
+from harness.core.app.model import FEED, KEY_BURST, KEYS, AppSpec
 from harness.core.errors import ClusterBroken, UsageError
 from harness.core.version import FIRST_IDEMPOTENCE, numbers
 from harness.core.wait import occurs

@@ -6,7 +6,7 @@ Where the first outputs raise a doubt, instances are frozen for a few seconds to
 import time
 from collections.abc import Callable, Iterable, Sequence
 
-from harness.core.app import FEED, Application
+from harness.core.app.model import FEED, Application
 from harness.core.errors import UsageError
 from harness.core.wait import occurs
 from harness.run.app.control import Control

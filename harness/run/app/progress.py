@@ -5,7 +5,7 @@ import time
 
 import pyarrow as pa
 
-from harness.core.app import DUMP, FEED, AppSpec
+from harness.core.app.model import DUMP, FEED, AppSpec
 from harness.core.op import sequence_of
 from harness.journals.app import AppCommits, AppEvent, AppSeen, InstanceChange
 from harness.run.app.ledger import Ledger

@@ -4,9 +4,9 @@ from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 
-from harness.core.app import ENDPOINT, FEED, AppSpec
+from harness.core.app.model import ENDPOINT, FEED, AppSpec
 from harness.core.cluster import Address
-from harness.core.masking import MASKS
+from harness.core.secrets.masking import MASKS
 from harness.run.app.commits import CommitWatch
 from harness.run.app.ledger import Ledger
 

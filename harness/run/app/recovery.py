@@ -5,8 +5,8 @@ import time
 from collections.abc import Callable
 from dataclasses import dataclass, field
 
-from harness.core.app import Application
-from harness.core.progress import Say
+from harness.core.app.model import Application
+from harness.core.support.progress import Say
 from harness.core.wait import occurs
 from harness.journals.app import AppEvent, AppHang, stacks_name
 from harness.run.app.commits import CommitRhythm

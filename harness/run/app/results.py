@@ -8,10 +8,10 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from harness.app_records.dumps import DumpReader
-from harness.core.app import DUMP, ENDPOINT, FEED, STUCK_AFTER_S, Application
-from harness.core.app_formats import AppFormats
+from harness.core.app.event_clock import CLOSING_INPUTS
+from harness.core.app.formats import AppFormats
+from harness.core.app.model import DUMP, ENDPOINT, FEED, STUCK_AFTER_S, Application
 from harness.core.errors import ClusterBroken, NotInjected, UsageError
-from harness.core.event_clock import CLOSING_INPUTS
 from harness.core.wait import occurs, pause
 from harness.core.workload import ClientSpec
 from harness.history.tables import table_file

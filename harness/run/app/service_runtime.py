@@ -6,9 +6,9 @@ from pathlib import Path
 from harness.cluster.docker.app_services import AppServices
 from harness.cluster.docker.compose_files.app_service import instance_service, state_volume
 from harness.cluster.docker.containers import NodeContainer
-from harness.core.app import Signal
-from harness.core.input_limits import MAX_RUN_S
-from harness.core.masking import MASKS
+from harness.core.app.model import Signal
+from harness.core.secrets.masking import MASKS
+from harness.core.support.input_limits import MAX_RUN_S
 from harness.operations.heal_guard import HealGuard
 from harness.processes.crashes import OUTPUT_BYTES
 from harness.run.app.command_runtime import log_file

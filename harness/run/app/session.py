@@ -14,14 +14,14 @@ from harness.app_records.render import Renderer
 from harness.cluster.kafka_cluster import for_faults
 from harness.cluster.protocol.admin import Admin
 from harness.cluster.protocol.kafka_python import dynamic_members, remove_members
-from harness.core.app import DUMP, FEED, AppSpec, BadInput
-from harness.core.app_dependencies import Dependency
-from harness.core.app_formats import AppSetup
-from harness.core.app_outputs import rule_text
-from harness.core.app_traffic import Traffic
+from harness.core.app.dependencies import Dependency
+from harness.core.app.formats import AppSetup
+from harness.core.app.frameworks import framework_in_log
+from harness.core.app.model import DUMP, FEED, AppSpec, BadInput
+from harness.core.app.outputs import rule_text
+from harness.core.app.traffic import Traffic
 from harness.core.errors import KafkaChaosError, UsageError, WaitTimeout
-from harness.core.frameworks import framework_in_log
-from harness.core.grouping import by_key
+from harness.core.support.grouping import by_key
 from harness.core.wait import StopOf, occurs, pause
 from harness.core.workload import ClientSpec
 from harness.journals.app import (
@@ -83,7 +83,7 @@ gets its input at the full rate."""
 
 
 class AppSession:
-    """Implements `harness.core.app.Application`.
+    """Implements `harness.core.app.model.Application`.
 
     Attributes:
         control_failure: why no fault may follow the control; empty if they may.

@@ -13,13 +13,13 @@ from harness.cluster.docker.compose_files.service_urls import is_registry, regis
 from harness.cluster.docker.compose_files.services import services_at
 from harness.cluster.docker.containers import NodeContainer
 from harness.cluster.docker.service_dependency import ServiceDependency
-from harness.core.app import AppSpec
-from harness.core.app_dependencies import ENDPOINT_SERVICE, RELAY_GREETING
-from harness.core.app_formats import AppSetup
-from harness.core.app_queries import Queries
+from harness.core.app.dependencies import ENDPOINT_SERVICE, RELAY_GREETING
+from harness.core.app.formats import AppSetup
+from harness.core.app.model import AppSpec
+from harness.core.app.queries import Queries
 from harness.core.errors import ClusterBroken, NotInjected, UsageError
-from harness.core.masking import MASKS
-from harness.machine.routes import LOOPBACK
+from harness.core.secrets.masking import MASKS
+from harness.provision.routes import LOOPBACK
 from harness.run.app.command_runtime import CommandRuntime
 from harness.run.app.endpoint import RecordingEndpoint
 from harness.run.app.service_runtime import ServiceRuntime

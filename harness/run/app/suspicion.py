@@ -2,9 +2,9 @@
 
 from collections import Counter
 
-from harness.core.app_advice import Symptom, advice_lines
-from harness.core.app_case import Case
-from harness.core.app_queries import RESULT
+from harness.core.app.advice import Symptom, advice_lines
+from harness.core.app.case import Case
+from harness.core.app.queries import RESULT
 from harness.journals.comparison import Response, row_lines
 from harness.run.app.session import AppSession
 

@@ -16,8 +16,8 @@ from harness.app_records.dumps import DumpReader
 from harness.app_records.finder import IdFinder
 from harness.app_records.requests import request_rows
 from harness.app_records.templates import ID_FORMS, id_as, placeholders_in
-from harness.core.app import BAD_INPUT_HEADER
-from harness.core.app_formats import AppFormats
+from harness.core.app.formats import AppFormats
+from harness.core.app.model import BAD_INPUT_HEADER
 from harness.history.tables import TableRow, batch_of, state_batches, write_table
 from harness.journals.app import TableCut
 from harness.run.app.topic_reader import TopicReader

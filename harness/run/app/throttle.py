@@ -8,9 +8,9 @@ from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import asdict
 
-from harness.core.app import AppSpec
+from harness.core.app.event_clock import EventClock
+from harness.core.app.model import AppSpec
 from harness.core.errors import ClusterBroken
-from harness.core.event_clock import EventClock
 from harness.run.app.ledger import Ledger
 from harness.run.client_process import ClientProcess
 

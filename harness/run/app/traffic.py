@@ -8,11 +8,11 @@ from typing import Any
 from uuid import uuid4
 
 from harness.cluster.protocol.admin import Admin
-from harness.core.app_traffic import AppProfile, ProgramRoutes, Traffic, client_prefix
+from harness.core.app.frameworks import framework_of
+from harness.core.app.traffic import AppProfile, ProgramRoutes, Traffic, client_prefix
 from harness.core.cluster import Cluster, Lease
 from harness.core.errors import KafkaChaosError
-from harness.core.frameworks import framework_of
-from harness.core.kafka_apis import api_key, api_name
+from harness.core.kafka.apis import api_key, api_name
 from harness.security.access import why_requests_are_unseen
 
 _NAMED_BY_CLIENT_ID = re.compile(

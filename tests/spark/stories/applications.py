@@ -2,7 +2,7 @@
 
 from dataclasses import replace
 
-from harness.core.app import DUMP, ENDPOINT, FEED
+from harness.core.app.model import DUMP, ENDPOINT, FEED
 from tests.spark.app_runs import (
     DUE_S,
     OUTPUT,

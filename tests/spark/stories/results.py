@@ -1,6 +1,6 @@
 """A program whose result is stated in SQL: which differences count against it."""
 
-from harness.core.app import FEED, AppSpec
+from harness.core.app.model import FEED, AppSpec
 from harness.journals.parsing import parse
 from harness.journals.records import as_json
 from tests.spark.app_runs import OUTPUT, app_journal, control, fed, inputs, outputs, spec

@@ -17,12 +17,12 @@ from faults.partition import Partition
 from faults.scheduling.targets import RandomBroker
 from harness.configuration.fault_requirements import with_supported_faults
 from harness.configuration.overrides import Overrides, configure
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import EnvironmentBroken, UsageError
 from harness.core.fault import FAULTS
 from harness.core.schedule import Mix
 from harness.journals.run_dir import Journal
-from harness.machine.agent_check import summarize_checks
+from harness.provision.agent_check import summarize_checks
 from harness.run.injector import Header, Injector
 from tests.unit.fake_cluster import FakeCluster
 from verifiers.verdict.fault_evidence import evidence_sources, evidence_summary

@@ -11,7 +11,7 @@ from fault_agent.proxy.fields import fields_of
 from fault_agent.proxy.framing import parse_request
 from fault_agent.proxy.rules import Rule, Settings
 from harness.cluster.protocol.admin import CLIENT_CONFIG
-from harness.core.app_traffic import ProgramRoutes, client_prefix
+from harness.core.app.traffic import ProgramRoutes, client_prefix
 from harness.run.app.traffic import traffic_of
 from tests.unit.compose.test_request_proxy import END_TXN, PRODUCE, request, response, run, until
 from verifiers.facts.timeline.late_requests import process_of_client

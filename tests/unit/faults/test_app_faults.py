@@ -14,8 +14,8 @@ from faults.app_stop import AppStop
 from faults.app_wipe import AppWipe
 from faults.support import app_instances
 from faults.support.program_rule import ProgramRule
-from harness.core.app import APP, AppSpec
-from harness.core.app_traffic import ProgramRoutes
+from harness.core.app.model import APP, AppSpec
+from harness.core.app.traffic import ProgramRoutes
 from harness.core.errors import NotInjected
 from harness.core.wait import wait_until
 from harness.run.app.command_runtime import CommandRuntime, log_file

@@ -13,7 +13,7 @@ from faults.disk_stall import DiskStall
 from faults.disk_wipe import DiskWipe
 from faults.power_loss import PowerLoss
 from harness.core.cluster import Broker, Lease, NodeLayout
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import ClusterBroken, UsageError
 from harness.core.evidence import format_details
 from harness.core.fault import brief, evidence_labels, unmet_requirement

@@ -9,8 +9,8 @@ from unittest.mock import Mock
 import pytest
 
 from faults.error_sweep import ErrorSweep
-from harness.core.app import APP
-from harness.core.app_traffic import ProgramRoutes
+from harness.core.app.model import APP
+from harness.core.app.traffic import ProgramRoutes
 from harness.core.cluster import Lease
 from harness.core.errors import UsageError
 

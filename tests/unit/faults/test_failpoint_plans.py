@@ -16,7 +16,7 @@ from harness.configuration.descriptions import parse_fault, parse_step
 from harness.configuration.failpoint_file import read_failpoints
 from harness.configuration.fault_reference import updated_page
 from harness.configuration.overrides import Overrides, configure
-from harness.core.cluster_needs import cluster_to_start
+from harness.core.deployment.needs import cluster_to_start
 from harness.core.errors import UsageError
 from harness.core.fault import brief
 from harness.core.schedule import Script

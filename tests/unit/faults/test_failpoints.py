@@ -13,7 +13,7 @@ from faults.io_error_at import IoErrorAt
 from faults.pause_at import PauseAt
 from faults.scheduling.targets import BrokerOfId
 from harness.core.cluster import Answer, Broker, Lease, NodeLayout
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.fault import fault_traits
 from harness.core.scenario import Step
 from harness.journals.run_dir import Journal

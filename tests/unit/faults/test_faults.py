@@ -37,8 +37,8 @@ from faults.scheduling.targets import (
     TransactionCoordinatorOf,
 )
 from harness.core.cluster import Answer, Broker, Lease, ProcessState
-from harness.core.cluster_spec import ClusterSpec
 from harness.core.coordinators import coordinating_partition
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import ClusterBroken, UsageError, WaitTimeout
 from harness.core.fault import FAULTS, Fault, brief, fault_traits
 from tests.unit.fake_cluster import FakeCluster

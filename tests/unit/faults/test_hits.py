@@ -10,7 +10,7 @@ from faults.scheduling.events import FaultHit
 from faults.scheduling.targets import RandomBroker
 from harness.campaigns.narrowing.shrink import _with_steps, steps_of
 from harness.configuration.fault_requirements import with_supported_faults
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import ClusterBroken, UsageError
 from harness.core.evidence import format_details
 from harness.core.fault import Evidence

@@ -19,12 +19,12 @@ from faults.support.partition_shapes import shaped_pairs
 from harness.configuration.descriptions import call, parse_fault
 from harness.configuration.overrides import Overrides, configure
 from harness.core.cluster import Answer, Broker, Lease, NodeLayout
-from harness.core.cluster_needs import cluster_to_start, doctor_checks
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.needs import cluster_to_start, doctor_checks
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import ClusterBroken, EnvironmentBroken, UsageError
 from harness.core.fault import brief, describe
-from harness.machine import agent_check
-from harness.machine.templates import agent_rights
+from harness.provision import agent_check
+from harness.provision.templates import agent_rights
 from harness.run.overlaps import can_overlap
 from tests.parsed import parse_faults
 from tests.unit.fake_cluster import FakeCluster

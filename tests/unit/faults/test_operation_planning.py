@@ -23,7 +23,7 @@ from harness.cluster.protocol.kafka_python import client_config, conflicting
 from harness.configuration.overrides import Overrides, configure
 from harness.core.changes import Change
 from harness.core.cluster import TopicSpec
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import UsageError
 from harness.core.fault import FaultTraits
 from harness.core.scenario import Step

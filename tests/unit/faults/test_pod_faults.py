@@ -6,8 +6,8 @@ from faults.pods.node_drain import NodeDrain
 from faults.pods.pod_delete import PodDelete, PodEvict
 from faults.pods.strimzi import StrimziCaRenewal, StrimziRoll, StrimziUpgrade
 from faults.pods.volume_loss import VolumeLoss
+from harness.core.deployment.pods import KILLED_AFTER_GRACE
 from harness.core.errors import ClusterBroken, NotInjected
-from harness.core.pods import KILLED_AFTER_GRACE
 from harness.operations.operation import OperationHost, OperationRun
 from tests.unit.fake_pods import FakePods, cluster_of
 

@@ -9,7 +9,7 @@ import yaml
 from faults.scheduling.racks import Rack
 from harness.cluster.docker.topology import render
 from harness.configuration.overrides import Overrides, configure
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import UsageError
 from tests.unit.fake_cluster import FakeCluster
 from workloads.clients.fetch_sources import FetchSources

@@ -16,10 +16,10 @@ from harness.cluster.docker.compose_files.nodes import ServiceNode
 from harness.cluster.docker.compose_files.read import ComposeFile
 from harness.configuration.overrides import Overrides, configure, repeated
 from harness.core.cluster import Broker
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import UsageError
 from harness.core.fault import Evidence
-from harness.core.kafka_apis import api_key
+from harness.core.kafka.apis import api_key
 from harness.journals.run_dir import Journal, RunDir
 from harness.run.injector import Active, Header, Injector
 from harness.run.nemesis import plan

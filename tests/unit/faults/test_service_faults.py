@@ -10,7 +10,7 @@ from faults.service_kill import ServiceKill
 from faults.service_pause import ServicePause
 from faults.support import dependencies
 from harness.cluster.docker.service_dependency import sockets_in
-from harness.core.app import APP
+from harness.core.app.model import APP
 from harness.core.cluster import Answer, Lease
 from harness.core.errors import NotInjected
 

@@ -13,7 +13,7 @@ from faults.support.node_version import version_of
 from harness.configuration.overrides import Overrides, configure
 from harness.core.changes import FeatureLevels
 from harness.core.cluster import Lease
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import UsageError
 from harness.run.scenario_run import ScenarioRun
 from tests.unit.fake_operations import FakeOperations, OperatedCluster

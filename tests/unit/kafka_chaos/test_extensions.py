@@ -15,8 +15,8 @@ from harness.configuration.overrides import Overrides, configure
 from harness.core.cluster import Broker
 from harness.core.errors import UsageError
 from harness.core.fault import FAULTS, TARGETS
-from harness.core.registry import Registry
 from harness.core.scenario import SCENARIOS
+from harness.core.support.registry import Registry
 from harness.core.workload import WORKLOADS
 from harness.journals.run_dir import Journal, RunDir
 from harness.lab.claim import CLAIMS

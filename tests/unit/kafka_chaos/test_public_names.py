@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 import kafka_chaos
-from harness.core.registry import Registry
+from harness.core.support.registry import Registry
 from kafka_chaos.__main__ import main
 
 NAMES = """

@@ -11,7 +11,7 @@ from types import SimpleNamespace
 import pytest
 
 import kafka_chaos
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import ClusterBroken, UsageError
 from harness.run.runner import Runner
 from kafka_chaos.shared_clusters import BackgroundRun, Clusters

@@ -16,9 +16,9 @@ import kafka_chaos
 from harness.cli.main import app
 from harness.configuration.overrides import Overrides, configure
 from harness.core.cluster import Lease
-from harness.core.cluster_needs import cluster_to_start
+from harness.core.deployment.needs import cluster_to_start
 from harness.core.fault import FAULTS
-from harness.core.registry import Registry
+from harness.core.support.registry import Registry
 from harness.core.workload import WORKLOADS
 from tests.documented import DOCUMENTS, NOT_RUN, ROOT, run, shown, why_not_run, write_inputs
 from tests.unit.fake_cluster import FakeCluster

@@ -15,7 +15,7 @@ import typer
 from harness.campaigns.search.campaign import Search
 from harness.cli.main import app
 from harness.cli.settings import SETTINGS, scenario_of
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import EnvironmentBroken, HealFailed, HistoryUnreadable, UsageError
 from harness.core.fault import describe, phrase
 from harness.core.schedule import Mix

@@ -8,7 +8,7 @@ import pytest
 from harness.core.errors import UsageError
 from harness.core.version import numbers
 from harness.core.workload import WORKLOADS
-from harness.machine.jacoco import Method
+from harness.provision.jacoco import Method
 from tests.bench import power
 from tests.bench._power_real import RealResult, RealSearch, Sighting, results_of, sighting
 from tests.bench._real_bugs import REAL_BUGS, RealBug

@@ -8,8 +8,8 @@ import pytest
 
 from harness.app_records.render import Renderer
 from harness.app_records.templates import stored_record
-from harness.core.app import DUMP, FEED, VANISHED, AppSpec, id_of, values_of_ids
-from harness.core.app_formats import DEFAULT_RECORD, AppFormats, InputFormat
+from harness.core.app.formats import DEFAULT_RECORD, AppFormats, InputFormat
+from harness.core.app.model import DUMP, FEED, VANISHED, AppSpec, id_of, values_of_ids
 from harness.core.errors import UsageError
 from harness.core.op import OpType, value_of
 from harness.core.wait import wait_until

@@ -10,13 +10,13 @@ from confluent_kafka import KafkaError
 from harness.cli.settings import scenario_of
 from harness.configuration.client_capabilities import without_unsupported
 from harness.configuration.overrides import Overrides, configure
-from harness.core.client_adapters import ADAPTERS
-from harness.core.client_library import ClientLibrary
+from harness.core.clients.adapters import ADAPTERS
+from harness.core.clients.library import ClientLibrary
+from harness.core.clients.producer_settings import GUARANTEE_KEYS
 from harness.core.errors import EnvironmentBroken, UsageError
 from harness.core.op import OpType
-from harness.core.producer_settings import GUARANTEE_KEYS
-from harness.machine import adapter_builds
-from harness.machine.client_packages import ensure_client, reject_unknown_client
+from harness.provision import adapter_builds
+from harness.provision.client_packages import ensure_client, reject_unknown_client
 from harness.run.scenario_run import ScenarioRun, settings_of
 from tests.documented import ROOT
 from workloads.clients.foreign_pipe import differing_settings

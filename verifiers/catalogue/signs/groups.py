@@ -8,7 +8,7 @@ from operator import itemgetter
 from typing import NamedTuple
 
 from harness.core.coordinators import OFFSETS_TOPIC, coordinating_partition
-from harness.core.grouping import by_key
+from harness.core.support.grouping import by_key
 from harness.core.version import numbers
 from harness.journals.clients import client_settings
 from harness.journals.run_dir import RunDir

@@ -7,8 +7,8 @@ from typing import NamedTuple
 
 import pyarrow.compute as pc
 
-from harness.core.grouping import by_key
 from harness.core.op import producer_of
+from harness.core.support.grouping import by_key
 from harness.core.version import numbers
 from harness.journals.verdict import ViolationExample
 from verifiers.catalogue.batches import leader_log, written_ns

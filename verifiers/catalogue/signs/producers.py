@@ -5,7 +5,7 @@ from bisect import bisect_right
 from collections.abc import Iterator
 from dataclasses import replace
 
-from harness.core.grouping import by_key
+from harness.core.support.grouping import by_key
 from harness.journals.verdict import ViolationExample
 from verifiers.catalogue.batches import Batch, leader_log, written_ns
 from verifiers.catalogue.defect import Sign

@@ -2,7 +2,7 @@
 
 from operator import attrgetter
 
-from harness.core.grouping import by_key
+from harness.core.support.grouping import by_key
 from harness.journals.verdict import ViolationExample
 from verifiers.catalogue.evidence import Event, RunEvidence, number, once
 from verifiers.facts.replicas.share_state import start_offset_writes

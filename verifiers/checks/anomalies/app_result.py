@@ -3,7 +3,7 @@
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
-from harness.core.app_queries import RESULT
+from harness.core.app.queries import RESULT
 from verifiers.checks.checker import Severity, checker, offences
 from verifiers.checks.details import columns, input_span
 from verifiers.facts.causes.time_limits import overdue

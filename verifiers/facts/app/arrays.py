@@ -11,7 +11,7 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from harness.core.app import FEED, KEY_BURST, KEYS
+from harness.core.app.model import FEED, KEY_BURST, KEYS
 from harness.core.op import SEQUENCE_BITS
 from verifiers.facts.history.recorded import FOREIGN_PROBLEMS
 from verifiers.facts.scanning.scan import Flags, Numbers, codes, is_one_of, numbers, starts_of

@@ -11,7 +11,7 @@ from pyspark.sql import functions as F
 from pyspark.sql.pandas.types import to_arrow_schema
 from pyspark.sql.types import ArrayType, BinaryType
 
-from harness.core.app_outputs import bits_of
+from harness.core.app.outputs import bits_of
 from verifiers.facts.app import arrays
 from verifiers.facts.causes.window import END_NS
 from verifiers.facts.history.recorded import History, producer_of

@@ -8,9 +8,9 @@ from operator import and_, or_
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
-from harness.core.app import ID_PATTERN
-from harness.core.app_outputs import OutputRule, bits_of, infer_rule, least_rule
-from harness.core.grouping import by_key
+from harness.core.app.model import ID_PATTERN
+from harness.core.app.outputs import OutputRule, bits_of, infer_rule, least_rule
+from harness.core.support.grouping import by_key
 from verifiers.facts.app.join import each_part
 from verifiers.facts.app.tally import Expected, Start, start_of
 from verifiers.facts.causes.window import END_NS

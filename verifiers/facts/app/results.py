@@ -6,7 +6,7 @@ from dataclasses import asdict, dataclass
 from pyspark.sql import DataFrame, Row, SparkSession, Window
 from pyspark.sql import functions as F
 
-from harness.core.app_queries import UNREADABLE, Queries
+from harness.core.app.queries import UNREADABLE, Queries
 from harness.core.errors import HistoryUnreadable, UsageError
 from harness.history.tables import table_file
 from harness.journals.app import AppCompared

@@ -10,7 +10,7 @@ import pyarrow as pa
 from pyspark.sql import DataFrame, Row
 from pyspark.sql import functions as F
 
-from harness.core.grouping import by_key
+from harness.core.support.grouping import by_key
 from harness.journals.records import as_json
 from harness.journals.verdict_sections import AppCause, AppSection
 from verifiers.facts.app.outputs import Required

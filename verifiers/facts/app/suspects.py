@@ -11,8 +11,8 @@ from pyspark.sql import Column, DataFrame, SparkSession, Window
 from pyspark.sql import functions as F
 from pyspark.sql.types import ArrayType, MapType
 
-from harness.core.app import VANISHED
-from harness.core.app_outputs import bits_of, output_text
+from harness.core.app.model import VANISHED
+from harness.core.app.outputs import bits_of, output_text
 from verifiers.facts.app.join import topic_of_id
 from verifiers.facts.app.outputs import Required
 from verifiers.facts.causes.app import own_stops, suspects

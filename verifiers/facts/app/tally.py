@@ -6,7 +6,7 @@ from dataclasses import dataclass
 import numpy as np
 import pyarrow as pa
 
-from harness.core.app import KEYS
+from harness.core.app.model import KEYS
 from verifiers.facts.app.arrays import NULL, TYPES, Columns
 from verifiers.facts.scanning.scan import Flags, Numbers
 

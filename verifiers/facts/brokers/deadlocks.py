@@ -5,8 +5,8 @@ from itertools import pairwise
 from operator import attrgetter
 from typing import Any
 
-from harness.core.grouping import by_key
-from harness.core.stacks import kafka_methods
+from harness.core.kafka.stacks import kafka_methods
+from harness.core.support.grouping import by_key
 from harness.journals.faults import RecordedFault
 from harness.journals.threads import BLOCKED_S, THREADS, ThreadDump, WaitingThread
 from verifiers.run_folder.folder import RunInput

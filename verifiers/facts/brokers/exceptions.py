@@ -5,8 +5,8 @@ import re
 from collections.abc import Sequence
 from operator import attrgetter
 
-from harness.core.grouping import by_key
-from harness.core.stacks import KAFKA_PACKAGES
+from harness.core.kafka.stacks import KAFKA_PACKAGES
+from harness.core.support.grouping import by_key
 from harness.journals.verdict import BrokerException
 from verifiers.facts.brokers.failures import MAX_MESSAGE_CHARS, failure_in
 from verifiers.facts.brokers.log_entries import LogEntry, NodeLogs

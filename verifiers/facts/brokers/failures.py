@@ -11,7 +11,7 @@ from operator import attrgetter
 from typing import Any, NamedTuple
 
 from harness.core.coordinators import SHARE_TOPIC, TRANSACTIONS_TOPIC
-from harness.core.grouping import by_key
+from harness.core.support.grouping import by_key
 from verifiers.facts.brokers.log_entries import OFFLINE_DIRECTORY, LogEntry, NodeLogs
 from verifiers.facts.brokers.traces import Thrown, effect_of, innermost_methods
 from verifiers.oracle.causes import Effect

@@ -12,7 +12,7 @@ from itertools import groupby, pairwise
 from operator import attrgetter
 from typing import Any
 
-from harness.core.grouping import by_key
+from harness.core.support.grouping import by_key
 from harness.journals.faults import RecordedFault
 from harness.journals.processes import PROCESSES, NodeProcesses
 from harness.journals.quorum import QUORUM

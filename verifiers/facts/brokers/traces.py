@@ -5,7 +5,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from functools import lru_cache
 
-from harness.core.stacks import kafka_methods
+from harness.core.kafka.stacks import kafka_methods
 from verifiers.oracle.causes import Effect
 
 _EXCEPTION = r"((?:[a-z]\w*\.)+(?=[A-Z])[\w$]*(?:Exception|Error|Throwable))\b(?:: ?(.*))?"

@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 
-from harness.core.app_dependencies import DUMPED_NS, KILLED_SERVICE
+from harness.core.app.dependencies import DUMPED_NS, KILLED_SERVICE
 from harness.journals.app import InstanceChange
 from harness.journals.faults import RecordedFault
 from harness.journals.reasons import fault_text

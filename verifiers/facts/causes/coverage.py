@@ -6,7 +6,7 @@ from operator import attrgetter
 from statistics import fmean
 from typing import NamedTuple
 
-from harness.core.grouping import by_key
+from harness.core.support.grouping import by_key
 from verifiers.run_folder.folder import TopicPartition
 
 Interval = tuple[int, int]

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from harness.core.coordinators import OFFSETS_TOPIC, coordinating_partition
-from harness.core.membership import SESSIONS, Membership
+from harness.core.kafka.membership import SESSIONS, Membership
 from harness.journals.clients import client_settings, read_clients
 from harness.journals.run_dir import RunDir
 from verifiers.facts.causes.leaders import elections, isr_changes

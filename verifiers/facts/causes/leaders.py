@@ -4,8 +4,8 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from itertools import pairwise
 
-from harness.core.cluster_spec import ClusterSpec
-from harness.core.time_limits import detection_timeouts_s
+from harness.core.deployment.spec import ClusterSpec
+from harness.core.kafka.time_limits import detection_timeouts_s
 from harness.journals.faults import RecordedFault
 from verifiers.facts.causes.run_events import RunEvents
 from verifiers.facts.causes.window import (

@@ -6,7 +6,7 @@ from itertools import pairwise
 from operator import attrgetter
 
 from harness.core.hit import DELAYED_S
-from harness.core.membership import SESSIONS
+from harness.core.kafka.membership import SESSIONS
 from harness.journals.machine import (
     NORMAL_SLOWDOWN,
     ClockStep,

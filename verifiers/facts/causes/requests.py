@@ -3,8 +3,8 @@
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
-from harness.core.grouping import by_key
 from harness.core.hit import HIT_COUNT, Hit
+from harness.core.support.grouping import by_key
 from harness.journals.faults import RecordedFault
 from harness.journals.reasons import fault_text
 from verifiers.facts.causes.run_events import RunEvents

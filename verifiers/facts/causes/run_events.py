@@ -16,7 +16,7 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from harness.core.coordinators import OFFSETS_TOPIC, TRANSACTIONS_TOPIC
-from harness.core.grouping import by_key
+from harness.core.support.grouping import by_key
 from harness.journals.faults import RecordedFault
 from harness.journals.members import MEMBERS, GroupEvent
 from harness.journals.run_dir import RunDir

@@ -9,8 +9,8 @@ import numpy as np
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
-from harness.core.app_queries import RESULT
-from harness.core.grouping import by_key
+from harness.core.app.queries import RESULT
+from harness.core.support.grouping import by_key
 from harness.journals.verdict_sections import AppSection
 from verifiers.facts.app import summary, suspects
 from verifiers.facts.app.join import each_part, joined, packed_ids, recorded_outputs

@@ -5,7 +5,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
-from harness.core.grouping import by_key
+from harness.core.support.grouping import by_key
 from harness.journals.log_starts import LogStart
 from verifiers.facts.causes.matching import unexplained, written
 from verifiers.facts.causes.run_events import RunEvents

@@ -6,7 +6,7 @@ from typing import Any
 
 from pyspark.sql import DataFrame, SparkSession
 
-from harness.core.registry import Registry
+from harness.core.support.registry import Registry
 from harness.journals.verdict_sections import AppSection
 from verifiers.facts.causes.run_events import RunEvents
 from verifiers.facts.causes.window import CauseWindow

@@ -9,8 +9,8 @@ from collections.abc import Iterator, Sequence
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
-from harness.core.client_library import ClientLibrary
-from harness.core.membership import Membership
+from harness.core.clients.library import ClientLibrary
+from harness.core.kafka.membership import Membership
 from verifiers.facts.causes.groups import membership_of
 from verifiers.facts.causes.window import CauseWindow, later
 from verifiers.facts.features.feature import FeatureFrames, FeatureInputs, Figures, feature

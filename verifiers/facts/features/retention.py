@@ -6,7 +6,7 @@ from itertools import accumulate
 from pyspark.sql import DataFrame, Window
 from pyspark.sql import functions as F
 
-from harness.core.grouping import by_key
+from harness.core.support.grouping import by_key
 from harness.journals.clients import client_settings
 from harness.journals.log_starts import LogStart, read_log_starts
 from harness.journals.run_dir import RunDir

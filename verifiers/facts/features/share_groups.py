@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
-from harness.core import share
+from harness.core.kafka import share
 from verifiers.facts.causes.matching import affects, explaining, reported, written
 from verifiers.facts.features.feature import FeatureFrames, FeatureInputs, Figures, feature
 from verifiers.facts.history.event_details import decoded

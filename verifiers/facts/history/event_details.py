@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from pyspark.sql import DataFrame
 from pyspark.sql.types import BooleanType, DataType, DoubleType, IntegerType, LongType, StringType
 
-from harness.core import share
+from harness.core.kafka import share
 
 GROUP_EVENTS = ("subscribe", "assign", "audit")
 """The events in which a client names its group. An audit only fetches committed offsets."""

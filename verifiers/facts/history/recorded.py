@@ -6,7 +6,7 @@ from dataclasses import dataclass, field, replace
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
-from harness.core.app import FEED
+from harness.core.app.model import FEED
 from harness.core.op import SEQUENCE_BITS
 from verifiers.facts.history.removals import Removals
 

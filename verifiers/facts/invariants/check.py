@@ -6,7 +6,7 @@ from functools import partial
 from itertools import zip_longest
 from operator import itemgetter
 
-from harness.core.grouping import by_key
+from harness.core.support.grouping import by_key
 from harness.core.version import FIRST_PRODUCER_EXPIRY, FIRST_STRICT_MIN_ISR, numbers
 from harness.journals.clock import Span
 from harness.journals.faults import FOR_EVER_NS, RecordedFault

@@ -2,7 +2,7 @@
 
 from collections.abc import Collection, Sequence
 
-from harness.core.grouping import by_key
+from harness.core.support.grouping import by_key
 from harness.journals.replica_states import DERIVED_PARTS, DerivedState
 from verifiers.facts.invariants.findings import Findings, Invariant, Violation
 from verifiers.facts.invariants.partition import PartitionHistory

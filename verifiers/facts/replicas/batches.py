@@ -14,7 +14,7 @@ from pyspark.sql import functions as F
 from pyspark.sql.pandas.types import from_arrow_schema, to_arrow_schema
 from pyspark.sql.types import StructType
 
-from harness.core.grouping import by_key
+from harness.core.support.grouping import by_key
 from verifiers.facts.replicas.copied import CopiedReplicas, Replica
 from verifiers.facts.replicas.segments import HEADERS, read_headers
 from verifiers.run_folder.folder import TopicPartition

@@ -13,7 +13,7 @@ from operator import attrgetter
 from pathlib import Path
 from struct import Struct
 
-from harness.core.grouping import by_key
+from harness.core.support.grouping import by_key
 from harness.journals.replicas import CopiedLogs
 from verifiers.facts.replicas.records import PARSE_ERRORS, Fields, LogRecord, read_v2_batches
 from verifiers.run_folder.folder import TopicPartition

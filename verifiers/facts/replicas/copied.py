@@ -6,7 +6,7 @@ from dataclasses import dataclass, replace
 from operator import attrgetter
 from pathlib import Path
 
-from harness.core.grouping import by_key
+from harness.core.support.grouping import by_key
 from harness.journals.log_starts import LogStart, read_log_starts
 from harness.journals.parsing import as_unreadable
 from harness.journals.replicas import COPIED_LOGS, REPLICA_EPOCHS

@@ -8,8 +8,8 @@ from pyspark.sql import Column, DataFrame, SparkSession
 from pyspark.sql import functions as F
 from pyspark.sql.types import ArrayType
 
-from harness.core.grouping import by_key
 from harness.core.op import producer_of, sequence_of
+from harness.core.support.grouping import by_key
 from verifiers.facts.replicas.batches import ReplicaSummary
 from verifiers.facts.replicas.records import read_batch, values_in
 from verifiers.run_folder.shared_job import name_in

@@ -11,7 +11,7 @@ from typing import Any
 
 import pyarrow as pa
 
-from harness.core.app import INPUT_HEADER, value_of_mark, values_of_ids
+from harness.core.app.model import INPUT_HEADER, value_of_mark, values_of_ids
 from verifiers.facts.replicas.segments import (
     COMPRESSION,
     LEADING,

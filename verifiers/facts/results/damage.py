@@ -9,7 +9,7 @@ from pyspark.sql import Column, DataFrame, Window
 from pyspark.sql import functions as F
 from pyspark.sql import types as T
 
-from harness.core.app import DUMP
+from harness.core.app.model import DUMP
 from harness.journals.app import AppCompared, TableCut
 from harness.journals.verdict_sections import OutputCheck
 from verifiers.facts.results import tables

@@ -10,7 +10,7 @@ from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 from pyspark.sql import types as T
 
-from harness.core.app_queries import FLOAT_ERROR, ROUNDING, Tolerance
+from harness.core.app.queries import FLOAT_ERROR, ROUNDING, Tolerance
 from harness.core.errors import UsageError
 from verifiers.spark.arrow import frame_of
 from verifiers.spark.columns import DOUBLE, TEXT, struct

@@ -6,9 +6,9 @@ from dataclasses import dataclass, replace
 from pyspark.sql import Column, DataFrame, SparkSession, Window
 from pyspark.sql import functions as F
 
-from harness.core.app import DUMP, ENDPOINT, FEED, AppSpec
-from harness.core.app_outputs import output_text
-from harness.core.app_queries import ROUNDING, UNREADABLE, Queries, table_name
+from harness.core.app.model import DUMP, ENDPOINT, FEED, AppSpec
+from harness.core.app.outputs import output_text
+from harness.core.app.queries import ROUNDING, UNREADABLE, Queries, table_name
 from harness.core.errors import UsageError
 from harness.journals.app import AppCompared
 from harness.journals.comparison import Response

@@ -4,8 +4,8 @@ import re
 from collections.abc import Iterator
 from dataclasses import replace
 
-from harness.core.app_outputs import output_text
-from harness.core.app_queries import table_name
+from harness.core.app.outputs import output_text
+from harness.core.app.queries import table_name
 from harness.core.errors import UsageError
 from harness.journals.app import AppCompared
 from verifiers.facts.results.differences import differences

@@ -11,8 +11,8 @@ from pyspark.sql import types as T
 from pyspark.sql.pandas.types import from_arrow_schema
 
 from harness.app_records.columns import WINDOW_BYTES
-from harness.core.app import DUMP, ENDPOINT, FEED, AppSpec
-from harness.core.app_queries import table_name
+from harness.core.app.model import DUMP, ENDPOINT, FEED, AppSpec
+from harness.core.app.queries import table_name
 from harness.history.tables import TABLE_SCHEMA
 from harness.journals.app import TableCut
 from verifiers.spark.places import packed_place

@@ -12,8 +12,8 @@ from typing import Any
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
-from harness.core.app import DUMP, ENDPOINT
-from harness.core.app_queries import UNREADABLE, table_name
+from harness.core.app.model import DUMP, ENDPOINT
+from harness.core.app.queries import UNREADABLE, table_name
 from harness.journals.app import TableCut
 from verifiers.facts.results import tables
 from verifiers.facts.results.differences import DIFFERENCE_SCHEMA

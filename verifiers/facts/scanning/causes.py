@@ -6,7 +6,7 @@ from typing import Final
 
 from pyspark.sql import functions as F
 
-from harness.core.grouping import by_key
+from harness.core.support.grouping import by_key
 from harness.journals.verdict_sections import (
     UnknownCauses,
 )

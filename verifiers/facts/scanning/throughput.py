@@ -21,7 +21,7 @@ from pyspark.sql import DataFrame, Row
 from pyspark.sql import functions as F
 from pyspark.sql.types import StructType
 
-from harness.core.grouping import by_key
+from harness.core.support.grouping import by_key
 from harness.journals.faults import RecordedFault
 from harness.journals.lanes import LaneData, PartitionGap, TimeBin, write_lanes
 from harness.journals.run_info import RunInfo

@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from harness.core.registry import Registry
+from harness.core.support.registry import Registry
 from harness.journals.verdict_sections import SituationEntry
 from verifiers.facts.causes.run_events import RunEvents
 

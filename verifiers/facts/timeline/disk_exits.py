@@ -3,7 +3,7 @@
 import re
 from collections.abc import Iterable
 
-from harness.core.cluster_spec import FIRST_CONTROLLER
+from harness.core.deployment.spec import FIRST_CONTROLLER
 from harness.core.version import FIRST_OFFLINE_LOG_DIRS, numbers
 from verifiers.run_folder.folder import RunInput
 

@@ -4,7 +4,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from itertools import pairwise
 from operator import attrgetter
 
-from harness.core.grouping import by_key
+from harness.core.support.grouping import by_key
 from harness.journals.faults import RecordedFault
 from harness.journals.run_info import TopicInfo
 from harness.journals.samples import ReplicaSample, Sample, samples_of

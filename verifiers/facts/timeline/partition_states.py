@@ -13,7 +13,7 @@ from itertools import pairwise
 from operator import attrgetter
 from pathlib import Path
 
-from harness.core.grouping import by_key
+from harness.core.support.grouping import by_key
 from harness.journals.faults import read_faults
 from harness.journals.machine import MachineEvent
 from harness.journals.run_dir import RunDir, write_atomically

@@ -4,7 +4,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from operator import attrgetter
 from typing import Any
 
-from harness.core.grouping import by_key
+from harness.core.support.grouping import by_key
 from harness.journals.run_info import RecoveryInfo
 from harness.journals.samples import ReplicaSample, Sample, samples_of
 from harness.journals.verdict_sections import RecoveryEntry

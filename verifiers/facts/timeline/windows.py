@@ -5,9 +5,9 @@ from itertools import pairwise
 from operator import attrgetter
 from typing import Any
 
-from harness.core.app import INPUTS_PAUSED
+from harness.core.app.model import INPUTS_PAUSED
 from harness.core.contract import Contract
-from harness.core.grouping import by_key
+from harness.core.support.grouping import by_key
 from harness.journals.faults import RecordedFault
 from harness.journals.run_info import ClusterInfo
 from harness.journals.samples import IsrCountSample, WatermarkSample, samples_of

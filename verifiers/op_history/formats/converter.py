@@ -5,9 +5,9 @@ from pathlib import Path
 from verifiers.op_history.formats.op_events import needs_rewriting, rewrite_events
 from verifiers.op_history.formats.origin import HistoryInput, Origin, ToolLogs
 from verifiers.op_history.formats.source import opened
-from verifiers.op_history.formats.tool_files import ToolLog
-from verifiers.op_history.formats.tool_job import RunTasks, convert_tool_logs, in_driver
-from verifiers.op_history.formats.tool_lines import Role
+from verifiers.op_history.formats.tool_logs.files import ToolLog
+from verifiers.op_history.formats.tool_logs.job import RunTasks, convert_tool_logs, in_driver
+from verifiers.op_history.formats.tool_logs.lines import Role
 from verifiers.spark import storage
 
 

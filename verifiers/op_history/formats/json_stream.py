@@ -5,7 +5,7 @@ import re
 from collections.abc import Iterator
 from typing import IO, Any
 
-from harness.core.input_limits import MAX_OP_LINE_BYTES, MIB
+from harness.core.support.input_limits import MAX_OP_LINE_BYTES, MIB
 from verifiers.op_history.formats.source import FormatError
 
 _BLOCK_CHARS = 1 << 20

@@ -7,7 +7,7 @@ from typing import IO, Any
 
 import orjson
 
-from harness.core.input_limits import MAX_OP_LINE_BYTES, MIB
+from harness.core.support.input_limits import MAX_OP_LINE_BYTES, MIB
 from harness.history.op_history import ABSENT
 from verifiers.op_history.formats.edn import read_edn
 from verifiers.op_history.formats.json_stream import read_json

@@ -8,7 +8,7 @@ from operator import itemgetter
 from pyspark.sql import DataFrame, Row, Window
 from pyspark.sql import functions as F
 
-from harness.core.grouping import by_key
+from harness.core.support.grouping import by_key
 from verifiers.op_history.lags import lags_by_position
 from verifiers.op_history.plots.axes import Axes, axes_frame, bin_of
 from verifiers.op_history.plots.threads import threads_in

@@ -7,7 +7,7 @@ from operator import attrgetter
 
 from markupsafe import Markup
 
-from harness.core.grouping import by_key
+from harness.core.support.grouping import by_key
 from verifiers.op_history.plots.orders import OffsetCell, OpRow, Order
 from verifiers.op_history.plots.plane import fit_text, svg_document, vertical_text
 from verifiers.report import units

@@ -7,7 +7,7 @@ from operator import itemgetter
 from pyspark.sql import DataFrame, Row, Window
 from pyspark.sql import functions as F
 
-from harness.core.grouping import by_key
+from harness.core.support.grouping import by_key
 from verifiers.checks.checker import CHECKERS
 from verifiers.checks.frame import Frames
 from verifiers.op_history.conversion import as_op_anomalies, no_brokers, values_of_topics

@@ -7,7 +7,7 @@ from typing import NamedTuple
 from pyspark.sql import DataFrame, Window
 from pyspark.sql import functions as F
 
-from harness.core.grouping import by_key
+from harness.core.support.grouping import by_key
 
 MAX_PROCESSES = 2_000
 """In a history with more processes, each process is treated as a thread."""

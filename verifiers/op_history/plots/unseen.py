@@ -8,7 +8,7 @@ from operator import itemgetter
 from pyspark.sql import DataFrame, Row, Window
 from pyspark.sql import functions as F
 
-from harness.core.grouping import by_key
+from harness.core.support.grouping import by_key
 from verifiers.op_history.frame_cache import FrameCache
 from verifiers.op_history.plots.axes import Axes, axes_frame, bin_of
 

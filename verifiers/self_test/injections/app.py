@@ -8,8 +8,8 @@ from typing import Any
 
 import numpy as np
 
-from harness.core.app import VANISHED, key_of
-from harness.core.app_queries import RESULT, table_name
+from harness.core.app.model import VANISHED, key_of
+from harness.core.app.queries import RESULT, table_name
 from harness.core.op import value_of
 from harness.journals.app import (
     APP_EVENTS,

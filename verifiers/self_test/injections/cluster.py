@@ -7,7 +7,7 @@ from operator import itemgetter
 
 from crc32c import crc32c
 
-from harness.core.grouping import by_key
+from harness.core.support.grouping import by_key
 from harness.journals.processes import PROCESSES, Processes, ProcessExit
 from harness.journals.quorum import QUORUM
 from harness.journals.refusals import REFUSALS, RefusalsSample

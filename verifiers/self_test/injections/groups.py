@@ -7,7 +7,7 @@ from operator import itemgetter
 from typing import Any
 
 from harness.core.coordinators import OFFSETS_TOPIC
-from harness.core.grouping import by_key
+from harness.core.support.grouping import by_key
 from harness.journals.members import MEMBERS, GroupAwaited, GroupEvent
 from verifiers.facts.history.consumption import EXACTLY_ONCE, MAY_SKIP
 from verifiers.run_folder.folder import TopicPartition, partition_name

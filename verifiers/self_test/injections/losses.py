@@ -5,7 +5,7 @@ from dataclasses import replace
 from itertools import takewhile
 from operator import attrgetter, itemgetter
 
-from harness.core.grouping import by_key
+from harness.core.support.grouping import by_key
 from verifiers.run_folder.folder import TopicPartition, partition_name
 from verifiers.self_test.injection import InjectedChange, injected, injection, violation_of
 from verifiers.self_test.new_clients import new_consumer_polls, new_record

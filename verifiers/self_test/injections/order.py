@@ -6,7 +6,7 @@ from itertools import pairwise
 from operator import itemgetter
 from typing import Any
 
-from harness.core.grouping import by_key
+from harness.core.support.grouping import by_key
 from verifiers.checks.polling import RESETS
 from verifiers.run_folder.folder import TopicPartition, partition_name
 from verifiers.self_test.injection import (

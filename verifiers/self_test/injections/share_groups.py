@@ -4,8 +4,8 @@ from collections import Counter
 from dataclasses import replace
 from typing import Any
 
-from harness.core import share
-from harness.core.share import ShareLimits
+from harness.core.kafka import share
+from harness.core.kafka.share import ShareLimits
 from harness.journals.members import MEMBERS, GroupAwaited, GroupEvent
 from verifiers.facts.features.share_groups import SHARE_GROUPS
 from verifiers.self_test.injection import InjectedChange, injected, injection, violation_of

@@ -6,7 +6,7 @@ from operator import attrgetter
 
 import numpy as np
 
-from harness.core.grouping import by_key
+from harness.core.support.grouping import by_key
 from harness.core.version import numbers
 from harness.journals.clients import acks_all_processes
 from harness.journals.samples import SAMPLES, IsrCountSample, WatermarkSample

@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Any
 
-from harness.core.registry import Registry
+from harness.core.support.registry import Registry
 from harness.journals.verdict_sections import RuleEntry
 from verifiers.verdict.adequacy.evidence import RunEvidence
 

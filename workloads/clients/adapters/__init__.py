@@ -1,5 +1,5 @@
 """The built-in adapters: programs that serve the client protocol with one library each.
 
-`harness.core.client_adapters` declares what each supports, and docs/reference/clients.md how it
+`harness.core.clients.adapters` declares what each supports, and docs/reference/clients.md how it
 uses its library. The Python adapters import nothing from the harness.
 """

@@ -50,11 +50,11 @@ from harness.cluster.docker.compose_files.stages import DEPENDENCIES, JOBS, add_
 from harness.cluster.docker.topology import Topology
 from harness.cluster.node import Node
 from harness.core.errors import EnvironmentBroken
-from harness.core.progress import Say
+from harness.core.support.progress import Say
 from harness.host.cache import cache_folder
-from harness.machine.programs import last_error_line, run, run_logged
-from harness.machine.routes import free_ports
-from harness.machine.templates import agent_service
+from harness.provision.programs import last_error_line, run, run_logged
+from harness.provision.routes import free_ports
+from harness.provision.templates import agent_service
 
 ADDED_GC_LOG = "/tmp/kafka-chaos-gc-%p.log"  # noqa: S108  # writable by every image's user
 

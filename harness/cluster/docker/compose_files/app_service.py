@@ -7,7 +7,7 @@ from typing import Self
 
 from harness.cluster.docker.compose_files.mounts import Document
 from harness.cluster.docker.compose_files.services import Services, with_dependencies
-from harness.core.app_dependencies import AUTO_ENDPOINT, ENDPOINT_SERVICE
+from harness.core.app.dependencies import AUTO_ENDPOINT, ENDPOINT_SERVICE
 from harness.core.errors import UsageError
 
 INSTANCE_LABEL = "kafka-chaos.app-instance"

@@ -9,7 +9,7 @@ from harness.cluster.broker_properties import host_of
 from harness.cluster.docker.compose_files.service_settings import Setting
 from harness.cluster.docker.compose_files.services import Services, services_at
 from harness.core.errors import UsageError
-from harness.core.progress import Say
+from harness.core.support.progress import Say
 
 _SCHEME = r"(?i:(?:sasl_)?(?:plaintext|ssl)\w*|kafka[\w+]*)://"
 _HOST = r"(?:[\w.-]+|\[[\da-fA-F:]+\])"

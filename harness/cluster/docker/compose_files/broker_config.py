@@ -13,7 +13,7 @@ from harness.cluster.broker_properties import properties_of, variable_of
 from harness.cluster.docker.compose_files.mounts import Document, escape
 from harness.cluster.docker.compose_files.services import Service, command_of, image_name
 from harness.core.errors import UsageError
-from harness.core.input_limits import read_limited
+from harness.core.support.input_limits import read_limited
 
 PROPERTIES_CONFIG = "kafka-chaos-properties-"
 """The prefix of the Compose configs that replace mounted properties files."""

@@ -7,10 +7,10 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from harness.cluster.docker.compose_files.read import ComposeFile, compose_command
-from harness.core.progress import Say
+from harness.core.support.progress import Say
 from harness.host.cache import cache_folder
-from harness.machine.images import builder_environment
-from harness.machine.programs import run_logged
+from harness.provision.images import builder_environment
+from harness.provision.programs import run_logged
 
 _BUILD_S = 1800.0
 _PUBLISHING = ("tags", "cache_to")

@@ -22,7 +22,7 @@ from harness.cluster.docker.compose_files.services import (
     services_at,
 )
 from harness.core.errors import UsageError
-from harness.core.progress import Say
+from harness.core.support.progress import Say
 
 _OF_NAMESPACE = (
     "networks", "ports", "expose", "hostname", "domainname", "mac_address", "extra_hosts", "dns",

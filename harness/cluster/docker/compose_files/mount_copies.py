@@ -16,8 +16,8 @@ from harness.cluster.docker.compose_files.copy_program import Listing
 from harness.cluster.docker.compose_files.mount_upload import readable_listing, upload
 from harness.cluster.docker.compose_files.mounts import Copy, UserStorage
 from harness.core.errors import ClusterBroken
-from harness.machine.engine import ENGINE_ERRORS, connect
-from harness.machine.execution import READABLE_LOG, run_to_end
+from harness.provision.engine import ENGINE_ERRORS, connect
+from harness.provision.execution import READABLE_LOG, run_to_end
 
 _COPY_S = 900
 

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Literal
 
-from harness.core.progress import Say
+from harness.core.support.progress import Say
 
 Document = dict[str, Any]
 """A Compose document, or a part of one, as `docker compose config` prints it."""

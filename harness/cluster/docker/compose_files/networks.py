@@ -5,7 +5,7 @@ from collections.abc import Collection, Mapping
 from harness.cluster.docker.compose_files.mounts import Document
 from harness.cluster.docker.compose_files.services import Service, Services, services_at
 from harness.core.errors import UsageError
-from harness.core.progress import Say
+from harness.core.support.progress import Say
 
 MASQUERADE = "com.docker.network.bridge.enable_ip_masquerade"
 """Without masquerading, other machines cannot answer a container."""

@@ -35,7 +35,7 @@ from harness.cluster.docker.compose_files.services import (
     services_at,
 )
 from harness.core.cluster import NodeKind
-from harness.core.cluster_spec import FIRST_ZOOKEEPER, MAX_BROKERS, ZOOKEEPER_PORT
+from harness.core.deployment.spec import FIRST_ZOOKEEPER, MAX_BROKERS, ZOOKEEPER_PORT
 from harness.core.errors import UsageError
 
 _ZOOKEEPER_PORTS = ("ZOOKEEPER_CLIENT_PORT", "ZOO_PORT_NUMBER")

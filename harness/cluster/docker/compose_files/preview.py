@@ -8,7 +8,7 @@ from harness.cluster.docker.compose_files.adapt import adapt_compose_file, adapt
 from harness.cluster.docker.compose_files.mounts import Copy, UserStorage
 from harness.cluster.docker.compose_files.read import ComposeFile
 from harness.cluster.docker.topology import labels, render
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 
 
 def planned_changes(file: ComposeFile) -> list[str]:

@@ -46,12 +46,12 @@ from harness.cluster.docker.compose_files.services import (
     with_dependencies,
 )
 from harness.core.cluster import NodeKind
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import EnvironmentBroken, UsageError
-from harness.core.input_limits import MAX_SETTINGS_FILE_BYTES
-from harness.core.passwords import is_secret_name, without_passwords
-from harness.machine.programs import last_error_line, run
-from harness.machine.user_yaml import read_yaml_text
+from harness.core.secrets.passwords import is_secret_name, without_passwords
+from harness.core.support.input_limits import MAX_SETTINGS_FILE_BYTES
+from harness.provision.programs import last_error_line, run
+from harness.provision.user_yaml import read_yaml_text
 from harness.security.client_properties import summarize_client_properties
 
 _CONFIG_S = 60.0

@@ -6,8 +6,8 @@ from collections.abc import Collection, Mapping
 from typing import Any
 
 from harness.cluster.docker.compose_files.services import Service, command_of
-from harness.core.masking import DISTINCT_CHARS, Masks
-from harness.core.passwords import is_secret_name, without_passwords
+from harness.core.secrets.masking import DISTINCT_CHARS, Masks
+from harness.core.secrets.passwords import is_secret_name, without_passwords
 
 HIDDEN = "(hidden: a secret)"
 

@@ -16,7 +16,7 @@ from harness.cluster.docker.compose_files.services import (
     services_at,
     with_dependencies,
 )
-from harness.core.cluster_spec import MAX_BROKERS
+from harness.core.deployment.spec import MAX_BROKERS
 
 _NEEDS_SERVER = re.compile(r"quorum|zookeeper\.connect|sasl|ldap|oauth|authorizer|rsm\.|remote\.")
 """Properties that name a server without which a broker does not work."""

@@ -13,7 +13,7 @@ from harness.app_records.render import Renderer
 from harness.app_records.schema import load_schema
 from harness.cli.settings import flags_of, scenario_of
 from harness.configuration.overrides import repeated
-from harness.core.app import INPUT_HEADER, uuid_of, values_of_ids
+from harness.core.app.model import INPUT_HEADER, uuid_of, values_of_ids
 from harness.core.errors import UsageError
 from harness.core.op import value_of
 from harness.journals.run_dir import RunDir

@@ -11,8 +11,8 @@ from hypothesis import strategies as st
 
 from harness.app_records.dumps import DumpReader
 from harness.app_records.templates import SAMPLE_RUN, id_as
-from harness.core.app import id_of, uuid_of
-from harness.core.app_formats import AppFormats, InputFormat
+from harness.core.app.formats import AppFormats, InputFormat
+from harness.core.app.model import id_of, uuid_of
 from harness.core.errors import UsageError
 from harness.run.app.tables import Table
 from tests.unit.harness.app_records.test_dumps import FORMS, PIECES, REFUSED

@@ -11,8 +11,8 @@ from hypothesis import strategies as st
 
 from harness.app_records.dumps import DumpReader
 from harness.app_records.templates import SAMPLE_RUN
-from harness.core.app_formats import AppFormats, InputFormat
-from harness.core.app_queries import Queries
+from harness.core.app.formats import AppFormats, InputFormat
+from harness.core.app.queries import Queries
 from harness.core.errors import UsageError
 from harness.run.app.tables import Table
 

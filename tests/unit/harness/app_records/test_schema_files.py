@@ -6,7 +6,7 @@ import pytest
 
 from harness.app_records.avro_idl import parse_idl
 from harness.app_records.schema import Undecodable, load_schema
-from harness.core.app import id_of, uuid_of
+from harness.core.app.model import id_of, uuid_of
 from harness.core.errors import UsageError
 
 MONEY = {"type": "bytes", "logicalType": "decimal", "precision": 9, "scale": 2}

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.core import command_secrets
+from harness.core.secrets import commands as command_secrets
 from harness.core.version import DEFAULT_KAFKA
 from tests.documented import ROOT
 from tests.unit.campaign_commands import (

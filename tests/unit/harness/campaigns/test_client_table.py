@@ -28,7 +28,7 @@ SECOND = 10**9
 @pytest.fixture
 def table(invoke, machine, any_version, monkeypatch):
     """Run the command; return its exit code, its outcomes by cell, and its Markdown page."""
-    monkeypatch.setattr("harness.machine.versions.reject_unknown_client", lambda *_, **__: None)
+    monkeypatch.setattr("harness.provision.versions.reject_unknown_client", lambda *_, **__: None)
 
     def run(*flags):
         code, out, err = invoke("matrix", "--json", "--guarantees", *flags)

@@ -276,7 +276,9 @@ def test_a_result_matches_its_report(machine: Machine, tmp_path: Path) -> None:
 
 def invoke(monkeypatch: pytest.MonkeyPatch, machine: Machine, store: Path, *words: str) -> Any:
     machine.report = lambda runner: report(runner, Verdict.INVALID, lost_write=(1, False))
-    monkeypatch.setattr("harness.machine.versions.reject_unknown_kafka", lambda version, say: None)
+    monkeypatch.setattr(
+        "harness.provision.versions.reject_unknown_kafka", lambda version, say: None
+    )
     return CliRunner().invoke(app, ["matrix", "--store", str(store), *words])
 
 

@@ -6,11 +6,11 @@ import pytest
 
 from harness.campaigns.shared import coverage
 from harness.campaigns.shared.code_areas import area_of
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import EnvironmentBroken, UsageError
 from harness.journals.coverage import COVERED_BUILDS, CoveredBuilds
 from harness.journals.run_info import ClusterInfo
-from harness.machine.jacoco import Method, methods_in
+from harness.provision.jacoco import Method, methods_in
 
 KRAFT, ZOOKEEPER, TIERED = (
     ClusterInfo(), ClusterInfo(metadata="zookeeper"), ClusterInfo(tiered=True),

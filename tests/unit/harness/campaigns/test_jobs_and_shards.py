@@ -17,7 +17,7 @@ from harness.campaigns.shared.jobs import Jobs, default_jobs
 from harness.campaigns.shared.shard import Shard
 from harness.cli.process import stoppable
 from harness.core.errors import HealFailed, UsageError
-from harness.core.progress import Progress
+from harness.core.support.progress import Progress
 from harness.core.verdict import Verdict
 from harness.core.wait import wait_until
 from tests.unit.campaign_commands import NIGHT_FILE

@@ -13,7 +13,7 @@ from harness.campaigns.shared.preceding_step import PrecedingStep, preceding_ste
 from harness.campaigns.shared.scenario_result import ScenarioResult
 from harness.cli.settings import scenario_of
 from harness.configuration.descriptions import call
-from harness.core.cluster_needs import cluster_to_start
+from harness.core.deployment.needs import cluster_to_start
 from harness.core.fault import brief, describe
 from harness.core.verdict import Verdict
 from harness.journals.verdict import BrokerException

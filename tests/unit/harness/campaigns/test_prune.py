@@ -16,8 +16,8 @@ from harness.cli import main as cli
 from harness.core.errors import HistoryUnreadable, UsageError
 from harness.core.verdict import Verdict
 from harness.host.owner import owner as own_identity
-from harness.inputs.size import parse_size_bytes, size_text
 from harness.journals.run_dir import RunDir
+from harness.parsers.size import parse_size_bytes, size_text
 from harness.run.runner import Runner
 from tests.unit.campaign_fixture import Machine, machine, report
 

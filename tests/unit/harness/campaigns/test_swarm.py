@@ -22,11 +22,11 @@ from harness.campaigns.shared.scenario_result import ScenarioResult
 from harness.campaigns.shared.shard import WHOLE
 from harness.cli.settings import scenario_of
 from harness.configuration.descriptions import parse_fault
-from harness.core.cluster_needs import cluster_to_start
-from harness.core.cluster_spec import voters
+from harness.core.builds.upgrade_paths import protocol_of
+from harness.core.deployment.needs import cluster_to_start
+from harness.core.deployment.spec import voters
 from harness.core.fault import FAULTS, describe, fault_traits, unmet_requirement
 from harness.core.schedule import scheduled_faults
-from harness.core.upgrade_paths import protocol_of
 from harness.core.verdict import Verdict
 from harness.run.nemesis import plan
 from tests.unit.campaign_commands import run_until_interrupted

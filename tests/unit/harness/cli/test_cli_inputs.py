@@ -9,7 +9,7 @@ import yaml
 
 from harness.cli.settings import BY_NAME, scenario_of
 from harness.core.errors import UsageError
-from harness.inputs.duration import parse_range_s
+from harness.parsers.duration import parse_range_s
 from harness.run.scenario_run import settings_of
 from harness.security.client_properties import read_client_properties
 from tests.documented import ROOT

@@ -3,8 +3,8 @@
 import pytest
 
 from harness.cli.dump_hints import dump_command
-from harness.core.command_secrets import hide_passwords
-from harness.core.exec_targets import exec_targets
+from harness.core.app.exec_targets import exec_targets
+from harness.core.secrets.commands import hide_passwords
 
 
 @pytest.mark.parametrize(

@@ -33,7 +33,7 @@ from harness.lab.claim import find_claim
 from harness.lab.claim_run import ClaimRun
 from harness.lab.finding import Outcome
 from harness.lab.variation import Variation
-from harness.machine.doctor import CheckResult
+from harness.provision.doctor import CheckResult
 from harness.run.runner import Runner
 from tests.unit.campaign_fixture import Machine, any_version, machine, report
 from tests.unit.report_fixture import valid
@@ -75,7 +75,9 @@ def ends_as(monkeypatch: pytest.MonkeyPatch) -> Callable[..., None]:
 
         monkeypatch.setattr(Runner, "execute", run_without_cluster)
         monkeypatch.setattr("harness.campaigns.shared.single_run.verify_all", verify_without_spark)
-        monkeypatch.setattr("harness.machine.versions.reject_unknown_kafka", lambda *_, **__: None)
+        monkeypatch.setattr(
+            "harness.provision.versions.reject_unknown_kafka", lambda *_, **__: None
+        )
 
     return replace
 
@@ -281,7 +283,7 @@ def test_a_machine_that_lacks_something_is_exit_4(
         CheckResult(name=f"part {number}", ok=ok, detail="seen", cost="much", remedy="get it")
         for number, ok in enumerate(works)
     ]
-    monkeypatch.setattr("harness.machine.doctor.diagnose", lambda **_: findings)
+    monkeypatch.setattr("harness.provision.doctor.diagnose", lambda **_: findings)
 
     ended, out, _ = invoke("doctor", "--json")
 

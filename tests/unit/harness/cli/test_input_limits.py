@@ -10,8 +10,8 @@ from harness.cli.known_file import read_known
 from harness.cli.night_file import read_night
 from harness.cli.scenario_file import read_scenario_file
 from harness.cluster.docker.compose_files.read import read_compose_file
-from harness.core import input_limits as limits
 from harness.core.errors import UsageError
+from harness.core.support import input_limits as limits
 from harness.security.client_properties import read_client_properties
 from tests.documented import ROOT
 

@@ -23,7 +23,7 @@ Invoke = Callable[..., tuple[int, str, str]]
 @pytest.fixture(autouse=True)
 def _releases(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(
-        "harness.machine.images.kafka_versions", lambda _: ["3.8.1", "3.9.1", "4.0.0", "4.1.1"]
+        "harness.provision.images.kafka_versions", lambda _: ["3.8.1", "3.9.1", "4.0.0", "4.1.1"]
     )
 
 

@@ -98,7 +98,7 @@ def begun(
         return RunDir.create(runner.store, scenario=runner.run.name, seed=runner.seed)
 
     monkeypatch.setattr(Runner, "execute", without_cluster)
-    monkeypatch.setattr("harness.machine.versions.reject_unknown_kafka", lambda *_, **__: None)
+    monkeypatch.setattr("harness.provision.versions.reject_unknown_kafka", lambda *_, **__: None)
 
     def begin(*words: str) -> tuple[OpenRun, Ended]:
         ended = invoke("up", *words, "--store", str(tmp_path))

@@ -10,7 +10,7 @@ from harness.cli.night_file import read_night
 from harness.cli.scenario_file import is_scenario_file, read_scenario_file
 from harness.cli.settings import BY_NAME, as_given, scenario_of
 from harness.core.errors import UsageError
-from harness.inputs.duration import parse_duration_s
+from harness.parsers.duration import parse_duration_s
 from tests.documented import ROOT
 
 INPUTS = ROOT / "tests" / "inputs" / "yaml"

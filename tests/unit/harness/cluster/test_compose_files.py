@@ -19,7 +19,7 @@ from harness.cluster.docker.compose_files.nodes import find_nodes
 from harness.cluster.docker.compose_files.preview import planned_changes
 from harness.cluster.docker.compose_files.read import read_compose_cluster, read_compose_file
 from harness.configuration.overrides import Overrides, configure
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import UsageError
 from tests.documented import ROOT
 

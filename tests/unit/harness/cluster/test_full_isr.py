@@ -8,7 +8,7 @@ from harness.cluster.outside_cluster import OutsideCluster
 from harness.cluster.protocol.admin import Admin
 from harness.core.changes import Change
 from harness.core.cluster import TopicSpec
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.view import PartitionState
 
 

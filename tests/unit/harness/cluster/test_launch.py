@@ -16,7 +16,7 @@ from harness.cluster.docker.topology import Topology
 from harness.cluster.evidence.logs import ClusterLogs
 from harness.cluster.node import Node
 from harness.core.cluster import Answer, Broker, NodeLayout
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import ClusterBroken, WaitTimeout
 
 NODE = Node(node_id=1, service="broker-1", container="kc-broker-1", port=32001)

@@ -5,10 +5,10 @@ import pytest
 from harness.cluster.docker import cleanup
 from harness.cluster.docker.loop_disks import DISKS_LABEL
 from harness.cluster.docker.topology import render
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import ClusterBroken, HealFailed, UsageError
 from harness.host.owner import owner as own_identity
-from harness.machine.templates import read_yaml
+from harness.provision.templates import read_yaml
 from tests.unit.fake_engine import PROJECT, FakeEngine, FakeObject
 
 

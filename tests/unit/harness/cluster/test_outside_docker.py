@@ -13,7 +13,7 @@ from harness.cluster.outside_cluster import OutsideCluster
 from harness.cluster.pool import ClusterPool
 from harness.configuration.overrides import Overrides, configure, repeated
 from harness.core.cluster import Broker, TopicSpec
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import ClusterBroken, UsageError
 from harness.core.view import PartitionState
 from harness.journals.run_dir import RunDir

@@ -8,7 +8,7 @@ import pytest
 
 from harness.cluster import pool as pool_module
 from harness.cluster.pool import ClusterPool
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import ClusterBroken
 from harness.journals.run_dir import RunDir
 

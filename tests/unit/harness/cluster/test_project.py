@@ -9,7 +9,7 @@ import yaml
 from harness.cluster.docker import containers, launch
 from harness.cluster.docker.containers import ComposeProject, PortInUse
 from harness.cluster.docker.topology import Topology
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import ClusterBroken
 
 

@@ -11,7 +11,7 @@ from harness.cluster.docker.compose_files.read import read_compose_cluster
 from harness.cluster.docker.compose_files.stages import DEPENDENCIES, JOBS
 from harness.cluster.docker.topology import render
 from harness.configuration.overrides import repeated
-from harness.core.cluster_needs import cluster_to_start
+from harness.core.deployment.needs import cluster_to_start
 from harness.core.errors import UsageError
 from harness.journals.run_dir import RunDir
 from harness.run.scenario_run import ScenarioRun

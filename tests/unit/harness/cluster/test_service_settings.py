@@ -12,10 +12,10 @@ from harness.cluster.docker.compose_files.app_service import AppService
 from harness.cluster.docker.compose_files.preview import planned_changes
 from harness.cluster.docker.compose_files.read import read_compose_cluster, read_compose_file
 from harness.cluster.docker.compose_files.service_settings import settings_of
-from harness.core.cluster_needs import cluster_to_start
-from harness.core.command_secrets import hide_passwords
+from harness.core.app.exec_targets import exec_targets
+from harness.core.deployment.needs import cluster_to_start
 from harness.core.errors import UsageError
-from harness.core.exec_targets import exec_targets
+from harness.core.secrets.commands import hide_passwords
 
 pytestmark = pytest.mark.skipif(not shutil.which("docker"), reason="needs docker compose")
 

@@ -27,10 +27,10 @@ from harness.cluster.docker.compose_files.mounts import Copy
 from harness.cluster.docker.compose_files.nodes import find_nodes
 from harness.cluster.docker.compose_files.read import ComposeFile, read_compose_file
 from harness.cluster.docker.topology import Topology, render
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import ClusterBroken, UsageError
-from harness.core.kafka_uuid import random_uuid
-from harness.machine.templates import read_yaml
+from harness.core.kafka.uuids import random_uuid
+from harness.provision.templates import read_yaml
 
 LABELS = {"kafka-chaos": "1", "kafka-chaos.run": "r", "kafka-chaos.owner": "o"}
 IMAGE = {"Entrypoint": ["/start"], "Cmd": ["serve", "$HOME"], "Env": ["KAFKA_OPTS=-Da=$b"]}

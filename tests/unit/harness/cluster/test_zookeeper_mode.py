@@ -15,10 +15,10 @@ from harness.cluster.node import Node
 from harness.cluster.protocol.admin import round_robin
 from harness.cluster.protocol.zookeeper import ZooKeeper, _partition_state
 from harness.configuration.overrides import Overrides, configure
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import UsageError
-from harness.machine.images import compose_folder
-from harness.machine.templates import read_yaml
+from harness.provision.images import compose_folder
+from harness.provision.templates import read_yaml
 
 
 def rendered(**wanted: Any) -> tuple[Topology, dict[str, Any]]:

@@ -12,7 +12,7 @@ from harness.cli.night_file import describe_night, read_night
 from harness.cli.scenario_file import read_scenario_file, scenario_text
 from harness.cli.settings import scenario_of
 from harness.configuration.overrides import with_topic
-from harness.core.app import DUMP, FEED
+from harness.core.app.model import DUMP, FEED
 from harness.core.fault import describe, fault_traits
 from harness.core.schedule import schedule_of
 from harness.run.nemesis import plan

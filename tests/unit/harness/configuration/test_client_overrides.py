@@ -8,7 +8,7 @@ from confluent_kafka import Consumer, Producer
 from harness.cli.settings import flags_of, scenario_of
 from harness.configuration.overrides import Overrides, configure
 from harness.core.errors import UsageError
-from harness.inputs.client_overrides import KEYS
+from harness.parsers.client_overrides import KEYS
 from harness.run.scenario_run import settings_of
 from workloads.clients.client_config import (
     consumer_config,

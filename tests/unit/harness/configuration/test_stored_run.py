@@ -10,7 +10,7 @@ from harness.cli.report import _whole_scenario
 from harness.cli.scenario_file import read_scenario_file
 from harness.cli.settings import scenario_of
 from harness.configuration.overrides import repeated, with_topic
-from harness.core.cluster_needs import cluster_to_start
+from harness.core.deployment.needs import cluster_to_start
 from harness.core.errors import UsageError
 from harness.core.fault import FAULTS
 from harness.core.schedule import schedule_of

@@ -2,7 +2,7 @@
 
 import pytest
 
-from harness.core.app_outputs import DUMP, bits_of, infer_rule, least_rule, parse_rule, rule_text
+from harness.core.app.outputs import DUMP, bits_of, infer_rule, least_rule, parse_rule, rule_text
 
 OUTPUTS = ("a", "b", "c")
 

@@ -2,10 +2,10 @@
 
 import pytest
 
-from harness.core.app import AppSpec
-from harness.core.app_advice import Symptom, advice_lines
-from harness.core.app_traffic import AppProfile
-from harness.core.client_fixes import CLIENT_FIXES, upgrade_advice
+from harness.core.app.advice import Symptom, advice_lines
+from harness.core.app.model import AppSpec
+from harness.core.app.traffic import AppProfile
+from harness.core.clients.fixes import CLIENT_FIXES, upgrade_advice
 from verifiers.checks.checker import CHECKERS
 
 

@@ -13,10 +13,10 @@ from harness.cli.scenario_file import scenario_text
 from harness.cli.settings import scenario_of
 from harness.configuration.descriptions import parse_fault
 from harness.configuration.secret_flags import hidden
-from harness.core import command_secrets
-from harness.core.command_secrets import hide_passwords, with_passwords
 from harness.core.errors import UsageError
-from harness.core.masking import MASKS, Masks
+from harness.core.secrets import commands as command_secrets
+from harness.core.secrets.commands import hide_passwords, with_passwords
+from harness.core.secrets.masking import MASKS, Masks
 from harness.core.wait import wait_until
 from harness.journals.run_dir import RunDir
 from harness.run.app.command_runtime import CommandRuntime

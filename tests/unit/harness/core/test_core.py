@@ -6,15 +6,15 @@ from pathlib import Path
 
 import pytest
 
-from harness.core.cluster_spec import ClusterSpec
 from harness.core.contract import Contract
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import UsageError, WaitTimeout
 from harness.core.evidence import format_details, sources_of
 from harness.core.op import producer_of, sequence_of, value_of
-from harness.core.registry import Registry
+from harness.core.support.registry import Registry
 from harness.core.verdict import Verdict
 from harness.core.wait import StopOf, wait_until
-from harness.inputs.duration import parse_duration_s, parse_range_s
+from harness.parsers.duration import parse_duration_s, parse_range_s
 
 
 @pytest.mark.parametrize(

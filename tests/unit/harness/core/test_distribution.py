@@ -17,13 +17,13 @@ from harness.campaigns.compare.run_sets import read_side
 from harness.campaigns.narrowing.bisect import on_release
 from harness.cli.settings import flags_of
 from harness.configuration.overrides import Overrides, configure, repeated
-from harness.core.cluster_spec import ClusterSpec
-from harness.core.distribution import read_distribution
+from harness.core.builds.distribution import read_distribution
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import UsageError
 from harness.core.version import numbers
 from harness.journals.run_dir import RunDir
-from harness.machine import derived_images
-from harness.machine.versions import reject_unknown_versions
+from harness.provision import derived_images
+from harness.provision.versions import reject_unknown_versions
 from harness.run.scenario_run import settings_of
 from tests.unit.campaign_commands import run_until_interrupted
 from tests.unit.campaign_fixture import any_version, machine

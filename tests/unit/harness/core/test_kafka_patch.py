@@ -19,17 +19,17 @@ from harness.campaigns.shared.resume import on_default_kafka
 from harness.cli.night_file import read_night
 from harness.cli.settings import flags_of, scenario_of
 from harness.configuration.overrides import Overrides, configure, repeated
-from harness.core.cluster_needs import cluster_to_start
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.builds.patch import read_patch
+from harness.core.deployment.needs import cluster_to_start
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import UsageError
-from harness.core.kafka_patch import read_patch
 from harness.core.version import DEFAULT_KAFKA, numbers
 from harness.journals.run_dir import RunDir
 from harness.lab.claim import find_claim
 from harness.lab.claim_run import ClaimRun
 from harness.lab.variation import Variation
-from harness.machine import derived_images
-from harness.machine.versions import reject_unknown_versions
+from harness.provision import derived_images
+from harness.provision.versions import reject_unknown_versions
 from harness.run.scenario_run import settings_of
 from tests.unit.campaign_commands import run_until_interrupted
 from tests.unit.campaign_fixture import any_version, machine

@@ -8,7 +8,7 @@ import pytest
 
 from harness.core import wait
 from harness.core.errors import WaitTimeout
-from harness.core.progress import Progress
+from harness.core.support.progress import Progress
 from harness.core.wait import LongWaits, report_long_waits, wait_until, waiting_for
 from harness.journals.run_dir import RunDir
 from harness.run.context import Phases

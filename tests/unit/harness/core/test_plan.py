@@ -31,14 +31,14 @@ from faults.support import checks
 from harness.configuration.descriptions import parse_fault, parse_target
 from harness.configuration.overrides import Overrides, configure
 from harness.core import schedule
-from harness.core.cluster_spec import ClusterSpec
 from harness.core.contract import Contract
 from harness.core.coordinators import OFFSETS_TOPIC
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import UsageError
 from harness.core.fault import Fault, Target
+from harness.core.kafka.time_limits import detection_timeouts_s
 from harness.core.scenario import SCENARIOS, Step
 from harness.core.schedule import Mix, Script
-from harness.core.time_limits import detection_timeouts_s
 from harness.core.workload import TimeLimited
 from harness.run.nemesis import plan, plan_json, with_run_ids
 from harness.run.scenario_run import ScenarioRun, settings_of

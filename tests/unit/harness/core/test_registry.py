@@ -6,7 +6,7 @@ from types import SimpleNamespace
 import pytest
 
 from harness.core.fault import FAULTS
-from harness.core.registry import Registry
+from harness.core.support.registry import Registry
 from verifiers.checks.checker import CHECKERS
 
 BUILT_IN = type("RollingRestart", (), {"__module__": "faults.operations.rolling_restart"})

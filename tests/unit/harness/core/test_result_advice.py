@@ -4,11 +4,11 @@ from typing import get_args
 
 import pytest
 
-from harness.core.app import DUMP, AppSpec
-from harness.core.app_advice import Symptom, advice_lines
-from harness.core.app_case import CASES
-from harness.core.app_traffic import AppProfile
-from harness.core.frameworks import FRAMEWORKS, Remedy, framework_in_log, framework_of
+from harness.core.app.advice import Symptom, advice_lines
+from harness.core.app.case import CASES
+from harness.core.app.frameworks import FRAMEWORKS, Remedy, framework_in_log, framework_of
+from harness.core.app.model import DUMP, AppSpec
+from harness.core.app.traffic import AppProfile
 
 
 def advice(case="sigterm", command="./sums", profile=None, output="out", **evidence):

@@ -17,10 +17,10 @@ from faults.app_write_error import AppWriteError
 from harness.cli.scenario_file import read_scenario_file, scenario_text
 from harness.cli.settings import scenario_of
 from harness.configuration.overrides import repeated
-from harness.core.app import APP, DUMP, FEED
-from harness.core.app_advice import Symptom, advice_lines
-from harness.core.app_case import CASES
-from harness.core.app_traffic import AppProfile, Traffic
+from harness.core.app.advice import Symptom, advice_lines
+from harness.core.app.case import CASES
+from harness.core.app.model import APP, DUMP, FEED
+from harness.core.app.traffic import AppProfile, Traffic
 from harness.core.errors import UsageError
 from harness.core.fault import Evidence
 from harness.core.schedule import schedule_of

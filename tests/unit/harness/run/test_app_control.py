@@ -5,8 +5,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from harness.core.app import key_of
-from harness.core.app_traffic import AppProfile, Traffic
+from harness.core.app.model import key_of
+from harness.core.app.traffic import AppProfile, Traffic
 from harness.core.errors import UsageError
 from harness.core.op import sequence_of
 from harness.run.app.commits import CommitRhythm, CommitWatch

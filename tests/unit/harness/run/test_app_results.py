@@ -6,10 +6,10 @@ from types import SimpleNamespace
 import pyarrow as pa
 import pytest
 
-from harness.core.app import AppSpec
-from harness.core.app_formats import AppFormats
-from harness.core.app_queries import Queries
-from harness.core.app_traffic import AppProfile
+from harness.core.app.formats import AppFormats
+from harness.core.app.model import AppSpec
+from harness.core.app.queries import Queries
+from harness.core.app.traffic import AppProfile
 from harness.core.errors import UsageError
 from harness.journals.app import AppCommits, AppSeen, InstanceChange, TableCut
 from harness.journals.comparison import Response

@@ -6,8 +6,8 @@ from types import SimpleNamespace
 import pytest
 
 from harness.app_records.placement import HASHES, partition_of
-from harness.core.app import AppSpec
-from harness.core.app_traffic import AppProfile, Traffic
+from harness.core.app.model import AppSpec
+from harness.core.app.traffic import AppProfile, Traffic
 from harness.run.app.first_reads import FirstReads
 from harness.run.app.partitioning import other_partitioners
 

@@ -8,7 +8,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from harness.core.app import FEED, AppSpec, key_of
+from harness.core.app.model import FEED, AppSpec, key_of
 from harness.core.errors import UsageError
 from harness.core.op import value_of
 from harness.core.wait import occurs

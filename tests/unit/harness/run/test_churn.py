@@ -11,8 +11,8 @@ from typing import Any, cast
 import pytest
 
 from harness.core.errors import ClusterBroken
-from harness.core.membership import SESSIONS
-from harness.core.progress import Progress
+from harness.core.kafka.membership import SESSIONS
+from harness.core.support.progress import Progress
 from harness.core.workload import ClientSpec, Move, MoveKind
 from harness.journals.members import MEMBERS
 from harness.journals.run_dir import RunDir

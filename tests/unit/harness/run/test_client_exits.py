@@ -12,7 +12,7 @@ import pytest
 
 from harness.cluster.docker.docker_cluster import DockerCluster
 from harness.core.errors import HistoryUnreadable
-from harness.core.progress import Progress
+from harness.core.support.progress import Progress
 from harness.core.workload import ClientSpec
 from harness.journals.clients import ClientRecord, read_clients
 from harness.journals.run_dir import RunDir

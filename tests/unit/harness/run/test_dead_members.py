@@ -5,7 +5,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from harness.core.app_traffic import AppProfile, Traffic
+from harness.core.app.traffic import AppProfile, Traffic
 from harness.run.app.dead_members import DeadMembers
 
 DEAD, ALIVE = ("g", "dead"), ("g", "alive")

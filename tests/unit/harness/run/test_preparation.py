@@ -4,7 +4,7 @@ from dataclasses import dataclass, replace
 
 from faults.broker_kill import BrokerKill
 from faults.scheduling.targets import RandomBroker
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.scenario import SCENARIOS, Step
 from harness.core.schedule import Script
 from harness.run.scenario_run import ScenarioRun

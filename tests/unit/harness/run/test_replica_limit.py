@@ -6,7 +6,7 @@ import pytest
 
 from harness.cli.settings import scenario_of
 from harness.core.errors import ClusterBroken
-from harness.core.progress import Progress
+from harness.core.support.progress import Progress
 from harness.run.runner import Runner
 from harness.run.scenario_run import ScenarioRun
 

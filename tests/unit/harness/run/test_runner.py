@@ -18,15 +18,15 @@ from faults.scheduling.targets import LeaderOf
 from harness.cluster.docker.docker_cluster import DockerCluster
 from harness.cluster.pool import ClusterPool
 from harness.cluster.protocol.metadata import Shortfall
-from harness.core.client_library import ClientLibrary
+from harness.core.clients.library import ClientLibrary
 from harness.core.cluster import Broker, TopicSpec
-from harness.core.cluster_spec import ClusterSpec
 from harness.core.contract import Contract
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import ClusterBroken, HealFailed, WaitTimeout
 from harness.core.fault import Evidence
-from harness.core.progress import Progress
 from harness.core.scenario import SCENARIOS, Scenario, Step
 from harness.core.schedule import Script
+from harness.core.support.progress import Progress
 from harness.core.view import PartitionState
 from harness.journals.internal_topics import ReplicationSettings
 from harness.journals.run_dir import RunDir

@@ -10,7 +10,7 @@ from harness.cli.settings import scenario_of
 from harness.core.changes import Change
 from harness.core.cluster import Lease
 from harness.core.errors import ClusterBroken, WaitTimeout
-from harness.core.patience import Patience
+from harness.core.support.patience import Patience
 from harness.journals.run_dir import Journal
 from harness.operations.change_checks import HEALTHY_BOUND_S
 from harness.operations.operation import OperationRun

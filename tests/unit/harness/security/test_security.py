@@ -23,7 +23,7 @@ from harness.cluster.docker.compose_files.redaction import without_secrets
 from harness.cluster.docker.security import Security, make_security
 from harness.cluster.docker.topology import render
 from harness.cluster.protocol.broker_socket import BrokerSocket
-from harness.core.cluster_spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import UsageError
 from harness.security.client_properties import read_client_properties
 

@@ -7,7 +7,7 @@ from types import SimpleNamespace
 import pytest
 
 from harness.cluster.evidence.logs import shuts_down
-from harness.core.log_layouts import in_default_layout
+from harness.core.kafka.log_layouts import in_default_layout
 from harness.journals.run_info import ClusterInfo
 from harness.journals.threads import THREADS
 from tests.documented import ROOT

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.core.registry import first_sentence
+from harness.core.support.registry import first_sentence
 from tests.documented import ROOT
 from tests.operation_lines import MOVE
 from tests.unit.event_story import S, Story

@@ -7,7 +7,7 @@ import tracemalloc
 import pyarrow as pa
 import pytest
 
-from harness.core.input_limits import MAX_OP_KEY_CHARS, MAX_OP_LINE_BYTES
+from harness.core.support.input_limits import MAX_OP_KEY_CHARS, MAX_OP_LINE_BYTES
 from verifiers.op_history import parser, splits
 from verifiers.op_history.file_summary import describe
 from verifiers.op_history.schema import SPLIT

@@ -6,10 +6,10 @@ from random import Random
 import pytest
 
 from tests.tool_logs import NOISE, REBALANCE, START, STOP, acked, event, failed, kcat, read
-from verifiers.op_history.formats import tool_lines
 from verifiers.op_history.formats.source import Unreadable, opened
-from verifiers.op_history.formats.tool_blocks import plain_lines
-from verifiers.op_history.formats.tool_records import Columns, Gaps, LogFile
+from verifiers.op_history.formats.tool_logs import lines as tool_lines
+from verifiers.op_history.formats.tool_logs.blocks import plain_lines
+from verifiers.op_history.formats.tool_logs.records import Columns, Gaps, LogFile
 
 OTHER_LINES = [
     START, STOP, NOISE, REBALANCE, "", failed(3), kcat(1, 1), acked(4, -1), acked("007", 9),

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from harness.core.app import INPUTS_PAUSED
+from harness.core.app.model import INPUTS_PAUSED
 from harness.core.contract import Contract
 from tests.parsed import info_of, parse_faults
 from tests.unit.verifiers.oracle.test_disk_oracle import S, unexplained

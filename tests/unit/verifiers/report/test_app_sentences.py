@@ -2,8 +2,8 @@
 
 from types import SimpleNamespace
 
-from harness.core.app import AppSpec
-from harness.core.app_traffic import AppProfile
+from harness.core.app.model import AppSpec
+from harness.core.app.traffic import AppProfile
 from harness.journals.app import AppHang
 from verifiers.report import app_sentences
 

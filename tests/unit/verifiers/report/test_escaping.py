@@ -10,6 +10,7 @@ from hypothesis import strategies as st
 from markdown_it import MarkdownIt
 from rich.console import Console
 
+from harness import markdown
 from harness.campaigns.matrix.claims import ClaimMatrix
 from harness.campaigns.matrix.contracts import ContractMatrix, settings_of
 from harness.campaigns.narrowing.trials import write_summary
@@ -18,11 +19,10 @@ from harness.campaigns.search.campaign import SearchSummary
 from harness.campaigns.shared.scenario_result import HEADLINES, AnomalyCount, ScenarioResult
 from harness.cli import console
 from harness.cli.settings import scenario_of
-from harness.core.text import visible
+from harness.core.support.text import visible
 from harness.core.verdict import Verdict
 from harness.journals.claim import ClaimResult
 from harness.lab.finding import Outcome
-from harness.outputs import markdown
 from tests.unit import report_fixture
 from verifiers.report import write_report
 from verifiers.report.templates import page_template

@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
-from harness.core.app import AppSpec
-from harness.core.registry import first_sentence
+from harness.core.app.model import AppSpec
+from harness.core.support.registry import first_sentence
 from harness.journals.app import AppAwaited, AppBaseline, AppCase, AppProgress, OutputsRead
 from tests.unit.evidence_fixture import CONSUMER, PRODUCER, READER, RECORDS, Given, complete
 from verifiers.run_folder.app import AppRecord

@@ -1,6 +1,6 @@
 """The rules `app-processing`, `app-control`, `app-cases-reached` and `app-output-read`."""
 
-from harness.core.grouping import by_key
+from harness.core.support.grouping import by_key
 from verifiers.facts.features.app import APPLICATION
 from verifiers.run_folder.app import ACTIVE_S
 from verifiers.verdict.adequacy.evidence import RunEvidence

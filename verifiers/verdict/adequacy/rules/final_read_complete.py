@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator, Mapping
 
-from harness.core.app import FEED
+from harness.core.app.model import FEED
 from harness.journals.final_read import FinalReadRange
 from verifiers.run_folder.folder import TopicPartition, partition_name
 from verifiers.run_folder.retention import compacted_topics, expiring_topics, may_delete_records

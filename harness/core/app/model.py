@@ -1,0 +1,318 @@
+"""A user's application under test: its description, its input ids, and what faults can do to it."""
+
+import re
+import threading
+from collections import Counter
+from dataclasses import dataclass
+from typing import Literal, Protocol
+from urllib.parse import urlsplit
+
+from harness.core.app import outputs
+from harness.core.app.dependencies import Dependency, Endpoint
+from harness.core.app.outputs import OutputRule, output_text
+from harness.core.app.queries import Queries
+from harness.core.app.traffic import ProgramRoutes, Traffic
+from harness.core.cluster import Broker, Nodes
+from harness.core.op import producer_of, sequence_of, value_of
+
+Guarantee = Literal["at-least-once", "exactly-once", "at-most-once"]
+InstanceState = Literal["running", "paused", "exited"]
+BadInput = Literal["duplicate", "aborted", "malformed"]
+Signal = Literal["SIGKILL", "SIGTERM", "SIGSTOP", "SIGCONT"]
+
+APP_WORKLOAD = "app"
+FEED, DUMP, ENDPOINT = "(feed)", outputs.DUMP, outputs.ENDPOINT
+"""The history has these in place of a topic. Kafka allows no parentheses in a topic's name."""
+
+KEYS = 120
+"""The number of values of `{key}`."""
+KEY_BURST = 4
+"""This many consecutive inputs share a key, so that a program with several threads may race."""
+
+STUCK_AFTER_S = 90.0
+"""The default of `--app-stuck-after`."""
+
+VANISHED = "(vanished)"
+"""In the history, the topic of the ids that a dump lacks although the one before had them."""
+
+BAD_INPUT_HEADER = "kafka-chaos-bad-input"
+"""Marks the records of `app_bad_input`, which the run's own readers skip."""
+
+APP = "app"
+"""The key in a fault's `fault_state` that `application_in` reads."""
+INSTANCES = "instances"
+"""The key of the instances that a fault has hit, in its evidence and in its `fault_state`."""
+
+INPUTS_PAUSED = "inputs_paused"
+"""A key in the evidence of a fault during which the run sends no input."""
+
+EXPIRED = "expired"
+"""The key of the number of deleted inputs, in the evidence of `app_input_expiry`."""
+
+ENDPOINT_STATUSES = (401, 429)
+"""The default of `--app-endpoint-status`."""
+
+INPUT_HEADER = "kafka-chaos-input"
+"""Identifies an input whose value has no id as text. It does not count as an id in an output."""
+
+ID_PATTERN = r"(?i)(?:kc([0-9a-f]{8})p(\d\d)n|([0-9a-f]{8})-?6b63-?4c05-?80(\d\d)-?00)(\d{10})"
+"""An id, or its UUID with or without dashes."""
+_ID = re.compile(ID_PATTERN.encode())
+_BINARY_UUID = re.compile(rb"(?s).{4}\x6b\x63\x4c\x05\x80.{7}")
+
+
+@dataclass(frozen=True, slots=True)
+class Program(Broker):
+    """The victim of every fault on the program. It equals no node, whatever that node's id is."""
+
+    node_id: int = 0
+    container: str = "app"
+
+
+def application_in(cluster: Nodes) -> "Application | None":
+    """Return the program of the run to which a fault's cluster belongs, if it has one."""
+    return cluster.fault_state.get(APP)
+
+
+def is_app_anomaly(name: str) -> bool:
+    """Return whether an anomaly is the program's, and not Kafka's or a client library's."""
+    return name.startswith("app-")
+
+
+def id_of(run_id: str, value: int) -> str:
+    """Return an input's id. Letters and digits need no escaping in JSON, SQL, CSV or a URL."""
+    return f"kc{run_id[:8]}p{producer_of(value):02d}n{sequence_of(value):010d}"
+
+
+def uuid_of(run_id: str, value: int) -> str:
+    """Return an input's id as a UUID of version 4."""
+    return f"{run_id[:8]}-6b63-4c05-80{producer_of(value):02d}-{sequence_of(value):012d}"
+
+
+def values_of_ids(content: bytes, run_id: str | None = None) -> list[int]:
+    """Return the distinct values whose ids or UUIDs are in some bytes; with `run_id`, its own."""
+    if b"\x4c\x05\x80" in content:
+        content = _BINARY_UUID.sub(lambda match: match[0].hex().encode(), content)
+    values = (
+        value_of(int(producer or uuid_producer), int(sequence))
+        for run, producer, uuid_run, uuid_producer, sequence in _ID.findall(content)
+        if run_id is None or (run or uuid_run).decode().lower() == run_id[:8]
+    )
+    return list(dict.fromkeys(values))
+
+
+def input_mark(value: int) -> bytes:
+    """Return the content of INPUT_HEADER."""
+    return b"v%d" % value
+
+
+def value_of_mark(mark: bytes | None) -> int | None:
+    return int(mark[1:]) if mark and re.fullmatch(rb"v\d{1,18}", mark) else None
+
+
+def key_of(value: int) -> int:
+    """Return an input's `{key}`. Its partition follows from the rendered key: `partition_of`."""
+    return sequence_of(value) // KEY_BURST % KEYS
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class AppSpec:
+    """How to run a program, and what it must guarantee. It is `app` in run.json.
+
+    Attributes:
+        command, service: a shell command, or a service of the user's Compose file.
+        input: the topic that it reads, or FEED.
+        more_inputs: further topics whose records must come out. Each has `producers` of its own.
+        side_inputs: topics with reference data or joined records, which need not come out.
+        outputs: the topics that it writes, DUMP if it has a dump command, and ENDPOINT.
+        endpoint: the `host:port` at which it calls the recording endpoint. Port 0 is a free one.
+        endpoint_statuses: those with which the case `endpoint-refuses` responds, in turn.
+        registry: the URL or the service of its schema registry.
+        outage_s: for how long the checklist takes a dependency or the input away, or None.
+        required: the rule of `--app-require`.
+        ordered: it must keep the order of the inputs of each key.
+        stuck_after_s: it is stuck after this long without progress on a healthy cluster.
+        liveness_s: after this long without progress, the user's liveness probe would restart it.
+        fails_fast: no further case is tried once one has failed.
+        spread_inputs: the topics whose record keys do not follow `key_of`, such as UUIDs.
+        queries: with them, results are compared, and no input needs to come out.
+        close_windows_s: how far the event time jumps before each comparison.
+    """
+
+    command: str | None = None
+    service: str | None = None
+    instances: int = 2
+    input: str
+    outputs: tuple[str, ...]
+    partitions: int
+    guarantee: Guarantee = "at-least-once"
+    ordered: bool = False
+    ready_within_s: float = 90.0
+    stuck_after_s: float = STUCK_AFTER_S
+    required: OutputRule | None = None
+    more_inputs: tuple[str, ...] = ()
+    side_inputs: tuple[str, ...] = ()
+    producers: int = 1
+    endpoint: str | None = None
+    endpoint_statuses: tuple[int, ...] = ENDPOINT_STATUSES
+    registry: str | None = None
+    outage_s: float | None = None
+    liveness_s: float | None = None
+    fails_fast: bool = False
+    spread_inputs: tuple[str, ...] = ()
+    queries: Queries | None = None
+    close_windows_s: float | None = None
+
+    @property
+    def inputs(self) -> tuple[str, ...]:
+        return (self.input, *self.more_inputs)
+
+    @property
+    def tables(self) -> tuple[str, ...]:
+        """What the queries can read. The index of each names its file."""
+        return (*self.inputs, *self.side_inputs, *self.outputs)
+
+    def input_number(self, value: int) -> int:
+        """Return the index in `inputs` of a value's topic; 0 if no producer can have sent it."""
+        number = producer_of(value) // self.producers
+        return number if number <= len(self.more_inputs) else 0
+
+    @property
+    def registry_host(self) -> str | None:
+        return self.registry and (urlsplit(self.registry).hostname or self.registry)
+
+    @property
+    def stated_rule(self) -> OutputRule | None:
+        """The rule for the outputs; None if it must be inferred from what the program does."""
+        return self.required or ((self.outputs,) if len(self.outputs) == 1 else None)
+
+    def is_checked(self, output: str) -> bool:
+        """Return whether the guarantee covers an output. A program needs its endpoint anyway."""
+        return output != ENDPOINT or any(output in names for names in self.required or [[output]])
+
+    @property
+    def output_topics(self) -> tuple[str, ...]:
+        return tuple(name for name in self.outputs if name not in (DUMP, ENDPOINT))
+
+    @property
+    def output_names(self) -> str:
+        """The outputs for display: "invoices or the dump"."""
+        return output_text(self.outputs)
+
+
+class Instances(Protocol):
+    """The instances of a running program, numbered from 0. One that exits is restarted."""
+
+    def running(self) -> list[int]:
+        """Return the running instances, starting with the one that has run the longest."""
+
+    def state(self, number: int) -> InstanceState:
+        """Return an instance's state, according to the kernel or the container engine."""
+
+    def starts(self, number: int) -> int:
+        """Return how often an instance has been started."""
+
+    def since_start_s(self) -> float:
+        """Return the time since any instance was last started."""
+
+    def down_since_ns(self) -> int | None:
+        """Return since when every instance has been down or frozen; None if one is running."""
+
+    def hold_down(self, number: int) -> None:
+        """Do not restart an instance until `start` is called."""
+
+    def start(self, number: int) -> None:
+        """Start an instance unless it is running. One beyond the last adds an instance."""
+
+    def signal(self, number: int, signal: Signal) -> None:
+        """Send a signal to all processes of an instance."""
+
+    def restart(self) -> None:
+        """Kill the running instances, and start them again."""
+
+    def wipe(self, number: int) -> int:
+        """Empty the state directory of an instance; return the number of entries removed."""
+
+
+class Expiry(Protocol):
+    """Deletes records of the first input topic. No input may be sent during a call."""
+
+    def is_committed(self) -> bool:
+        """Return whether the program has committed every input. Later ones will expire."""
+
+    def save(self) -> None:
+        """Keep what the verifier needs of the inputs so far."""
+
+    def delete(self) -> int:
+        """Delete all inputs; return how many have expired, or 0 if that was not confirmed."""
+
+    def skip(self) -> None:
+        """Commit the start of the log for the program, which must be down."""
+
+
+class Application(Protocol):
+    """A running program, as its faults see it.
+
+    Attributes:
+        startup_s: how long it took from its first start to its first output.
+        stop: set when the faults must end.
+        tally: counts that faults keep from one injection to the next.
+    """
+
+    spec: AppSpec
+    startup_s: float
+    stop: threading.Event
+    tally: Counter[str]
+
+    @property
+    def instances(self) -> Instances: ...
+
+    @property
+    def routes(self) -> ProgramRoutes: ...
+
+    @property
+    def endpoint(self) -> Endpoint | None: ...
+
+    @property
+    def expiry(self) -> Expiry: ...
+
+    def dependencies(self) -> list[str]:
+        """Return the services that it has connected to, apart from Kafka and the registry."""
+
+    def dependency(self, service: str) -> Dependency:
+        """Return a running service of its Compose file, or raise NotInjected."""
+
+    def await_dump(self) -> bool:
+        """Wait for a dump that begins after this call; return whether one succeeded."""
+
+    def traffic(self) -> Traffic:
+        """Return what its requests have shown so far."""
+
+    def await_members(self) -> None:
+        """Give the instance that was started last the time to join its group."""
+
+    def remove_members(self, per_group: int | None = None) -> int:
+        """Remove connected members from their groups, as a session timeout would; count them."""
+
+    def send_bad_inputs(self, kind: BadInput) -> int:
+        """Write extra records to the input topic, and return how many were acknowledged."""
+
+    def pause_inputs(self, *, is_paused: bool) -> None:
+        """Tell the producers or the feed to stop sending, or to continue."""
+
+    def hold_inputs(self) -> None:
+        """In a case with queries, send nothing more until its result has been compared.
+
+        A later input of the same key could overwrite an output that the fault has lost.
+        """
+
+    def acknowledged_inputs(self) -> int: ...
+
+    def write_markers(self) -> int:
+        """Commit an empty transaction; return how many input partitions have grown by one."""
+
+    def processed_since(self, time_ns: int) -> list[bool]:
+        """Return for each partition whether an input that was sent after a time has arrived."""
+
+    def has_processed_since(self, time_ns: int) -> bool:
+        """Return whether every partition has an output for an input that was sent after a time."""

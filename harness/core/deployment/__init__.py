@@ -1,0 +1,1 @@
+"""The specification of a cluster, and what each kind of cluster allows."""

@@ -1,0 +1,1 @@
+"""Facts about Kafka: its APIs, ids, groups, timeouts and logs."""

@@ -1,0 +1,1 @@
+"""Keeps passwords out of everything that is stored or printed."""

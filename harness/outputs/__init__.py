@@ -1,1 +1,0 @@
-"""Formats that campaigns and reports share."""

@@ -1,0 +1,1 @@
+"""Reads the logs of Kafka's verifiable producer and consumer as an op history."""
