@@ -24,7 +24,7 @@ sync = $(if $(filter output-sync,$(.FEATURES)),--output-sync=$(1))
 # Tests start hundreds of processes; without cached bytecode, each would compile its imports.
 export PYTHONDONTWRITEBYTECODE :=
 
-.PHONY: run test quick night-test night-spark night-suites guest-test hosts-test kubernetes-test random-histories drawn checker-cases lock mutants lint images unit clients spark stories suites benches pages contracts gallery doctor clean ready
+.PHONY: run test quick night-test night-spark night-suites guest-test hosts-test kubernetes-test random-histories drawn checker-cases lock mutants lint images unit clients spark stories suites benches pages docs contracts gallery doctor clean ready
 .DELETE_ON_ERROR:
 
 run: ready
@@ -129,6 +129,13 @@ pages: $(INSTALLED)
 	@$(BIN)/python -m harness.configuration.fault_reference docs/reference/failpoints.md
 	@$(BIN)/python -m verifiers.checks.contracts docs/reference/contracts.md
 	@$(BIN)/python -m verifiers.checks.frame_reference docs/reference/frames.md
+	@$(BIN)/python -m harness.cli.settings_reference docs
+
+# The manual as a site with search, in build/site. It needs no network to be read.
+docs: $(INSTALLED)
+	@$(LIMIT) $(BIN)/python -m pip install --quiet $(if $(LOCK),--constraint $(LOCK)) --group docs
+	@$(BIN)/sphinx-build --quiet --fail-on-warning --fresh-env --conf-dir docs --doctree-dir build/doctrees . build/site
+	@echo "Open build/site/index.html."
 
 # The sample reports, each from a real run. Takes about ten minutes; the screenshot needs Chromium.
 gallery: ready
@@ -139,6 +146,8 @@ gallery: ready
 	@$(call sample_report,application,run --app '$(BIN)/python examples/billing/billing.py --auto-commit' --app-input orders --app-output invoices --seed 1)
 	@$(call sample_report,green,run --seed 7)
 	@$(call sample_report,unknown,run --faults partition --hold 1s-2s --rate 1 --producers 1 --duration 30s --seed 3)
+	@cd build/gallery && PATH="$(CURDIR)/$(BIN):$$PATH" python ../../docs/record.py ../../docs/run.svg \
+	  kafka-chaos run leader_cut_and_kill --acks 1 --seed 11
 	@$(SCREENSHOT)=docs/report.png "file://$(CURDIR)/docs/results/gallery/application.html"
 
 # Copies the report of the store's only run, whatever its verdict.
@@ -151,7 +160,7 @@ endef
 lock: | $(BIN)/python
 	@$(LIMIT) $(BIN)/python -m pip install --quiet uv
 	@$(LIMIT) $(BIN)/uv pip compile --quiet --system-certs --upgrade --universal --python-version 3.11 --no-annotate \
-	  --custom-compile-command 'make lock' --all-extras --group dev pyproject.toml --output-file constraints.txt
+	  --custom-compile-command 'make lock' --all-extras --group dev --group docs pyproject.toml --output-file constraints.txt
 
 doctor: $(INSTALLED)
 	@$(BIN)/kafka-chaos doctor --fix $(ARGS)

@@ -9,9 +9,11 @@ import typer
 from typer.core import TyperCommand
 
 from harness.cli.help_text import HELP_ALL, write_help
+from harness.cli.scenario_file import is_scenario_file
 from harness.cli.settings import BY_NAME, LIST_MARK
 from harness.cli.single_values import OF_PROGRAM, several_values
-from harness.parsers.spellings import matching_choice
+from harness.core.scenario import SCENARIOS
+from harness.parsers.spellings import matching_choice, parse_switch
 
 
 @dataclass(frozen=True, slots=True)
@@ -86,8 +88,13 @@ def _with_switches_on(args: Sequence[str], with_value: set[str]) -> Iterator[str
     for word, following in zip(args, [*args[1:], "-"], strict=False):
         yield word
         setting = BY_NAME.get(word[2:].replace("-", "_")) if word in with_value else None
-        if setting is not None and setting.type is bool and following.startswith("-"):
+        is_switch = setting is not None and setting.type is bool
+        if is_switch and (following.startswith("-") or _is_scenario(following)):
             yield "on"
+
+
+def _is_scenario(word: str) -> bool:
+    return parse_switch(word) is None and (is_scenario_file(word) or word in SCENARIOS)
 
 
 def _after(spell: Callable[[str], str], convert: Callable[..., Any]) -> Callable[..., Any]:

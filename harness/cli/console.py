@@ -12,6 +12,7 @@ from rich.spinner import Spinner
 from rich.table import Table
 from rich.text import Text
 
+from harness.cli.manual import with_installed_pages
 from harness.core.errors import UsageError
 from harness.core.support.progress import Progress
 from harness.core.support.text import LONGEST_TEXT, VisibleFormatter, visible, visible_lines
@@ -128,7 +129,7 @@ def _counts(counts: dict[str, int]) -> str:
 def print_lines(lines: Sequence[str]) -> None:
     """Print the lines of a summary."""
     for line in lines:
-        err.print(Text(visible(line, LONGEST_TEXT)))
+        err.print(Text(with_installed_pages(visible(line, LONGEST_TEXT))))
 
 
 def print_table(
@@ -154,4 +155,4 @@ def _coloured(text: str) -> Text:
 
 def _literal(text: str, style: str = "") -> Text:
     """Return text in which Rich reads no markup or emoji codes, without control characters."""
-    return Text(visible_lines(text), style=style)
+    return Text(with_installed_pages(visible_lines(text)), style=style)

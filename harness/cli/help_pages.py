@@ -5,10 +5,17 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True, slots=True)
 class HelpPage:
-    """Examples, as arguments with their meaning, and the most needed flags; None means all."""
+    """The short help of one command.
+
+    Attributes:
+        examples: arguments, with their meaning.
+        flags: the most needed ones; None means all.
+        shows_defaults: its settings have the defaults of the default scenario.
+    """
 
     examples: dict[str, str]
     flags: str | None = None
+    shows_defaults: bool = False
 
 
 _EXPERIMENT = "--kafka --compose --brokers --acks --min-isr --faults --duration --workload"
@@ -22,6 +29,7 @@ HELP_PAGES = {
             "--app ./billing --app-input orders --app-output invoices": "your program",
         },
         f"{_EXPERIMENT} --app --client --seed --again --store --json",
+        shows_defaults=True,
     ),
     "plan": HelpPage(
         {
@@ -30,6 +38,7 @@ HELP_PAGES = {
             "--seed 7 --json > plan.json": "for `run --plan`",
         },
         f"{_EXPERIMENT} --targets --hold --seed --json",
+        shows_defaults=True,
     ),
     "validate": HelpPage(
         {
@@ -114,6 +123,7 @@ HELP_PAGES = {
             "": "write night.yaml",
             "weekly.yaml": "write another file",
             "--compose compose.yaml --app-service billing": "write scenario.yaml",
+            "--kubernetes kafka/my-cluster": "write a Role",
         }
     ),
     "claims list": HelpPage({"": "all claims", "--json": "the same, as JSON"}),

@@ -3,7 +3,9 @@
 import inspect
 from typing import Any
 
+from harness.cli.defaults import MARK, help_and_default
 from harness.cli.help_pages import HELP_PAGES, HelpPage
+from harness.cli.manual import with_installed_pages
 from harness.core.support.grouping import by_key
 
 HELP_ALL = "--help-all"
@@ -34,13 +36,21 @@ def write_help(command: Any, ctx: Any, formatter: Any, *, is_full: bool) -> None
 
     for title, parameters in by_key(shown, heading).items():
         with formatter.section(title):
-            rows = [each.get_help_record(ctx) for each in parameters]
+            rows = [_row(each, ctx, with_default=page.shows_defaults) for each in parameters]
             formatter.write_dl(rows, col_max=_FLAG_COLUMNS)
     if hidden := len(listed) - len(shown):
         formatter.write(f"\n`{ctx.command_path} {HELP_ALL}` shows {hidden} more flags.\n")
     elif command.epilog:
         formatter.write_paragraph()
         formatter.write_text(command.epilog)
+
+
+def _row(parameter: Any, ctx: Any, *, with_default: bool) -> tuple[str, str]:  # noqa: ANN401 (click's own)
+    names, text = parameter.get_help_record(ctx)
+    if with_default and _is_flag(parameter) and parameter.default is None and MARK not in text:
+        default = help_and_default(parameter)[1]
+        text += f" {MARK}{default}." * bool(default)
+    return names, with_installed_pages(text)
 
 
 def _is_flag(parameter: Any) -> bool:  # noqa: ANN401 (click's own)

@@ -18,9 +18,9 @@ DEFAULT = Path("known.yaml")
 BUILTIN = "builtin"
 """Stands for the catalogue of upstream defects, in `--known` and as an entry of the file."""
 
-_FIELDS = ("fingerprint", "why", "link", "versions", "until")
-_REQUIRED = ("fingerprint", "why")
-_FINGERPRINT = re.compile(r"[\w-]+-[0-9a-f]{8}")
+FIELDS = ("fingerprint", "why", "link", "versions", "until")
+REQUIRED = ("fingerprint", "why")
+FINGERPRINT = re.compile(r"[\w-]+-[0-9a-f]{8}")
 
 
 def known_findings(path: Path | None) -> KnownFindings:
@@ -79,14 +79,14 @@ def _entry_mistakes(file: YamlFile, given: Any, number: int) -> list[Mistake]:  
     errors = [
         file.mistake(
             (*place, name),
-            f"An entry has no {name}.{nearest(str(name), _FIELDS)} It has {', '.join(_FIELDS)}.",
+            f"An entry has no {name}.{nearest(str(name), FIELDS)} It has {', '.join(FIELDS)}.",
         )
         for name in given
-        if name not in _FIELDS
+        if name not in FIELDS
     ]
     errors += [
         file.mistake(place, f"An entry needs its {name}.")
-        for name in _REQUIRED
+        for name in REQUIRED
         if not given.get(name)
     ]
     errors += [
@@ -112,7 +112,7 @@ def _fingerprint_mistakes(file: YamlFile, given: Mapping[str, Any], place: Place
             f"{name} cannot be listed as known: it belongs to a control run. A control must show "
             "its expected loss and nothing else, or the campaign proves nothing."
         )
-    elif not _FINGERPRINT.fullmatch(name):
+    elif not FINGERPRINT.fullmatch(name):
         message = (
             f"{name!r} is not a fingerprint: copy one from a nightly summary, such as "
             "lost-write-9893603c."

@@ -20,6 +20,7 @@ from harness.cli.file_lists import Consumed, FileListCommand, Produced
 from harness.cli.help_text import HELP_ALL
 from harness.cli.index import index
 from harness.cli.init import init
+from harness.cli.manual import index_page
 from harness.cli.matrix import matrix
 from harness.cli.nightly import nightly
 from harness.cli.options import (
@@ -67,6 +68,7 @@ from harness.journals.run_dir import RunDir, canonical_json
 app = typer.Typer(
     name="kafka-chaos",
     help="Injects faults into a real Kafka cluster and verifies that it kept its guarantees.",
+    epilog=f"The manual: {index_page()}",
     no_args_is_help=True,
     pretty_exceptions_enable=False,
     context_settings={"help_option_names": ["-h", "--help", HELP_ALL]},
@@ -77,6 +79,7 @@ INTERNAL = 70
 
 _BENCHMARKS = Path(__file__).resolve().parents[2] / "tests" / "bench"
 """Present in a checkout, but not in the installed package."""
+_BENCHMARK_NAMES = sorted(path.stem.replace("_", "-") for path in _BENCHMARKS.glob("[a-z]*.py"))
 
 
 def _print_version(wanted: bool) -> None:
@@ -329,22 +332,14 @@ class _BenchCommand(RunningCommand):
 
 def bench(
     context: typer.Context,
-    name: Annotated[
-        str,
-        typer.Argument(
-            help="verify, verify-small, verify-runs, verify-ops, verify-logs, op-cycles, segments, "
-            "recording, checklist, scaling, verify-app, verify-results, verify-long, "
-            "throughput, start-up, faults, reactions or power."
-        ),
-    ],
+    name: Annotated[str, typer.Argument(help=", ".join(_BENCHMARK_NAMES))],
 ) -> None:
     """Run a benchmark from tests/bench. Results are ratios measured within one run."""
     module = name.replace("-", "_")
     if not (_BENCHMARKS / f"{module}.py").is_file():
-        known = sorted(path.stem for path in _BENCHMARKS.glob("[a-z]*.py"))
         raise UsageError(
-            f"There is no benchmark {name!r}; available: {', '.join(known) or 'none'}. "
-            "Benchmarks are in a checkout, not in the installed package."
+            f"There is no benchmark {name!r}; available: {', '.join(_BENCHMARK_NAMES) or 'none'}."
+            " Benchmarks are in a checkout, not in the installed package."
         )
     sys.path.insert(0, str(_BENCHMARKS.parents[1]))
     raise typer.Exit(import_module(f"tests.bench.{module}").main(context.args) or 0)

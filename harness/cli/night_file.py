@@ -89,11 +89,11 @@ def describe_night(night: NightMatrix) -> tuple[int, list[str]]:
     return len(runnable), [*(night.left_out_lines() if left_out else ()), *dict.fromkeys(lines)]
 
 
-def write_template(path: Path, text: str | None = None) -> None:
-    """Write a commented template, by default that of a night file. Never overwrites a file."""
+def write_template(path: Path, text: str) -> None:
+    """Write a new file. Never overwrites one."""
     try:
         with path.open("x", encoding="utf-8") as file:
-            file.write(text or TEMPLATE.read_text(encoding="utf-8"))
+            file.write(text)
     except FileExistsError as error:
         raise UsageError(f"{path} already exists: name another file.") from error
     except OSError as error:

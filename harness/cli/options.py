@@ -9,6 +9,7 @@ from typing import Annotated, Any, Literal
 
 import typer
 
+from harness.cli import console
 from harness.cli.settings import (
     BY_NAME,
     CLIENT_HELP,
@@ -20,10 +21,13 @@ from harness.cli.settings import (
     scenario_of,
 )
 from harness.cli.sources import STEPS, scenario_argument
+from harness.configuration.overrides import SCHEDULE_FLAGS
 from harness.configuration.secret_flags import HEADER_FLAGS, SECRET_FLAGS, hidden
 from harness.core.errors import UsageError
 from harness.core.scenario import Scenario
+from harness.core.schedule import Mix
 from harness.core.secrets.commands import placeholders_in, require_passwords
+from harness.core.workload_hooks import workload_hooks
 
 DEFAULT_STORE = Path("runs")
 
@@ -31,8 +35,8 @@ ScenarioName = Annotated[
     str | None,
     typer.Argument(
         metavar="[SCENARIO|FILE.yaml]",
-        help="A registered scenario or a YAML scenario file. Default: mixed; search and up use "
-        "the scenario of their own name.",
+        help="A registered scenario or a YAML scenario file. Default: mixed; matrix uses "
+        "weak_spots, and search and up use the scenario of their own name.",
         envvar="KAFKA_CHAOS_SCENARIO",
         show_envvar=False,
         is_eager=True,
@@ -213,6 +217,7 @@ _RUN_PARAMETERS: Mapping[str, Any] = {
 }
 _MATRIX_PARAMETERS: Mapping[str, Any] = {
     **_RUN_PARAMETERS,
+    "seed": Annotated[int | None, option("--seed", help="Seed of the plan. Default: 1.", min=0)],
     **{
         setting.name: setting.list_parameter
         for setting in SETTINGS
@@ -240,8 +245,9 @@ def experiment(command: Callable[..., None]) -> Callable[..., None]:
                 raise UsageError("--plan cannot be combined with a scenario file that has steps.")
             flags = {**flags, "steps": steps}
         if again is None:
-            seed = flags["seed"]
-            command(scenario_of(flags), new_seed() if seed is None else seed, **others)
+            seed, scenario = flags["seed"], scenario_of(flags)
+            _warn_without_checklist(scenario, flags)
+            command(scenario, new_seed() if seed is None else seed, **others)
             return
         typed = {name: flags[name] for name in flags if _is_on_command_line(context, name)}
         command(*_stored_experiment(again, typed, subject="--again"), **others)
@@ -249,6 +255,13 @@ def experiment(command: Callable[..., None]) -> Callable[..., None]:
     _, _, *own_parameters = inspect.signature(command).parameters.values()
     flags = {**_RUN_PARAMETERS, "plan": PlanFile, "again": Again, "context": typer.Context}
     return _with_flags(command, with_experiment, flags, own_parameters)
+
+
+def _warn_without_checklist(scenario: Scenario, flags: Flags) -> None:
+    is_mixed = isinstance(scenario.schedule, Mix) and workload_hooks(scenario.workload).application
+    given = [_spelling(name) for name in SCHEDULE_FLAGS if flags.get(name)]
+    if is_mixed and given and not flags["faults"]:
+        console.say(f"Warning: {given[0]} replaces the checklist with random faults.")
 
 
 def stored_experiment(command: Callable[..., None]) -> Callable[..., None]:

@@ -48,6 +48,7 @@ _PARTS: Mapping[str, Callable[[Any], object]] = {
     "dense": lambda text: field_values(Step, {"dense": text.lower()}, owner="A step")["dense"],
 }
 """The parser for each key of a step. An omitted topic means the run's topic."""
+STEP_KEYS = tuple(_PARTS)
 _REQUIRED = ("fault", "target", "hold")
 
 

@@ -98,7 +98,7 @@ def scenario_argument(context: typer.Context, value: str | None) -> str | None:
 
 def _setting_validator(context: typer.Context) -> Callable[[str, Any], None]:
     """Return a function that rejects an unknown setting or an invalid value in a file."""
-    known = [_flag(name) for name in _settings_of(_commands(context))]
+    known = [_flag(name) for name in all_settings(context.find_root().command)]
 
     def check(name: str, value: Any) -> None:  # noqa: ANN401 (what the file holds)
         key = setting_name(name)
@@ -118,7 +118,7 @@ def applicable_settings(
     Raises:
         UsageError: no command has a setting, or this command may not ignore it.
     """
-    all_known = _settings_of(_commands(context))
+    all_known = all_settings(context.find_root().command)
     known = _settings_of([context.command])
     unknown = sorted(set(settings) - set(all_known))
     if unknown:
@@ -144,7 +144,7 @@ def applicable_settings(
 def _reject_variables(context: typer.Context) -> None:
     """Reject unknown or inapplicable variables: a typo would silently change the run."""
     given = {name for name, value in os.environ.items() if name.startswith(_PREFIX) and value}
-    settings = _settings_of(_commands(context)).values()
+    settings = all_settings(context.find_root().command).values()
     all_known = {_LOG_LEVEL, *_variables(settings)}
     for variable in sorted(given - all_known):
         hint = nearest(variable, all_known)
@@ -173,11 +173,12 @@ def _run_only(context: typer.Context) -> dict[str, Any]:
     return {name: parameter for name, parameter in of_run.items() if name not in known}
 
 
-def _commands(context: typer.Context) -> list[Any]:
-    commands: list[Any] = [context.find_root().command]
+def all_settings(root: Any) -> dict[str, Any]:  # noqa: ANN401 (click's own)
+    """Return the settings of all commands by name; one that `run` has, as it has it."""
+    commands = [root]
     for command in commands:
         commands += getattr(command, "commands", {}).values()
-    return commands
+    return _settings_of([*commands, root.commands["run"]])
 
 
 def _settings_of(commands: Iterable[Any]) -> dict[str, Any]:

@@ -19,19 +19,19 @@ Subject = tuple[str, str, int | None, int | None, str]
 class Change:
     """One piece of cluster state, and the value that it must have once the change is complete.
 
-    | kind | identified by | value |
-    |---|---|---|
-    | replicas | topic, partition | the assignment, preferred leader first |
-    | cancelled | topic, partition | the sorted replicas from before the reassignment to cancel |
-    | leader | topic, partition | the preferred leader |
-    | partitions | topic | the partition count |
-    | topic_config | topic, name | the dynamic value; None deletes it |
-    | broker_config | broker, name | the same |
-    | feature | name | the finalized level |
-    | broker | broker | its id while it is registered; empty once it has left the cluster |
-    | topic | topic | its partition count, and perhaps its record count; empty once deleted |
-    | log_dir | topic, partition, broker | the directory of that replica |
-    | voter | broker, name (its directory id) | its `host:port`; None once it has been removed |
+    Each kind, with the fields that identify it, and its value:
+
+    - replicas (topic, partition): the assignment, preferred leader first
+    - cancelled (topic, partition): the sorted replicas from before the reassignment to cancel
+    - leader (topic, partition): the preferred leader
+    - partitions (topic): the partition count
+    - topic_config (topic, name): the dynamic value; None deletes it
+    - broker_config (broker, name): the same
+    - feature (name): the finalized level
+    - broker (broker): its id while it is registered; empty once it has left the cluster
+    - topic (topic): its partition count, and perhaps its record count; empty once deleted
+    - log_dir (topic, partition, broker): the directory of that replica
+    - voter (broker, name (its directory id)): its `host:port`; None once it has been removed
     """
 
     kind: Kind

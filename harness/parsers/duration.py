@@ -6,7 +6,7 @@ from harness.core.errors import UsageError
 from harness.core.support.input_limits import DAY_S, MAX_DURATION_S
 
 _UNIT_S = {"ms": 0.001, "s": 1.0, "m": 60.0, "h": 3600.0, "d": 86_400.0}
-_UNIT_WORDS = {
+UNIT_WORDS = {
     "ms": r"ms(ecs?)?|millis(econds?)?",
     "s": r"s(ec(ond)?s?)?",
     "m": r"m(in(ute)?s?)?",
@@ -38,7 +38,7 @@ def parse_duration_s(text: str) -> float:
 def _with_short_units(text: str) -> str:
     """Rewrite "2 Minutes" as "2m"."""
     text = text.strip().lower()
-    for unit, words in _UNIT_WORDS.items():
+    for unit, words in UNIT_WORDS.items():
         text = re.sub(rf"(?<=\d) ?({words})(?![a-z])", unit, text)
     return text
 

@@ -3,7 +3,7 @@
 import re
 from collections.abc import Iterable
 
-_SWITCHES = {
+SWITCHES = {
     **dict.fromkeys(("on", "true", "yes", "1", "enabled"), True),
     **dict.fromkeys(("off", "false", "no", "0", "disabled"), False),
 }
@@ -11,7 +11,7 @@ _SWITCHES = {
 
 def parse_switch(text: str) -> bool | None:
     """Return whether a text means on or off, or None if it means neither."""
-    return _SWITCHES.get(text.strip().lower())
+    return SWITCHES.get(text.strip().lower())
 
 
 def matching_choice(text: str, choices: Iterable[str]) -> str:

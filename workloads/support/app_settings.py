@@ -137,7 +137,7 @@ class AppSettings(Load):
     app_require: Names = setting(
         None,
         "The outputs that must each have every input: all, any, or a list such as "
-        "'dump,invoices|dead'. Default: what the program does in a calm period. With "
+        "'dump,invoices|dead'. Default: what the program does in the baseline. With "
         "--app-expect, those that the queries must check.",
         "OUTPUT,…",
     )

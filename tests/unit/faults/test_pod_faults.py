@@ -1,5 +1,7 @@
 """The faults of pods, each with the cases in which it must not be confirmed."""
 
+from concurrent.futures import Executor, Future
+
 import pytest
 
 from faults.pods.node_drain import NodeDrain
@@ -92,11 +94,21 @@ class Operator:
         self.is_withdrawn = True
 
 
+class SameThread(Executor):
+    """The test's clock does not wait for other threads."""
+
+    def submit(self, function, *arguments):
+        future = Future()
+        future.set_result(function(*arguments))
+        return future
+
+
 def performed(operation, monkeypatch, **how):
     pods = FakePods(replaces=how.pop("replaces", True))
     pods.operator, results = Operator(pods, **how), []
     cluster = cluster_of(pods)
     monkeypatch.setattr("faults.pods.strimzi.nodes_to_roll", lambda _, victims: victims)
+    monkeypatch.setattr("faults.pods.strimzi.ThreadPoolExecutor", lambda *_: SameThread())
     run = OperationRun(cluster=cluster, victims=cluster.brokers, host=OperationHost())
     monkeypatch.setattr(OperationRun, "finished", lambda _, **result: results.append(result))
     try:

@@ -395,7 +395,7 @@ def test_init_writes_a_file_that_nightly_takes_and_never_overwrites_one(
     monkeypatch.chdir(tmp_path)
 
     assert invoke(monkeypatch, "init") == 0
-    assert (tmp_path / "night.yaml").read_text() == TEMPLATE.read_text()
+    assert (tmp_path / "night.yaml").read_text().endswith(TEMPLATE.read_text())
     night = read_night(Path("night.yaml"), below={}, seed=1)
     night.reject()
     assert {cell["kafka"] for cell in drawn(night, 2)} == {"4.4.0", "3.9.1"}

@@ -1,0 +1,67 @@
+"""Sphinx's settings for `make docs`. The source folder is the root of the checkout."""
+
+import posixpath
+import re
+from importlib.metadata import version as installed_version
+from pathlib import Path
+
+from sphinx.application import Sphinx
+
+project = "kafka-chaos"
+release = installed_version(project)
+extensions = ["myst_parser", "sphinx.ext.autodoc", "sphinx.ext.napoleon"]
+root_doc = "README"
+include_patterns = ["*.md", "docs/**.md", "compose/**.md", "examples/**.md", "tests/patches/*.md"]
+myst_heading_anchors = 4
+smartquotes = False
+highlight_language = "none"
+default_role = "literal"
+autodoc_member_order = "bysource"
+autodoc_preserve_defaults = True
+add_module_names = False
+python_use_unqualified_type_names = True
+napoleon_use_ivar = True
+toc_object_entries_show_parents = "hide"
+html_theme = "furo"
+html_search_scorer = str(Path(__file__).with_name("scorer.js"))
+html_title = f"{project} {release}"
+html_show_copyright = html_copy_source = False
+
+_ROOT = Path(__file__).resolve().parents[1]
+_LINK = re.compile(r"\[([^]]*)\]\(([^)\s:#]+)\)")
+
+
+def _navigation() -> str:
+    """Return the sidebar: a section for each table of pages in the manual's index."""
+    index = (_ROOT / "docs/README.md").read_text(encoding="utf-8")
+    sections = {"": ["docs/README", "CHANGELOG", "CONTRIBUTING"]}
+    for title, rows in re.findall(r"^\| (\w+) \| contents \|\n((?:\|.*\n)+)", index, re.MULTILINE):
+        sections[title] = [f"docs/{page}" for _, page in _LINK.findall(rows)]
+    return "".join(
+        f"\n```{{toctree}}\n:hidden:\n{f':caption: {title}' * bool(title)}\n\n"
+        + "".join(f"{page}\n" for page in pages)
+        + "```\n"
+        for title, pages in sections.items()
+    )
+
+
+def _adapt(app: Sphinx, name: str, source: list[str]) -> None:
+    """Add what only the site needs, so that the pages stay plain Markdown."""
+    folder = posixpath.dirname(name)
+
+    def without_folder(link: re.Match[str]) -> str:
+        return link[1] if (_ROOT / folder / link[2]).is_dir() else link[0]
+
+    source[0] = _LINK.sub(without_folder, source[0]) + _navigation() * (name == root_doc)
+    # Pages below an index, such as the findings, are reached by links and by the search.
+    app.env.metadata[name]["orphan"] = True
+
+
+def _write_entry(app: Sphinx, _: object) -> None:
+    page = f'<!doctype html><meta http-equiv="refresh" content="0; url={root_doc}.html">\n'
+    Path(app.outdir, "index.html").write_text(page, encoding="utf-8")
+
+
+def setup(app: Sphinx) -> None:
+    app.connect("source-read", _adapt)
+    app.connect("build-finished", _write_entry)
