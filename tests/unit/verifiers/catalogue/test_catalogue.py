@@ -108,6 +108,17 @@ def test_every_documented_finding_is_in_the_catalogue():
     assert sorted(d.finding for d in DEFECTS.values() if d.finding) == sorted(numbers)
 
 
+def test_every_finding_has_a_page_with_the_title_that_the_index_gives_it():
+    index = (ROOT / "docs/results/findings.md").read_text()
+    entries = re.findall(r"^## (\d+\. .*)\n\n.*\]\(findings/(.*)\)\.$", index, re.MULTILINE)
+    pages = sorted(ROOT.glob("docs/results/findings/*.md"))
+
+    assert len(entries) == sum(bool(d.finding) for d in DEFECTS.values())
+    assert [(page.read_text().splitlines()[0], page.name) for page in pages] == [
+        (f"# {title}", name) for title, name in entries
+    ]
+
+
 def test_the_evidence_of_every_defect_that_can_match_is_documented():
     text = (ROOT / "docs/results/findings.md").read_text()
     rows = text.partition("| entry | evidence for each violation |")[2].partition("\n\n")[0]
