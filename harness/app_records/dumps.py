@@ -1,4 +1,4 @@
-"""Reads the dumps of a run in one format, which the control decides (docs/reference/dumps.md)."""
+"""Reads the dumps of a run in one format, which the baseline decides (docs/reference/dumps.md)."""
 
 import codecs
 import re
@@ -92,7 +92,7 @@ class DumpReader:
         return bulk
 
     def settle(self) -> None:
-        """End the control. Raise UsageError if its last dump could not be read."""
+        """End the baseline. Raise UsageError if its last dump could not be read."""
         doubt, self._is_settled = None if self._is_settled else self._doubt, True
         if doubt:
             raise doubt

@@ -48,7 +48,7 @@ class AppReady:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AppBaseline:
-    """The control: no fault disturbed the inputs that were sent from `from_ns` to `until_ns`.
+    """The baseline: no fault disturbed the inputs that were sent from `from_ns` to `until_ns`.
 
     The run waits for the outputs of the `rule`. Release 1.0.0 did not write this event. It waited
     for any one output, and stopped the load before it waited for overtaken inputs.
@@ -56,7 +56,7 @@ class AppBaseline:
     Attributes:
         from_ns: None in release 1.1.0, whose sample began at `ready`, and may include a kill. That
             release also did not record when rows vanished from the dump.
-        failure: the anomaly that the control showed. No fault is injected after it.
+        failure: the anomaly that the baseline showed. No fault is injected after it.
     """
 
     event: Literal["baseline"] = "baseline"
@@ -248,14 +248,14 @@ class TableCut:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AppCompared:
-    """With the input paused, the run has waited for the right result. The first is the control.
+    """With the input paused, the run has waited for the right result. The first is the baseline.
 
     Attributes:
         closing_ms: the event time of the inputs that have closed the windows.
         still_s: for how long the differences had stayed the same, on a healthy cluster.
         problems: why the `tables` are incomplete, or the program may not have caught up.
-        is_of_start: it repeats the control, with the inputs that the program skipped at its start.
-        early_ends: in a control that failed, where the inputs that it may have skipped end.
+        is_of_start: it repeats the baseline, with the inputs that the program skipped at its start.
+        early_ends: in a baseline that failed, where the inputs that it may have skipped end.
     """
 
     event: Literal["compared"] = "compared"

@@ -18,7 +18,7 @@ class Request:
     """Compare the tables below `folder`.
 
     Attributes:
-        control: the first comparison, once it is over. The outputs must keep its types.
+        control: the baseline's comparison, once it is over. The outputs must keep its types.
         tests_queries: do not compare, but damage the outputs and return `Response.outputs`.
         is_sample: the inputs are samples, and the outputs are empty.
         is_next: the previous request was the last one of its comparison.
@@ -62,7 +62,7 @@ class Response:
     warnings: Sequence[str] = ()
 
     def control_problem(self, compared: AppCompared, spec: AppSpec) -> str:
-        """Return the message of a usage error if this is the result of the control, or ""."""
+        """Return the message of a usage error if this is the result of the baseline, or ""."""
         inputs = sum(compared.tables[name].rows for name in spec.inputs)
         flag = "--app-where" if spec.queries and spec.queries.where else "--app-expect"
         empty = [name for name in spec.outputs if not compared.tables[name].rows]

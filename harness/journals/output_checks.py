@@ -55,7 +55,7 @@ def _sentence(check: OutputCheck) -> str:
     if not check["is_read"]:
         return f"Nothing checks {output}."
     if not check["records"]:
-        return f"The queries could not be tested on {output}, which was empty in the control."
+        return f"The queries could not be tested on {output}, which was empty in the baseline."
     noticed, unnoticed = check["noticed"], check["unnoticed"]
     # The larger loss goes without saying if the smaller one has the same outcome.
     own = noticed if "removed" in noticed else unnoticed

@@ -236,7 +236,7 @@ class DifferentRow(_Section):
 
 
 class OutputCheck(_Section):
-    """Which damage to the control's `records` of an `output` the queries have `noticed`.
+    """Which damage to the baseline's `records` of an `output` the queries have `noticed`.
 
     A damage is "emptied", "removed" for a last record, "removed-earlier" for a first one,
     "repeated", or "changed" and the name of a field. An output is damaged only if it has records,

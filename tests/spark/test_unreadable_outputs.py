@@ -1,4 +1,4 @@
-"""An output that the queries cannot read as in the control is a difference, and never null."""
+"""An output that the queries cannot read as in the baseline is a difference, and never null."""
 
 from dataclasses import replace
 
@@ -16,7 +16,7 @@ START_MS = (60_000).to_bytes(8)
 @pytest.fixture
 def later(spark, tmp_path):
     def later(actual, first, extra, *, expect="SELECT sum(n) FROM orders", sent=(), is_old=False):
-        """Return the differences once a right output of the control has another record."""
+        """Return the differences once a right output of the baseline has another record."""
         control = {"orders": [{"n": 5}], "out": [first]}
         after = {"orders": [{"n": 5}, *sent], "out": [first, extra]}
         queries = Queries(expect=expect, actual=actual)

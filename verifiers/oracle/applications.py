@@ -117,7 +117,7 @@ APPLICATIONS = (
             given=_AT_LEAST_ONCE,
         ),
         undecided(
-            "The control does not show whether these outputs exclude each other. If one only "
+            "The baseline does not show whether these outputs exclude each other. If one only "
             "gets copies, leave it out of --app-require.",
             "undivided",
             source=_JOURNAL,

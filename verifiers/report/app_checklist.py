@@ -137,7 +137,7 @@ def explain(record: RunRecord, case: CaseResult) -> list[str]:
 
 
 def unexplained(record: RunRecord, causes: Sequence[AppCause]) -> list[AppCause]:
-    """Return the causes that belong to neither a case nor the control."""
+    """Return the causes that belong to neither a case nor the baseline."""
     of_cases = {fault_id for case in cases(record) for fault_id in case["faults"]}
     return [c for c in causes if c["fault_id"] not in of_cases and not c.get("is_calm")]
 

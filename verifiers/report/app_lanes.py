@@ -84,7 +84,7 @@ def _comparisons_lane(record: RunRecord, app: AppRecord, axis: TimeAxis) -> Draw
         to_s, is_wrong = record.at_s(each.time_ns) or 0.0, each.time_ns in wrong_at_ns
         x1 = axis.x(to_s)
         what = f"new wrong rows, unchanged for {each.still_s:g} s" if is_wrong else "nothing new"
-        title = f"{'comparison' if number else 'control'} at {units.instant(to_s)}: "
+        title = f"{'comparison' if number else 'baseline'} at {units.instant(to_s)}: "
         title += "incomplete" if each.problems else what
         shape = box(min(x1 - 2, axis.x(to_s - each.still_s)), x1, 6, 16)
         lane.stretched.append(path("extent forbidden" if is_wrong else "member", [shape], title))

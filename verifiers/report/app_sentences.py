@@ -159,7 +159,7 @@ def _output_rule(record: RunRecord) -> list[str]:
     section = record.report.app
     if record.app is None or len(section.get("by_output", ())) < 2:
         return []
-    source = "" if record.app.spec.required else "as in the calm period; see "
+    source = "" if record.app.spec.required else "as in the baseline; see "
     counted = (f"{units.count(n)} in {output_text([o])}" for o, n in section["by_output"].items())
     rule = f"Each input must reach {rule_text(section['required'])} ({source}--app-require)"
     required = {name for names in section["required"] for name in names}

@@ -103,7 +103,7 @@ class AppRecord:
 
     @property
     def calm_ns(self) -> tuple[int, int]:
-        """The time of the control. A run of release 1.1.0 was calm after its first case."""
+        """The time of the baseline. A run of release 1.1.0 was calm after its first case."""
         if self.baseline and self.baseline.from_ns:
             is_last = self.baseline.failure is not None
             return self.baseline.from_ns, FOR_EVER_NS if is_last else self.baseline.time_ns

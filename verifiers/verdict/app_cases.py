@@ -15,7 +15,7 @@ def with_cases(
     """Return the section `app` with its `cases`."""
     cases, first = (run.app.cases, run.app.first_case) if run.app else ((), None)
     forbidden, undecided = (ruled(section, findings, each) for each in ("forbidden", "unknown"))
-    # The first case comes before the control, so it also has what goes wrong without a fault.
+    # The first case comes before the baseline, so it also has what goes wrong without a fault.
     calm = {cause["anomaly"] for cause in (*forbidden, *undecided) if cause.get("is_calm")}
     results = [_result(c, forbidden, undecided, calm if c is first else ()) for c in cases]
     return {**section, "cases": results}

@@ -51,7 +51,7 @@ class CatchUp:
             self._outcome = self._wait()
 
     def end_with(self, control: AppBaseline) -> AppAwaited:
-        """Return the result of a control that has already waited for the inputs that it lost."""
+        """Return the result of a baseline that has already waited for the inputs that it lost."""
         waited_s = round((control.time_ns - control.until_ns) / 1e9, 1)
         return AppAwaited(
             time_ns=time.monotonic_ns(), due_ns=control.until_ns, outcome="quiet", still_s=waited_s

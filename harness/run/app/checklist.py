@@ -133,7 +133,7 @@ class ChecklistRun:
         self._regular: dict[str, bool] = {}
 
     def start_program(self) -> None:
-        """Start the program, try the case that comes before its first commit, and the control."""
+        """Start the program, try the case that comes before its first commit, and the baseline."""
         app, scenario, from_ns = self._app, self._scenario, self._boundary_ns
         first = next((each for each in self._cases if each.case.is_first), None)
         clients, suspicion = scenario.workload.clients(scenario.contract), Suspicion(app, from_ns)
@@ -158,7 +158,7 @@ class ChecklistRun:
         # A listener may commit only when it gets a partition, and a sink write only a status.
         self._regular["Produce"] = app.traffic().writes != before.writes
         if app.control_failure:
-            self._shortcut = "the control failed"
+            self._shortcut = "the baseline failed"
         if first:
             # Only now is it known which outputs are required, and that they work without a fault.
             if not (skipped or missed) and app.results and app.results.hides_start:

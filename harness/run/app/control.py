@@ -1,4 +1,4 @@
-"""The control: a calm period that shows what the program does with its inputs without a fault."""
+"""The baseline: a period that shows what the program does with its inputs without a fault."""
 
 import threading
 import time
@@ -22,7 +22,7 @@ LOST_S = 35.0
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Control:
-    """Of the `total` inputs of the calm period, some were `lost`, and some `repeated`."""
+    """Of the `total` inputs of the baseline, some were `lost`, and some `repeated`."""
 
     baseline: AppBaseline
     total: int
@@ -35,7 +35,7 @@ class Control:
         is_lost = self.baseline.failure == "app-missing"
         what = f"{self.lost:,} were lost" if is_lost else f"{self.repeated:,} were repeated"
         return (
-            f"Of {self.total:,} inputs in the calm period, {what}. This happens without any fault, "
+            f"Of {self.total:,} inputs in the baseline, {what}. This happens without any fault, "
             "so the run injected no more faults."
             if self.baseline.failure
             else ""
@@ -50,7 +50,7 @@ def observe_control(
     await_past: Callable[[int], bool],
     count_lost: Callable[[dict[int, Input]], int],
 ) -> Control:
-    """Watch the inputs of a calm period, and apply the rule for the outputs to the ledger.
+    """Watch the inputs of the baseline, and apply the rule for the outputs to the ledger.
 
     Args:
         await_past: waits until the program has worked past a time; returns whether it has.
@@ -69,7 +69,7 @@ def observe_control(
     # A whole output may lag, as that of a relay does, for as long as the program may be still.
     if is_past and occurs(
         lambda: all(ledger.processed_since(until_ns)), timeout_s=spec.stuck_after_s, stop=stop,
-        what="every required output to get past the calm period",
+        what="every required output to get past the baseline",
     ):  # fmt: skip
         _settle(spec, ledger, inputs.values(), stop)
     rule = spec.stated_rule or infer_rule({each.route for each in inputs.values()}, spec.outputs)
@@ -125,5 +125,5 @@ def _settle(
     is_raised = spec.stuck_after_s > STUCK_AFTER_S
     occurs(
         is_settled, timeout_s=spec.stuck_after_s if is_raised else min(spec.stuck_after_s, LOST_S),
-        stop=stop, what="the inputs of the calm period to reach all of their outputs",
+        stop=stop, what="the inputs of the baseline to reach all of their outputs",
     )  # fmt: skip

@@ -46,7 +46,7 @@ class ResultWatch:
         latest: the result of the latest comparison, and `compared` its line in the journal.
         last_wrong: the latest comparison that found new differences, with its result.
         is_held: a fault has stopped the input until the next comparison.
-        hides_start: the control is right with the early inputs, and also without them.
+        hides_start: the baseline is right with the early inputs, and also without them.
     """
 
     app: Application
@@ -119,7 +119,7 @@ class ResultWatch:
             raise NotInjected(problem)
 
     def control(self, check_program: Callable[[], None] = lambda: None) -> Control:
-        """Compare after a calm period, or raise UsageError, as `check_program` may."""
+        """Compare after the baseline, or raise UsageError, as `check_program` may."""
         from_ns = time.monotonic_ns()
         pause(CALM_S, self.app.stop)
         self._open_tables(self.app.spec.tables)
@@ -145,7 +145,7 @@ class ResultWatch:
         return is_right
 
     def _compare_start(self) -> None:
-        """The control was right only without the early inputs, so wait for those too."""
+        """The baseline was right only without the early inputs, so wait for those too."""
         control, starts, self._starts = self.latest, self._starts, {}
         self._is_of_start = True
         self._wait(None)
@@ -174,7 +174,7 @@ class ResultWatch:
             raise UsageError(problem if problems else f"{problem}\n  {hint}")
 
     def _test_queries(self) -> str:
-        """Print which damage to the control's outputs they notice; return a problem, or ""."""
+        """Print which damage to the baseline's outputs they notice; return a problem, or ""."""
         request = replace(self._request(), tests_queries=True)
         response = self._comparer.compare(request, self.context.stop)
         problem = response.error or why_blind(response.outputs, self.app.spec)

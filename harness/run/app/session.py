@@ -59,7 +59,7 @@ from harness.run.client_process import ClientProcess
 from harness.run.context import RunContext
 from harness.run.watcher import Watcher
 
-STARTING = "the program to start and pass the control"
+STARTING = "the program to start and pass the baseline"
 """What a run waits for before its faults."""
 
 _POLL_S = 0.25
@@ -86,7 +86,7 @@ class AppSession:
     """Implements `harness.core.app.model.Application`.
 
     Attributes:
-        control_failure: why no fault may follow the control; empty if they may.
+        control_failure: why no fault may follow the baseline; empty if they may.
         is_stalled: it did not catch up in the latest wait of `await_caught_up`.
         has_other_lanes: operations or dense faults run beside its recovery, so it cannot be judged.
         results: None unless the user has given queries.
@@ -252,7 +252,7 @@ class AppSession:
         )
 
     def finish_start(self, *, is_hit: bool) -> None:
-        """Run the control, and prepare for the faults. `is_hit` means that some are faults on it.
+        """Run the baseline, and prepare for the faults. `is_hit` means that some are faults on it.
 
         Raises:
             UsageError: faults on the program would prove nothing.
@@ -389,7 +389,7 @@ class AppSession:
         return not self.is_stalled
 
     def _holds_back(self, since_ns: int) -> bool:
-        """Until the control has passed, the program may leave keys or outputs out on purpose."""
+        """Until the baseline has passed, the program may leave keys or outputs out on purpose."""
         return self._has_baseline and (self.ledger.holds_back(since_ns) or self._owes_commit())
 
     def _owes_commit(self) -> bool:
@@ -444,13 +444,13 @@ class AppSession:
         self._throttle.adjust()
 
     def _examine(self, *, is_hit: bool) -> Control:
-        """Run the control, and check that faults can show a loss."""
+        """Run the baseline, and check that faults can show a loss."""
         context, ledger = self._context, self.ledger
         if self.spec.instances > 1:
             # The first outputs may all be those of the instance that started first.
             pause(min(_LATE_INSTANCE_S, 1 + self.startup_s / 2), context.stop)
             self.await_members()
-        context.progress.say("Control: a calm period, without any fault")
+        context.progress.say("Baseline: a period without any fault")
         control = self.results.control(self._check_placement) if self.results else observe_control(
             self.spec, ledger, self.stop, await_past=self.await_caught_up,
             count_lost=self._count_lost,

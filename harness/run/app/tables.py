@@ -80,7 +80,7 @@ class Table:
     def keep(self) -> None:
         """Never replace the current rows, because the journal refers to them.
 
-        The first call ends the control, and raises UsageError if its dump could not be read.
+        The first call ends the baseline, and raises UsageError if its dump could not be read.
         """
         self._dumps.settle()
         self._kept, self._state = len(self._batches), self._state + 1
@@ -92,7 +92,7 @@ class Table:
             self._unknown += sum(row.is_unknown for row in some)
 
     def take_dump(self, content: bytes) -> None:
-        """Raises UsageError in the control, if the dump has no format that can be read."""
+        """Raises UsageError in the baseline, if the dump has no format that can be read."""
         bulk = self._dumps.read_bulk(content) if len(content) >= self.bulk_bytes else None
         if bulk is None:
             values = self._dumps.read(content)

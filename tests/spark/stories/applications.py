@@ -114,7 +114,7 @@ def several_outputs():
     story = case("an output never had every input", sample, meta=meta, more=[baseline(two)])
     yield replace(story, reasons=["It is unclear which outputs must have each input"])
     yield case(
-        "an output lacks an input that the control had", sample, dropped, meta=meta,
+        "an output lacks an input that the baseline had", sample, dropped, meta=meta,
         more=[control([OUTPUT], [DUMP])],
     )  # fmt: skip
     routed = [*FOUR, outputs(0, 2, topic="a"), outputs(1, 3, topic="b")]

@@ -19,7 +19,7 @@ def app_duplicate(app_repeats: DataFrame) -> DataFrame:
     several. A record that has an id in its key and its value counts once.
 
     Unless the guarantee is at-least-once, an input in two alternative outputs is a duplicate too.
-    Its kind is "divided" if those divided the inputs of the control between them, and otherwise
+    Its kind is "divided" if those divided the inputs of the baseline between them, and otherwise
     "undivided". It is none if one of them had every input, and the other had copies.
 
     Source: Kafka's documentation, Message Delivery Semantics.

@@ -33,7 +33,7 @@ def app_result(app_wrong_rows: DataFrame) -> DataFrame:
     - repeated: an expected row is there too often.
     - rounding: the actual fraction fits in 32 bits, and is within 0.0015 % of the expected one.
     - unfinished: it did not last for --app-stuck-after.
-    - unreadable: an output record is broken, or has other types than in the control.
+    - unreadable: an output record is broken, or has other types than in the baseline.
     - too-high, too-low, different: an aggregate or a fraction has another value.
     - missing, unexpected: only one of the results has the row.
 

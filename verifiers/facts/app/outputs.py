@@ -23,7 +23,7 @@ class Required:
     """What one run requires of its program.
 
     Attributes:
-        is_clear: the user or the control has settled the `rule`. Otherwise it is only the least.
+        is_clear: the user or the baseline has settled the `rule`. Otherwise it is only the least.
         by_topic: by the job's name of each input topic.
     """
 
@@ -93,7 +93,7 @@ def _required(app: AppRecord, starts: Mapping[tuple[str, str], Sequence[Start]])
 
 
 def _alternatives(rule: Sequence[int], routes: Collection[int]) -> dict[int, int]:
-    """Map each set of outputs that may exclude each other to those that did so in the control."""
+    """Map each set of outputs that may exclude each other to those that did so in the baseline."""
     alternatives = {}
     for bits in (each for each in rule if each.bit_count() > 1):
         own = {route & bits for route in routes} - {0}

@@ -50,7 +50,7 @@ class Results:
 def compare_results(
     spark: SparkSession, member: JobRun, app: AppRecord, suspects: Sequence[Suspect], *, exact: bool
 ) -> Results:
-    """Raises UsageError if the queries fail in the control, or differ there.
+    """Raises UsageError if the queries fail in the baseline, or differ there.
 
     So it does if they could not show a loss, unless the run has gone on with them.
     """
@@ -112,7 +112,7 @@ def _outcomes(
 ) -> tuple[list[tuple[AppCompared, Outcome]], list[str]]:
     """Return the complete comparisons, and the problems of the others."""
     if not app.comparisons or app.comparisons[0].problems:
-        return [], ["The control did not confirm the queries."]
+        return [], ["The baseline did not confirm the queries."]
     control, *later = app.comparisons
     outcomes, problems = [_control(queries, app, control)], list[str]()
     for compared in later:

@@ -359,7 +359,7 @@ def _with_fault(
     With `until_ns`, the time is an interval. A crash loses or repeats what came just before it. So
     of equally near faults the next one is chosen, and `time_ns` is never before that fault.
     A case of the checklist is chosen only if it includes `case_ns`, by default the end of the time.
-    If that is in the control, `is_calm` is true, and no fault is chosen.
+    If that is in the baseline, `is_calm` is true, and no fault is chosen.
     """
     end_ns = at_ns if until_ns is None else until_ns
     exact_ns = end_ns if case_ns is None else case_ns

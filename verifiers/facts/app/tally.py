@@ -44,7 +44,7 @@ class Start:
     Attributes:
         begun: by partition, the first position that has reached any output.
         first_ns: the earliest acknowledgement of an input that has.
-        routes: the distinct sets of outputs that the inputs of the control have reached.
+        routes: the distinct sets of outputs that the inputs of the baseline have reached.
     """
 
     begun: Mapping[int, int]
@@ -135,10 +135,10 @@ def suspects_in(ids: Columns, expected: Expected, gaps: Mapping[int, Numbers]) -
 
 
 def start_of(ids: Columns, from_ns: int, until_ns: int) -> Start:
-    """The control is the inputs that were sent in an interval."""
+    """The baseline is the inputs that were sent in an interval."""
     invoke_ns, routes = ids["invoke_ns"], ids["final_in"] | ids["seen_in"]
     is_control = (invoke_ns != NULL) & (from_ns <= invoke_ns) & (invoke_ns <= until_ns)
-    # The control follows the start, so later inputs cannot be the first of their partition.
+    # The baseline follows the start, so later inputs cannot be the first of their partition.
     reached = (routes != 0) & (ids["position"] != NULL) & (invoke_ns <= until_ns)
     partition, position = ids["partition"][reached], ids["position"][reached]
     return Start(

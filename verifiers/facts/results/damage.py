@@ -34,7 +34,7 @@ class _Copy:
 
 
 def check_outputs(queries: ResultQueries, control: AppCompared) -> list[OutputCheck]:
-    """Return for each output which damage to the control's records changes the differences."""
+    """Return for each output which damage to the baseline's records changes the differences."""
     with tuned(queries.spark, rows=sum(cut.rows for cut in control.tables.values())):
         read = [name for name in queries.spec.outputs if queries.reads_output(name)]
         copies = [

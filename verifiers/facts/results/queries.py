@@ -75,7 +75,7 @@ class ResultQueries:
         return ~F.col("kind").isin("unconfirmed", ROUNDING, *permitted)
 
     def compare(self, compared: AppCompared, control: AppCompared | None = None) -> Outcome:
-        """Return the differences. With `control`, the outputs must still have its types.
+        """Return the differences. The outputs must keep the types of `control`, the baseline.
 
         A row that the inputs with an unknown outcome can change has the kind "unconfirmed".
         """

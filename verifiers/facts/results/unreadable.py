@@ -1,4 +1,4 @@
-"""Finds the output records that the user's queries cannot read as they did in the control.
+"""Finds the output records that the user's queries cannot read as they did in the baseline.
 
 Spark reads a broken record, or a value of another type, as null. A sum or a filter would drop it.
 """

@@ -172,7 +172,7 @@ def the_control_failed(copy: RunCopy) -> InjectedChange:
     failed = AppBaseline(time_ns=0, until_ns=0, rule=(), failure="app-missing")
     baseline = replace(_app(copy.contents).baseline or failed, failure=failed.failure)
     copy.edit_lines(APP_EVENTS, lambda events: [baseline, *events])
-    return injected("the run saw inputs get lost in the calm period")
+    return injected("the run saw inputs get lost in the baseline")
 
 
 @injection(rule="app-cases-reached", feature=APPLICATION)

@@ -1,4 +1,4 @@
-"""The control, the exemption of early inputs, and hangs, on a simulated clock."""
+"""The baseline, the exemption of early inputs, and hangs, on a simulated clock."""
 
 import math
 from types import SimpleNamespace

@@ -48,7 +48,7 @@ BROKEN: dict[str, list[tuple[str, Change, str]]] = {
             "No fault hit the program while it was processing",
         ),
     ],
-    "app-control": [("a loss in it", with_app(baseline=FAILED_CONTROL), "The control failed")],
+    "app-control": [("a loss in it", with_app(baseline=FAILED_CONTROL), "The baseline failed")],
     "app-cases-reached": [("a missed case", with_app(cases=[MISSED]), "did not reach frozen: why")],
     "app-output-read": [
         ("no final read", with_app(read=None), "There was no final read"),

@@ -43,12 +43,12 @@ def app_processing(evidence: RunEvidence) -> RuleResult:
 
 @rule("app-control")
 def app_control(evidence: RunEvidence) -> RuleResult:
-    """The program passed the calm period, and it is clear which outputs must have each input."""
+    """The program passed the baseline, and it is clear which outputs must have each input."""
     app = evidence.run.app
     if app is None:
         return not_applicable(_NO_APPLICATION)
     if app.baseline and app.baseline.failure:
-        return rule_result(["The control failed, so the remaining faults were not injected."])
+        return rule_result(["The baseline failed, so the remaining faults were not injected."])
     is_unclear = evidence.figures[APPLICATION].get("unclear_rules")
     reason = (
         "It is unclear which outputs must have each input, because one lacked some inputs before "
