@@ -31,10 +31,10 @@ def client_goals(results: Sequence[ClientResult]) -> Iterator[Goal]:
             yield Goal(name=f"{name} client bugs found", measured=found, at_least=goal)
 
 
-def client_report(bench: ClientBench) -> str:
-    """Return Markdown with the figure of each part, and then those of other checkouts."""
+def client_report(bench: ClientBench, other_checkouts: Sequence[str] = ()) -> str:
+    """Return Markdown with the figure of each part, and then those of `other_checkouts`."""
     blocks = []
-    for checkout in ("", *bench.other_checkouts()):
+    for checkout in ("", *other_checkouts):
         for is_held_out, name, _ in _PARTS:
             part = [each for each in bench.results(checkout) if each.bug.is_held_out == is_held_out]
             commits = dict.fromkeys(each.affected.commit for each in part if each.affected)

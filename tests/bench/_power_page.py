@@ -20,14 +20,17 @@ _NOT_YET = "not measured yet"
 _INTRODUCTION = """\
 # Detection power
 
-`kafka-chaos bench power` measures which bugs `kafka-chaos search`
-([campaigns.md](../guides/campaigns.md)) finds without a script for them, and how quickly. It has
-bugs of recent Kafka releases, [bugs seeded into Kafka 4.4.0](#seeded-bugs) and older known bugs.
+`kafka-chaos bench power` measures which bugs [`search`](../guides/campaigns.md#search) finds
+without a script for them, and how quickly. It has four sets of bugs:
+[real bugs of recent Kafka releases](#results-on-the-real-bugs),
+[bugs seeded into Kafka 4.4.0](#seeded-bugs), [older known bugs](#results-on-the-known-bugs) and
+[bugs of client libraries](#bugs-of-client-libraries).
 
-**Release 1.1.0 found 0 of 3 real bugs that it was not tuned on**, in searches of nine minutes.
-Release 1.0.0 found 2 of 5 seeded bugs that the search's author had not seen. Those are the only
-figures for new bugs: all bugs below were known while the search was written. A search of 3.8.0 also
-found [KAFKA-15931](findings.md), which was not among them.
+- **We knew every measured bug while we wrote the search**, so the results say little about new
+  bugs. The only figures for bugs that we did not know are from earlier code: 0 of 3 real bugs
+  (release 1.1.0, in searches of nine minutes) and 2 of 5 seeded bugs (release 1.0.0).
+- **The first three sets were measured with release 1.2.0 or earlier**, whose search ran its
+  openings first. See the [known weaknesses](#known-weaknesses).
 
 """
 
@@ -35,10 +38,10 @@ _REAL_METHOD = """\
 A language model chose the bugs from Kafka's history by severity, and read their triggers from the
 fixes. Each release and workload gets one search of 20 minutes with
 `--known builtin --coverage`, which counts for all of its bugs. The fixed release is searched with
-the same seed for five minutes, or for one run more than the bug took to find. One without a
-result in the table has not been searched. One that is *not executed* is no control for its bug:
-that concerns the finds of KAFKA-14616 and KAFKA-19479. For the latter, 4.0.2 also had one run with
-`--client java --split-batches on --flush-every 100`. It split 16 batches, and was VALID.
+the same seed for five minutes, or for one run more than the bug took to find. A fixed release
+without a result in the table has not been searched. If its result is *not executed*, it does not
+confirm the detection, as for KAFKA-14616 and KAFKA-19479. For the latter, a run of 4.0.2 with
+`--client java --split-batches on --flush-every 100` split 16 batches, and was VALID.
 
 - *found*: a run is INVALID, and its logs or its verdict have the bug's own sign. The fixed release
   must not show the same.
@@ -57,10 +60,10 @@ _SEEDED_METHOD = """\
 ## Seeded bugs
 
 Each seeded bug is an [edit of a few lines](../../tests/patches/README.md) that breaks a documented
-guarantee, and runs as a [patch](../guides/upgrades.md#patches). A seeded draw within each area
-split them into two sets before any search. The invariants and the tours were developed with both in
-view, so neither set estimates what the search finds in new code. Each bug of the second set
-gets one trial per store.
+guarantee, and runs as a [patch](../guides/upgrades.md#patches). The bugs of each area are
+divided at random into two sets. We knew both sets while we wrote the invariants and the tours, so
+neither estimates what the search finds in new code. Each bug of the second set gets one trial per
+store.
 
 A trial is `search --known builtin` with the bug's workload. `--stop-at` ends it at a new finding of
 one of the bug's anomalies, and turns off the repetitions of other findings. That run is then
@@ -241,7 +244,7 @@ def _headline(tried: Sequence[Figures], *, untried: int) -> str:
             f"**The search reported {reported} {of_all}. {reported - found} of those reports are "
             "not confirmed by a replay on the release.**"
         )
-    return headline + (f" Not measured yet: {untried}." if untried else "")
+    return headline + (f" The other {untried} have no trial." if untried else "")
 
 
 def _seeded_bug_row(figures: Figures) -> str:

@@ -265,10 +265,9 @@ def _clients(given: argparse.Namespace) -> int:
                     bugs, stop, with_fixed=given.fixed_trials > 0, resume=given.resume
                 )
         interrupted = stop.is_set()
-    report = client_report(bench)
-    say(report)
+    say(client_report(bench, bench.other_checkouts()))
     if given.page:
-        write_client_report(given.page, report)
+        write_client_report(given.page, client_report(bench))
     asked = [each for each in bench.results() if each.bug in bugs]
     goals = [*client_goals(asked), Goal(name="trials without a result", measured=failed, at_most=0)]
     if given.json:

@@ -51,7 +51,9 @@ def bench(tmp_path, capsys, monkeypatch):
         code = power.main(
             ["--bug", BUG, "--checkout", str(tmp_path), "--store", str(tmp_path), "--json", *flags]
         )
-        outcome = json.loads(capsys.readouterr().out)["bugs"][0]["outcome"]
+        printed = capsys.readouterr()
+        (tmp_path / "console").write_text(printed.err)
+        outcome = json.loads(printed.out)["bugs"][0]["outcome"]
         return code, outcome, (tmp_path / "calls").read_text().splitlines()
 
     return run
@@ -92,9 +94,11 @@ def test_a_resumed_bench_runs_only_the_missing_trials_and_writes_the_page(bench,
     ]
     text = page.read_text()
     assert text.startswith(f"before\n{BEGIN}\n\n**The 16 studied bugs have not been measured.**")
-    assert "For comparison, commit unknown found 1 of 16 studied bugs." in text
-    assert "This is incomplete: 15 have no result yet." in text
-    assert "| Not measured | 15 |" in text
+    assert "For comparison" not in text
+    console = " ".join((tmp_path / "console").read_text().split())
+    assert "For comparison, commit unknown found 1 of 16 studied bugs." in console
+    assert "This is incomplete: 15 have no result yet." in console
+    assert "| Not measured | 15 |" in console
     assert text.endswith(f"{END}\nafter\n")
     assert str(tmp_path) not in (tmp_path / "clients.jsonl").read_text()
 
