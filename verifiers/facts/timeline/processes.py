@@ -82,6 +82,9 @@ def read_processes(run: RunInput, clock: BrokerClock) -> list[_Row]:
 
 def _stopped_by(fault: RecordedFault) -> Iterable[int]:
     """Return a node id for each process that a fault may have ended."""
+    if "process_state" in fault.details("inject"):
+        # A pause ends no process. A liveness probe that kills it has made another experiment.
+        return ()
     if not fault.traits.hits_code:
         # disk_full(restart=on) records a kill, besides the exit that the disk explains.
         has_killed = fault.traits.stops_process or "process_before" in fault.details("inject")

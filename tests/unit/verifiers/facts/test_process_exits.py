@@ -187,6 +187,16 @@ def test_an_end_is_not_explained_by_another_fault(
     assert (row["node"], row["kind"], row["status"]) == (1, "killed", 137)
 
 
+def test_a_pause_does_not_explain_an_end(tmp_path):
+    decided, healed = kill(1, since=29, until=40)
+    evidence = {"phase": "inject", "observed": True, "details": {"process_state": {"1": "T"}}}
+    injected = {"id": "1", "event": "injected", "time_ns": 29 * S, "evidence": evidence}
+
+    (row,) = run_of(tmp_path, (1, 30, 137), faults=[decided, injected, healed])
+
+    assert (row["node"], row["kind"]) == (1, "killed")
+
+
 def test_a_fault_explains_one_end_of_each_victim(tmp_path: Path) -> None:
     faults = kill(1, 2, since=29, until=50)
 
