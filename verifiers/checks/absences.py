@@ -1,6 +1,6 @@
 """Explains why a run has no data for a frame: nothing to check, or missing evidence."""
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 
 from harness.core.version import numbers
@@ -181,11 +181,8 @@ def of_broker_logs(facts: RunFacts) -> Absence | None:
     if not facts.timeline.timeline.clock.readings:
         why = "the brokers' clock was not sampled"
         return Absence(why, is_missing=bool(expected))
-    logs = facts.timeline.logs
-    empty = saved - logs.nodes - logs.unreadable.keys()
-    if empty and not facts.run.info.cluster.is_built_in:
-        return _unreadable(facts, f"node {min(empty)} logged nothing to its console")
-    return _unknown_layout(facts) or (None if logs.nodes else Absence("the run has no broker log"))
+    has_logs = facts.timeline.logs.nodes
+    return _unread_logs(facts) or (None if has_logs else Absence("the run has no broker log"))
 
 
 def _unreadable(facts: RunFacts, why: str) -> Absence:
@@ -194,19 +191,27 @@ def _unreadable(facts: RunFacts, why: str) -> Absence:
     return Absence(why, is_missing=is_required, is_unreadable=not is_required)
 
 
-def _unknown_layout(facts: RunFacts) -> Absence | None:
-    if not (unreadable := facts.timeline.logs.unreadable):
+def _unread_logs(facts: RunFacts) -> Absence | None:
+    cluster, logs = facts.run.info.cluster, facts.timeline.logs
+    layouts = "Kafka's default layout, Strimzi's or JSON"
+    saved = {node for node, _ in broker_logs(RunDir(facts.run.path))}
+    if (empty := saved - logs.nodes - logs.unreadable.keys()) and not cluster.is_built_in:
+        # The log of a pod is saved without the lines that are in another layout.
+        layout = f" in {layouts}" * cluster.backend.manages_pods
+        return _unreadable(facts, f"{_nodes(empty)} logged nothing to the console{layout}")
+    if not logs.unreadable:
         return None
-    nodes = f"node{'s' * (len(unreadable) > 1)} {', '.join(map(str, sorted(unreadable)))}"
-    return _unreadable(
-        facts,
-        f"the log layout of {nodes} is unknown ({sum(unreadable.values()):,} lines); use Kafka's "
-        "default layout, Strimzi's or JSON",
-    )
+    lines = sum(logs.unreadable.values())
+    why = f"the log layout of {_nodes(logs.unreadable)} is unknown ({lines:,} lines)"
+    return _unreadable(facts, f"{why}; use {layouts}")
+
+
+def _nodes(ids: Collection[int]) -> str:
+    return f"node{'s' * (len(ids) > 1)} {', '.join(map(str, sorted(ids)))}"
 
 
 def of_elections(facts: RunFacts) -> Absence:
-    return _unknown_layout(facts) or Absence("no broker log shows a controller election")
+    return _unread_logs(facts) or Absence("no broker log shows a controller election")
 
 
 def of_thread_dumps(facts: RunFacts) -> Absence | None:
@@ -226,8 +231,8 @@ def of_thread_dumps(facts: RunFacts) -> Absence | None:
 
 def of_quorum_states(facts: RunFacts) -> Absence | None:
     cluster, logs = facts.run.info.cluster, facts.timeline.logs
-    if not cluster.uses_zookeeper and (unknown := _unknown_layout(facts)):
-        return unknown
+    if not cluster.uses_zookeeper and (unread := _unread_logs(facts)):
+        return unread
     if any(TRANSITION in entry.message for entry in logs.entries):
         return None
     why = "no broker log shows the state of a KRaft voter"

@@ -154,6 +154,8 @@ def test_an_empty_log_and_a_log_without_info_lines_are_unreadable_evidence(tmp_p
     empty = facts_of(tmp_path / "empty", b"", image="theirs")
     quiet = facts_of(tmp_path / "quiet", server_log((20, GOES_OFFLINE)), image="theirs")
 
-    assert absences.of_broker_logs(empty).is_unreadable
+    for of_frame in (absences.of_broker_logs, absences.of_quorum_states, absences.of_elections):
+        assert of_frame(empty).is_unreadable
+        assert of_frame(empty).why == "node 1 logged nothing to the console"
     assert absences.of_broker_logs(quiet) is None
     assert absences.of_quorum_states(quiet).is_unreadable
