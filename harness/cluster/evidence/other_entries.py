@@ -14,6 +14,22 @@ _SECURITY = re.compile(
     r"(?i)authorizer|\bacl|acl(?:s|publisher|control|binding)|accesscontrol|scram|principal"
     r"|delegationtoken|clientquota|config values:|configrecord|new configuration|login"
 )
+_CLIENTS = re.compile(
+    r"(?i)\b(?:group|member)(?:ids?|s)?\b|transactional.?id\b(?!.*'s state is)|client.?id"
+)
+"""The verifier needs a rejected commit's entry, which has a transactional id and its state."""
+_KAFKA_WORDS = """
+    access as at attempt broker candidate clean closing completed connection controller
+    coordinator corrupt data device dir directory disk down due election end epoch error
+    exception failed fault fetch file follower for found from handlers high in index input
+    invalid is kafka leader load loading log logs marker memory messages metadata of offline
+    offset offsets on partition process produce quorum quota range read received recovered
+    registered replica replicas request resigned result segment server serving share shutdown
+    signal space starting state stopped stopping system task terminating the thread timeout to
+    topic transaction transactions transition truncating truncation txn unknown watermark with
+"""
+"""Words of the messages that the verifier parses. A topic with such a name is masked only where it
+cannot be the word."""
 _SECRETS = re.compile(
     r"""(?i)((?:password|secret|token|jaas\.config)[\w.]*\\?["']?\s*[=:]\s*).*|(User:)[^\s"]+"""
 )
@@ -27,7 +43,8 @@ def without_other_entries(
     """Yield the entries that the verifier may need.
 
     Entries about security or only about `others` are left out, unless they are warnings or errors.
-    So is whatever a start script prints, which may be the whole configuration.
+    If there are `others`, so are those about groups and clients. So is whatever a start script
+    prints, which may be the whole configuration.
     """
     own, others = frozenset(own), frozenset(others)
     for head, *rest in _entries(lines):
@@ -40,7 +57,8 @@ def without_other_entries(
         text = text if is_json else "".join([head, *filter(_TRACE.match, rest)])
         masked = _masked(text, others)
         names_own = any(_topic_of(word, own) for word in _WORDS.findall(text))
-        if is_severe or names_own or masked == text:
+        is_of_others = masked != text or (others and _CLIENTS.search(text))
+        if is_severe or names_own or not is_of_others:
             # A mask up to the end of a line would break JSON.
             yield MASKS.apply(_SECRETS.sub(_hidden, masked) if not is_json else _in_json(masked))
 
@@ -80,7 +98,7 @@ def _masked(text: str, others: frozenset[str]) -> str:
         # A topic may be named like a word of Kafka's messages, such as "state" or "leader".
         is_prose = before.endswith(" ") and text[match.end() : match.end() + 1] in " \n=("
         is_named = re.search(r"(?i)topics?:? $|, $", before)
-        if word.rstrip(".").isalpha() and is_prose and not is_named:
+        if is_prose and not is_named and topic.lower() in _KAFKA_WORDS.split():
             return word
         is_key = topic.isalpha() and text[match.end() : match.end() + 2].startswith(("=", '":'))
         return word if is_key and "topic" not in text.lower() else OTHER_TOPIC + word[len(topic) :]

@@ -63,12 +63,22 @@ class CommitRhythm:
 
 
 class CommitWatch:
-    """`groups` are the groups that have appeared since the watch was created, oldest first."""
+    """`groups` are the groups that have appeared since the watch was created, oldest first.
+
+    If the cluster `is_shared` with other people, they must also have committed on an input.
+    """
 
     def __init__(
-        self, access: Access, admin: Admin, spec: AppSpec, record: Callable[[AppEvent], None]
+        self,
+        access: Access,
+        admin: Admin,
+        spec: AppSpec,
+        record: Callable[[AppEvent], None],
+        *,
+        is_shared: bool = False,
     ) -> None:
         self.groups: list[str] = []
+        self._is_shared = is_shared
         self._access, self._spec, self._record = access, spec, record
         self._admin, self.rhythm, self._complete_s = admin, CommitRhythm(), -math.inf
         self._offsets: dict[tuple[str, str], dict[int, int]] = {}
@@ -116,8 +126,15 @@ class CommitWatch:
     def list_groups(self) -> None:
         self._listed_s = time.monotonic()
         with suppress(KafkaChaosError):
-            listed = sorted(set(group_ids(self._access)) - self._others)
-            self.groups = list(dict.fromkeys([*self.groups, *listed]))
+            new = sorted(set(group_ids(self._access)).difference(self._others, self.groups))
+            self.groups = [*self.groups, *filter(self._is_programs, new)]
+
+    def _is_programs(self, group: str) -> bool:
+        partitions = range(self._spec.partitions)
+        return not self._is_shared or any(
+            self._admin.group_offsets(group, topic, partitions, timeout_s=_REQUEST_S)
+            for topic in self._spec.inputs
+        )
 
     def may_get_again(self, place: Place, offset: int | None) -> bool:
         """Return whether the program has a group, and has not committed past an input."""

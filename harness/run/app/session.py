@@ -109,7 +109,10 @@ class AppSession:
         self._journal = APP_EVENTS.open(context.run_dir.path)
         self.ledger = ProgressLedger(spec) if spec.queries else Ledger(spec)
         admin, runtime = Admin(context.cluster.access), around.runtime
-        self._commits = CommitWatch(context.cluster.access, admin, spec, self.record)
+        self._commits = CommitWatch(
+            context.cluster.access, admin, spec, self.record,
+            is_shared=context.cluster.spec.allow_other_topics,
+        )  # fmt: skip
         self._other_topics = OtherTopics(spec, context, admin)
         self.instances = InstanceSet(runtime, self.record, context.progress.say)
         self._connections = None

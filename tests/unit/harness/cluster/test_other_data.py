@@ -28,6 +28,10 @@ def kept(*lines, others=("salaries",)):
     [
         ["ssl.key.password=hunter2"],
         [f"{HEAD} INFO Created log for partition salaries-0 in /data/salaries-0"],
+        [f"{HEAD} INFO Completed deletion of salaries with 3 partitions"],
+        [f"{HEAD} INFO [GroupCoordinator id=1] Stabilized group payroll generation 1"],
+        [f"{HEAD} INFO [GroupCoordinator id=1] [GroupId payroll] Member m-1 joins"],
+        [f"{HEAD} INFO Initialized transactionalId payroll-1 with producerId 7"],
         [f"{HEAD} INFO KafkaConfig values: ", "\tsuper.users = User:ada"],
         [f"{HEAD} INFO Principal = User:ada is Denied operation = READ"],
     ],
@@ -56,6 +60,14 @@ def test_a_topic_that_is_named_like_a_word_does_not_change_messages():
     line = f"{HEAD} INFO [Partition orders-0 broker=1] Shrinking ISR as the leader of epoch 3"
 
     assert kept(line, others=["leader", "broker"]) == f"{line}\n"
+
+
+def test_entries_about_clients_stay_if_the_verifier_needs_them_or_nobody_else_is_there():
+    rejected = f"{HEAD} INFO TransactionalId: t-1's state is CompleteAbort, but received"
+    joined = f"{HEAD} INFO Stabilized group billing generation 1"
+
+    assert kept(rejected, joined) == f"{rejected}\n"
+    assert kept(joined, others=()) == f"{joined}\n"
 
 
 def test_an_entry_in_json_stays_json():
