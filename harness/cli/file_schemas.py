@@ -51,7 +51,8 @@ def title_of(kind: str) -> str:
 
 
 def _settings_file(root: Any, *, is_night: bool) -> Schema:  # noqa: ANN401 (click's own)
-    definitions, keys, spellings = _shared_definitions(), {}, {}
+    definitions, spellings = _shared_definitions(), {}
+    keys: dict[str, Schema] = {}
     for name, parameter in all_settings(root).items():
         setting = BY_NAME.get(name)
         if is_night and setting is None and name != "scenario":
