@@ -15,7 +15,7 @@ from harness.scenarios import leader_cut_and_kill
 
 def described_cluster(spec: ClusterSpec) -> tuple[ClusterSpec, list[Statement]]:
     """Return the spec with what its cluster has, and what its brokers state about the contract."""
-    from harness.cluster.kubernetes.discovery import discover_once
+    from harness.cluster.kubernetes.connect import discover_once
 
     found = discover_once(str(spec.kube_context), str(spec.kubernetes))
     properties: Mapping[str, Any] = {each.node.service: each.properties for each in found.brokers}

@@ -79,7 +79,7 @@ def await_event(user, event, *, count=1):
     def has_event():
         lines = (
             line
-            for file in user.store.glob("*/faults.jsonl")
+            for file in user.store.glob("2*/faults.jsonl")
             for line in file.read_text().splitlines()
         )
         return sum(f'"{event}"' in line for line in list(lines)) >= count

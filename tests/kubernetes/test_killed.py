@@ -67,8 +67,9 @@ def test_leases_outlast_the_agents_pod_and_the_brokers_container(user, agent_ima
         killed_with_its_guards(harness)
     on_node(user.nodes, host_of(user, "kafka-0"), "pkill -KILL -x java")
     for pod in ("kafka-0", "kafka-1"):
-        on_node(user.nodes, host_of(user, pod), "pkill -KILL -f 'agent.py watch-po[d]'")
-    user.nodes.kubectl("delete", "pods", "--all", "--namespace=kafka-chaos", "--force")
+        # An agent that can handle SIGTERM heals its faults, so that no lease would be needed.
+        on_node(user.nodes, host_of(user, pod), "pkill -STOP -f 'agent.py watch-po[d]'")
+    user.nodes.kubectl("delete", "pods", "--all", "--namespace=kafka-chaos", "--grace-period=1")
     assert len(active_faults(user)) == 2
 
     await_nothing(lambda: active_faults(user), "the faults")
@@ -78,15 +79,16 @@ def test_leases_outlast_the_agents_pod_and_the_brokers_container(user, agent_ima
     assert (done.returncode, leftovers(user)) == (0, []), done.stderr
 
 
-def test_clean_removes_a_cordon_and_waits_for_a_run_that_is_alive(user, tmp_path):
+def test_clean_removes_a_cordon_and_refuses_a_run_that_is_alive(user, tmp_path):
     with user.start(scenario(tmp_path, ("node_drain", BROKER, 120))) as harness:
         await_event(user, "injected")
         refusals = user.command("clean", *user.cluster), user.run()[0]
         killed_with_its_guards(harness)
     assert [each.returncode for each in refusals] == [4, 4]
     assert "Another run is using" in refusals[1].stderr
+    assert "has left a node cordoned" in user.run()[0].stderr
 
     done = user.command("clean", *user.cluster)
 
     assert "Uncordoned the node" in done.stderr
-    assert leftovers(user) == []
+    assert (done.returncode, leftovers(user)) == (0, []), done.stderr

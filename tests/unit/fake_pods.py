@@ -3,7 +3,7 @@
 from dataclasses import dataclass, field, replace
 from types import SimpleNamespace
 
-from harness.cluster.kubernetes import discovery
+from harness.cluster.kubernetes import connect
 from harness.cluster.kubernetes.discovery import FoundCluster, PodNode
 from harness.cluster.node import Node
 from harness.core.cluster import Lease
@@ -33,7 +33,7 @@ def found_cluster(*, has_operator=False, is_init=False, **properties):
 
 def discovered(monkeypatch, **how):
     """Let planning find `found_cluster`, and return the settings that name it."""
-    monkeypatch.setattr(discovery, "discover_once", lambda *_: found_cluster(**how))
+    monkeypatch.setattr(connect, "discover_once", lambda *_: found_cluster(**how))
     return FLAGS
 
 

@@ -15,13 +15,13 @@ from harness.cluster.kubernetes.discovery import FoundCluster, discover, find_re
 from harness.cluster.kubernetes.ledger import RUN_LABEL, Changes, Ledger
 from harness.cluster.protocol.admin import Admin
 from harness.core.deployment.spec import ClusterSpec
-from harness.core.errors import ClusterBroken, KafkaChaosError
+from harness.core.errors import ClusterBroken, KafkaChaosError, WaitTimeout
 from harness.core.support.progress import Say
 from harness.core.wait import pause, wait_until
 from harness.operations.heal_guard import HealGuard
 
 _VARIABLE = "KC_KUBERNETES_RUN"
-_GONE_S = 90.0
+_GONE_S, _RETRY_S = 90.0, 2.0
 _CLIENTS_END_S = 3.0
 """The clients of a killed harness end by themselves. Until then, one could create a topic again."""
 _AGENT_FILES = "rm -f /tmp/kafka-chaos-*"
@@ -69,7 +69,7 @@ def remove_changes(
             with suppress(ClusterBroken):
                 b"".join(node.container.stream(["sh", "-c", _AGENT_FILES]))
         if changes.topics:
-            admin = admin or Admin(stack.enter_context(closing(ClientAccess(found, spec))).access)
+            admin = admin or Admin(stack.enter_context(closing(_await_access(found, spec))).access)
             for name in _delete_topics(admin, changes):
                 say(f"Deleted the topic {name}.")
     ledger.release()
@@ -105,6 +105,19 @@ def _remove_objects(api: Api, changes: Changes) -> Iterator[str]:
             lambda: not api.items(path_of("pods", namespace), selector),
             timeout_s=_GONE_S, interval_s=0.5, what="the agent pods to end",
         )  # fmt: skip
+
+
+def _await_access(found: FoundCluster, spec: ClusterSpec) -> ClientAccess:
+    """A broker that the run has kept down may not have opened its listeners yet."""
+
+    def access() -> ClientAccess | None:
+        with suppress(ClusterBroken):
+            return ClientAccess(found, spec)
+        return None
+
+    with suppress(WaitTimeout):
+        return wait_until(access, timeout_s=_GONE_S, interval_s=_RETRY_S, what="the listeners")
+    return ClientAccess(found, spec)
 
 
 def _delete_topics(admin: Admin, changes: Changes) -> list[str]:

@@ -1,6 +1,7 @@
 """Connects a run to a cluster on Kubernetes, if the cluster may be used."""
 
 from contextlib import ExitStack, closing
+from functools import cache
 from pathlib import Path
 
 from harness.cluster.kubernetes import cleanup
@@ -16,10 +17,26 @@ from harness.cluster.kubernetes.node_shell import NodeShell
 from harness.cluster.kubernetes.pod_watch import PodWatch
 from harness.cluster.protocol.admin import Admin
 from harness.core.deployment.spec import ClusterSpec
-from harness.core.errors import UsageError
+from harness.core.errors import ClusterBroken, UsageError
 from harness.core.support.progress import Say
 
 _FOR_EVER_S = 10**8
+
+
+@cache
+def discover_once(context: str, target: str) -> FoundCluster:
+    """Like `discover`, for planning, which changes nothing. A campaign plans hundreds of runs."""
+    with closing(Api(context)) as api:
+        left = Ledger.read(find_resource(api, target))
+        # A pod may not run until its node is uncordoned, so waiting for it could be in vain.
+        if left and left.is_draining():
+            clean = f"kafka-chaos clean --kubernetes {target} --context {context}"
+            raise ClusterBroken(
+                f"An earlier run did not end, and has left a node cordoned: run `{clean}`."
+                if left.is_abandoned
+                else f"Another run is using {target}: wait for its end."
+            )
+        return discover(api, target)
 
 
 def connect(spec: ClusterSpec, *, folder: Path, say: Say) -> KubernetesCluster:

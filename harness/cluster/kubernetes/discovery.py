@@ -8,7 +8,7 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import closing, suppress
 from dataclasses import dataclass, field, replace
-from functools import cache, partial
+from functools import partial
 from itertools import pairwise
 from pathlib import PurePosixPath
 
@@ -152,13 +152,6 @@ def discover(api: Api, target: str) -> FoundCluster:
             "controllers must be in the same namespace."
         )
     return replace(found, nodes=tuple(sorted(found.nodes, key=lambda each: each.node.node_id)))
-
-
-@cache
-def discover_once(context: str, target: str) -> FoundCluster:
-    """Like `discover`, for planning. A campaign plans hundreds of runs."""
-    with closing(Api(context)) as api:
-        return discover(api, target)
 
 
 def _require_consent(resource: Object) -> None:

@@ -94,6 +94,12 @@ class Ledger:
         age = datetime.now(UTC) - datetime.fromisoformat(spec["renewTime"])
         return bool(age.total_seconds() > spec["leaseDurationSeconds"])
 
+    def is_draining(self) -> bool:
+        """Return whether a Kubernetes node still has its run's cordon."""
+        nodes = (self._api.get(path_of("nodes", None, host)) for host in self.changes.cordons)
+        tokens = (node["metadata"].get("annotations", {}).get(RUN_LABEL) for node in nodes if node)
+        return self.changes.token in tokens
+
     def save(self) -> None:
         with self._lock:
             self._patch({"annotations": {_ENTRIES: json.dumps(asdict(self.changes))}})

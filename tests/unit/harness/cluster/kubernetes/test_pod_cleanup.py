@@ -1,0 +1,36 @@
+"""What a run and `clean` do after an earlier run has left a node cordoned."""
+
+import json
+from types import SimpleNamespace
+
+import pytest
+
+from harness.cluster.kubernetes import cleanup
+from harness.cluster.kubernetes.ledger import RUN_LABEL, Ledger
+from harness.core.errors import ClusterBroken
+
+
+def test_cleaning_waits_for_the_listeners_of_a_broker_that_has_just_started(monkeypatch):
+    outcomes = iter([ClusterBroken("No listener responds."), "access"])
+
+    def access(*_):
+        if isinstance(outcome := next(outcomes), Exception):
+            raise outcome
+        return outcome
+
+    monkeypatch.setattr(cleanup, "ClientAccess", access)
+    monkeypatch.setattr(cleanup, "_RETRY_S", 0)
+
+    assert cleanup._await_access(None, None) == "access"
+
+
+@pytest.mark.parametrize(
+    ("annotations", "expected"),
+    [({RUN_LABEL: "ours"}, True), ({RUN_LABEL: "other"}, False), ({}, False)],
+)
+def test_a_run_drains_a_node_only_while_that_has_its_annotation(annotations, expected):
+    api = SimpleNamespace(get=lambda _: {"metadata": {"annotations": annotations}})
+    changes = {"kafka-chaos/changes": json.dumps({"token": "ours", "cordons": ["node-1"]})}
+    found = SimpleNamespace(api=api, namespace="kafka", name="main")
+
+    assert Ledger(found, {"metadata": {"annotations": changes}}).is_draining() == expected
