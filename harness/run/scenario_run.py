@@ -210,6 +210,9 @@ class ScenarioRun:
         """Return the schedule for the seed."""
         return plan_json(self.scenario, seed)
 
+    def _possible_steps(self, seed: int) -> Sequence[Step]:
+        return plan(self.scenario, seed)
+
     def carry_out(self, context: RunContext) -> None:
         """Start the clients, wait for steady load, and inject the faults."""
         context.wait_limit_s = self.scenario.wait_limit_s
@@ -220,7 +223,7 @@ class ScenarioRun:
         if self.scenario.keeps_going and context.cluster.spec.backend.reaches_nodes:
             context.restart_broker = Restarter(for_faults(context.cluster), context.progress.say)
         if not context.cluster.spec.backend.owns_cluster:
-            context.progress.say(_planned_faults(plan(self.scenario, context.seed)))
+            context.progress.say(_planned_faults(self._possible_steps(context.seed)))
         use_up_epochs(self.scenario.workload, context)
         prepare_faults(self.scenario, context)
         control_cleanup(self.topics(context.seed), context)

@@ -133,12 +133,14 @@ def without_credentials(user):
 
 @pytest.mark.usefixtures("without_credentials")
 def test_a_program_is_tested(user):
-    program = f"{sys.executable} {CHECKOUT}/examples/billing/billing.py --auto-commit"
+    program = f"{sys.executable} {CHECKOUT}/examples/billing/billing.py"
     topics = ("--app-input", "orders", "--app-output", "invoices")
 
-    _, verdict = user.run("--app", program, *topics)
+    done, verdict = user.run("--app", program, *topics)
 
-    assert verdict["verdict"] == "INVALID"
+    assert verdict["verdict"] == "VALID"
+    assert "not tried (partition needs privileged agent pods" in done.stderr
+    assert "× partition" not in done.stderr
     assert "broker_kill" in confirmed(verdict)
     assert leftovers(user) == []
 

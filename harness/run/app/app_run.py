@@ -1,15 +1,16 @@
 """The run that tests a user's program."""
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
 from harness.core.app.formats import AppSetup
 from harness.core.app.model import AppSpec
 from harness.core.fault import fault_traits
-from harness.core.scenario import Scenario
+from harness.core.scenario import Scenario, Step
 from harness.core.schedule import Checklist
 from harness.core.workload_hooks import workload_hooks
+from harness.run.app.applicability import why_untried
 from harness.run.app.checklist import run_checklist
 from harness.run.app.comparer import check_queries
 from harness.run.app.session import STARTING, AppSession
@@ -42,6 +43,13 @@ class AppRun(ScenarioRun):
             if (settings := repr((self.spec, setup.formats))) not in _CHECKED:
                 check_queries(self.spec, setup.formats)
             _CHECKED.add(settings)
+
+    def _possible_steps(self, seed: int) -> Sequence[Step]:
+        return [
+            step
+            for step in plan(self.scenario, seed)
+            if not (step.case and why_untried(step.case, self.scenario, self.spec))
+        ]
 
     def _apply_load(self, context: RunContext) -> None:
         scenario, steps = self.scenario, plan(self.scenario, context.seed)
