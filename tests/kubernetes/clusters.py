@@ -53,9 +53,11 @@ def combined(namespace, image):
 
 def without_volumes(namespace, image):
     """An isolated controller, and three brokers that lose their logs with their pods."""
-    voters = {"VOTERS": f"300@quorum-0.quorum.{namespace}.svc:9090"}
-    controller = {"ROLES": "controller", "LISTENERS": _CONTROLLER, "FIRST_ID": "300", **voters}
-    broker = {"ROLES": "broker", "LISTENERS": _BROKER, **voters}
+    shared = {"VOTERS": f"300@quorum-0.quorum.{namespace}.svc:9090"}
+    # With a later metadata.version, the partitions would stay offline, because their directories are gone.
+    shared["KC_FORMAT_FLAGS"] = "--release-version 3.6"
+    controller = {"ROLES": "controller", "LISTENERS": _CONTROLLER, "FIRST_ID": "300", **shared}
+    broker = {"ROLES": "broker", "LISTENERS": _BROKER, **shared}
     return [
         *_shared(namespace),
         *_stateful_set(namespace, "quorum", image, 1, controller, start=_AS_PROCESS_1),
