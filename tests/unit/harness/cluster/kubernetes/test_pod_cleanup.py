@@ -11,17 +11,18 @@ from harness.core.errors import ClusterBroken
 
 
 def test_cleaning_waits_for_the_listeners_of_a_broker_that_has_just_started(monkeypatch):
-    outcomes = iter([ClusterBroken("No listener responds."), "access"])
+    attempts = []
 
-    def access(*_):
-        if isinstance(outcome := next(outcomes), Exception):
-            raise outcome
-        return outcome
+    class Access:
+        def __init__(self, *_):
+            attempts.append(self)
+            if len(attempts) < 3:
+                raise ClusterBroken("No listener responds.")
 
-    monkeypatch.setattr(cleanup, "ClientAccess", access)
+    monkeypatch.setattr(cleanup, "ClientAccess", Access)
     monkeypatch.setattr(cleanup, "_RETRY_S", 0)
 
-    assert cleanup._await_access(None, None) == "access"
+    assert cleanup._await_access(None, None) is attempts[2]
 
 
 @pytest.mark.parametrize(
