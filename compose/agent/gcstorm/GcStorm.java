@@ -22,7 +22,8 @@ public final class GcStorm {
     private static final long LONGEST_MILLIS = 6_000;
     private static final int FEWEST_FRAMES = 64;
     private static final int MOST_FRAMES = 20_000;
-    private static final long STACK_BYTES = 16L << 20;
+    /** A frame of {@link DeepStack} takes 3 kB. The stack uses memory only as far as it is filled. */
+    private static final long STACK_BYTES = MOST_FRAMES * 4096L;
 
     private static Thread storm;
     private static volatile long longMillis;
