@@ -2,6 +2,7 @@
 
 import posixpath
 import re
+import shutil
 from importlib.metadata import version as installed_version
 from pathlib import Path
 
@@ -49,19 +50,24 @@ def _adapt(app: Sphinx, name: str, source: list[str]) -> None:
     """Add what only the site needs, so that the pages stay plain Markdown."""
     folder = posixpath.dirname(name)
 
-    def without_folder(link: re.Match[str]) -> str:
+    def adapted(link: re.Match[str]) -> str:
+        if link[2].endswith(".html") and folder.endswith("gallery"):
+            # Sphinx would offer a sample report as a download.
+            return f'<a href="{link[2]}">{link[1]}</a>'
         return link[1] if (_ROOT / folder / link[2]).is_dir() else link[0]
 
-    source[0] = _LINK.sub(without_folder, source[0]) + _navigation() * (name == root_doc)
+    source[0] = _LINK.sub(adapted, source[0]) + _navigation() * (name == root_doc)
     # Pages below an index, such as the findings, are reached by links and by the search.
     app.env.metadata[name]["orphan"] = True
 
 
-def _write_entry(app: Sphinx, _: object) -> None:
+def _write_other_pages(app: Sphinx, _: object) -> None:
     page = f'<!doctype html><meta http-equiv="refresh" content="0; url={root_doc}.html">\n'
     Path(app.outdir, "index.html").write_text(page, encoding="utf-8")
+    for report in _ROOT.glob("docs/results/gallery/*.html"):
+        shutil.copy(report, Path(app.outdir, report.relative_to(_ROOT)))
 
 
 def setup(app: Sphinx) -> None:
     app.connect("source-read", _adapt)
-    app.connect("build-finished", _write_entry)
+    app.connect("build-finished", _write_other_pages)

@@ -46,12 +46,12 @@ Partitioning = Literal["turn", "hash", "sticky"]
 
 SEEK_EVERY = Flag(
     "seek_every",
-    "Average time between a consumer's seeks to an earlier offset, such as 5s. Default: never.",
+    "Average time between a consumer's seeks to an earlier offset, such as 5s. Default: not set.",
     field="seek_s",
 )
 QUIET = Flag(
     "quiet",
-    "Send nothing to each partition in turn for this long, such as 10s. Default: never.",
+    "Send nothing to each partition in turn for this long, such as 10s. Default: not set.",
     field="quiet_s",
 )
 RATES = Sample(
@@ -113,7 +113,7 @@ class SendPoll(Load):
         QUIET,
         Flag(
             "producer_life",
-            "Replace each producer with a new one this often, such as 5s. Default: never.",
+            "Replace each producer with a new one this often, such as 5s. Default: not set.",
             field="producer_life_s",
         ),
         SEEK_EVERY,
@@ -126,7 +126,7 @@ class SendPoll(Load):
         Flag(
             "flush_every",
             "Send bursts of up to this many records, and call the Java producer's flush after "
-            "each. Default: never.",
+            "each. Default: not set.",
         ),
         Flag(
             "split_batches",

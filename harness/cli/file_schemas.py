@@ -16,6 +16,8 @@ from harness.cli.settings import BY_NAME, Setting
 from harness.cli.single_values import COMMANDS
 from harness.cli.sources import all_settings
 from harness.configuration.field_values import choices_of
+from harness.core.app.case import CASES
+from harness.core.clients.adapters import ADAPTERS
 from harness.core.event import EVENTS
 from harness.core.fault import FAULTS, TARGETS
 from harness.core.pattern import PATTERNS
@@ -27,6 +29,7 @@ Schema = dict[str, Any]
 
 KINDS = ("scenario", "night", "known")
 _PLAIN: Schema = {"type": ["string", "number", "boolean"]}
+_PLAIN_OR_LIST: Schema = {"type": [*_PLAIN["type"], "array"], "items": _PLAIN}
 _LINES_TO_DEPTH = 2
 _NUMBER = r"\d+(\.\d+)?"
 
@@ -58,7 +61,7 @@ def _settings_file(root: Any, *, is_night: bool) -> Schema:  # noqa: ANN401 (cli
         if is_night and setting is None and name != "scenario":
             continue
         key = setting.flag[2:] if setting else name.replace("_", "-")
-        value = _value(setting) if setting else _PLAIN
+        value = _value(setting) if setting else _reference("integer") if name == "seed" else _PLAIN
         if "anyOf" in value:
             definitions[key], value = value, _reference(key)
         meaning, default = help_and_default(parameter)
@@ -71,10 +74,11 @@ def _settings_file(root: Any, *, is_night: bool) -> Schema:  # noqa: ANN401 (cli
             pattern = "|".join(dict.fromkeys(re.sub("[-_]", "[-_]", text) for text in (key, name)))
             spellings[f"^({pattern})$"] = {"$ref": f"#/properties/{key}"}
     if is_night:
+        names = "|".join([*(f"^{key}$" for key in keys), *spellings])
         keys["exclude"] = {
             "description": "Combinations to skip.",
             "type": ["array", "null"],
-            "items": {"type": "object", "minProperties": 1},
+            "items": {"type": "object", "minProperties": 1, "propertyNames": {"pattern": names}},
         }
     else:
         keys["steps"] = {"type": "array", "minItems": 1, "items": _step()}
@@ -91,7 +95,7 @@ def _forms(setting: Setting | None, value: Schema, *, is_night: bool) -> list[Sc
     takes_many = takes_many or bool(setting and setting.name in COMMANDS)
     forms = [value, {"type": "array", "items": value, **({} if takes_many else {"maxItems": 1})}]
     if setting and setting.syntax == "pairs":
-        forms.append({"type": "object", "additionalProperties": _PLAIN})
+        forms.append({"type": "object", "additionalProperties": _PLAIN_OR_LIST})
     if not is_night:
         return forms
     alternatives = {"type": "array", "minItems": 1, "items": {"anyOf": forms}}
@@ -105,6 +109,10 @@ def _value(setting: Setting) -> Schema:
         return _reference(name)
     if setting.name == "workload":
         return _names([*WORKLOADS])
+    if setting.name == "app_cases":
+        return _names([*CASES, "default", "all"], is_list=True)
+    if setting.name == "client":
+        return _names([*ADAPTERS, "librdkafka", "java"], then="(:.+)?")
     if setting.name == "acks":
         return {"anyOf": [*_names(choices_of(setting.type))["anyOf"], {"enum": [0, 1, -1, "-1"]}]}
     if choices := choices_of(setting.type):
@@ -130,7 +138,10 @@ def _shared_definitions() -> dict[str, Schema]:
         "switch": _text(
             "|".join(map(_any_case, SWITCHES)), {"enum": ["on", "off", True, False, 0, 1]}
         ),
-        **{f"{name}-call": _names(names, then=r"(\s*[(,].*)?") for name, names in calls.items()},
+        **{
+            f"{name}-call": _names(names, then=r"\s*(\(.*\))?", is_list=True)
+            for name, names in calls.items()
+        },
     }
 
 
@@ -172,11 +183,12 @@ def _text(pattern: str, *others: Schema) -> Schema:
     return {"anyOf": [*others, {"type": "string", "pattern": rf"^\s*({pattern})\s*$"}]}
 
 
-def _names(names: Iterable[str], then: str = "") -> Schema:
+def _names(names: Iterable[str], then: str = "", *, is_list: bool = False) -> Schema:
     """The usual spellings are suggested, and those of `matching_choice` are accepted."""
     names = sorted(names)
     spellings = "|".join("[-_]?".join(map(_any_case, re.split("[-_]", name))) for name in names)
-    return _text(f"({spellings}){then}", {"enum": names})
+    one = f"({spellings}){then}"
+    return _text(rf"({one}\s*(,\s*|$))+" if is_list else one, {"enum": names})
 
 
 def _any_case(pattern: str) -> str:

@@ -113,7 +113,10 @@ def run(
     watch: Watch = False,
     as_json: Json = False,
 ) -> None:
-    """Start a cluster, inject faults under load, verify the history and write a report."""
+    """Start a cluster, inject faults under load, verify the history and write a report.
+
+    The defaults below are those of the default scenario and workload.
+    """
     from harness.app_records.check import template_warnings
     from harness.campaigns.shared.coverage import coverage_lines
     from harness.campaigns.shared.early_spark import EarlySpark

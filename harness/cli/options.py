@@ -86,7 +86,7 @@ KnownFile = Annotated[
         "--known",
         metavar="FILE|builtin",
         help="Known findings, which do not affect the result. Default: known.yaml, if it exists. "
-        "builtin adds the catalogue of upstream defects to that default; see `list defects`.",
+        "builtin adds the catalogue of upstream defects to known.yaml; see `list defects`.",
     ),
 ]
 JobCount = Annotated[

@@ -322,7 +322,10 @@ _GENERAL_SETTINGS: tuple[Setting, ...] = (
             "dynamic. Repeatable."
         ),
         racks="Spread the brokers over this many racks, named a, b, c, ….",
-        port="Publish broker 1 at this port of localhost, and the others at the next ones.",
+        port=(
+            "Publish broker 1 at this port of localhost, and the others at the next ones. "
+            "With 0, free ports are chosen."
+        ),
         heap_mib="Heap size of each JVM in MiB.",
         log_dirs="Number of log directories of each broker, 1 to 8.",
         disk_mib=(
@@ -352,10 +355,10 @@ _GENERAL_SETTINGS: tuple[Setting, ...] = (
         unclean_election=(
             "Allow a replica outside the ISR to become leader. Default: as on your brokers, or off."
         ),
-        retries="The producers' retries. Default: unlimited.",
+        retries="The producers' retries. Default: not set (unlimited).",
         max_in_flight="Maximum in-flight produce requests per connection.",
         linger_ms="Milliseconds that a producer waits to fill a batch.",
-        batch_size="Maximum batch size in bytes.",
+        batch_size="Maximum batch size in bytes. Default: 1000000, or 16384 with the Java client.",
         delivery_timeout="The producers' delivery.timeout.ms, such as 20s or 2m.",
         request_timeout=(
             "The producers' request.timeout.ms, such as 3s. Default: a quarter of the delivery "
@@ -390,7 +393,7 @@ _GENERAL_SETTINGS: tuple[Setting, ...] = (
         max_at_once="Maximum number of faults active at the same time.",
         available_within=(
             "Maximum time that a partition may acknowledge no writes while enough brokers are "
-            "up, such as 30s. Default: unlimited."
+            "up, such as 30s. Default: not set (unlimited)."
         ),
         lease_margin=(
             "The fault agent heals a fault itself this long after its planned end. Default: 30s."

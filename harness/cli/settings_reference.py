@@ -8,7 +8,7 @@ from typing import Any
 
 import typer
 
-from harness.cli.defaults import help_and_default
+from harness.cli.defaults import defaults_by_workload, help_and_default
 from harness.cli.file_schemas import KINDS, schema_text
 from harness.cli.main import app
 from harness.core.support.grouping import by_key
@@ -21,7 +21,9 @@ _HEAD = f"""# Settings
 Each setting has a flag, a key in files and a variable in the environment.
 [The command line](cli.md#settings) describes their precedence and their spellings. The defaults
 are those of `run` with the scenario `mixed`. Another scenario, a campaign or your own cluster may
-have others.
+have others, and so has [another workload](#defaults-of-the-workloads). A night file takes only the
+settings of a run's scenario: give the others, such as `seed` and `budget`, as flags or in
+`pyproject.toml`.
 """
 
 
@@ -29,7 +31,7 @@ def files() -> dict[str, str]:
     """Return the text of each generated file, by its path in the manual."""
     root = typer.main.get_command(app)
     schemas = {f"schemas/{kind}.schema.json": schema_text(kind, root) for kind in KINDS}
-    return {"reference/settings.md": "\n".join([_HEAD, *_sections(root)]), **schemas}
+    return {"reference/settings.md": "\n".join([_HEAD, *_sections(root), _workloads()]), **schemas}
 
 
 def _sections(root: Any) -> Iterator[str]:  # noqa: ANN401 (click's own)
@@ -40,6 +42,16 @@ def _sections(root: Any) -> Iterator[str]:  # noqa: ANN401 (click's own)
     for name, command in _commands(root):
         if own := [flag for flag in _flags(command) if flag.opts[0] not in shared]:
             yield _section(f"Further flags of `{name}`", own)
+
+
+def _workloads() -> str:
+    rows = [
+        f"| `{name}` | {', '.join(f'`{key}` {value}' for key, value in own.items())} |"
+        for name, own in defaults_by_workload().items()
+    ]
+    head = "## Defaults of the workloads\n\n| workload | defaults that differ |\n|---|---|"
+    note = "A program's checklist ends when its cases do, so its `duration` is only a limit."
+    return "\n".join([head, *rows, "", note, ""])
 
 
 def _commands(group: Any) -> Iterator[tuple[str, Any]]:  # noqa: ANN401 (click's own)

@@ -168,8 +168,8 @@ class AppSettings(Load):
     guarantee: Guarantee = setting("at-least-once", "How often each input must reach the output.")
     app_cases: Names = setting(
         None,
-        "Try only these cases of the checklist; `list cases` names them. `default` and `all` "
-        "stand for several.",
+        "Try only these cases of the checklist; `list cases` names them. `default` selects "
+        "those of a run without this flag, and `all` every case.",
         "CASE,…",
     )
     app_ordered: bool = setting(False, "Also require the order of the inputs of each key.")

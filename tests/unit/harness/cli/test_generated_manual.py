@@ -1,6 +1,7 @@
 """The page of settings, the files' schemas and the help come from the definitions of the flags."""
 
 import json
+import re
 from functools import cache
 
 import jsonschema
@@ -16,6 +17,7 @@ from harness.core.errors import UsageError
 from tests.documented import ROOT
 
 generated = cache(files)
+APP = "app: cat\napp-input: a\napp-output: b\napp-cases: %s"
 STEP = "steps: [{at: 1s, fault: broker_kill, target: leader_of, hold: 2s%s}]"
 ENTRY = "- {fingerprint: lost-write-9893603c, why: accepted%s}"
 
@@ -39,6 +41,7 @@ def test_the_page_has_every_setting_under_its_three_names():
     page = generated()["reference/settings.md"]
 
     assert [each.flag for each in SETTINGS if f"In a file: `{each.flag[2:]}`" not in page] == []
+    assert re.search(r"\| `transactional` \|.*`rate` 100\b", page)
     assert "90s. In a file: `app-stuck-after`. In the environment: `KAFKA_CHAOS_APP_STUCK" in page
 
 
@@ -66,14 +69,17 @@ def test_every_example_fits_its_schema():
             "duration: 1m30s", "duration: 2 Minutes", "hold: 5-10s", "min_isr: 1", "acks: -1",
             "acks: ALL", "faults: [Broker-Kill, 'partition(listener=replication)']", "kafka: 3.9.1",
             "security: SASL_SSL", "broker-config: {num.io.threads: 2}", "idempotence: disabled",
-            "rate: 0.5", "seed: 7", "tick: 0s", "faults: none", STEP % "",
+            "rate: 0.5", "seed: 7", "tick: 0s", "faults: none", STEP % "", "client: java:3.9.1",
+            "faults: broker_kill, gc_pause(share=0.5, nodes=1),partition", "client: sarama",
+            "broker-config: {log.cleanup.policy: [compact, delete]}", APP % "default,idle-input",
         )),
         *(("scenario", text, False) for text in (
             "duraton: 1m", "duration: 60", "duration: soon", "acks: 2", "brokers: three", "{}",
             "faults: broker_kil", "workload: send", "idempotence: maybe", "broker-config: [a]",
             "rate: {a: {b: c}}", "hold: 5s-x", "- duration: 1m", "steps: []", STEP % ", for: 2s",
             STEP % ", delay: 1s", "steps: [{fault: broker_kill, target: leader_of}]",
-            "steps: [{fault: broker_kill, target: lead, hold: 1s}]",
+            "steps: [{fault: broker_kill, target: lead, hold: 1s}]", "seed: abc", "client: saram",
+            "faults: broker_kill,partiton", APP % "[frozn]",
         )),
         *(("night", text, True) for text in (
             "acks: [all, 1]", "kafka: {4.4.0: 3, 3.9.1: 1}", "duration: [1m, 2m]",
@@ -82,6 +88,7 @@ def test_every_example_fits_its_schema():
         *(("night", text, False) for text in (
             "acks: [all, 2]", "acks: {all: often}", "acks: {al: 1}", "acks: [all, 1]\nakcs: 1",
             "acks: [all, 1]\nexclude: all", "acks: [all, 1]\nseed: 1", "duration: [1m, 2]",
+            "acks: [all, 1]\nexclude: [{worklod: x}]",
         )),
     ],
 )  # fmt: skip
