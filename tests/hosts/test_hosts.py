@@ -165,7 +165,7 @@ def test_clean_leaves_the_live_run_of_another_job(host):
         "with k.launch(k.ClusterSpec(brokers=1)): print('ready', flush=True); sys.stdin.read()"
     )
     clean_later = (
-        "import datetime; from harness.cluster import cleanup, other_jobs\n"
+        "import datetime; from harness.cluster.docker import cleanup, other_jobs\n"
         "other_jobs.START_TIME = datetime.timedelta(0); cleanup.clean(everything=True, say=print)"
     )
     pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "text": True}
