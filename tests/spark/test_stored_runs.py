@@ -9,7 +9,16 @@ from harness.cli.main import app
 from harness.cli.verify import verify_paths
 from harness.configuration.overrides import repeated
 from harness.journals.run_dir import RunDir
-from tests.stored_runs import CHECKLIST, DUAL_WRITE, FINGERPRINTS, INVARIANT, NAMES, unpack
+from tests.stored_runs import (
+    CHECKLIST,
+    DUAL_WRITE,
+    FINGERPRINTS,
+    INVARIANT,
+    NAMES,
+    OWN_CLOCK,
+    QUERIES,
+    unpack,
+)
 
 pytestmark = [pytest.mark.spark, pytest.mark.usefixtures("spark")]
 
@@ -111,8 +120,8 @@ def test_a_stored_dual_write_opens_and_is_now_invalid(tmp_path):
     assert "Each input must reach 'invoices' and the dump" in console
 
 
-def test_a_stored_checklist_and_a_stored_invariant_violation_keep_their_results(tmp_path):
-    folders = [unpack(name, tmp_path) for name in (CHECKLIST, INVARIANT)]
+def test_stored_cases_invariants_queries_and_clock_offsets_keep_their_results(tmp_path):
+    folders = [unpack(name, tmp_path) for name in (CHECKLIST, INVARIANT, QUERIES, OWN_CLOCK)]
     stored = [json.loads((folder / "verdict.json").read_text()) for folder in folders]
 
     results = verify_paths(folders, subscribe=False, ww_deps=False, master=None)
@@ -122,6 +131,8 @@ def test_a_stored_checklist_and_a_stored_invariant_violation_keep_their_results(
     assert [*map(_outcome, stored)] == [
         ("INVALID", {"app-missing": 11, "app-duplicate": 114}),
         ("INVALID", {"incomplete-replica": 1, "unsafe-high-watermark": 1}),
+        ("INVALID", {"app-result": 1}),
+        ("VALID", {"nonmonotonic-send": 59}),
     ]
     for old, new in zip(stored, verdicts, strict=True):
         # A checker that one run of a job needs is not skipped for the other.
@@ -130,3 +141,4 @@ def test_a_stored_checklist_and_a_stored_invariant_violation_keep_their_results(
     console = " ".join(CliRunner().invoke(app, ["report", str(folders[0])]).output.split())
     assert "Case kill-before-produce failed: 11 inputs lost" in console
     assert repeated(RunDir(folders[0]))[0].workload.app_input
+    assert repeated(RunDir(folders[2]))[0].workload.app_expect

@@ -13,6 +13,10 @@ CHECKLIST = "2effbf0d-checklist"
 """Two cases of the billing example with auto-commit, of which one failed."""
 INVARIANT = "2effbf0d-invariant"
 """A run with the seeded bug `commits-below-min-isr`, which broke two invariants."""
+QUERIES = "203ad7bd-queries"
+"""One case of a filter that commits early, whose sum was too low."""
+OWN_CLOCK = "203ad7bd-clock"
+"""Held requests on an engine whose clock is a day apart. They explain the reordered sends."""
 FINGERPRINTS = {
     "e9631b5-valid": set(),
     "85ad0a0-valid": set(),
