@@ -18,7 +18,8 @@ def console_of(command: list[str]) -> list[tuple[float, str]]:
     lines = [(0.0, f"$ {shlex.join(command)}    # played {SPEED} times as fast")]
     with subprocess.Popen(command, stderr=subprocess.PIPE, text=True) as process:  # noqa: S603 (the caller's command)
         for line in process.stderr or ():
-            parts = textwrap.wrap(line.rstrip(), COLUMNS, subsequent_indent=" " * 6)
+            shown = line.rstrip().replace(f"{Path.cwd()}/", "")
+            parts = textwrap.wrap(shown, COLUMNS, subsequent_indent=" " * 6)
             lines += [(time.monotonic() - began_s, part) for part in parts]
     if process.returncode not in (0, 1):
         sys.exit(f"The run gave no verdict to show: exit code {process.returncode}.")
