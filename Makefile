@@ -53,8 +53,8 @@ night-test: ready
 	@$(MAKE) --no-print-directory --keep-going --jobs=1 night-spark night-suites random-histories mutants benches
 
 night-spark: $(INSTALLED)
-	@echo "== nightly: Spark and clients"
-	@$(BIN)/pytest -m nightly --durations=12 tests/spark tests/clients
+	@echo "== nightly: unit, Spark and clients"
+	@$(BIN)/pytest -m nightly --durations=12 tests/unit tests/spark tests/clients
 
 # SUITES selects files by a shell pattern: make night-suites SUITES='[a-c]*'
 SUITES ?= *

@@ -7,6 +7,7 @@ from harness.core.app.model import id_of
 from harness.core.app.queries import Queries
 from harness.journals.output_checks import check_line, why_blind
 from tests.spark.result_runs import queries_on
+from tests.tiers import in_gate
 from verifiers.facts.results.damage import check_outputs
 
 ORDERS = [{"id": id_of(SAMPLE_RUN, n), "cents": 10 + n} for n in range(3)]
@@ -45,7 +46,7 @@ def test_all_copies_are_compared_in_one_job(check, spark):
 
 @pytest.mark.parametrize(
     ("queries", "out", "noticed"),
-    [
+    in_gate(1, [
         (
             (TOTAL, "SELECT total FROM latest_out"),
             [(b"all", {"n": n, "total": total}) for n, total in enumerate((10, 21, 33))],
@@ -75,7 +76,7 @@ def test_all_copies_are_compared_in_one_job(check, spark):
             [{"ok": "true"}], "a lost record, a repeated record and a changed ok.",
             id="a changed value fails the query",
         ),
-    ],
+    ]),
 )  # fmt: skip
 def test_the_result_says_what_the_queries_would_notice(check, queries, out, noticed):
     assert check(*queries, out=out) == (f"In 'out', the queries would notice {noticed}", "")
@@ -83,12 +84,15 @@ def test_the_result_says_what_the_queries_would_notice(check, queries, out, noti
 
 @pytest.mark.parametrize(
     "queries",
-    [
-        (ROWS, "SELECT id, o.cents FROM orders o LEFT JOIN out USING (id)"),
-        ("SELECT id, o.cents FROM orders o JOIN out USING (id)", "SELECT id, cents FROM out"),
-        (f"{TOTAL} WHERE cents > 99", "SELECT sum(cents) FROM out WHERE cents > 99"),
-        (ROWS, f"WITH out AS ({ROWS}) SELECT * FROM out"),
-    ],
+    in_gate(
+        1,
+        [
+            (ROWS, "SELECT id, o.cents FROM orders o LEFT JOIN out USING (id)"),
+            ("SELECT id, o.cents FROM orders o JOIN out USING (id)", "SELECT id, cents FROM out"),
+            (f"{TOTAL} WHERE cents > 99", "SELECT sum(cents) FROM out WHERE cents > 99"),
+            (ROWS, f"WITH out AS ({ROWS}) SELECT * FROM out"),
+        ],
+    ),
 )
 def test_queries_that_would_not_notice_the_loss_of_the_output_are_refused(check, queries):
     assert "would not notice if all of 'out' were lost" in check(*queries)[1]
@@ -96,12 +100,15 @@ def test_queries_that_would_not_notice_the_loss_of_the_output_are_refused(check,
 
 @pytest.mark.parametrize(
     ("audit", "required", "is_refused"),
-    [
-        (ORDERS, None, True),
-        (ORDERS, (("out",), ("audit",)), True),
-        (ORDERS, (("out",),), False),
-        ([], None, False),
-    ],
+    in_gate(
+        1,
+        [
+            (ORDERS, None, True),
+            (ORDERS, (("out",), ("audit",)), True),
+            (ORDERS, (("out",),), False),
+            ([], None, False),
+        ],
+    ),
 )
 def test_an_output_that_no_query_reads_is_named_and_must_be_optional_or_empty(
     check, audit, required, is_refused

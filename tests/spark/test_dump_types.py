@@ -5,17 +5,21 @@ import pytest
 from harness.core.app.model import DUMP
 from harness.core.app.queries import Queries
 from tests.spark.result_runs import queries_on
+from tests.tiers import in_gate
 from verifiers.spark.session import tuned
 
 
 @pytest.mark.parametrize(
     ("column", "inputs", "dumped", "is_right"),
-    [
-        ("v", ["11", "007"], ["11", "007"], True),
-        ("v", ["11", "007"], ["11", "7"], False),
-        ("v", [11, None], ["11", "ERROR"], False),
-        ("sum(v)", [11], ["11", "n/a"], False),
-    ],
+    in_gate(
+        2,
+        [
+            ("v", ["11", "007"], ["11", "007"], True),
+            ("v", ["11", "007"], ["11", "7"], False),
+            ("v", [11, None], ["11", "ERROR"], False),
+            ("sum(v)", [11], ["11", "n/a"], False),
+        ],
+    ),
 )
 def test_a_column_that_had_only_digits_in_the_control(
     spark, tmp_path, column, inputs, dumped, is_right

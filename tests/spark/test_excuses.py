@@ -82,6 +82,7 @@ def test_every_event_that_a_rule_accepts_excuses_a_violation_in_some_case():
     assert accepted - NO_WINDOW == {cause for story in EXCUSED for _, cause in excuses_in(story)}
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize("move", MOVES)
 def test_only_the_declared_events_excuse_a_moved_violation(move, still_excused):
     declared = reach.declared(MOVES[move][1])

@@ -9,6 +9,7 @@ import pytest
 from harness.core.app.queries import Queries
 from harness.core.errors import UsageError
 from tests.spark.result_runs import queries_on
+from tests.tiers import in_gate
 from verifiers.facts.app.results import _totals
 from verifiers.facts.results.changes import since
 from verifiers.facts.results.parsed import ParsedTopics
@@ -41,11 +42,14 @@ def compared(spark, tmp_path):
 
 @pytest.mark.parametrize(
     ("tolerance", "wrong"),
-    [
-        ("0.5", [("who=1", "too-high", "x +0.6"), ("who=2", "too-low", "n -1")]),
-        ("1%", [("who=2", "too-low", "n -1")]),
-        ("N=1, 0.5", [("who=1", "too-high", "x +0.6")]),
-    ],
+    in_gate(
+        1,
+        [
+            ("0.5", [("who=1", "too-high", "x +0.6"), ("who=2", "too-low", "n -1")]),
+            ("1%", [("who=2", "too-low", "n -1")]),
+            ("N=1, 0.5", [("who=1", "too-high", "x +0.6")]),
+        ],
+    ),
 )
 def test_a_tolerance_applies_to_fractions_and_to_the_columns_that_it_names(
     compared, tolerance, wrong
@@ -55,6 +59,7 @@ def test_a_tolerance_applies_to_fractions_and_to_the_columns_that_it_names(
     assert compared(state, tolerance=tolerance) == [wrong]
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize(("last", "is_right"), [([11.0], True), ([12.0], False), ([], False)])
 def test_several_values_of_a_key_may_be_rounded_to_the_same_one(compared, last, is_right):
     orders = [{"who": 1, "x": x} for x in (10.0, 10.2, 10.4, 10.6)]
@@ -86,6 +91,7 @@ def test_only_a_small_difference_in_a_32_bit_float_is_rounding(compared):
     ]
 
 
+@pytest.mark.nightly
 def test_a_wrong_row_that_drifts_keeps_its_signature_until_it_loses_more(compared):
     states = [(rows((1, 2e7)), rows((1, 2e7 - lost))) for lost in (10_000, 10_002, 10_004, 30_000)]
 
@@ -103,6 +109,7 @@ def test_a_sum_that_starts_again_is_told_from_one_that_lacks_some_inputs(compare
     assert found == [(False,)] * 3 + [(True,)] * 2
 
 
+@pytest.mark.nightly
 def test_a_sum_that_lacks_far_more_than_it_had_has_not_started_again(compared):
     states = (rows((100, 0.0)), rows((100, 0.0))), (rows((400, 0.0)), rows((110, 0.0)))
 
@@ -129,13 +136,16 @@ ORDERS = [
 
 @pytest.mark.parametrize(
     "expect",
-    [
-        "SELECT key, sum(n), max(at.day), count(tags) FROM orders GROUP BY key",
-        "SELECT string(value), n, offset, timestamp FROM orders",
-        "SELECT key, n, time FROM (SELECT key, n, timestamp AS time FROM latest_orders)",
-        "SELECT count(n) FROM (TABLE orders) HAVING count(key) > 0",
-        "SELECT first(n), last(n), last(offset), collect_list(n) FROM orders",
-    ],
+    in_gate(
+        1,
+        [
+            "SELECT key, sum(n), max(at.day), count(tags) FROM orders GROUP BY key",
+            "SELECT string(value), n, offset, timestamp FROM orders",
+            "SELECT key, n, time FROM (SELECT key, n, timestamp AS time FROM latest_orders)",
+            "SELECT count(n) FROM (TABLE orders) HAVING count(key) > 0",
+            "SELECT first(n), last(n), last(offset), collect_list(n) FROM orders",
+        ],
+    ),
 )
 def test_a_topic_that_is_parsed_once_gives_the_same_rows(spark, tmp_path, expect):
     given = Queries(expect=expect, actual="SELECT 1 FROM out")

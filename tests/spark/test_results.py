@@ -11,6 +11,7 @@ from harness.core.app.model import FEED, id_of
 from harness.core.app.queries import Queries
 from harness.core.errors import UsageError
 from tests.spark.result_runs import queries_on
+from tests.tiers import in_gate
 from verifiers.facts.results.functions import PERMITTED_FUNCTIONS
 from verifiers.facts.results.samples import compare_samples, warnings
 from verifiers.spark.session import tuned
@@ -184,10 +185,13 @@ def test_samples_check_as_much_of_a_query_as_an_unknown_output_allows(compare):
 
 @pytest.mark.parametrize(
     "actual",
-    [
-        "SELECT who, sum(o.n) FROM orders o LEFT JOIN out USING (who) GROUP BY who",
-        f"WITH out AS ({SUMS}) SELECT who, total FROM out",
-    ],
+    in_gate(
+        1,
+        [
+            "SELECT who, sum(o.n) FROM orders o LEFT JOIN out USING (who) GROUP BY who",
+            f"WITH out AS ({SUMS}) SELECT who, total FROM out",
+        ],
+    ),
 )
 def test_samples_show_a_result_that_needs_no_output(compare, actual):
     with pytest.raises(UsageError, match="agree although 'out' is empty"):

@@ -7,6 +7,7 @@ import pytest
 from harness.core.app.queries import Queries
 from harness.core.errors import UsageError
 from tests.spark.result_runs import queries_on
+from tests.tiers import in_gate
 from verifiers.spark.session import tuned
 
 SUM = "SELECT sum(n) FROM out"
@@ -33,14 +34,17 @@ def later(spark, tmp_path):
 
 @pytest.mark.parametrize(
     "record",
-    [
-        b'{"n": 0, "cen',
-        b"{'n': 0}",
-        b'{"n": 0}{"n": 0}',
-        b'{"n": 0}, {"n": 0}',
-        b"0",
-        b'{"n": "n/a"}',
-    ],
+    in_gate(
+        1,
+        [
+            b'{"n": 0, "cen',
+            b"{'n': 0}",
+            b'{"n": 0}{"n": 0}',
+            b'{"n": 0}, {"n": 0}',
+            b"0",
+            b'{"n": "n/a"}',
+        ],
+    ),
 )
 def test_a_broken_record_is_a_difference_although_the_sum_is_right(later, record):
     assert later(SUM, {"n": 5}, record) == {"unreadable": record.decode()}
@@ -55,19 +59,22 @@ def test_a_run_that_did_not_count_its_broken_records_gets_the_same_result(later,
 
 @pytest.mark.parametrize(
     ("actual", "first", "extra"),
-    [
-        pytest.param(SUM, {"n": 5}, {"n": 0.0}, id="an integer becomes a fraction"),
-        pytest.param(SUM, {"n": 5, "try": 1}, {"n": 0, "try": "2nd"}, id="a field is not read"),
-        pytest.param(SUM, {"n": 5}, {"n": None, "new": 1}, id="a new field"),
-        pytest.param(
-            "SELECT 5 + count_if(refund > 9) FROM out",
-            {"refund": None},
-            {"refund": 8.5},
-            id="a field was always null",
-        ),
-        pytest.param(SUM, {"n": 5}, (b"k", None), id="a tombstone"),
-        pytest.param("SELECT 3 + count(*) FROM out", {"n": 5}, b"text", id="no field is read"),
-    ],
+    in_gate(
+        1,
+        [
+            pytest.param(SUM, {"n": 5}, {"n": 0.0}, id="an integer becomes a fraction"),
+            pytest.param(SUM, {"n": 5, "try": 1}, {"n": 0, "try": "2nd"}, id="a field is not read"),
+            pytest.param(SUM, {"n": 5}, {"n": None, "new": 1}, id="a new field"),
+            pytest.param(
+                "SELECT 5 + count_if(refund > 9) FROM out",
+                {"refund": None},
+                {"refund": 8.5},
+                id="a field was always null",
+            ),
+            pytest.param(SUM, {"n": 5}, (b"k", None), id="a tombstone"),
+            pytest.param("SELECT 3 + count(*) FROM out", {"n": 5}, b"text", id="no field is read"),
+        ],
+    ),
 )
 def test_a_change_that_the_query_can_read_is_no_difference(later, actual, first, extra):
     assert later(actual, first, extra) == {}
@@ -75,16 +82,23 @@ def test_a_change_that_the_query_can_read_is_no_difference(later, actual, first,
 
 @pytest.mark.parametrize(
     ("actual", "first", "extra"),
-    [
-        ("SELECT sum(s.n) FROM out", {"s": {"n": 5}}, {"s": "ERROR"}),
-        ("SELECT sum(n) FROM (SELECT * FROM out)", {"n": 5}, {"n": []}),
-        ("SELECT sum(n div 1) FROM out", {"n": 5}, {"n": 0.5}),
-        ("SELECT sum(value) FROM out", b"5", b"ERROR"),
-        ("SELECT sum(value) FROM out", (5).to_bytes(8), b"\0\0\1"),
-        ("SELECT sum(key) FROM out", ((5).to_bytes(4), b""), (b"\0\1", b"")),
-        ("SELECT 5 * count(window_start) FROM out", (b"a" + START_MS, b""), (b"no window", b"")),
-        ("SELECT sum(int(n)) FROM out", {"n": "5"}, {"n": "ERROR"}),
-    ],
+    in_gate(
+        1,
+        [
+            ("SELECT sum(s.n) FROM out", {"s": {"n": 5}}, {"s": "ERROR"}),
+            ("SELECT sum(n) FROM (SELECT * FROM out)", {"n": 5}, {"n": []}),
+            ("SELECT sum(n div 1) FROM out", {"n": 5}, {"n": 0.5}),
+            ("SELECT sum(value) FROM out", b"5", b"ERROR"),
+            ("SELECT sum(value) FROM out", (5).to_bytes(8), b"\0\0\1"),
+            ("SELECT sum(key) FROM out", ((5).to_bytes(4), b""), (b"\0\1", b"")),
+            (
+                "SELECT 5 * count(window_start) FROM out",
+                (b"a" + START_MS, b""),
+                (b"no window", b""),
+            ),
+            ("SELECT sum(int(n)) FROM out", {"n": "5"}, {"n": "ERROR"}),
+        ],
+    ),
 )
 def test_a_value_of_another_type_is_a_difference_and_does_not_fail_the_query(
     later, actual, first, extra

@@ -131,9 +131,13 @@ def test_every_file_that_a_document_names_exists(document: Path) -> None:
     assert missing == []
 
 
+@pytest.fixture(scope="module")
+def group() -> Any:
+    return typer.main.get_command(app)
+
+
 @each_document
-def test_the_commands_that_a_document_shows_can_be_called(document: Path) -> None:
-    group: Any = typer.main.get_command(app)
+def test_the_commands_that_a_document_shows_can_be_called(document: Path, group: Any) -> None:
     unknown = []
     for words in _commands(document.read_text(encoding="utf-8")):
         command = group

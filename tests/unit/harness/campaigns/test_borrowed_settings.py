@@ -14,6 +14,7 @@ from harness.cli.settings import scenario_of
 from harness.configuration.descriptions import split_calls
 from harness.core.errors import UsageError
 from harness.core.workload import WORKLOADS, transactional_ids_of
+from tests.tiers import in_gate
 
 SEARCHED = [name for name in WORKLOADS if name not in ("app", "none")]
 RUNS = 240
@@ -66,7 +67,7 @@ def applies(opening, name, value, workload):
     return True
 
 
-@pytest.mark.parametrize("workload", SEARCHED)
+@pytest.mark.parametrize("workload", in_gate(1, SEARCHED))
 def test_every_setting_of_an_opening_is_on_and_off_in_each_workload_that_accepts_it(workload):
     runs = [pairs(flags) for flags in runs_of(workload)]
     wanted = {
@@ -83,7 +84,7 @@ def test_every_setting_of_an_opening_is_on_and_off_in_each_workload_that_accepts
     assert {pair for pair, count in counts.items() if not 0 < count < len(runs)} == set()
 
 
-@pytest.mark.parametrize("workload", SEARCHED)
+@pytest.mark.parametrize("workload", in_gate(1, SEARCHED))
 def test_every_preference_that_an_opening_gets_is_also_sampled(workload):
     space = SearchSpace(
         make=scenario_of, flags=base(workload), kafka="4.4.0", seed=7, shard=WHOLE, draws=True,

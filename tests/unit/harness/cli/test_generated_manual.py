@@ -15,6 +15,7 @@ from harness.cli.settings import SETTINGS
 from harness.cli.settings_reference import files
 from harness.core.errors import UsageError
 from tests.documented import ROOT
+from tests.tiers import nightly
 
 generated = cache(files)
 APP = "app: cat\napp-input: a\napp-output: b\napp-cases: %s"
@@ -70,9 +71,11 @@ def test_every_example_fits_its_schema():
             "acks: ALL", "faults: [Broker-Kill, 'partition(listener=replication)']", "kafka: 3.9.1",
             "security: SASL_SSL", "broker-config: {num.io.threads: 2}", "idempotence: disabled",
             "rate: 0.5", "seed: 7", "tick: 0s", "faults: none", STEP % "", "client: java:3.9.1",
-            "faults: broker_kill, gc_pause(share=0.5, nodes=1),partition", "client: sarama",
+            "faults: broker_kill, gc_pause(share=0.5, nodes=1),partition",
             "broker-config: {log.cleanup.policy: [compact, delete]}", APP % "default,idle-input",
         )),
+        # `validate` builds this adapter.
+        nightly(("scenario", "client: sarama", True)),
         *(("scenario", text, False) for text in (
             "duraton: 1m", "duration: 60", "duration: soon", "acks: 2", "brokers: three", "{}",
             "faults: broker_kil", "workload: send", "idempotence: maybe", "broker-config: [a]",

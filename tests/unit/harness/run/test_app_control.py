@@ -11,6 +11,7 @@ from harness.core.errors import UsageError
 from harness.core.op import sequence_of
 from harness.run.app.commits import CommitRhythm, CommitWatch
 from harness.run.app.recovery import Recovery
+from tests.tiers import nightly
 from tests.unit.harness.run.test_app_waits import FIRST, SECOND, Simulation, batching, outbox
 
 
@@ -187,7 +188,7 @@ def after_a_restart(_since_s, restarts, _value):
         ),
         pytest.param(lambda since_s, *_: since_s > 80, {}, (True, []), id="it backs off"),
         pytest.param(after_a_restart, {"liveness_s": 20}, (True, [20]), id="it has a probe"),
-        pytest.param(lambda *_: False, {}, (False, [90]), id="a restart does not help"),
+        nightly(pytest.param(lambda *_: False, {}, (False, [90]), id="a restart does not help")),
         pytest.param(lambda *_: False, {"exits_every_s": 2}, (False, []), id="it keeps exiting"),
         pytest.param(after_a_restart, {"can_judge": False}, (False, []), id="the dump fails"),
     ],

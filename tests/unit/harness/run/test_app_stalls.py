@@ -13,6 +13,7 @@ from harness.core.op import sequence_of
 from harness.run.app.commits import CommitRhythm
 from harness.run.app.recovery import Recovery
 from harness.run.app.session import AppSession
+from tests.tiers import in_gate
 from tests.unit.harness.run.test_app_waits import FIRST, Simulation
 
 FAULT_S = 12
@@ -80,7 +81,7 @@ def stalled(is_stalled):
 
 @pytest.mark.parametrize(
     ("partition_of", "is_stalled", "settings", "hang"),
-    [
+    in_gate(1, [
         pytest.param(by_key, lambda v: by_key(v) == 1, {}, "on a-1 ", id="by key"),
         pytest.param(in_turn, lambda v: in_turn(v) == 2, {}, "on a-2 ", id="without keys"),
         pytest.param(
@@ -93,7 +94,7 @@ def stalled(is_stalled):
             id="one worker with unique keys",
         ),
         pytest.param(in_turn, lambda v: key_of(v) % 5 == 0, {}, "on some keys ", id="one worker"),
-    ],
+    ]),
 )  # fmt: skip
 @pytest.mark.parametrize("wait", ["after a case", "before a random fault"])
 def test_a_stall_is_a_hang_although_every_input_partition_makes_progress(
