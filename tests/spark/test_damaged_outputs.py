@@ -83,7 +83,7 @@ def test_the_result_says_what_the_queries_would_notice(check, queries, out, noti
 
 
 @pytest.mark.parametrize(
-    "queries",
+    ("expected", "actual"),
     in_gate(
         1,
         [
@@ -94,8 +94,8 @@ def test_the_result_says_what_the_queries_would_notice(check, queries, out, noti
         ],
     ),
 )
-def test_queries_that_would_not_notice_the_loss_of_the_output_are_refused(check, queries):
-    assert "would not notice if all of 'out' were lost" in check(*queries)[1]
+def test_queries_that_would_not_notice_the_loss_of_the_output_are_refused(check, expected, actual):
+    assert "would not notice if all of 'out' were lost" in check(expected, actual)[1]
 
 
 @pytest.mark.parametrize(
