@@ -93,11 +93,12 @@ def test_choices_that_reached_rare_situations_are_preferred() -> None:
 def test_a_plan_that_reached_something_new_comes_once_more_with_other_settings() -> None:
     looked = search()
 
-    _reach(looked, 10, lambda n: {"common", *({"new"} if n >= 8 else ())})
+    _reach(looked, 12, lambda n: {"common", *({f"new {n}"} if n in (8, 10) else ())})
 
     dealt = looked._chosen
-    assert [n for n in range(3, 11) if dealt[n].seed == dealt[n - 2].seed] == [10]
-    assert dealt[10].flags != dealt[8].flags
+    # Run 10 is reserved for bursts, so the plan of run 8 does not come again.
+    assert [n for n in range(3, 13) if dealt[n].seed == dealt[n - 2].seed] == [12]
+    assert dealt[12].flags != dealt[10].flags
 
 
 def test_a_plan_with_unclean_election_is_not_repeated():
