@@ -17,6 +17,7 @@ Shown = Literal["found", "happened", "other", "nothing"]
 
 # Patterns for "anomaly(kind)".
 _HANG = r"(app|client|group)-stuck|unavailable"
+_PRODUCER_HANG = r"client-stuck\((send|transaction|in-flight)|unavailable"
 _CRASH = r"app-.*(crash|exit)|gave-up"
 _REPEAT = r"nonmonotonic-poll|consume-repeat"
 _S = 10**9
@@ -163,7 +164,7 @@ SIGNS: Mapping[str, Sign] = {
         violation=_HANG,
         evidence=_logged(r"awaitMetadataUpdate\(.*\n.*AbstractCoordinator.ensureCoordinatorReady"),
     ),
-    "KAFKA-13388": Sign(violation=_HANG, evidence=_one_broker_expires_for_good),
+    "KAFKA-13388": Sign(violation=_PRODUCER_HANG, evidence=_one_broker_expires_for_good),
     "KAFKA-13563": Sign(
         violation=_HANG,
         evidence=_logged(
@@ -196,7 +197,9 @@ SIGNS: Mapping[str, Sign] = {
         violation=r"consume-repeat\(committed", evidence=_restarted_below_a_kept_commit
     ),
     "aiokafka-1134": Sign(
-        violation=_HANG, evidence=_retries_a_dead_coordinator, flags=("--workload", "transactional")
+        violation=_PRODUCER_HANG,
+        evidence=_retries_a_dead_coordinator,
+        flags=("--workload", "transactional"),
     ),
     "kafkajs-943": Sign(
         # Node.js exits if the hung connection was its last.

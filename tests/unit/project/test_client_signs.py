@@ -208,3 +208,10 @@ def test_an_ignored_commit_is_told_from_a_lost_one(tmp_path, offset, others, exp
     run.verdict["anomalies"] |= others
 
     assert SIGNS["kafka-python-2628"].shown_by(run) == expected
+
+
+@pytest.mark.parametrize("bug", ["aiokafka-1134", "KAFKA-13388"])
+def test_a_stuck_consumer_does_not_show_a_hang_of_a_producer(tmp_path, bug):
+    run = write_run(tmp_path, "client-stuck(poll)", CASES[bug][1])
+
+    assert SIGNS[bug].shown_by(run) == "happened"
