@@ -96,4 +96,5 @@ def to_history(
         ends=spark.createDataFrame(reached, ENDS_SCHEMA),
         aborted_reads=aborted_reads(recorded["poll"], recorded["send"], uncommitted),
         subscribed=subscribed,
+        notified=subscribed,
     )

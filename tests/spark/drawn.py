@@ -155,7 +155,7 @@ class _Draw:
                 sought = self.chance.choice((None, 0, 1, 2)) if f == "seek" else None
                 self.event(
                     process, f, op=op if f == "rebalance" else None, partition=partition,
-                    offset=sought,
+                    offset=sought, detail="assigned" if f == "rebalance" else None,
                 )  # fmt: skip
                 if self.chance.random() < 0.5:
                     places = dict.fromkeys(_PARTITIONS, 0)

@@ -98,6 +98,16 @@ def reach(edges: set[tuple[Node, Node]]) -> set[tuple[Node, Node]]:
     return paths
 
 
+def _has_kept(events: list[Row], before: Row, after: Row) -> bool:
+    """Whether the consumer got the partition before a read, and still had it at the next."""
+    own = [e for e in events if e["f"] == "rebalance" and e["partition"] == after["partition"]]
+    told = sorted((e for e in own if e["time_ns"] <= after["time_ns"]), key=lambda e: e["time_ns"])
+    return any(
+        e["detail"] == "assigned" and e["op"] < before["op"] and e["time_ns"] < before["time_ns"]
+        for e in told[-1:]
+    )
+
+
 def is_legible(read: Row) -> bool:
     return read["value"] is not None and read["problem"] not in ("run", "format")
 
@@ -374,6 +384,8 @@ class Reference:
                 if seeks and not internal:
                     due = max(seeks, key=lambda e: e["time_ns"])["offset"]
                 kind = "subscribe" if process in self.run.subscribed else "assign"
+                if kind == "subscribe" and _has_kept(mine, before, after):
+                    kind = "kept"
                 at = (partition, after["offset"], after["value"])
                 between = range(due, after["offset"])
                 name = "int-" if internal else ""

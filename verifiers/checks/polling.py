@@ -13,7 +13,7 @@ from verifiers.spark.columns import BOOL, INT, LONG, TEXT, struct
 TURNS_SCHEMA = struct(
     process=INT, topic=TEXT, partition=INT, op=LONG, offset=LONG, value=LONG, time_ns=LONG,
     prev_op=LONG, prev_offset=LONG, prev_value=LONG, prev_ns=LONG, mode=TEXT, internal=BOOL,
-    due=LONG, skipped=LONG, kind=TEXT,
+    due=LONG, skipped=LONG, kind=TEXT, is_kept=BOOL,
 )  # fmt: skip
 """The schema of `turns` as checkers receive it."""
 
@@ -21,7 +21,7 @@ RESETS = ("start", "assign", "subscribe", "seek", "crash")
 """Events after which a consumer may resume at any offset, or at the offset that a seek names."""
 
 
-def jumps(turns: DataFrame, values: DataFrame, events: DataFrame) -> DataFrame:
+def jumps(turns: DataFrame, values: DataFrame, history: History) -> DataFrame:
     """Return the `turns` that no assignment or rebalance explains.
 
     Added columns:
@@ -29,11 +29,13 @@ def jumps(turns: DataFrame, values: DataFrame, events: DataFrame) -> DataFrame:
     - due: the expected offset, which is the target of the last seek between the two records, or
       else the offset after the earlier record.
     - kind: "lost" if the final read lacks either record at its offset, or did not reach it.
+    - is_kept: a member of a group is known to have kept the partition between the two records.
     """
-    placed = _with_final_position(turns, values)
+    placed, events = _with_final_position(turns, values), history.events
     within = _without_rebalance(placed.where("internal"), events)
     between = _without_reset(placed.where(~F.col("internal")), events)
-    return between.unionByName(within.withColumn("due", F.col("prev_offset") + 1))
+    added = {"due": F.col("prev_offset") + 1, "is_kept": F.lit(False)}
+    return _with_kept(between, history).unionByName(within.withColumns(added))
 
 
 def may_be_reset(jumps: DataFrame, history: History) -> DataFrame:
@@ -107,6 +109,25 @@ def _without_reset(turns: DataFrame, events: DataFrame) -> DataFrame:
     )
 
 
+def _with_kept(turns: DataFrame, history: History) -> DataFrame:
+    """Add `is_kept`: the last rebalance before the later record assigned it the partition earlier.
+
+    A poll during which a rebalance happened may still return records of the old assignment.
+    """
+    if not history.notified:
+        return turns.withColumn("is_kept", F.lit(False))
+    is_told = (F.col("f") == "rebalance") & F.col("process").isin(*sorted(history.notified))
+    place = ["process", "topic", "partition"]
+    change = F.struct("time_ns", "op", (F.col("detail") == "assigned").alias("is_assigned"))
+    changes = (
+        history.events.where(is_told).groupBy(*place).agg(F.collect_list(change).alias("changes"))
+    )
+    last = F.array_max(F.filter("changes", lambda each: each["time_ns"] <= F.col("time_ns")))
+    is_earlier = (last["op"] < F.col("prev_op")) & (last["time_ns"] < F.col("prev_ns"))
+    is_kept = F.coalesce(last["is_assigned"] & is_earlier, F.lit(False))
+    return turns.join(changes, place, "left").select(*turns.columns, is_kept.alias("is_kept"))
+
+
 def _without_rebalance(turns: DataFrame, events: DataFrame) -> DataFrame:
     """Return the jumps within polls during which no partition was assigned, revoked or lost."""
     moved = events.where((F.col("f") == "rebalance") & F.col("op").isNotNull())
@@ -137,6 +158,11 @@ def _skipping_records(turns: DataFrame, log: DataFrame) -> DataFrame:
         .agg(F.sum(known).alias("skipped"))
         .where(F.col("skipped") > 0)
     )
+
+
+def jump_kind() -> Column:
+    """Return the kind of a jump between two polls."""
+    return F.when(F.col("is_kept"), "kept").otherwise(F.col("mode"))
 
 
 def jump_span() -> Column:

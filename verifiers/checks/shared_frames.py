@@ -116,7 +116,7 @@ def build(
     if removals.topics:
         suspects |= _jumps_with_removals(history, known("poll_jumps", turns), values, log, persist)
     elif "poll_jumps" not in empty:
-        jumps = polling.jumps(turns, values, history.events)
+        jumps = polling.jumps(turns, values, history)
         suspects["poll_jumps"] = persist(polling.unexplained_jumps(jumps, log))
     # Markers, seeks and removed records explain nearly all jumps.
     if "poll_jumps" in suspects:
@@ -183,7 +183,7 @@ def _jumps_with_removals(
     persist: Callable[[DataFrame], DataFrame],
 ) -> dict[str, DataFrame]:
     """Return `turns`, and the `jumps` whose timing the features compaction and retention check."""
-    jumps = persist(polling.may_be_reset(polling.jumps(turns, values, history.events), history))
+    jumps = persist(polling.may_be_reset(polling.jumps(turns, values, history), history))
     others = jumps.where(~F.col("may_be_reset")).drop("may_be_reset")
     skips = polling.unexplained_jumps(others, removed_blocks.required_log(log, history.removals))
     return {"jumps": jumps, "poll_jumps": persist(history.removals.with_hidden_losses(skips))}

@@ -164,13 +164,13 @@ ORDER = (
         "nonmonotonic-poll",
         "A poll started at or below an offset that the consumer had already read.",
         *_MOVED,
-        kinds=("assign", "subscribe"),
+        kinds=("assign", "subscribe", "kept"),
     ),
     rule_set(
         "poll-skip",
         "A poll started beyond a record that the consumer never received.",
         *_MOVED,
-        kinds=("assign", "subscribe"),
+        kinds=("assign", "subscribe", "kept"),
     ),
     rule_set(
         "int-nonmonotonic-poll",

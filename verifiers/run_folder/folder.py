@@ -117,6 +117,22 @@ class RunInput:
         return frozenset(c.process for c in self.info.clients if c.mode == "subscribe")
 
     @property
+    def awaits_revocation(self) -> bool:
+        """Whether a member rejoins its group only after it has reported a revocation."""
+        client = self.info.client
+        adapter = None if client is None else ClientLibrary.parse(client).adapter
+        return adapter is None or adapter.awaits_revocation
+
+    @property
+    def notified(self) -> frozenset[int]:
+        """Those of `subscribed` that report every rebalance, in order with their records."""
+        client = self.info.client
+        is_custom = client is not None and ClientLibrary.parse(client).kind == "command"
+        has_listener = self.group is None or self.group.commits != "auto-polled"
+        is_told = has_listener and self.awaits_revocation and not is_custom
+        return self.subscribed if is_told else frozenset()
+
+    @property
     def sharing(self) -> frozenset[int]:
         """The members of a share group."""
         return frozenset(c.process for c in self.info.clients if c.mode == "share")

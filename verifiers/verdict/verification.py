@@ -206,6 +206,7 @@ class Verification:
             if uncommitted
             else frame_of(self.context.spark, [], ABORTED_READS_SCHEMA),
             subscribed=self._processes(lambda run: run.subscribed),
+            notified=self._processes(lambda run: run.notified),
             sharing=self._processes(lambda run: run.sharing),
             span=next(iter(self.members)).span,
             transactional=any(loaded.history.files["txn"] for loaded in self.members.values()),

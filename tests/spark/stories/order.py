@@ -16,6 +16,10 @@ def given(*offsets: int) -> list[Rec]:
     return [Rec(1, offset, offset) for offset in offsets]
 
 
+def told(change, op, partition=0):
+    return event(9, "rebalance", op=op, topic="orders", partition=partition, detail=change)
+
+
 def back_after(what: Op) -> list[Op]:
     """A consumer goes back to where it was, and something has happened meanwhile."""
     return [*SENT, poll(9, 0, *given(0, 1)), what, poll(9, 1, *given(0)), LOG]
@@ -65,6 +69,31 @@ STORIES = (
                 poll="1",
             )
         ],
+    ),
+    *(
+        Story(
+            title=f"a member that goes back {when} has the kind {kind}",
+            why="only a rebalance of its partition returns a member to what was committed",
+            ops=[
+                *SENT, told("assigned", 0), *within, poll(9, 1, *given(0, 1)), *between,
+                poll(9, 3, *given(0)), *later, LOG,
+            ],
+            subscribed=[9],
+            finds=[
+                row(
+                    "nonmonotonic-poll", kind, offset=0, value=(1, 0), process=9,
+                    at_s=6 + len(within) + len(between), after_offset="1", after_poll="1",
+                    after_ns=f"{5 + len(within)}000000000", after_value=of(1, 1), poll="3",
+                )
+            ],
+        )
+        for when, kind, within, between, later in (
+            ("without a rebalance", "kept", (), (), ()),
+            ("before a rebalance", "kept", (), (), [told("revoked", 4)]),
+            ("after a rebalance of another partition", "kept", (), [told("assigned", 2, 1)], ()),
+            ("after a rebalance", "subscribe", (), [told("assigned", 2)], ()),
+            ("after a poll with a rebalance", "subscribe", [told("assigned", 1)], (), ()),
+        )
     ),
     *(
         Story(

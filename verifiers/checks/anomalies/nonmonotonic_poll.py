@@ -4,7 +4,7 @@ from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from verifiers.checks.checker import Severity, checker, offences
-from verifiers.checks.polling import jump_span, poll_details
+from verifiers.checks.polling import jump_kind, jump_span, poll_details
 
 
 @checker(
@@ -17,10 +17,11 @@ from verifiers.checks.polling import jump_span, poll_details
 def nonmonotonic_poll(poll_jumps: DataFrame) -> DataFrame:
     """Find polls that started at or before the last offset that the consumer had read.
 
-    The kind is the consumer's mode, "subscribe" or "assign". A new assignment or a crash between
-    the polls explains any jump, and a seek explains a jump to its target.
+    The kind is the consumer's mode, "subscribe" or "assign", or "kept" if no rebalance touched the
+    partition of a subscribed consumer. A new assignment or a crash between the polls explains any
+    jump, and a seek explains a jump to its target.
 
     Source: the nonmonotonic-poll analysis of jepsen.tests.kafka.
     """
     rows = poll_jumps.where(~F.col("internal") & (F.col("offset") < F.col("due")))
-    return offences(rows, kind="mode", span=jump_span(), detail=poll_details())
+    return offences(rows, kind=jump_kind(), span=jump_span(), detail=poll_details())

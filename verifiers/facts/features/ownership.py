@@ -41,8 +41,7 @@ RESTARTS_SCHEMA = struct(
 
 
 def _records_ownership(run: RunInput) -> bool:
-    client = _client_of(run)
-    if client is not None and client.adapter is not None and not client.adapter.awaits_revocation:
+    if not run.awaits_revocation:
         # Such a member may report a revocation after the next owner has reported the assignment.
         return False
     return run.group is not None and run.group.membership is not None

@@ -28,6 +28,7 @@ class History:
         ends: how far the final read got (ENDS_SCHEMA).
         aborted_reads: read_uncommitted reads of aborted transactions, which `polls` omits.
         subscribed: the consumer processes whose partitions a group assigned.
+        notified: those of them that report every rebalance.
         sharing: the members of share groups, which receive only some records, in any order.
         span: when several runs are verified together, an exclusive upper bound on each run's
             process numbers (run_folder/shared_job.py); 0 for a single run.
@@ -46,6 +47,7 @@ class History:
     ends: DataFrame
     aborted_reads: DataFrame
     subscribed: frozenset[int] = frozenset()
+    notified: frozenset[int] = frozenset()
     sharing: frozenset[int] = frozenset()
     span: int = 0
     transactional: bool = True

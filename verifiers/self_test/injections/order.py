@@ -47,10 +47,11 @@ _POLL_ANOMALIES = ("nonmonotonic-poll", "int-nonmonotonic-poll", "poll-skip", "i
 def nonmonotonic_poll(copy: RunCopy) -> InjectedChange:
     last = _last_polled(copy.contents)
     _poll_again(copy, last, op=last.op + (1 << 30), position=0, time_ns=last.time_ns + 1)
+    kind = _kind(copy.contents, last, last.time_ns + 1)
     partition = partition_name(last.topic_partition)
     return injected(
         f"process {last.process} received its last record of {partition} again",
-        _violation_at_poll("nonmonotonic-poll", last, kind=_mode(copy.contents, last)),
+        _violation_at_poll("nonmonotonic-poll", last, kind=kind),
     )
 
 
@@ -83,17 +84,17 @@ def int_poll_skip(copy: RunCopy) -> InjectedChange:
 def _withheld(copy: RunCopy, anomaly: str, lacking: str, *, one_poll: bool) -> InjectedChange:
     """Remove a polled record whose two neighbours came in one poll, or in two."""
     candidates = (
-        (record, after)
+        (before, record, after)
         for sequence, breaks in _poll_sequences(copy.contents)
         for before, record, after in zip(sequence, sequence[1:], sequence[2:], strict=False)
         if before.offset + 1 == record.offset == after.offset - 1
         and (before.op == after.op) == one_poll
         and _is_undisturbed(copy.contents, breaks, (before, record, after))
     )
-    record, after = first_of(candidates, lacking)
+    before, record, after = first_of(candidates, lacking)
     copy.drop_row("poll", record.row)
     between = ", between two others of one poll" if one_poll else ""
-    kind = None if one_poll else _mode(copy.contents, after)
+    kind = None if one_poll else _kind(copy.contents, before, after.time_ns)
     return injected(
         f"process {record.process} did not receive {record.name}{between}",
         _violation_at_poll(anomaly, after, kind=kind, detail={"skipped": "1"}),
@@ -136,8 +137,17 @@ def _violation_at_poll(anomaly: str, polled: PolledRecord, **more: Any) -> Anoma
     )
 
 
-def _mode(contents: RunContents, polled: PolledRecord) -> str:
-    return "subscribe" if polled.process in contents.run.subscribed else "assign"
+def _kind(contents: RunContents, before: PolledRecord, until_ns: int) -> str:
+    """Return the kind of a jump from a record to one that was polled at a later time."""
+    if before.process not in contents.run.notified:
+        return "subscribe" if before.process in contents.run.subscribed else "assign"
+    events = contents.rows("event")
+    own = events.among("f", "rebalance") & events.among("process", before.process)
+    own &= contents.in_partition("event", before.topic_partition)
+    changes = (row[1:] for row in events.cells(own, "time_ns", "op", "detail"))
+    time_ns, op, detail = max((c for c in changes if c[0] <= until_ns), default=(0, 0, ""))
+    is_kept = detail == "assigned" and op < before.op and time_ns < before.time_ns
+    return "kept" if is_kept else "subscribe"
 
 
 def _poll_again(
