@@ -155,9 +155,11 @@ class ErrorSweep:
         }
         evidence = sweep.heal(cluster, victims)
         app = application_in(cluster)
-        if app and any(error.kind == "fatal" for error in returned) and _has_stopped(app):
-            app.instances.restart()
-            details["restarted"] = True
+        if app and any(error.kind == "fatal" for error in returned):
+            app.permit_idle_instances()
+            if _has_stopped(app):
+                app.instances.restart()
+                details["restarted"] = True
         return replace(evidence, details={**evidence.details, **details})
 
     def _cells(self) -> list[BrokerError]:

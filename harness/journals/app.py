@@ -73,6 +73,7 @@ class AppHang:
 
     `partitions` names the inputs and outputs that stood still, if others did not. It is empty if
     only some keys did. With `is_uncommitted`, it wrote outputs for them, but committed no offset.
+    `left` is a group that one instance had left, while the others did its work.
     """
 
     event: Literal["hang"] = "hang"
@@ -80,8 +81,11 @@ class AppHang:
     still_s: float
     partitions: tuple[str, ...] | None = optional()
     is_uncommitted: bool | None = optional()
+    left: str | None = optional()
 
     def __str__(self) -> str:
+        if self.left:
+            return f"no work in one of its instances for {self.still_s:.0f} s"
         names = self.partitions
         where = "" if names is None else f" on {', '.join(names) or 'some keys'}"
         return f"no {'commit' if self.is_uncommitted else 'work'}{where} for {self.still_s:.0f} s"

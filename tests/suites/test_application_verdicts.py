@@ -76,6 +76,22 @@ def test_a_liveness_probe_permits_a_hang_and_the_result_shows_it(tmp_path):
     assert "most recent call first" in (tmp_path / "latest/app/hang-1.stacks").read_text()
 
 
+@pytest.mark.parametrize("rejoins", [False, True])
+def test_an_instance_that_stays_out_of_its_group_has_hung_although_the_other_works(
+    tmp_path, rejoins
+):
+    program = [sys.executable, str(Path(__file__).with_name("programs") / "evicted_relay.py")]
+    done = execute(
+        *CLI, "run", "--app", shlex.join([*program, *["rejoins"] * rejoins]), "--app-input",
+        "events", "--app-output", "copies", "--app-cases", "rebalance-in-outage",
+        "--app-stuck-after", "15s", "--store", tmp_path,
+    )  # fmt: skip
+
+    report = verdict_of(done, tmp_path, *["app-stuck"] * (not rejoins))
+    assert states(report) == ["passed" if rejoins else "failed"]
+    assert ("An instance left its group" in console_of(done)) is not rejoins
+
+
 def test_the_mix_fills_a_duration_after_the_cases(tmp_path):
     # Few cases apply to one instance that only stores its inputs.
     done = execute(

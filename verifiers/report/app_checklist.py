@@ -208,6 +208,7 @@ def _advice(
             is_overwritten=all(cause.get("is_overwritten") for cause in own),
             has_hung=any(cause["anomaly"] == "app-stuck" for cause in causes),
             is_uncommitted=all(hang.is_uncommitted for hang in hangs) and bool(hangs),
+            has_left=all(hang.left for hang in hangs) and bool(hangs),
         )  # fmt: skip
         advice.append(tuple(advice_lines(symptom, of_case)))
     return tuple(line for lines in dict.fromkeys(advice) for line in lines)

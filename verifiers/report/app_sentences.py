@@ -36,7 +36,8 @@ def lead(record: RunRecord, name: str, finding: AnomalyFinding) -> str:
         inputs = units.counted(finding.count - hangs, "input")
         left = f", and never processed {inputs}" * (finding.count > hangs)
         work = "committing" if all(hang.is_uncommitted for hang in record.app.hangs) else "working"
-        return f"The program stopped {work}{times}, without exiting{left}."
+        who = "An instance" if all(hang.left for hang in record.app.hangs) else "The program"
+        return f"{who} stopped {work}{times}, without exiting{left}."
     if record.app and name == "app-crash":
         first, times = record.app.crashes[0], f" {finding.count:,} times" * (finding.count > 1)
         log = f"app/instance-{first.instance}.log"

@@ -80,11 +80,11 @@ def group_ids(access: Access) -> list[str]:
         return [group["group_id"] for group in client.list_groups()]
 
 
-def dynamic_members(access: Access, group: str) -> list[str]:
-    """Return the ids of the dynamic members of a classic group, also of those that are joining."""
+def group_members(access: Access, group: str) -> dict[str, bool]:
+    """Return whether each member of a classic group is static, by id. Joining members count."""
     with _connected(access, "describe a group") as client:
         members = client.describe_groups([group])[group]["members"]
-        return [each["member_id"] for each in members if not each.get("group_instance_id")]
+        return {each["member_id"]: bool(each.get("group_instance_id")) for each in members}
 
 
 def remove_members(access: Access, group: str, member_ids: Sequence[str]) -> tuple[str, ...]:

@@ -33,6 +33,7 @@ class Symptom:
         is_reset: the wrong rows have started from zero, or from an earlier value.
         has_hung: the program also stopped working in that case.
         is_uncommitted: in its hang, the program wrote outputs but committed no offset.
+        has_left: in its hang, one instance was out of its group, and the others worked.
         own_stop: they were in progress when the run stopped an instance: "restart" or "heal".
         reads_from_start: the program processed inputs that were sent before it was started.
     """
@@ -47,6 +48,7 @@ class Symptom:
     is_reset: bool = False
     has_hung: bool = False
     is_uncommitted: bool = False
+    has_left: bool = False
     own_stop: str = ""
     reads_from_start: bool = False
 
@@ -132,6 +134,13 @@ _WHATEVER_THE_CASE = (
         cause="The program had committed or confirmed inputs that it had not written when the run "
         "restarted it.",
         fix="Commit or confirm an input only after all of its writes have succeeded.",
+    ),
+    Advice(
+        anomaly="app-stuck", given=lambda seen: seen.has_left, source=_CHECKLIST,
+        cause="An instance left its group and never joined again. The others took over its "
+        "partitions, which hides the hang until the last one stops too.",
+        fix="Look at the saved stacks. Exit when the consumer has stopped or a call does not "
+        "return in time, and upgrade the library.",
     ),
     Advice(
         anomaly="app-stuck", given=lambda seen: seen.is_uncommitted, source=_CHECKLIST,

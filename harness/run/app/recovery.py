@@ -12,6 +12,7 @@ from harness.journals.app import AppEvent, AppHang, stacks_name
 from harness.run.app.commits import CommitRhythm
 from harness.run.app.instances import InstanceSet
 from harness.run.app.ledger import Ledger
+from harness.run.app.members import MemberWatch
 from harness.run.app.throttle import Throttle
 
 _SLOW_S = 300.0
@@ -38,6 +39,7 @@ class Recovery:
     ledger: Ledger
     throttle: Throttle
     rhythm: CommitRhythm
+    members: MemberWatch
     can_judge: Callable[[int], bool]
     record: Callable[[AppEvent], None]
     say: Say
@@ -52,7 +54,8 @@ class Recovery:
 
         def is_over() -> bool:
             nonlocal has_recovered
-            return (has_recovered := has_recovered or is_recovered())
+            has_recovered = has_recovered or (is_recovered() and self.members.is_complete())
+            return has_recovered
 
         if self._is_hung(is_over, still_s, end_s):
             self.restart(still_s)
@@ -79,6 +82,9 @@ class Recovery:
             time_ns=now_ns, still_s=round(still_s, 1), is_uncommitted=is_uncommitted or None,
             partitions=None if idle is None else tuple(f"{topic}-{n}" for topic, n in idle),
         )  # fmt: skip
+        if (lacking_s := self.members.lacking_s()) is not None:
+            hang = AppHang(time_ns=now_ns, still_s=round(lacking_s, 1), left=self.members.group)
+        self.members.forget()
         self.say(f"The program has done {hang}, and is restarted.")
         self.hangs.append(hang)
         self.record(hang)
@@ -97,6 +103,8 @@ class Recovery:
                 return True
             if silent_s > _FULL_RATE_SHARE * still_s:
                 self.throttle.lift()
+            if (lacking_s := self.members.lacking_s()) is not None:
+                silent_s = lacking_s
             if silent_s < still_s:
                 return False
             is_looping = len(instances.unexpected_exits) - exits > _EXITS * app.spec.instances

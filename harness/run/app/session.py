@@ -8,12 +8,13 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import asdict, replace
 from datetime import UTC, datetime
+from functools import partial
 
 from harness.app_records.finder import IdFinder
 from harness.app_records.render import Renderer
 from harness.cluster.kafka_cluster import for_faults
 from harness.cluster.protocol.admin import Admin
-from harness.cluster.protocol.kafka_python import dynamic_members, remove_members
+from harness.cluster.protocol.kafka_python import group_members, remove_members
 from harness.core.app.dependencies import Dependency
 from harness.core.app.formats import AppSetup
 from harness.core.app.frameworks import framework_in_log
@@ -47,6 +48,7 @@ from harness.run.app.final_read import read_outputs
 from harness.run.app.first_reads import FirstReads
 from harness.run.app.instances import InstanceSet
 from harness.run.app.ledger import Input, Ledger
+from harness.run.app.members import MemberWatch
 from harness.run.app.other_topics import OtherTopics
 from harness.run.app.partitioning import check_partitioner
 from harness.run.app.progress import ProgressLedger
@@ -119,10 +121,14 @@ class AppSession:
         if isinstance(runtime, CommandRuntime) and (brokers := admin.addresses()):
             self._connections = ConnectionWatch(runtime.pids, brokers.values())
         self._throttle = Throttle(spec, self.ledger)
+        self._members = MemberWatch(
+            partial(group_members, context.cluster.access), lambda: self._commits.committing,
+            lambda: self.instances.started_s(at_least_s=self._join_s), spec.instances,
+        )  # fmt: skip
         self.recovery = Recovery(
             app=self, instances=self.instances, ledger=self.ledger, throttle=self._throttle,
             rhythm=self._commits.rhythm, can_judge=self._can_judge, record=self.record,
-            say=context.progress.say,
+            members=self._members, say=context.progress.say,
         )  # fmt: skip
         self.control_failure, self.is_stalled, self.has_other_lanes = "", False, False
         self._logged_framework = ""
@@ -323,7 +329,8 @@ class AppSession:
     def described_members(self, group: str) -> list[str]:
         """The proxy does not know the id of a member whose first JoinGroup has no response yet."""
         with suppress(KafkaChaosError):
-            return dynamic_members(self._context.cluster.access, group)
+            members = group_members(self._context.cluster.access, group)
+            return [member for member, is_static in members.items() if not is_static]
         return []
 
     def remove_from(self, group: str, members: Sequence[str]) -> tuple[str, ...]:
@@ -376,9 +383,15 @@ class AppSession:
             timeout_s=_DUMP_S, stop=self.stop, what="another dump",
         )  # fmt: skip
 
+    @property
+    def _join_s(self) -> float:
+        return min(self.startup_s + _REBALANCE_S, _LONGEST_JOIN_S)
+
     def await_members(self) -> None:
-        join_s = min(self.startup_s + _REBALANCE_S, _LONGEST_JOIN_S)
-        pause(join_s - self.instances.since_start_s(), self.stop)
+        pause(self._join_s - self.instances.since_start_s(), self.stop)
+
+    def permit_idle_instances(self) -> None:
+        self._members.excuse()
 
     def await_caught_up(self, since_ns: int) -> bool:
         """Wait until it processes inputs from after a time in every partition, and none stalls.
@@ -454,6 +467,7 @@ class AppSession:
             pause(min(_LATE_INSTANCE_S, 1 + self.startup_s / 2), context.stop)
             self.await_members()
         context.progress.say("Baseline: a period without any fault")
+        self._members.begin_baseline(self._commits.groups[:MAX_GROUPS])
         control = self.results.control(self._check_placement) if self.results else observe_control(
             self.spec, ledger, self.stop, await_past=self.await_caught_up,
             count_lost=self._count_lost,
@@ -464,6 +478,7 @@ class AppSession:
             raise UsageError(doubt)
         self.record(control.baseline)
         self._has_baseline = True
+        self._members.end_baseline()
         if len(self.spec.outputs) > 1 and control.baseline.rule:
             context.progress.say(f"Each input must reach {rule_text(control.baseline.rule)}")
         if is_hit and not (control.lost or context.stop.is_set()):

@@ -55,6 +55,7 @@ class Suspicion:
                 own_stop="restart" if counts["app-stuck", "hung"] else "",
                 has_hung=bool(counts["app-stuck", "hung"]),
                 is_uncommitted=any(hang.is_uncommitted for hang in app.recovery.hangs[-1:]),
+                has_left=any(hang.left for hang in app.recovery.hangs[-1:]),
                 reads_from_start=bool(app.ledger.read_from_start),
             )  # fmt: skip
             effect = _EFFECTS[anomaly, kind].format(counts[anomaly, kind])

@@ -54,6 +54,7 @@ def program(*, works):
     return SimpleNamespace(
         routes=ProgramRoutes(ports=((1, 9092),)), stop=threading.Event(), startup_s=0,
         has_processed_since=lambda _: works, spec=Mock(queries=None), instances=Mock(),
+        permit_idle_instances=Mock(),
     )  # fmt: skip
 
 
@@ -84,6 +85,7 @@ def test_a_program_may_stand_still_only_after_a_fatal_error(errors, works, is_re
     cluster.sweep(ErrorSweep(errors), app)
 
     assert app.instances.restart.called is is_restarted
+    assert app.permit_idle_instances.called is (errors == "fatal")
     assert MESSAGE_TOO_LARGE not in dict(cluster.armed[0])
 
 

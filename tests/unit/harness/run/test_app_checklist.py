@@ -227,7 +227,7 @@ def test_a_program_that_does_not_commit_because_it_has_stalled_is_not_exempt_fro
         def await_caught_up(_):
             # The first two waits follow its start.
             if next(waits) >= 2 and once:
-                app.recovery.hangs = [Mock(is_uncommitted=None)]
+                app.recovery.hangs = [Mock(is_uncommitted=None, left=None)]
                 once[:] = [] if is_cured else once
                 return is_cured
             return True

@@ -10,6 +10,7 @@ from harness.core.app.traffic import AppProfile, Traffic
 from harness.core.errors import UsageError
 from harness.core.op import sequence_of
 from harness.run.app.commits import CommitRhythm, CommitWatch
+from harness.run.app.members import MemberWatch
 from harness.run.app.recovery import Recovery
 from tests.tiers import nightly
 from tests.unit.harness.run.test_app_waits import FIRST, SECOND, Simulation, batching, outbox
@@ -166,7 +167,7 @@ def recovered(monkeypatch, is_working, *, exits_every_s=math.inf, can_judge=True
     recovery = Recovery(
         app=app, instances=instances, ledger=run.ledger, throttle=run.throttle,
         rhythm=CommitRhythm(), can_judge=lambda _: can_judge, record=hangs.append,
-        say=lambda _: None,
+        members=MemberWatch(list, list, list, 1), say=lambda _: None,
     )  # fmt: skip
     run.wait(fault_s - 1)
     has_recovered = recovery.wait(lambda: all(run.ledger.processed_since((fault_s + 1) * 1e9)))

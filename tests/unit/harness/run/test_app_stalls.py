@@ -8,9 +8,10 @@ import pytest
 
 from harness.core.app.model import key_of
 from harness.core.app.traffic import AppProfile, Traffic
-from harness.core.errors import WaitTimeout
+from harness.core.errors import ClusterBroken, WaitTimeout
 from harness.core.op import sequence_of
 from harness.run.app.commits import CommitRhythm
+from harness.run.app.members import MemberWatch
 from harness.run.app.recovery import Recovery
 from harness.run.app.session import AppSession
 from tests.tiers import in_gate
@@ -42,6 +43,8 @@ class Session(AppSession):
     def __init__(self, monkeypatch, partition_of, delay_s, *, restart_helps=True, **settings):
         self.journal, queue, self._commits = [], [], SimpleNamespace(rhythm=CommitRhythm())
         commits = settings.pop("commits", lambda *_: False)
+        members, group = settings.pop("members", lambda _: "ab"), settings.pop("group", "relay")
+        started_s = settings.pop("started_s", (-9, -9))
 
         def program(values, now_s):
             is_well = now_s < FAULT_S or (self.journal and restart_helps)
@@ -64,12 +67,19 @@ class Session(AppSession):
             unexpected_exits=[], exited_s=0, signalled_ns=0, restart=lambda **_: None,
             since_start_s=lambda: 600,
         )  # fmt: skip
+        self._members = MemberWatch(
+            lambda _: "cd" if self.journal else members(run.now_s), lambda: [group],
+            lambda: started_s, 2,
+        )  # fmt: skip
         self.recovery = Recovery(
             app=self, instances=self.instances, ledger=run.ledger, throttle=run.throttle,
             rhythm=self._commits.rhythm, can_judge=lambda _: True, record=self.journal.append,
-            say=lambda _: None,
+            members=self._members, say=lambda _: None,
         )  # fmt: skip
-        run.wait(FAULT_S + 1)
+        self._members.begin_baseline([group])
+        run.wait(FAULT_S - 1)
+        self._members.end_baseline()
+        run.wait(2)
 
     def traffic(self):
         return Traffic(profile=AppProfile())
@@ -163,6 +173,58 @@ def test_a_program_that_stops_its_regular_commits_has_hung(monkeypatch, commits,
     assert [str(hang).rsplit(" ", 2)[0] for hang in app.journal] == hangs
     # The hang belongs to the fault after which the commits stopped.
     assert all(h.time_ns / 1e9 - h.still_s == pytest.approx(FAULT_S, abs=1) for h in app.journal)
+
+
+def one_leaves(at_s):
+    return "ab" if at_s < FAULT_S + 0.5 else "a"
+
+
+def not_described(at_s):
+    if at_s > FAULT_S + 0.5:
+        raise ClusterBroken("The coordinator did not respond.")
+    return "ab"
+
+
+@pytest.mark.parametrize("wait", ["after a case", "before a random fault"])
+def test_an_instance_that_stays_out_of_its_group_has_hung(monkeypatch, wait):
+    app = Session(monkeypatch, by_key, lambda *_: 0, members=one_leaves)
+
+    if wait == "after a case":
+        assert app.await_caught_up(time.monotonic_ns())
+    else:
+        app.await_processing(600)
+
+    [hang] = app.journal
+    assert (hang.left, hang.still_s) == ("relay", pytest.approx(90, abs=1.5))
+
+
+@pytest.mark.parametrize(
+    "settings",
+    [
+        pytest.param({"members": lambda at_s: "a" if 12.5 < at_s < 95 else "ab"}, id="late"),
+        pytest.param({"members": lambda _: "a"}, id="a standby"),
+        pytest.param({"members": lambda at_s: "ab" if at_s < 5 else "a"}, id="a dead member"),
+        pytest.param({"members": lambda at_s: "abcd" if at_s < 12.5 else "ac"}, id="threads"),
+        pytest.param({"members": not_described}, id="no description"),
+        pytest.param({"members": one_leaves, "started_s": (-9,)}, id="one is starting"),
+        pytest.param({"members": one_leaves, "group": "connect-sink"}, id="tasks of Connect"),
+    ],
+)
+def test_a_group_with_fewer_members_is_not_always_a_hang(monkeypatch, settings):
+    app = Session(monkeypatch, by_key, lambda *_: 0, **settings)
+
+    assert app.await_caught_up(time.monotonic_ns())
+    assert app.journal == []
+
+
+@pytest.mark.parametrize(("started_s", "hangs"), [((-9, -9), 0), ((20, 20), 1)])
+def test_a_fatal_error_excuses_only_the_instances_that_ran_then(monkeypatch, started_s, hangs):
+    app = Session(monkeypatch, by_key, lambda *_: 0, members=one_leaves, started_s=started_s)
+    app.permit_idle_instances()
+    app.stop.wait(20)
+
+    assert app.await_caught_up(time.monotonic_ns())
+    assert len(app.journal) == hangs
 
 
 def test_inputs_that_are_missing_without_a_fault_too_show_no_stall(monkeypatch):
