@@ -47,6 +47,7 @@ class Cause(StrEnum):
     PARTITION_START = "partition-start", "the partition's first leader"
     ELECTION = "election", "a new leader epoch of the partition"
     DEPOSED_LEADER = "deposed-leader", "an election that the old leader may not have known of"
+    ISOLATED_LEADER = "isolated-leader", "an election while a fault cut the old leader off"
     ISR_SHRINK = "isr-shrink", "a replica that left the partition's ISR"
     LONG_ABSENCE = "long-absence", "a replica outside the ISR for longer than delete.retention.ms"
     LEADER_FAULT = "leader-fault", "a fault on the partition's leader"

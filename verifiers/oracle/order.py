@@ -39,6 +39,11 @@ _RESTARTED = Reason(
     "applies auto.offset.reset.",
     "KIP-320",
 )
+_RESET_BY_OLD_LEADER = Reason(
+    "A member that knows no leader epoch may fetch from a deposed leader whose log is shorter, "
+    "and then applies auto.offset.reset.",
+    "KIP-320",
+)
 _IN_ORDER = Reason(
     "A consumer must receive a partition's records in offset order, without gaps.",
     "Kafka documentation, guarantees",
@@ -58,6 +63,9 @@ _MOVED: tuple[ContractRule, ...] = (
     permitted(_REBALANCED, "subscribe", by="subscribing in a group"),
     permitted(_RESTARTED, given=UNCLEAN, by="unclean election").only_after(
         Cause.UNCLEAN_ELECTION, within_s=reasons.CLIENT_S
+    ),
+    permitted(_RESET_BY_OLD_LEADER, "kept", by="auto.offset.reset").only_after(
+        Cause.ISOLATED_LEADER
     ),
     reasons.copies_destroyed(),
     reasons.served_below_min_isr(),

@@ -98,6 +98,27 @@ def unclean_elections():
                 yield case(title, anomaly, ruling, ops, journals(KILL, **leaders), UNCLEAN_ON)
 
 
+def resets_of_members():
+    assigned = event(9, "rebalance", op=0, topic=TOPIC, partition=0, detail="assigned")
+    ops = [
+        at(100, assigned), *sent(0, 1), at(202, given(9, 1, 0, 1)), at(210, given(9, 2, 0)),
+        read(0, 1),
+    ]  # fmt: skip
+    early = ((0, FULL), (25, (2, 3)), (28, (2, 3, 1)))
+    for name, ruling, faults, leaders in (
+        ("was cut off", permitted("isolated-leader"), [Fault("partition", 204, 207)],
+         CLEAN_ELECTION),
+        ("was killed", FORBIDDEN, [KILL], CLEAN_ELECTION),
+        ("resigned", FORBIDDEN, [], CLEAN_ELECTION),
+        ("was cut off, but stayed", FORBIDDEN, [Fault("partition", 204, 207)], ((0, FULL),)),
+        ("was cut off long before", FORBIDDEN, [Fault("partition", 24, 27)], early),
+    ):  # fmt: skip
+        yield case(
+            f"a member goes back without a rebalance, and the leader {name}", "nonmonotonic-poll",
+            ruling, ops, journals(*faults, leaders=leaders), subscribed=[9],
+        )  # fmt: skip
+
+
 def destroyed_copies():
     power_loss = Fault("power_loss", 204, 207, cut=0)
     alone = ((0, FULL), (190, (1,)), (208, FULL))
@@ -475,6 +496,7 @@ def deletions():
 
 STORIES = (
     *unclean_elections(),
+    *resets_of_members(),
     *destroyed_copies(),
     *other_losses(),
     *second_acknowledgements(),

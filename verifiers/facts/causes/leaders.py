@@ -58,6 +58,27 @@ def elections(events: RunEvents, tp: TopicPartition) -> Iterator[CauseWindow]:
             )
 
 
+def isolated_leaders(events: RunEvents, tp: TopicPartition) -> Iterator[CauseWindow]:
+    """Yield a window for each deposed leader whose log a fault let fall behind its successor's."""
+    states = events.timeline.states.get(tp)
+    for fault in () if states else node_faults(events):
+        if fault.traits.deposes_silently:
+            window = fault_window(events, Cause.ISOLATED_LEADER, fault, RECONNECT_NS)
+            yield replace(window, tp=tp, is_certain=False)
+    for before, after in pairwise(states or ()):
+        if before.leader in (None, after.leader):
+            continue
+        controllers = _controllers_around(events, before.to_ns, after.from_ns)
+        for fault in events.fault_spans.during(before.to_ns, after.from_ns):
+            is_cut = controllers is None or fault.victims & {before.leader, *controllers}
+            if fault.traits.deposes_silently and is_cut:
+                yield CauseWindow(
+                    cause=Cause.ISOLATED_LEADER, at_ns=before.to_ns, from_ns=before.to_ns,
+                    text=f"{_election_text(events, tp, before, after)}, during {fault.name}",
+                    to_ns=later(fault.end_ns, RECONNECT_NS), tp=tp,
+                )  # fmt: skip
+
+
 def isr_changes(events: RunEvents, tp: TopicPartition) -> Iterator[CauseWindow]:
     """Yield a window for the partition's first leader, and for each shrink of its ISR."""
     states = events.timeline.states.get(tp, ())

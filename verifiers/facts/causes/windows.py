@@ -11,7 +11,7 @@ from verifiers.facts.causes.groups import (
     resets_to_end,
     session_ns,
 )
-from verifiers.facts.causes.leaders import elections, isr_changes, long_absences
+from verifiers.facts.causes.leaders import elections, isolated_leaders, isr_changes, long_absences
 from verifiers.facts.causes.lost_records import lost_records, lost_state
 from verifiers.facts.causes.machine import machine_windows
 from verifiers.facts.causes.nodes import coordinator_moves, disk_faults
@@ -28,7 +28,7 @@ def cause_windows(
     of_partitions = (
         window
         for tp in tested_partitions(events)
-        for windows_of in (elections, isr_changes, long_absences, replica_faults)
+        for windows_of in (elections, isolated_leaders, isr_changes, long_absences, replica_faults)
         for window in windows_of(events, tp)
     )
     windows = (
