@@ -155,11 +155,9 @@ class ErrorSweep:
         }
         evidence = sweep.heal(cluster, victims)
         app = application_in(cluster)
-        if app and any(error.kind == "fatal" for error in returned):
-            app.permit_idle_instances()
-            if _has_stopped(app):
-                app.instances.restart()
-                details["restarted"] = True
+        if app and any(error.kind == "fatal" for error in returned) and _has_stopped(app):
+            app.instances.restart()
+            details["restarted"] = True
         return replace(evidence, details={**evidence.details, **details})
 
     def _cells(self) -> list[BrokerError]:
@@ -186,7 +184,7 @@ def _has_stopped(app: Application) -> bool:
     """With queries, the inputs are held back, so nothing shows that the program still works."""
     since_ns = time.monotonic_ns()
     works = not app.spec.queries and occurs(
-        lambda: app.has_processed_since(since_ns), timeout_s=_RESUME_S + app.startup_s,
-        stop=app.stop, what="the program to continue after fatal errors",
+        lambda: app.has_processed_since(since_ns) and app.has_all_members(), stop=app.stop,
+        timeout_s=_RESUME_S + app.startup_s, what="the program to continue after fatal errors",
     )  # fmt: skip
     return not (works or app.stop.is_set())

@@ -83,8 +83,10 @@ def group_ids(access: Access) -> list[str]:
 def group_members(access: Access, group: str) -> dict[str, bool]:
     """Return whether each member of a classic group is static, by id. Joining members count."""
     with _connected(access, "describe a group") as client:
-        members = client.describe_groups([group])[group]["members"]
-        return {each["member_id"]: bool(each.get("group_instance_id")) for each in members}
+        described = client.describe_groups([group])[group]
+    if described["error"]:
+        raise ClusterBroken(f"Could not describe the group {group}: {described['error']}")
+    return {each["member_id"]: bool(each.get("group_instance_id")) for each in described["members"]}
 
 
 def remove_members(access: Access, group: str, member_ids: Sequence[str]) -> tuple[str, ...]:

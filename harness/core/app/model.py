@@ -291,8 +291,8 @@ class Application(Protocol):
     def await_members(self) -> None:
         """Give the instance that was started last the time to join its group."""
 
-    def permit_idle_instances(self) -> None:
-        """Do not count it as a hang if an instance that runs now stays out of its group."""
+    def has_all_members(self) -> bool:
+        """Return False while an instance that has had time to join is out of its group."""
 
     def remove_members(self, per_group: int | None = None) -> int:
         """Remove connected members from their groups, as a session timeout would; count them."""

@@ -39,7 +39,7 @@ class CatchUp:
         self._outcome: Outcome = "unfinished"
         self._still_s = 0.0
 
-    def await_due(self) -> None:
+    def await_due(self) -> Outcome:
         """With the load running, wait for every due input."""
         pause(_AFTER_HEAL_S, self._context.stop)
         self._due_ns = self._ledger.await_acknowledged()
@@ -49,6 +49,7 @@ class CatchUp:
             self._ledger.await_acknowledged()
             self._due_ns = max(overtaken_ns)
             self._outcome = self._wait()
+        return self._outcome
 
     def end_with(self, control: AppBaseline) -> AppAwaited:
         """Return the result of a baseline that has already waited for the inputs that it lost."""

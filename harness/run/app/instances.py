@@ -92,11 +92,11 @@ class InstanceSet:
         with self._lock:
             return time.monotonic() - max(slot.started_s for slot in self._slots.values())
 
-    def started_s(self, *, at_least_s: float) -> list[float]:
-        """Return the start of each instance that has been running for a time."""
+    def count_older(self, age_s: float) -> int:
+        """Count the instances that have been running for a time."""
         with self._lock:
-            starts_s = (self._slots[number].started_s for number in self.running())
-            return [each for each in starts_s if time.monotonic() >= each + at_least_s]
+            latest_s = time.monotonic() - age_s
+            return sum(self._slots[number].started_s <= latest_s for number in self.running())
 
     def down_since_ns(self) -> int | None:
         with self._lock:

@@ -15,29 +15,29 @@ _OF_CONNECT = "connect-"
 
 
 class MemberWatch:
-    """Compares the number of a group's members with that of the instances that should have one.
+    """Compares the number of a group's members with the number that it had in the baseline.
 
-    A member cannot be told from another, so only fewer members than instances prove that one is
-    missing. An instance may be a standby, so the baseline must have shown a member for each.
+    Nothing shows to which instance a member belongs, so the group must lack the share of a whole
+    instance. A group with a standby instance has no member for it in the baseline either.
 
     Attributes:
-        group: the group that lacked a member in the latest sample; empty if none did.
+        group: the group that lacked members in the latest sample; empty if none did.
     """
 
     def __init__(
         self,
         describe: Callable[[str], Collection[str]],
         committing: Callable[[], Iterable[str]],
-        started_s: Callable[[], Iterable[float]],
+        joined: Callable[[], int],
         instances: int,
     ) -> None:
-        """`started_s` returns the start of each running instance that has had time to join."""
+        """`joined` counts the running instances that have had time to join."""
         self.group = ""
-        self._describe, self._committing, self._started_s = describe, committing, started_s
+        self._describe, self._committing, self._joined = describe, committing, joined
         self._instances = instances
         self._at_first: dict[str, set[str]] = {}
-        self._full: set[str] = set()
-        self._sampled_s = self._since_s = self._excused_s = -math.inf
+        self._shares: dict[str, int] = {}
+        self._asked_s = self._sampled_s = self._since_s = -math.inf
 
     def begin_baseline(self, groups: Iterable[str]) -> None:
         if self._instances > 1:
@@ -45,37 +45,37 @@ class MemberWatch:
             self._at_first = {group: self._members(group) or set() for group in own}
 
     def end_baseline(self) -> None:
-        """Watch the groups that have had the same members throughout, and enough of them."""
-        self._full = {
-            group
+        """Divide the members that each group has had throughout between the instances."""
+        self._shares = {
+            group: len(members & (self._members(group) or set())) // self._instances
             for group, members in self._at_first.items()
-            if len(members & (self._members(group) or set())) >= self._instances
         }
-
-    def excuse(self) -> None:
-        """Permit the instances that run now to stay out of their groups."""
-        self._excused_s = time.monotonic()
 
     def forget(self) -> None:
         """Discard the samples, because the instances are restarted."""
         self.group = ""
 
     def is_complete(self) -> bool:
-        """Return False while a group has fewer members than there are instances."""
+        """Return False while a group lacks the members of an instance."""
         now_s = time.monotonic()
-        if self.group and now_s < self._sampled_s + _EVERY_S:
+        if self.group and now_s < self._asked_s + _EVERY_S:
             return False
-        expected = min(self._instances, sum(s > self._excused_s for s in self._started_s()))
-        groups = sorted(self._full.intersection(self._committing())) if expected > 1 else []
-        described = ((group, self._members(group)) for group in groups)
-        group = next((g for g, own in described if own is not None and len(own) < expected), "")
+        others = min(self._instances, self._joined()) - 1
+        watched = sorted(g for g in set(self._committing()) if others * self._shares.get(g, 0) > 0)
+        members = {group: self._members(group) for group in watched}
+        self._asked_s = time.monotonic()
+        if self.lacking_s() is not None and members.get(self.group, ()) is None:
+            return False
+        # An empty group may have been that of one instance, which has taken another.
+        lacking = (g for g, own in members.items() if own and len(own) <= others * self._shares[g])
+        group = next(lacking, "")
         if group != self.group or now_s > self._sampled_s + _GAP_S:
             self._since_s = now_s
-        self.group, self._sampled_s = group, time.monotonic()
+        self.group, self._sampled_s = group, self._asked_s
         return not group
 
     def lacking_s(self) -> float | None:
-        """Return for how long `group` has lacked a member; None if it is not known to lack one."""
+        """Return for how long `group` has lacked members; None if it is not known to lack any."""
         is_current = self.group and time.monotonic() < self._sampled_s + _GAP_S
         return self._sampled_s - self._since_s if is_current else None
 

@@ -64,6 +64,13 @@ class Recovery:
             self._recovered_s = time.monotonic()
         return has_recovered
 
+    def await_members(self) -> bool:
+        """Wait for an instance that is out of its group; return whether there was one."""
+        if self.members.is_complete():
+            return False
+        self.wait(lambda: True)
+        return True
+
     def restart_s(self) -> float:
         """Return how much longer the program may need to come back from the exit of an instance."""
         return max(0.0, self._timeout_s() + self.app.startup_s)

@@ -123,7 +123,7 @@ class AppSession:
         self._throttle = Throttle(spec, self.ledger)
         self._members = MemberWatch(
             partial(group_members, context.cluster.access), lambda: self._commits.committing,
-            lambda: self.instances.started_s(at_least_s=self._join_s), spec.instances,
+            lambda: self.instances.count_older(self._join_s), spec.instances,
         )  # fmt: skip
         self.recovery = Recovery(
             app=self, instances=self.instances, ledger=self.ledger, throttle=self._throttle,
@@ -390,8 +390,8 @@ class AppSession:
     def await_members(self) -> None:
         pause(self._join_s - self.instances.since_start_s(), self.stop)
 
-    def permit_idle_instances(self) -> None:
-        self._members.excuse()
+    def has_all_members(self) -> bool:
+        return self._members.is_complete()
 
     def await_caught_up(self, since_ns: int) -> bool:
         """Wait until it processes inputs from after a time in every partition, and none stalls.
@@ -572,8 +572,14 @@ class AppSession:
 
         def await_working() -> bool:
             serves = cluster_serves()
-            if serves and not (context.ended_early or control.lost):
-                (self.results.end_input if self.results else catch_up.await_due)()
+            if not serves or context.ended_early or control.lost:
+                return serves
+            if self.results:
+                self.recovery.await_members()
+                self.results.end_input()
+            # The other instances may have caught up for one that its group has removed.
+            elif catch_up.await_due() != "stalled" and self.recovery.await_members():
+                catch_up.await_due()
             return serves
 
         def await_rest() -> list[str]:

@@ -54,7 +54,7 @@ def program(*, works):
     return SimpleNamespace(
         routes=ProgramRoutes(ports=((1, 9092),)), stop=threading.Event(), startup_s=0,
         has_processed_since=lambda _: works, spec=Mock(queries=None), instances=Mock(),
-        permit_idle_instances=Mock(),
+        has_all_members=lambda: works is True,
     )  # fmt: skip
 
 
@@ -77,7 +77,7 @@ def test_a_sweep_that_returns_nothing_is_not_confirmed():
 @pytest.mark.parametrize(
     ("errors", "works", "is_restarted"),
     [("fatal", False, True), ("fatal", True, False), ("sequence", False, False),
-     ("retriable", False, False)],
+     ("retriable", False, False), ("fatal", "in one instance", True)],
 )  # fmt: skip
 def test_a_program_may_stand_still_only_after_a_fatal_error(errors, works, is_restarted):
     app, cluster = program(works=works), Proxied(1)
@@ -85,7 +85,6 @@ def test_a_program_may_stand_still_only_after_a_fatal_error(errors, works, is_re
     cluster.sweep(ErrorSweep(errors), app)
 
     assert app.instances.restart.called is is_restarted
-    assert app.permit_idle_instances.called is (errors == "fatal")
     assert MESSAGE_TOO_LARGE not in dict(cluster.armed[0])
 
 

@@ -167,7 +167,7 @@ def recovered(monkeypatch, is_working, *, exits_every_s=math.inf, can_judge=True
     recovery = Recovery(
         app=app, instances=instances, ledger=run.ledger, throttle=run.throttle,
         rhythm=CommitRhythm(), can_judge=lambda _: can_judge, record=hangs.append,
-        members=MemberWatch(list, list, list, 1), say=lambda _: None,
+        members=MemberWatch(list, list, int, 1), say=lambda _: None,
     )  # fmt: skip
     run.wait(fault_s - 1)
     has_recovered = recovery.wait(lambda: all(run.ledger.processed_since((fault_s + 1) * 1e9)))

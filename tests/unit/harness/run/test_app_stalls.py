@@ -44,7 +44,7 @@ class Session(AppSession):
         self.journal, queue, self._commits = [], [], SimpleNamespace(rhythm=CommitRhythm())
         commits = settings.pop("commits", lambda *_: False)
         members, group = settings.pop("members", lambda _: "ab"), settings.pop("group", "relay")
-        started_s = settings.pop("started_s", (-9, -9))
+        joined = settings.pop("joined", 2)
 
         def program(values, now_s):
             is_well = now_s < FAULT_S or (self.journal and restart_helps)
@@ -68,8 +68,8 @@ class Session(AppSession):
             since_start_s=lambda: 600,
         )  # fmt: skip
         self._members = MemberWatch(
-            lambda _: "cd" if self.journal else members(run.now_s), lambda: [group],
-            lambda: started_s, 2,
+            lambda _: "wxyz" if self.journal else members(run.now_s), lambda: [group],
+            lambda: joined, 2,
         )  # fmt: skip
         self.recovery = Recovery(
             app=self, instances=self.instances, ledger=run.ledger, throttle=run.throttle,
@@ -185,12 +185,29 @@ def not_described(at_s):
     return "ab"
 
 
-@pytest.mark.parametrize("wait", ["after a case", "before a random fault"])
-def test_an_instance_that_stays_out_of_its_group_has_hung(monkeypatch, wait):
-    app = Session(monkeypatch, by_key, lambda *_: 0, members=one_leaves)
+def with_a_failed_request(at_s):
+    return not_described(at_s) if 40 < at_s < 44 else one_leaves(at_s)
+
+
+def two_threads_leave(at_s):
+    return "abcd" if at_s < FAULT_S + 0.5 else "ab"
+
+
+@pytest.mark.parametrize(
+    ("wait", "members"),
+    [
+        ("after a case", one_leaves), ("before a random fault", one_leaves),
+        ("at the end", one_leaves), ("after a case", with_a_failed_request),
+        ("after a case", two_threads_leave),
+    ],
+)  # fmt: skip
+def test_an_instance_that_stays_out_of_its_group_has_hung(monkeypatch, wait, members):
+    app = Session(monkeypatch, by_key, lambda *_: 0, members=members)
 
     if wait == "after a case":
         assert app.await_caught_up(time.monotonic_ns())
+    elif wait == "at the end":
+        assert app.recovery.await_members()
     else:
         app.await_processing(600)
 
@@ -204,9 +221,10 @@ def test_an_instance_that_stays_out_of_its_group_has_hung(monkeypatch, wait):
         pytest.param({"members": lambda at_s: "a" if 12.5 < at_s < 95 else "ab"}, id="late"),
         pytest.param({"members": lambda _: "a"}, id="a standby"),
         pytest.param({"members": lambda at_s: "ab" if at_s < 5 else "a"}, id="a dead member"),
-        pytest.param({"members": lambda at_s: "abcd" if at_s < 12.5 else "ac"}, id="threads"),
+        pytest.param({"members": lambda at_s: "abcd" if at_s < 12.5 else "abc"}, id="one thread"),
+        pytest.param({"members": lambda at_s: "ab" if at_s < 12.5 else ""}, id="a private group"),
         pytest.param({"members": not_described}, id="no description"),
-        pytest.param({"members": one_leaves, "started_s": (-9,)}, id="one is starting"),
+        pytest.param({"members": one_leaves, "joined": 1}, id="one is starting"),
         pytest.param({"members": one_leaves, "group": "connect-sink"}, id="tasks of Connect"),
     ],
 )
@@ -215,16 +233,6 @@ def test_a_group_with_fewer_members_is_not_always_a_hang(monkeypatch, settings):
 
     assert app.await_caught_up(time.monotonic_ns())
     assert app.journal == []
-
-
-@pytest.mark.parametrize(("started_s", "hangs"), [((-9, -9), 0), ((20, 20), 1)])
-def test_a_fatal_error_excuses_only_the_instances_that_ran_then(monkeypatch, started_s, hangs):
-    app = Session(monkeypatch, by_key, lambda *_: 0, members=one_leaves, started_s=started_s)
-    app.permit_idle_instances()
-    app.stop.wait(20)
-
-    assert app.await_caught_up(time.monotonic_ns())
-    assert len(app.journal) == hangs
 
 
 def test_inputs_that_are_missing_without_a_fault_too_show_no_stall(monkeypatch):
