@@ -1,12 +1,13 @@
 """Accept connections, but let none of them become usable."""
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, ClassVar, Literal
 
 from faults.support.request_proxy import ProxiedListener, ProxyFault, journal_of
 from harness.core.cluster import Broker, Nodes
 from harness.core.deployment.spec import ClusterSpec
+from harness.core.evidence import EvidenceLabel, EvidenceLabels
 from harness.core.fault import Evidence, FaultTraits, fault
 from harness.core.wait import occurs
 
@@ -26,7 +27,8 @@ class HandshakeFailure(ProxyFault):
     Evidence: the proxy journals each connection, and a sender reconnects.
 
     Limits: a silent connection stays so after the heal, which waits up to 45 s for the clients to
-    abandon them all. With TLS, the proxy identifies senders by their address.
+    abandon them all, and records how many are left. With TLS, the proxy identifies senders by their
+    address.
 
     Attributes:
         how: `close` closes each new connection, and `silence` never responds on it.
@@ -38,6 +40,12 @@ class HandshakeFailure(ProxyFault):
         proof="a connection must be closed, and its sender must reconnect",
     )
     extra_lease_s: ClassVar[float] = _TIMEOUT_S
+    evidence_labels: ClassVar[EvidenceLabels] = {
+        **ProxyFault.evidence_labels,
+        "kept_silent": EvidenceLabel(
+            "proxy journal", "clients still wait on {} silent connections"
+        ),
+    }
 
     how: Literal["close", "silence"] = "close"
 
@@ -51,11 +59,13 @@ class HandshakeFailure(ProxyFault):
         return f"{'closed' if self.how == 'close' else 'closed or silent'} connection of {sender}"
 
     def heal(self, cluster: Nodes, victims: Sequence[Broker]) -> Evidence:
+        def count_silent() -> int:
+            return int((journal_of(cluster, victims) or {}).get("unanswered", 0))
+
         # Until then, a client may still wait on a connection of this fault.
         cluster.ask_agent(victims[0], "proxy_disarm")
-        occurs(
-            lambda: not (journal_of(cluster, victims) or {}).get("unanswered"),
-            timeout_s=_TIMEOUT_S,
-            what="the clients to abandon their silent connections",
-        )
-        return ProxyFault.heal(self, cluster, victims)
+        what = "the clients to abandon their silent connections"
+        are_abandoned = occurs(lambda: not count_silent(), timeout_s=_TIMEOUT_S, what=what)
+        kept = {} if are_abandoned else {"kept_silent": count_silent()}
+        evidence = ProxyFault.heal(self, cluster, victims)
+        return replace(evidence, details={**evidence.details, **kept})

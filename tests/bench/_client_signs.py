@@ -87,21 +87,12 @@ def _rewound_at_leader_change(run: Run) -> bool:
     )
 
 
-def _one_broker_expires_for_good(run: Run) -> bool:
-    """With a handshake, sends to one partition expire to the end, while others succeed for 30 s."""
+def _handshake_never_timed_out(run: Run) -> bool:
+    """With TLS, clients kept silent connections for as long as the heal waited."""
     cluster = json.loads((run.path / "run.json").read_text(encoding="utf-8"))["cluster"]
-    if (cluster["security"] or "plaintext").lower() == "plaintext":
-        return False
-    acked_ns: dict[int, int] = {}
-    expiring_since_ns: dict[tuple[int, int], int] = {}
-    for send in sorted(run.rows("send"), key=lambda send: send["complete_ns"]):
-        place = send["process"], send["partition"]
-        if send["type"] == "ok":
-            acked_ns[send["process"]] = send["complete_ns"]
-            expiring_since_ns.pop(place, None)
-        elif "Expiring" in (send["error"] or "") and send["partition"] is not None:
-            expiring_since_ns.setdefault(place, send["complete_ns"])
-    return any(acked_ns.get(p, 0) - ns > 30 * _S for (p, _), ns in expiring_since_ns.items())
+    heals = (line for line in read_lines(run.path / "faults.jsonl") if line["event"] == "healed")
+    is_kept = any(line["evidence"]["details"].get("kept_silent") for line in heals)
+    return is_kept and "ssl" in (cluster["security"] or "").lower()
 
 
 def _batch_failed_in_part(run: Run) -> bool:
@@ -164,7 +155,7 @@ SIGNS: Mapping[str, Sign] = {
         violation=_HANG,
         evidence=_logged(r"awaitMetadataUpdate\(.*\n.*AbstractCoordinator.ensureCoordinatorReady"),
     ),
-    "KAFKA-13388": Sign(violation=_PRODUCER_HANG, evidence=_one_broker_expires_for_good),
+    "KAFKA-13388": Sign(violation=_HANG, evidence=_handshake_never_timed_out),
     "KAFKA-13563": Sign(
         violation=_HANG,
         evidence=_logged(

@@ -42,15 +42,10 @@ def moved(at_s, partition=0):
     return {"timeline.jsonl": json.dumps(state) + "\n"}
 
 
-def sends(*rows):
-    """Each row has a partition, its time in seconds, and its error."""
+def healed(**details):
     return {
-        "history/send/1.parquet": [
-            {"process": 1, "partition": p, "complete_ns": at_s * S, "error": error,
-             "type": "info" if error else "ok"}
-            for p, at_s, error in rows
-        ]
-    }  # fmt: skip
+        "faults.jsonl": json.dumps({"event": "healed", "evidence": {"details": details}}) + "\n"
+    }
 
 
 def overwritten(*, process, outcome):
@@ -80,7 +75,6 @@ def kafkajs(*messages):
 RESET = "%4|OFFSET| t [0]: offset reset (at offset INVALID, broker 1) to offset BEGINNING: "
 UNVALIDATED = RESET + "Unable to validate offset and epoch: Local: "
 AWAITS = "\tat o.a.k.ConsumerNetworkClient.awaitMetadataUpdate(ConsumerNetworkClient.java:164)"
-EXPIRED = "_TIMED_OUT: Expiring 1 record(s) for t-0"
 COMMIT_FAILED = "commit failed: org.apache.kafka.clients.consumer.RetriableCommitFailedException: …"
 NIL = "panic: invalid memory address or nil pointer dereference\n[signal SIGSEGV]\n\ngoroutine 9:"
 RETRIED = "Retrying batch for copies-2 because of kafka server: Request exceeded the limit"
@@ -115,11 +109,10 @@ CASES = {
         client(AWAITS, "\tat o.a.k.Fetcher.fetchOffsetsByTimes(Fetcher.java:1)"),
     ),
     "KAFKA-13388": (
-        "unavailable()",
-        sends((0, 10, EXPIRED), (1, 50, None)),
-        sends((0, 10, EXPIRED), (1, 20, None)),
-        sends((0, 10, EXPIRED), (0, 50, None)),
-        sends((0, 10, EXPIRED), (1, 50, None)) | {"run.json": '{"cluster": {"security": null}}'},
+        "client-stuck(poll)",
+        healed(kept_silent=3),
+        healed(hit_count=3),
+        healed(kept_silent=3) | {"run.json": '{"cluster": {"security": null}}'},
     ),
     "KAFKA-13563": (
         "app-stuck(hung)",
@@ -210,8 +203,7 @@ def test_an_ignored_commit_is_told_from_a_lost_one(tmp_path, offset, others, exp
     assert SIGNS["kafka-python-2628"].shown_by(run) == expected
 
 
-@pytest.mark.parametrize("bug", ["aiokafka-1134", "KAFKA-13388"])
-def test_a_stuck_consumer_does_not_show_a_hang_of_a_producer(tmp_path, bug):
-    run = write_run(tmp_path, "client-stuck(poll)", CASES[bug][1])
+def test_a_stuck_consumer_does_not_show_a_hang_of_a_producer(tmp_path):
+    run = write_run(tmp_path, "client-stuck(poll)", CASES["aiokafka-1134"][1])
 
-    assert SIGNS[bug].shown_by(run) == "happened"
+    assert SIGNS["aiokafka-1134"].shown_by(run) == "happened"
