@@ -213,9 +213,10 @@ def _check_group(workload: Workload, client: ClientLibrary, adapter: Adapter) ->
             f"{', '.join(assignors)}.",
             "--assignor",
         )
+    is_static = adapter.static_members and not _is_before(client, adapter.static_members_since)
     for is_needed, is_supported, flag in (
         (hooks.membership.mixed, "consumer" in assignors, "--mixed-protocols"),
-        (hooks.membership.static, adapter.static_members, "--static-members"),
+        (hooks.membership.static, is_static, "--static-members"),
         # After a failed commit, such a member seeks back.
         (
             hooks.commits == "before-processing",

@@ -61,6 +61,7 @@ class Adapter:
     transactions: bool = True
     offsets_in_transactions: bool = True
     static_members: bool = True
+    static_members_since: Version = _ALWAYS
     seeks_in_group: bool = True
     reports_losses: bool = False
     awaits_revocation: bool = True
@@ -81,6 +82,7 @@ _ADAPTERS = (
         defaults=IDEMPOTENT,
         idempotent=replace(IDEMPOTENT, max_in_flight=1),
         any_in_flight_since=(3, 0),
+        static_members_since=(2, 3),
         keys=(
             *_COMMON_KEYS, "retries", _IN_FLIGHT, "linger.ms", "batch.size", "delivery.timeout.ms",
             "max.request.size", "max.block.ms", "fetch.max.bytes", "connections.max.idle.ms",

@@ -253,6 +253,7 @@ GROUP = {"workload": "consumer_group"}
     [
         ("kafkajs", {**GROUP, "assignor": "range"}, "--assignor range: choose one of roundrobin"),
         ("kafkajs", {**GROUP, "static_members": "on"}, "does not support --static-members"),
+        ("kafka-python:2.2.15", {**GROUP, "static_members": "on"}, "support --static-members"),
         ("kafkajs", {"compression": "lz4"}, "lz4 compression: choose one of none, gzip"),
         ("kafkajs", {"linger_ms": 50}, "has no linger.ms: leave out --linger-ms"),
         ("sarama", {**GROUP, "assignor": "consumer"}, "--assignor consumer"),
