@@ -71,6 +71,7 @@ CLIENT_CONFIG = {
 
 _REFRESH_TIMEOUT_S = 1.0  # high watermarks are polled once a second
 _MAX_FAILED_POLLS = 3  # after more polls without any response, the client is replaced
+_MAX_FAILED_LISTINGS = 10  # the same for metadata, which fails during every outage
 _CONTROLLER_TIMEOUT_S = 10.0  # the controller may have moved, so the request is repeated
 _DESCRIBE_TIMEOUT_S = 5.0  # librdkafka can miss that the broker it waits for has come up
 _EMPTY_GROUP_S = 90.0
@@ -124,6 +125,7 @@ class Admin:
     ) -> dict[tuple[str, int], PartitionState]:
         """Return the partition states of one topic or all topics; empty if no broker responds."""
         metadata = self._metadata(topic, timeout_s=timeout_s)
+        self._count_poll(has_failed=metadata is None, limit=_MAX_FAILED_LISTINGS)
         if metadata is None:
             return {}
         return {
@@ -350,13 +352,16 @@ class Admin:
         if len(watermarks) < len(requested):
             # Otherwise librdkafka keeps using the leaders in its cached metadata.
             self._metadata(timeout_s=_REFRESH_TIMEOUT_S)
-        self._failed_polls = self._failed_polls + 1 if requested and not watermarks else 0
-        if self._failed_polls > _MAX_FAILED_POLLS:
-            log.debug("No leader has returned a high watermark recently: replacing the client.")
+        self._count_poll(has_failed=bool(requested) and not watermarks, limit=_MAX_FAILED_POLLS)
+        return watermarks
+
+    def _count_poll(self, *, has_failed: bool, limit: int) -> None:
+        self._failed_polls = self._failed_polls + 1 if has_failed else 0
+        if self._failed_polls > limit:
+            log.debug("No broker has responded recently: replacing the client.")
             # Keep a reference: destroying the client can block on a paused broker.
             self._retired.append(self._client)
             self._client, self._failed_polls = AdminClient(self._config, logger=log), 0
-        return watermarks
 
     def alter_topic_config(
         self, topic: str, settings: Mapping[str, str], *, timeout_s: float = 30.0

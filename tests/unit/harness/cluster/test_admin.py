@@ -5,6 +5,7 @@ from concurrent.futures import Future
 from itertools import chain, repeat
 from types import SimpleNamespace
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 from confluent_kafka import KafkaError, KafkaException
@@ -228,6 +229,20 @@ def test_metadata_is_refreshed_before_a_retry_after_a_leader_change(
 
     assert len(found) == told
     assert leaders.refreshed == refreshed
+
+
+def test_a_client_that_gets_no_metadata_any_more_is_replaced(monkeypatch):
+    stuck = Mock(**{"list_topics.side_effect": KafkaException(KafkaError(KafkaError._TIMED_OUT))})
+    fresh = Mock(**{"list_topics.return_value.topics": {}})
+    monkeypatch.setattr(
+        harness.cluster.protocol.admin, "AdminClient", Mock(side_effect=[stuck, fresh])
+    )
+    admin = Admin(NOWHERE)
+
+    for _ in range(30):
+        admin.partitions()
+
+    assert (stuck.list_topics.call_count, fresh.list_topics.call_count) == (11, 19)
 
 
 def test_a_client_that_no_leader_answers_any_more_is_replaced(
