@@ -35,10 +35,12 @@ class Run:
         anomalies = self.verdict["anomalies"].items()
         return [f"{name}({kind})" for name, of in anomalies for kind in of["forbidden_kinds"]]
 
-    def examples(self, pattern: str) -> Iterator[dict[str, Any]]:
-        for name, of in self.verdict["anomalies"].items():
-            if re.search(pattern, name):
-                yield from (e for e in of["examples"] if (e["kind"] or "") in of["forbidden_kinds"])
+    def examples(self, name: str) -> Iterator[dict[str, Any]]:
+        """Yield every violation of a forbidden kind. The verdict has only the first ones."""
+        kinds = self.verdict["anomalies"].get(name, {}).get("forbidden_kinds", ())
+        for path in sorted(self.path.glob("anomalies/*.parquet")):
+            rows = pq.read_table(path).to_pylist()
+            yield from (r for r in rows if r["anomaly"] == name and (r["kind"] or "") in kinds)
 
     def logs(self) -> Iterator[str]:
         """Yield the log and the stacks of each client, and of each start of a relay."""

@@ -17,9 +17,10 @@ def write_run(path, violation, files, *, offset=7):
     """`violation` is "anomaly(kind)" or empty. A list in `files` is the rows of a table."""
     name, _, kind = violation.rstrip(")").partition("(")
     example = {"topic": "t", "partition": 0, "offset": offset, "time_ns": 50 * S, "kind": kind}
-    anomalies = {name: {"forbidden_kinds": [kind], "examples": [example]}} if name else {}
+    anomalies = {name: {"forbidden_kinds": [kind]}} if name else {}
     verdict = {"verdict": "INVALID" if name else "VALID", "anomalies": anomalies}
     defaults = {"run.json": '{"cluster": {"security": "ssl"}}', "verdict.json": json.dumps(verdict)}
+    defaults["anomalies/1.parquet"] = [example | {"anomaly": name}]
     for file, content in (defaults | files).items():
         (path / file).parent.mkdir(parents=True, exist_ok=True)
         if isinstance(content, str):
