@@ -557,4 +557,23 @@ class Reference:
             for commit in commits
             if commit["offset"] > event["offset"] and commit["time_ns"] < given_ns
         ]
-        return "committed" if beyond else "uncommitted"
+        if not beyond:
+            return "uncommitted"
+
+        def told(process: int, by_ns: int) -> list[tuple[int, bool]]:
+            return sorted(
+                (e["time_ns"], e["detail"] == "assigned")
+                for e in self.run.event
+                if (e["f"], e["process"], e["partition"]) == ("rebalance", process, partition)
+                and e["time_ns"] <= by_ns
+            )
+
+        owned_ns, is_owner = max(told(event["process"], given_ns), default=(0, False))
+        are_later = all(
+            any(
+                is_assigned and ns > owned_ns
+                for ns, is_assigned in told(c["process"], c["time_ns"])
+            )
+            for c in beyond
+        )
+        return "former-owner" if is_owner and are_later else "committed"

@@ -5,6 +5,7 @@ from pyspark.sql import functions as F
 
 from verifiers.checks.details import columns
 from verifiers.facts.causes.matching import seen, written
+from verifiers.facts.history.consumption import last_rebalance, with_rebalances
 from verifiers.facts.history.recorded import History, with_ends
 from verifiers.facts.history.removals import in_topics
 from verifiers.facts.scanning.block_digests import BLOCK_BITS
@@ -116,16 +117,11 @@ def _with_kept(turns: DataFrame, history: History) -> DataFrame:
     """
     if not history.notified:
         return turns.withColumn("is_kept", F.lit(False))
-    is_told = (F.col("f") == "rebalance") & F.col("process").isin(*sorted(history.notified))
-    place = ["process", "topic", "partition"]
-    change = F.struct("time_ns", "op", (F.col("detail") == "assigned").alias("is_assigned"))
-    changes = (
-        history.events.where(is_told).groupBy(*place).agg(F.collect_list(change).alias("changes"))
-    )
-    last = F.array_max(F.filter("changes", lambda each: each["time_ns"] <= F.col("time_ns")))
+    last = last_rebalance("time_ns")
     is_earlier = (last["op"] < F.col("prev_op")) & (last["time_ns"] < F.col("prev_ns"))
-    is_kept = F.coalesce(last["is_assigned"] & is_earlier, F.lit(False))
-    return turns.join(changes, place, "left").select(*turns.columns, is_kept.alias("is_kept"))
+    is_told = F.col("process").isin(*sorted(history.notified))
+    is_kept = F.coalesce(is_told & last["is_assigned"] & is_earlier, F.lit(False))
+    return with_rebalances(turns, history.events).select(*turns.columns, is_kept.alias("is_kept"))
 
 
 def _without_rebalance(turns: DataFrame, events: DataFrame) -> DataFrame:

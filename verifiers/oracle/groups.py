@@ -89,6 +89,13 @@ GROUPS = (
             source=_SEMANTICS,
             by="at-least-once processing",
         ),
+        permitted(
+            "A member that its group has removed keeps fetching until it learns of that. Whether "
+            "two members could own the partition at once is checked as double-owner.",
+            "former-owner",
+            source=_SEMANTICS,
+            by="at-least-once processing",
+        ),
         _LATE_COMMIT,
         # A consumer whose position is beyond the end of a truncated log restarts earlier.
         reasons.unclean_election(),
@@ -107,7 +114,7 @@ GROUPS = (
         forbidden(_COMMIT_STAYS),
         kinds=(
             *("uncommitted", "committed", "late", "unanswered", "partly-destroyed"),
-            *(AT_MOST_ONCE, EXACTLY_ONCE),
+            *("former-owner", AT_MOST_ONCE, EXACTLY_ONCE),
         ),
     ),
     rule_set(

@@ -119,6 +119,26 @@ def resets_of_members():
         )  # fmt: skip
 
 
+def former_owners():
+    def told(at_s, process, change="assigned"):
+        return at(at_s, event(process, "rebalance", op=0, topic=TOPIC, partition=0, detail=change))
+
+    ops = [
+        *sent(0), joins(FIRST), joins(SECOND), at(201, given(SECOND, 0, 0)),
+        at(202, processes(SECOND, 0)), at(203, commits(SECOND, 1)), at(210, given(FIRST, 1, 0)),
+        at(211, processes(FIRST, 0, op=1)), read(0),
+    ]  # fmt: skip
+    moved = [told(100, FIRST), told(190, SECOND)]
+    for name, ruling, changes in (
+        ("before it learns of its eviction", permitted(""), moved),
+        ("after it was told", FORBIDDEN, [*moved, told(205, FIRST, "lost")]),
+        ("after it got the partition back", FORBIDDEN, [*moved, told(205, FIRST)]),
+        ("after it took the partition over", FORBIDDEN, [told(100, SECOND), told(202, FIRST)]),
+    ):
+        title = f"a member processes a committed record {name}"
+        yield case(title, "consume-repeat", ruling, [*ops, *changes], journals())
+
+
 def destroyed_copies():
     power_loss = Fault("power_loss", 204, 207, cut=0)
     alone = ((0, FULL), (190, (1,)), (208, FULL))
@@ -497,6 +517,7 @@ def deletions():
 STORIES = (
     *unclean_elections(),
     *resets_of_members(),
+    *former_owners(),
     *destroyed_copies(),
     *other_losses(),
     *second_acknowledgements(),

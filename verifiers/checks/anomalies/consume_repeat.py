@@ -12,7 +12,9 @@ from verifiers.facts.history.consumption import (
     AT_MOST_ONCE,
     EXACTLY_ONCE,
     acknowledged,
+    last_rebalance,
     with_copy_destroyed,
+    with_rebalances,
 )
 from verifiers.facts.history.late_commits import with_late_commit
 from verifiers.facts.history.unanswered_commits import with_unanswered_commit
@@ -53,6 +55,8 @@ def consume_repeat(
     - transactional: the group commits offsets in transactions, so it expects exactly-once.
     - unanswered: a commit past the record was acknowledged before the redelivery, and the repeats
       begin at the offset of a request that the committing member had abandoned.
+    - former-owner: every such commit is that of a member that was assigned the partition later,
+      and this member had not yet reported that it was gone.
     - committed: any other repeat after such a commit.
     - before-processing: the first member commits before processing, so its commit was accepted
       although the group had already rebalanced without it.
@@ -86,8 +90,18 @@ def consume_repeat(
         F.lag("time_ns").over(order).alias("after_ns"),
         F.lag("commits").over(order).alias("after_commits"),
     ).where(F.col("after_process").isNotNull())
-    commits = acknowledged(events).withColumnsRenamed(
-        {"group": "of_group", "topic": "of_topic", "partition": "of_partition"}
+    own = last_rebalance("given_ns")
+    repeats = with_rebalances(repeats, events).select(
+        *repeats.columns, F.when(own["is_assigned"], own["time_ns"]).alias("own_ns")
+    )
+    successor_ns = F.coalesce(
+        last_rebalance("committed_ns", only_assigned=True)["time_ns"], F.lit(-1)
+    )
+    commits = (
+        with_rebalances(acknowledged(events), events, "committed_by")
+        .withColumn("successor_ns", successor_ns)
+        .drop("rebalances")
+        .withColumnsRenamed({"group": "of_group", "topic": "of_topic", "partition": "of_partition"})
     )
     # This join is small: a few commits per second and partition, and few repeats.
     beyond = (
@@ -104,6 +118,7 @@ def consume_repeat(
             F.max("committed").alias("committed"),
             F.max("committed_ns").alias("committed_ns"),
             F.max_by("committed_by", "committed_ns").alias("committed_by"),
+            F.min("successor_ns").alias("successor_ns"),
         )
     )
     with_commit = with_late_commit(
@@ -121,6 +136,7 @@ def consume_repeat(
         .when(F.col("destroyed"), "partly-destroyed")
         .when(F.col("commits") == EXACTLY_ONCE, EXACTLY_ONCE)
         .when(F.col("is_unanswered"), "unanswered")
+        .when(F.col("successor_ns") > F.col("own_ns"), "former-owner")
         .when(F.col("committed").isNotNull(), "committed")
         .when(F.col("after_commits") == AT_MOST_ONCE, AT_MOST_ONCE)
         .otherwise("uncommitted")

@@ -5,7 +5,7 @@ before it died. Each member therefore records one event per processed record, an
 mode when it subscribes.
 """
 
-from pyspark.sql import DataFrame
+from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
 from verifiers.facts.history.event_details import decoded
@@ -52,6 +52,31 @@ def acknowledged(events: DataFrame) -> DataFrame:
         F.col("time_ns").alias("committed_ns"),
     )
     return _with_group(commits, events).withColumnRenamed("process", "committed_by")
+
+
+def with_rebalances(rows: DataFrame, events: DataFrame, process: str = "process") -> DataFrame:
+    """Add `rebalances`: what the member in the column `process` reported of the row's partition.
+
+    It is null, or an array of structs with `time_ns`, `op` and `is_assigned`.
+    """
+    change = F.struct("time_ns", "op", (F.col("detail") == "assigned").alias("is_assigned"))
+    changes = (
+        events.where(F.col("f") == "rebalance")
+        .groupBy(F.col("process").alias(process), "topic", "partition")
+        .agg(F.collect_list(change).alias("rebalances"))
+    )
+    joined = rows.join(changes, [process, "topic", "partition"], "left")
+    return joined.select(*rows.columns, "rebalances")
+
+
+def last_rebalance(by_ns: str, *, only_assigned: bool = False) -> Column:
+    """Return the last of `rebalances` up to the time in a column; null if there is none."""
+
+    def counts(each: Column) -> Column:
+        is_early = each["time_ns"] <= F.col(by_ns)
+        return is_early & each["is_assigned"] if only_assigned else is_early
+
+    return F.array_max(F.filter("rebalances", counts))
 
 
 def fetched(events: DataFrame) -> DataFrame:
