@@ -31,6 +31,11 @@ CLIENT_FIXES = (
         effect="the producer hangs after a broker's restart",
         anomalies=("app-stuck", "client-stuck"),
     ),
+    ClientFix(
+        library="librdkafka", issue="librdkafka pull request 4433", since="2.1.0", fixed="2.3.0",
+        effect="after quick leader changes, a consumer repeats OffsetForLeaderEpoch without end",
+        anomalies=("app-stuck", "client-stuck"),
+    ),
 )  # fmt: skip
 _REPORTS_ITSELF_SINCE = {"sarama": (1, 47)}
 """Earlier releases send the version of the program, or "dev" (IBM/sarama pull request 3415)."""

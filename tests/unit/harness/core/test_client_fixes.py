@@ -19,6 +19,8 @@ from verifiers.checks.checker import CHECKERS
         ("lost-write", "sarama", "1.47.0", None),
         ("client-stuck", "sarama", "1.32.0", "1.33.0"),
         ("client-stuck", "sarama", "1.33.0", None),
+        ("client-stuck", "librdkafka", "2.1.1", "2.3.0"),
+        ("client-stuck", "librdkafka", "2.3.0", None),
     ],
 )
 def test_a_fix_needs_its_library_release_and_anomaly(anomaly, library, version, fixed):
