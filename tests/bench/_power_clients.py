@@ -209,6 +209,7 @@ class ClientBench:
             verdicts=dict(Counter(run.verdict["verdict"] for run in verified)),
             violations=sorted({each for run in verified for each in run.violations()}),
         )  # fmt: skip
-        to_trace = {run.path.name for run in verified if run.verdict["verdict"] != "VALID"}
+        valid = {run.path.name for run in verified if run.verdict["verdict"] == "VALID"}
+        to_trace = {path.name for path in folder.iterdir()} - valid
         remove_runs(folder, keep={best.name, *to_trace})
         return trial

@@ -20,9 +20,12 @@ if words[0] == "search":
     offset = json.loads(pathlib.Path("repeats.json").read_text())[words[2]]
     if offset is None:
         sys.exit(4)
-    repeat = {"forbidden_kinds": ["committed"], "examples": [{"kind": "committed", "offset": offset}]}
+    import pyarrow, pyarrow.parquet
+    repeat = {"forbidden_kinds": ["committed"]}
     run = pathlib.Path(words[-1], "run")
-    run.mkdir()
+    (run / "anomalies").mkdir(parents=True)
+    rows = [{"anomaly": "consume-repeat", "kind": "committed", "offset": offset}]
+    pyarrow.parquet.write_table(pyarrow.Table.from_pylist(rows), run / "anomalies" / "1.parquet")
     signal.signal(signal.SIGINT, lambda *_: sys.exit(130))
     verdict = {"verdict": "INVALID", "faults": [{"proven": offset >= 0}]}
     (run / "draft").write_text(json.dumps(verdict | {"anomalies": {"consume-repeat": repeat}}))
@@ -30,7 +33,7 @@ if words[0] == "search":
     if offset == 0:
         signal.pause()
     sys.exit(1)
-"""  # noqa: E501
+"""
 """Stands in for a checkout whose search repeats records from an offset.
 
 With 0 it continues until it is interrupted. With -1 it confirms no fault, and with None it fails.
