@@ -46,9 +46,6 @@ _CONSUMER_KEYS = (
     "fetch.max.wait.ms", "max.partition.fetch.bytes",
 )  # fmt: skip
 _COMMIT_MS, _POSITION_MS, _CLOSE_S = 30_000, 1_000, 10
-_IS_OLD = kafka.__version__.startswith("2.")
-_PATIENCE = {"api_version_auto_timeout_ms": 30_000} if _IS_OLD else {}
-"""Before 3.0, a client spins during a TLS handshake. Many at once need more than 2 s."""
 
 
 def _guarantees(config: Mapping[str, Any]) -> Json:
@@ -69,7 +66,7 @@ class Producer:
         arguments = settings.arguments(*_COMMON_KEYS, *_PRODUCER_KEYS)
         if arguments.get("compression_type") == "none":
             del arguments["compression_type"]
-        self._producer = KafkaProducer(**arguments, **_PATIENCE)
+        self._producer = KafkaProducer(**arguments)
 
     def settings(self) -> Json:
         return _guarantees(self._producer.config)
@@ -128,7 +125,6 @@ class Consumer:
         self._consumer = KafkaConsumer(
             **settings.arguments(*_COMMON_KEYS, *_CONSUMER_KEYS),
             **settings.assignors(assignors),
-            **_PATIENCE,
             enable_auto_commit=False,
         )
         self._poller = ThreadPoolExecutor(1)
@@ -218,7 +214,7 @@ class Consumer:
     def ends(self, partition: Partition, timeout_ms: int) -> tuple[int, int]:
         tp = TopicPartition(*partition)
         # Before 3.0, these calls take no timeout.
-        limit = {} if _IS_OLD else {"timeout_ms": timeout_ms}
+        limit = {} if kafka.__version__.startswith("2.") else {"timeout_ms": timeout_ms}
         low = self._consumer.beginning_offsets([tp], **limit)[tp]
         return low, self._consumer.end_offsets([tp], **limit)[tp]
 
