@@ -472,7 +472,16 @@ class Reference:
             before = [e for e in commits if e["time_ns"] < int(asked["detail"])]
             if before:
                 last = max(before, key=lambda e: e["time_ns"])["offset"]
-                if (-1 if asked["offset"] is None else asked["offset"]) < last:
+                is_concurrent = any(
+                    e["process"] != asked["process"]
+                    and e["offset"] == asked["offset"]
+                    and e["time_ns"] >= int(asked["detail"])
+                    and int(e["detail"] or e["time_ns"]) < asked["time_ns"]
+                    for e in commits
+                )
+                if (
+                    -1 if asked["offset"] is None else asked["offset"]
+                ) < last and not is_concurrent:
                     self._add("lost-commit", partition, last, None, "in-sync")
         done = sorted(
             (e for e in events if e["f"] == "processed"),

@@ -139,6 +139,18 @@ def former_owners():
         yield case(title, "consume-repeat", ruling, [*ops, *changes], journals())
 
 
+def concurrent_commits():
+    ops = [*sent(0), joins(FIRST), joins(SECOND), at(201, commits(FIRST, 9)), read(0)]
+    ops += [at(212, fetches(SECOND, 2, asked_s=210))]
+    for name, ruling, commit in (
+        ("that offset meanwhile", [], at(211, commits(FIRST, 2))),
+        ("another offset meanwhile", FORBIDDEN, at(211, commits(FIRST, 3))),
+        ("that offset later", FORBIDDEN, at(213, commits(FIRST, 2))),
+    ):
+        title = f"a fetch is behind a commit, and a member commits {name}"
+        yield case(title, "lost-commit", ruling, [*ops, commit], journals())
+
+
 def destroyed_copies():
     power_loss = Fault("power_loss", 204, 207, cut=0)
     alone = ((0, FULL), (190, (1,)), (208, FULL))
@@ -518,6 +530,7 @@ STORIES = (
     *unclean_elections(),
     *resets_of_members(),
     *former_owners(),
+    *concurrent_commits(),
     *destroyed_copies(),
     *other_losses(),
     *second_acknowledgements(),
