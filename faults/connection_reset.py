@@ -19,7 +19,8 @@ class ConnectionReset(ProxyFault):
     Evidence: the proxy journals each reset connection, and a sender reconnects.
 
     Limits: with TLS the proxy cannot read client ids, so it identifies senders by their address. A
-    client outside Docker may see a FIN, if the engine forwards the published port itself.
+    client outside Docker sees a FIN if the engine forwards the published port with its own proxy,
+    as Docker does on the loopback by default. A defect that needs ECONNRESET then does not show.
 
     Attributes:
         listener: `client`, `replication` or `controller`.
