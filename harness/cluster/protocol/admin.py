@@ -70,8 +70,9 @@ CLIENT_CONFIG = {
 }
 
 _REFRESH_TIMEOUT_S = 1.0  # high watermarks are polled once a second
-_MAX_FAILED_POLLS = 3  # after more polls without any response, the client is replaced
-_MAX_FAILED_LISTINGS = 10  # the same for metadata, which fails during every outage
+# After more polls of one kind without a response, the client is replaced. Metadata gets more,
+# because it fails during every outage.
+_MAX_FAILED_POLLS = {"watermarks": 3, "metadata": 10}
 _CONTROLLER_TIMEOUT_S = 10.0  # the controller may have moved, so the request is repeated
 _DESCRIBE_TIMEOUT_S = 5.0  # librdkafka can miss that the broker it waits for has come up
 _EMPTY_GROUP_S = 90.0
@@ -107,7 +108,7 @@ class Admin:
         self._client = AdminClient(self._config, logger=log)
         self._consumers: dict[str, Consumer] = {}
         self._retired: list[AdminClient] = []
-        self._failed_polls = 0
+        self._failed_polls: dict[str, int] = {}
 
     def broker_ids(self, *, timeout_s: float = 3.0) -> set[int]:
         """Return the ids of the registered, unfenced brokers; empty if no broker responds."""
@@ -125,7 +126,7 @@ class Admin:
     ) -> dict[tuple[str, int], PartitionState]:
         """Return the partition states of one topic or all topics; empty if no broker responds."""
         metadata = self._metadata(topic, timeout_s=timeout_s)
-        self._count_poll(has_failed=metadata is None, limit=_MAX_FAILED_LISTINGS)
+        self._count_poll("metadata", has_failed=metadata is None)
         if metadata is None:
             return {}
         return {
@@ -352,16 +353,16 @@ class Admin:
         if len(watermarks) < len(requested):
             # Otherwise librdkafka keeps using the leaders in its cached metadata.
             self._metadata(timeout_s=_REFRESH_TIMEOUT_S)
-        self._count_poll(has_failed=bool(requested) and not watermarks, limit=_MAX_FAILED_POLLS)
+        self._count_poll("watermarks", has_failed=bool(requested) and not watermarks)
         return watermarks
 
-    def _count_poll(self, *, has_failed: bool, limit: int) -> None:
-        self._failed_polls = self._failed_polls + 1 if has_failed else 0
-        if self._failed_polls > limit:
+    def _count_poll(self, kind: str, *, has_failed: bool) -> None:
+        count = self._failed_polls[kind] = self._failed_polls.get(kind, 0) + 1 if has_failed else 0
+        if count > _MAX_FAILED_POLLS[kind]:
             log.debug("No broker has responded recently: replacing the client.")
             # Keep a reference: destroying the client can block on a paused broker.
             self._retired.append(self._client)
-            self._client, self._failed_polls = AdminClient(self._config, logger=log), 0
+            self._client, self._failed_polls = AdminClient(self._config, logger=log), {}
 
     def alter_topic_config(
         self, topic: str, settings: Mapping[str, str], *, timeout_s: float = 30.0

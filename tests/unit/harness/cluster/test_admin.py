@@ -245,6 +245,20 @@ def test_a_client_that_gets_no_metadata_any_more_is_replaced(monkeypatch):
     assert (stuck.list_topics.call_count, fresh.list_topics.call_count) == (11, 19)
 
 
+def test_metadata_does_not_hide_that_no_leader_answers(monkeypatch):
+    stuck = _Leaders((0, 1))
+    stuck.list_topics = lambda *_, **__: SimpleNamespace(topics={})
+    clients = Mock(side_effect=[stuck, _Leaders(())])
+    monkeypatch.setattr(harness.cluster.protocol.admin, "AdminClient", clients)
+    admin = Admin(NOWHERE)
+
+    for _ in range(4):
+        admin.partitions()
+        admin.high_watermarks(PLACES)
+
+    assert clients.call_count == 2
+
+
 def test_a_client_that_no_leader_answers_any_more_is_replaced(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
