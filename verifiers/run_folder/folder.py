@@ -106,10 +106,14 @@ class RunInput:
         return client is not None and ClientLibrary.parse(client).kind == "java"
 
     @property
+    def client(self) -> ClientLibrary | None:
+        """The library of `--client` or `--client-cmd`, if the run had one."""
+        return None if self.info.client is None else ClientLibrary.parse(self.info.client)
+
+    @property
     def clients_log_disconnects(self) -> bool:
         """Whether the clients' logs show when they closed a connection, as librdkafka's do."""
-        client = self.info.client
-        return client is None or ClientLibrary.parse(client).kind == "librdkafka"
+        return (client := self.client) is None or client.kind == "librdkafka"
 
     @property
     def subscribed(self) -> frozenset[int]:
@@ -119,15 +123,13 @@ class RunInput:
     @property
     def awaits_revocation(self) -> bool:
         """Whether a member rejoins its group only after it has reported a revocation."""
-        client = self.info.client
-        adapter = None if client is None else ClientLibrary.parse(client).adapter
+        adapter = None if (client := self.client) is None else client.adapter
         return adapter is None or adapter.awaits_revocation
 
     @property
     def notified(self) -> frozenset[int]:
         """Those of `subscribed` that report every rebalance, in order with their records."""
-        client = self.info.client
-        is_custom = client is not None and ClientLibrary.parse(client).kind == "command"
+        is_custom = (client := self.client) is not None and client.kind == "command"
         has_listener = self.group is None or self.group.commits != "auto-polled"
         is_told = has_listener and self.awaits_revocation and not is_custom
         return self.subscribed if is_told else frozenset()

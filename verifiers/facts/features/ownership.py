@@ -9,7 +9,6 @@ from collections.abc import Iterator, Sequence
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
-from harness.core.clients.library import ClientLibrary
 from harness.core.kafka.membership import Membership
 from verifiers.facts.causes.groups import membership_of
 from verifiers.facts.causes.window import CauseWindow, later
@@ -86,12 +85,8 @@ def _group_of(run: RunInput) -> tuple[GroupRecord, Membership]:
     return run.group, membership
 
 
-def _client_of(run: RunInput) -> ClientLibrary | None:
-    return None if run.info.client is None else ClientLibrary.parse(run.info.client)
-
-
 def _reports_losses(run: RunInput) -> bool:
-    client = _client_of(run)
+    client = run.client
     if client is not None and client.adapter is not None:
         return client.adapter.reports_losses
     return client is None or client.kind != "command"
