@@ -64,7 +64,7 @@ class Recovery:
             self._recovered_s = time.monotonic()
         return has_recovered
 
-    def await_members(self) -> bool:
+    def await_rejoin(self) -> bool:
         """Wait for an instance that is out of its group; return whether there was one."""
         if self.members.is_complete():
             return False

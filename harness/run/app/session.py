@@ -575,10 +575,10 @@ class AppSession:
             if not serves or context.ended_early or control.lost:
                 return serves
             if self.results:
-                self.recovery.await_members()
+                self.recovery.await_rejoin()
                 self.results.end_input()
             # The other instances may have caught up for one that its group has removed.
-            elif catch_up.await_due() != "stalled" and self.recovery.await_members():
+            elif catch_up.await_due() != "stalled" and self.recovery.await_rejoin():
                 catch_up.await_due()
             return serves
 

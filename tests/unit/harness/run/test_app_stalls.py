@@ -207,7 +207,7 @@ def test_an_instance_that_stays_out_of_its_group_has_hung(monkeypatch, wait, mem
     if wait == "after a case":
         assert app.await_caught_up(time.monotonic_ns())
     elif wait == "at the end":
-        assert app.recovery.await_members()
+        assert app.recovery.await_rejoin()
     else:
         app.await_processing(600)
 
