@@ -20,7 +20,7 @@ class ConnectionReset(ProxyFault):
 
     Limits: with TLS the proxy cannot read client ids, so it identifies senders by their address. A
     client outside Docker sees a FIN if the engine forwards the published port with its own proxy,
-    as Docker does on the loopback by default. A defect that needs ECONNRESET then does not show.
+    as Docker does on the loopback by default. `app_reset` gives a program ECONNRESET.
 
     Attributes:
         listener: `client`, `replication` or `controller`.

@@ -32,6 +32,7 @@ if TYPE_CHECKING:
     from faults.app_input_idle import AppInputIdle as AppInputIdle
     from faults.app_kill import AppKill as AppKill
     from faults.app_pause import AppPause as AppPause
+    from faults.app_reset import AppReset as AppReset
     from faults.app_scale import AppScale as AppScale
     from faults.app_stop import AppStop as AppStop
     from faults.app_wipe import AppWipe as AppWipe

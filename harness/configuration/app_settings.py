@@ -146,5 +146,7 @@ def _check_fault(fault: Fault, app: AppSpec | None) -> None:
     name, number = describe(fault)["name"], getattr(fault, "instance", None)
     if app is None:
         raise UsageError(f"{name} needs a program to hit: give --app or --app-service.")
+    if app.service and (other := getattr(fault, "instead_for_service", "")):
+        raise UsageError(f"{name} needs --app. For a service, use {other}.")
     if number is not None and number >= app.instances:
         raise UsageError(f"{name}: the instances are 0 to {app.instances - 1}, not {number}.")

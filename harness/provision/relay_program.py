@@ -5,7 +5,7 @@ command that runs the far end in a container, and all connections share that com
 each line `PORT HOST PORT GREETING` on its stdin, it listens on the first port (0 for any), and
 prints that port or an error. It lives as long as the far end, also after its stdin is closed.
 
-A connection behaves as it does through Docker's proxy for a published port. It is accepted at once
+A connection behaves much as through Docker's proxy for a published port. It is accepted at once
 and reset if the target refuses it. A half-close or a reset is passed on. A stalled connection
 blocks its sender, but no other connection. GREETING, unless it is `-`, is sent to the client when
 the target has accepted, so that a client can tell a refusal from a later failure.

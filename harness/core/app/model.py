@@ -234,6 +234,16 @@ class Instances(Protocol):
         """Empty the state directory of an instance; return the number of entries removed."""
 
 
+class Connections(Protocol):
+    """The connections of a program's processes on this machine to the brokers."""
+
+    def can_reset(self) -> bool:
+        """Return whether a socket of the program has been accessible to the run."""
+
+    def reset(self, *, turn: int) -> int:
+        """Reset the connections to one broker, and count them. Each turn takes the next broker."""
+
+
 class Expiry(Protocol):
     """Deletes records of the first input topic. No input may be sent during a call."""
 
@@ -266,6 +276,9 @@ class Application(Protocol):
 
     @property
     def instances(self) -> Instances: ...
+
+    @property
+    def connections(self) -> Connections | None: ...
 
     @property
     def routes(self) -> ProgramRoutes: ...

@@ -1,4 +1,4 @@
-"""Watches where the processes of `--app` connect to while the program starts."""
+"""Watches where the processes of `--app` connect to, and resets their connections."""
 
 import math
 import socket
@@ -10,6 +10,7 @@ from ipaddress import ip_address
 import psutil
 
 from harness.core.cluster import Address
+from harness.processes.sockets import Connection
 
 _KAFKA_PORTS = frozenset({9092, 19092, 29092, 39092})
 _OTHER_CLUSTER_S = 3.0
@@ -19,7 +20,7 @@ _BUSY_SHARE = 0.1
 
 
 class ConnectionWatch:
-    """Samples the TCP connections of some processes.
+    """Samples the TCP connections of some processes. Implements `Connections`.
 
     Attributes:
         has_connected: one of them has had a connection to one of the `brokers`.
@@ -34,7 +35,7 @@ class ConnectionWatch:
         self._cpu_s: dict[int, float] = {}
         # The time before the first sample is that of --app-setup, and not the program's.
         self._sampled_s, self._idle_s = math.inf, 0.0
-        self._is_blind = False
+        self._is_blind = self._is_accessible = False
 
     def sample(self) -> None:
         if self.has_connected:
@@ -44,8 +45,7 @@ class ConnectionWatch:
             try:
                 process = psutil.Process(pid)
                 self._cpu_s[pid] = sum(process.cpu_times()[:2])
-                remote = (each.raddr for each in process.net_connections("tcp"))
-                peers = {_normal(*peer) for peer in filter(None, remote)}
+                peers = {_normal(*each.peer) for each in _connections_of(process)}
             except psutil.Error as error:
                 # The sockets of another user's process cannot be listed.
                 self._is_blind |= isinstance(error, psutil.AccessDenied)
@@ -64,6 +64,30 @@ class ConnectionWatch:
         )
         is_overdue = uses_another or self._idle_s >= idle_limit_s
         return is_overdue and not (self.has_connected or self._is_blind)
+
+    def can_reset(self) -> bool:
+        if not self._is_accessible:
+            self._is_accessible = any(each.is_accessible() for each in self._to_brokers())
+        return self._is_accessible
+
+    def reset(self, *, turn: int) -> int:
+        connections = self._to_brokers()
+        if not (brokers := sorted({_normal(*each.peer) for each in connections})):
+            return 0
+        broker = brokers[turn % len(brokers)]
+        return sum(each.reset() for each in connections if _normal(*each.peer) == broker)
+
+    def _to_brokers(self) -> list[Connection]:
+        connections = []
+        for pid in self._pids():
+            with suppress(psutil.Error):
+                connections += _connections_of(psutil.Process(pid))
+        return [each for each in connections if _normal(*each.peer) in self._brokers]
+
+
+def _connections_of(process: psutil.Process) -> list[Connection]:
+    sockets = process.net_connections("tcp")
+    return [Connection(process.pid, each.fd, each.raddr) for each in sockets if each.raddr]
 
 
 def _resolved(host: str, port: int) -> list[Address]:

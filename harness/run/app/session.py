@@ -117,9 +117,9 @@ class AppSession:
         )  # fmt: skip
         self._other_topics = OtherTopics(spec, context, admin)
         self.instances = InstanceSet(runtime, self.record, context.progress.say)
-        self._connections = None
+        self.connections = None
         if isinstance(runtime, CommandRuntime) and (brokers := admin.addresses()):
-            self._connections = ConnectionWatch(runtime.pids, brokers.values())
+            self.connections = ConnectionWatch(runtime.pids, brokers.values())
         self._throttle = Throttle(spec, self.ledger)
         self._members = MemberWatch(
             partial(group_members, context.cluster.access), lambda: self._commits.committing,
@@ -310,10 +310,10 @@ class AppSession:
 
     def may_be_launcher(self) -> bool:
         """Return whether it is a command none of whose processes has connected to a broker."""
-        if self._connections is None:
+        if self.connections is None:
             return False
-        self._connections.sample()
-        return not self._connections.has_connected
+        self.connections.sample()
+        return not self.connections.has_connected
 
     def remove_members(self, per_group: int | None = None) -> int:
         traffic, count = self.traffic(), 0
@@ -517,7 +517,7 @@ class AppSession:
     def await_first_output(self, unless: Callable[[], bool] = lambda: False) -> None:
         """Wait for an output or for `unless`, or raise a UsageError that says what was seen."""
         context, exits = self._context, self.instances.unexpected_exits
-        watch, early_s = self._connections, _EARLY_SHARE * self.spec.ready_within_s
+        watch, early_s = self.connections, _EARLY_SHARE * self.spec.ready_within_s
         begin_s = time.monotonic()
 
         def ignores_brokers() -> bool:

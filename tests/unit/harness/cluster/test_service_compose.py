@@ -113,8 +113,9 @@ def test_a_stored_run_replaces_the_brokers_again(tmp_path):
         (FILE.replace("PLAINTEXT://", "SASL_SSL://"), {}, "use TLS or SASL"),
         (FILE, {"faults": "service_kill(database)"}, "the run starts db, migrate"),
         (FILE, {"app_endpoint": "kafka:80"}, "cannot replace kafka"),
+        (FILE, {"faults": "app_reset"}, "For a service, use connection_reset"),
     ],
-    ids=["wipe", "security", "fault", "endpoint"],
+    ids=["wipe", "security", "fault", "endpoint", "reset"],
 )
 def test_an_invalid_service_setup_is_rejected(tmp_path, text, flags, message):
     with pytest.raises(UsageError, match=message):
