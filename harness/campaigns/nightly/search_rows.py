@@ -50,6 +50,7 @@ def _row(store: Path, group: ShardGroup, known: AcceptedFindings) -> SearchRow:
             is_known = known.of(each, kafka=result.kafka) is not None
             findings.setdefault((each, is_known), (each, result.run, is_known))
     verdict = known.verdict_of_search(results, is_complete=not gaps)
+    gaps += known.gaps_of_search(results) if verdict is Verdict.UNKNOWN else []
     return SearchRow(
         name=group.name,
         folders=folders,

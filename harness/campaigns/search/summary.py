@@ -68,6 +68,12 @@ class SearchSummary:
         return self.known.verdict_of_search(self.results, is_complete=has_ended)
 
     @property
+    def notes(self) -> list[str]:
+        """Why the search is not VALID, apart from its findings."""
+        is_unknown = self.verdict is Verdict.UNKNOWN
+        return [*self.state.notes, *(self.known.gaps_of_search(self.results) if is_unknown else ())]
+
+    @property
     def heading(self) -> str:
         return self.known.heading(self.verdict, self.results)
 
@@ -191,7 +197,7 @@ class SearchSummary:
             str(self.time_spent),
             f"{reached} of {len(self.situations)} situations reached",
         )
-        lines = [" · ".join(filter(None, headline)), *self.state.notes]
+        lines = [" · ".join(filter(None, headline)), *self.notes]
         if self.outcomes.known:
             lines.append(f"  runs: {self.outcomes}")
         for entry in self.found:

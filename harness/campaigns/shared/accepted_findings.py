@@ -108,11 +108,22 @@ class AcceptedFindings:
         return Verdict.UNKNOWN if result.doubts else Verdict.VALID
 
     def verdict_of_search(self, results: Sequence[ScenarioResult], *, is_complete: bool) -> Verdict:
-        """INVALID for a new finding; VALID if the search is complete and any run passed."""
-        verdicts = {self.verdict(each) for each in results if each.run and not each.stopped}
+        """INVALID for a new finding; VALID if the search is complete and has no gaps."""
         if any(r.verdict is Verdict.INVALID and not self.covers(r) for r in results):
             return Verdict.INVALID
-        return Verdict.VALID if is_complete and Verdict.VALID in verdicts else Verdict.UNKNOWN
+        is_valid = is_complete and self._of_ended(results) and not self.gaps_of_search(results)
+        return Verdict.VALID if is_valid else Verdict.UNKNOWN
+
+    def gaps_of_search(self, results: Sequence[ScenarioResult]) -> list[str]:
+        """Return a sentence if more than half of the runs are UNKNOWN."""
+        verdicts = self._of_ended(results)
+        unknown = verdicts.count(Verdict.UNKNOWN)
+        if 2 * unknown <= len(verdicts):
+            return []
+        return [f"The search is inconclusive: {unknown:,} of {len(verdicts):,} runs lack evidence."]
+
+    def _of_ended(self, results: Sequence[ScenarioResult]) -> list[Verdict]:
+        return [self.verdict(each) for each in results if each.run and not each.stopped]
 
     def heading(self, verdict: Verdict, results: Sequence[ScenarioResult]) -> str:
         """Return a campaign's verdict for display. VALID would hide what known defects did."""

@@ -271,16 +271,21 @@ def test_the_summary_splits_the_time_since_the_resume() -> None:
     ("verdicts", "whole"),
     [
         ([Verdict.VALID, Verdict.UNKNOWN], Verdict.VALID),
+        ([Verdict.VALID, Verdict.UNKNOWN, Verdict.UNKNOWN], Verdict.UNKNOWN),
         ([Verdict.UNKNOWN], Verdict.UNKNOWN),
         ([], Verdict.UNKNOWN),
     ],
 )
-def test_a_search_without_a_find_shows_something_once_a_run_is_valid(
+def test_a_search_without_a_finding_is_valid_if_half_of_its_runs_are(
     verdicts: list[Verdict], whole: Verdict
 ) -> None:
     results = _run(search(), verdicts)
 
-    assert SearchSummary(seed=7, kafka="k", elapsed_s=1, results=results).verdict is whole
+    summary = SearchSummary(seed=7, kafka="k", elapsed_s=1, results=results)
+
+    assert summary.verdict is whole
+    is_explained = any("runs lack evidence" in line for line in summary.lines())
+    assert is_explained == (whole is Verdict.UNKNOWN and bool(verdicts))
 
 
 def test_runs_share_a_cluster_and_have_settings_of_their_own() -> None:
