@@ -10,7 +10,6 @@ from faults.app_input_expiry import AppInputExpiry
 from faults.app_input_idle import AppInputIdle
 from faults.app_kill import AppKill
 from faults.app_pause import AppPause
-from faults.app_reset import AppReset
 from faults.app_scale import AppScale
 from faults.app_stop import AppStop
 from faults.app_write_error import AppWriteError
@@ -133,12 +132,6 @@ def _leave(fault: Fault, app: Application, _: int) -> Fault:
     """`app_scale` waits for outputs, which an open transaction of the old instance would hide."""
     profile = app.traffic().profile
     return AppStop() if profile.transactional_ids and "SyncGroup" in profile.apis else fault
-
-
-def _resets(fault: Fault, app: Application) -> Mapping[str, Fault]:
-    """If all connections failed at once, a hung event loop could end and be restarted."""
-    is_possible = app.connections is not None and app.connections.can_reset()
-    return {f"round {number}": fault for number in (1, 2, 3)} if is_possible else {}
 
 
 def _moments(fault: Fault, app: Application) -> Mapping[str, Fault]:
@@ -348,19 +341,6 @@ _IN_ORDER = (
         name="request-failed", what="Produce requests failed while the next ones succeeded",
         fault=AppWriteError("retriable"), hold_s=3, family="write error", api="Produce",
         inapplicable=_without_responses, advice=NO_IDEMPOTENCE,
-    ),
-    Case(
-        name="connections-reset", what="its connections to a broker were reset", fault=AppReset(),
-        hold_s=0.2, family="write error", by_service=_resets,
-        without_service="the run cannot access its sockets, which needs --app and Linux",
-        advice=(
-            _WEAK_ACKS, *NO_IDEMPOTENCE,
-            Advice(
-                anomaly="app-stuck", source="docs/reference/faults.md",
-                cause="The program or its library did not connect again after ECONNRESET.",
-                fix="Upgrade the library. Until then, exit when a call does not return in time.",
-            ),
-        ),
     ),
     Case(
         name="sigterm", what="an instance got SIGTERM", fault=AppStop(), family="stop",

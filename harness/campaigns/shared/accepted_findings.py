@@ -123,7 +123,7 @@ class AcceptedFindings:
         return [f"The search is inconclusive: {unknown:,} of {len(verdicts):,} runs lack evidence."]
 
     def _of_ended(self, results: Sequence[ScenarioResult]) -> list[Verdict]:
-        return [self.verdict(each) for each in results if each.run and not each.stopped]
+        return [self.verdict(each) for each in results if not (each.by_machine or each.stopped)]
 
     def heading(self, verdict: Verdict, results: Sequence[ScenarioResult]) -> str:
         """Return a campaign's verdict for display. VALID would hide what known defects did."""

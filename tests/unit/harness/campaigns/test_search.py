@@ -288,6 +288,14 @@ def test_a_search_without_a_finding_is_valid_if_half_of_its_runs_are(
     assert is_explained == (whole is Verdict.UNKNOWN and bool(verdicts))
 
 
+@pytest.mark.parametrize(("by_machine", "whole"), [(False, Verdict.UNKNOWN), (True, Verdict.VALID)])
+def test_runs_that_could_not_be_executed_count_unless_the_machine_was_the_cause(by_machine, whole):
+    valid, *others = _run(search(), [Verdict.VALID, Verdict.UNKNOWN, Verdict.UNKNOWN])
+    results = [valid, *(replace(each, run="", by_machine=by_machine) for each in others)]
+
+    assert SearchSummary(seed=7, kafka="k", elapsed_s=1, results=results).verdict is whole
+
+
 def test_runs_share_a_cluster_and_have_settings_of_their_own() -> None:
     looked = search()
     looked.flags = {**looked.flags, "faults": "broker_kill"}
