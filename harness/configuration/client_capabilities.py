@@ -213,7 +213,8 @@ def _check_group(workload: Workload, client: ClientLibrary, adapter: Adapter) ->
             f"{', '.join(assignors)}.",
             "--assignor",
         )
-    is_static = adapter.static_members and not _is_before(client, adapter.static_members_since)
+    static_since = adapter.static_members_since
+    is_static = static_since is not None and not _is_before(client, static_since)
     for is_needed, is_supported, flag in (
         (hooks.membership.mixed, "consumer" in assignors, "--mixed-protocols"),
         (hooks.membership.static, is_static, "--static-members"),

@@ -60,8 +60,7 @@ class Adapter:
     any_in_flight_since: Version | None = None
     transactions: bool = True
     offsets_in_transactions: bool = True
-    static_members: bool = True
-    static_members_since: Version = _ALWAYS
+    static_members_since: Version | None = _ALWAYS
     seeks_in_group: bool = True
     reports_losses: bool = False
     awaits_revocation: bool = True
@@ -157,7 +156,7 @@ _ADAPTERS = (
             "socket.connection.setup.timeout.ms",
         ),
         assignors={"roundrobin": _ALWAYS},
-        static_members=False,
+        static_members_since=None,
         awaits_revocation=False,
         codecs=("none", "gzip"),
     ),
