@@ -8,8 +8,7 @@ from verifiers.checks.checker import Severity, checker, offences
 from verifiers.checks.details import columns
 from verifiers.checks.frame import shared_frame
 from verifiers.facts.causes.matching import seen
-from verifiers.facts.history.consumption import acknowledged, fetched, members, with_copy_destroyed
-from verifiers.facts.history.event_details import decoded
+from verifiers.facts.history.consumption import acknowledged, fetched, with_copy_destroyed
 from verifiers.facts.history.late_commits import with_late_commit
 from verifiers.facts.history.unanswered_commits import with_unanswered_commit
 from verifiers.spark.columns import INT, LONG, TEXT, struct
@@ -42,26 +41,16 @@ def fetches_behind(events: DataFrame, probes_behind: DataFrame) -> DataFrame:
 
 def _without_concurrent_commit(behind: DataFrame, events: DataFrame) -> DataFrame:
     """Leave out the fetches that returned what another member was committing meanwhile."""
-    commits = decoded(events.where(F.col("f") == "committed"), "requested_ns").select(
-        *(F.col(name).alias(f"other_{name}") for name in ("process", "topic", "partition")),
-        F.col("offset").alias("other_offset"),
-        F.col("time_ns").alias("other_acked_ns"),
-        F.coalesce("requested_ns", "time_ns").alias("other_sent_ns"),
-    )
-    others = commits.join(
-        members(events).select(
-            F.col("process").alias("other_process"), F.col("group").alias("other_group")
-        ),
-        "other_process",
-    )
+    commits = acknowledged(events)
+    others = commits.toDF(*(f"other_{name}" for name in commits.columns))
     is_concurrent = (
-        (F.col("other_process") != F.col("process"))
+        (F.col("other_committed_by") != F.col("process"))
         & (F.col("other_group") == F.col("group"))
         & (F.col("other_topic") == F.col("topic"))
         & (F.col("other_partition") == F.col("partition"))
-        & (F.col("other_offset") == F.col("fetched"))
-        & (F.col("other_acked_ns") >= F.col("asked_ns"))
-        & (F.col("other_sent_ns") < F.col("time_ns"))
+        & (F.col("other_committed") == F.col("fetched"))
+        & (F.col("other_committed_ns") >= F.col("asked_ns"))
+        & (F.col("other_requested_ns") < F.col("time_ns"))
     )
     return behind.join(others, is_concurrent, "left_anti")
 

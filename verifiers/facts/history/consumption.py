@@ -43,10 +43,13 @@ def processing(events: DataFrame) -> DataFrame:
 def acknowledged(events: DataFrame) -> DataFrame:
     """Return the offset commits that the coordinator acknowledged.
 
-    Columns: group, topic, partition, committed (the next offset to read), committed_by (the member)
-    and committed_ns (the time of the acknowledgement).
+    Columns: group, topic, partition, committed (the next offset to read), committed_by (the
+    member), committed_ns (the time of the acknowledgement) and requested_ns (a time before the
+    request, or committed_ns if none was recorded).
     """
-    commits = events.where((F.col("f") == "committed") & F.col("offset").isNotNull()).select(
+    rows = events.where((F.col("f") == "committed") & F.col("offset").isNotNull())
+    commits = decoded(rows, "requested_ns").select(
+        F.coalesce("requested_ns", "time_ns").alias("requested_ns"),
         *("process", "topic", "partition"),
         F.col("offset").alias("committed"),
         F.col("time_ns").alias("committed_ns"),
