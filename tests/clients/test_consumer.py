@@ -114,8 +114,8 @@ def test_a_consumer_whose_offset_is_out_of_range_records_its_seek(run: Run) -> N
     events = run.rows("event")
     lost = {row["partition"] for row in events if row["f"] == "error"} - {None}
     assert lost == set(range(PARTITIONS))
-    seeks = {(row["partition"], row["offset"]) for row in events if row["f"] == "seek"}
-    assert seeks == {(partition, 0) for partition in range(PARTITIONS)}
+    seeks = {(e["partition"], e["offset"], e["detail"]) for e in events if e["f"] == "seek"}
+    assert seeks == {(partition, 0, "reset") for partition in range(PARTITIONS)}
     assert {row["value"] for row in run.rows("poll")} == set(range(8))
 
 

@@ -30,13 +30,15 @@ def jumps(turns: DataFrame, values: DataFrame, history: History) -> DataFrame:
     - due: the expected offset, which is the target of the last seek between the two records, or
       else the offset after the earlier record.
     - kind: "lost" if the final read lacks either record at its offset, or did not reach it.
-    - is_kept: a member of a group is known to have kept the partition between the two records.
+    - is_kept: a member of a group is known to have kept the partition between the two records, or
+      a consumer that uses assign was reset from a position that the final log has.
     """
     placed, events = _with_final_position(turns, values), history.events
     within = _without_rebalance(placed.where("internal"), events)
     between = _without_reset(placed.where(~F.col("internal")), events)
     added = {"due": F.col("prev_offset") + 1, "is_kept": F.lit(False)}
-    return _with_kept(between, history).unionByName(within.withColumns(added))
+    between = _with_needless_resets(_with_kept(between, history), history)
+    return between.unionByName(within.withColumns(added))
 
 
 def may_be_reset(jumps: DataFrame, history: History) -> DataFrame:
@@ -86,13 +88,17 @@ def _with_final_position(turns: DataFrame, values: DataFrame) -> DataFrame:
 
 
 def _without_reset(turns: DataFrame, events: DataFrame) -> DataFrame:
-    """Return the jumps with no reset of that partition between the two records, adding `due`."""
+    """Return the jumps with no reset of that partition between the two records.
+
+    Add `due`, and `is_forced`: each of the seeks between them followed an error of the library.
+    """
     resets = events.where(F.col("f").isin(*RESETS)).select(
         F.col("process").alias("reset_process"),
         F.col("topic").alias("reset_topic"),
         F.col("partition").alias("reset_partition"),
         F.col("time_ns").alias("reset_ns"),
         F.when(F.col("f") == "seek", F.col("offset")).alias("sought"),
+        F.col("detail").eqNullSafe("reset").alias("is_forced"),
     )
     between = (
         (turns["process"] == F.col("reset_process"))
@@ -106,8 +112,24 @@ def _without_reset(turns: DataFrame, events: DataFrame) -> DataFrame:
     return (
         unexcused.join(resets.where(somewhere), between, "left")
         .groupBy(*turns.columns)
-        .agg(F.coalesce(last, F.col("prev_offset") + 1).alias("due"))
+        .agg(
+            F.coalesce(last, F.col("prev_offset") + 1).alias("due"),
+            F.bool_and("is_forced").alias("is_forced"),
+        )
     )
+
+
+def _with_needless_resets(turns: DataFrame, history: History) -> DataFrame:
+    """Ignore the seeks after a library has reported a position as invalid that the log has."""
+    is_valid = F.col("lasting") & ~in_topics(history.removals.topics)
+    is_forced = F.col("is_forced") & (F.col("mode") == "assign")
+    is_needless = F.coalesce(is_forced & is_valid, F.lit(False))
+    return turns.withColumns(
+        {
+            "due": F.when(is_needless, F.col("prev_offset") + 1).otherwise(F.col("due")),
+            "is_kept": F.col("is_kept") | is_needless,
+        }
+    ).drop("is_forced")
 
 
 def _with_kept(turns: DataFrame, history: History) -> DataFrame:
@@ -158,7 +180,8 @@ def _skipping_records(turns: DataFrame, log: DataFrame) -> DataFrame:
 
 def jump_kind() -> Column:
     """Return the kind of a jump between two polls."""
-    return F.when(F.col("is_kept"), "kept").otherwise(F.col("mode"))
+    without_cause = F.when(F.col("mode") == "assign", "reset").otherwise("kept")
+    return F.when(F.col("is_kept"), without_cause).otherwise(F.col("mode"))
 
 
 def jump_span() -> Column:

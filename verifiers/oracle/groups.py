@@ -5,7 +5,8 @@ from verifiers.oracle import reasons
 from verifiers.oracle.causes import Cause
 from verifiers.oracle.circumstances import LATE_REQUEST, RESETS_TO_LATEST
 from verifiers.oracle.internal_topics import commits_lost, transaction_state_lost
-from verifiers.oracle.machine import busy_machine
+from verifiers.oracle.machine import busy_machine, stalled_session
+from verifiers.oracle.ownership import DELAYS
 from verifiers.oracle.rules import Reason, forbidden, permitted, rule_set, undecided
 from verifiers.run_folder.group import WHY_BEHIND
 
@@ -90,12 +91,12 @@ GROUPS = (
             by="at-least-once processing",
         ),
         permitted(
-            "A member that its group has removed keeps fetching until it learns of that. Whether "
-            "two members could own the partition at once is checked as double-owner.",
+            "A member that its group has removed keeps fetching until it learns of that.",
             "former-owner",
             source=_SEMANTICS,
-            by="at-least-once processing",
-        ),
+            by="an expired session",
+        ).only_after(*DELAYS, Cause.GROUP_OUTAGE),
+        stalled_session("former-owner"),
         _LATE_COMMIT,
         # A consumer whose position is beyond the end of a truncated log restarts earlier.
         reasons.unclean_election(),

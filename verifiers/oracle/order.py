@@ -40,7 +40,7 @@ _RESTARTED = Reason(
     "KIP-320",
 )
 _RESET_BY_OLD_LEADER = Reason(
-    "A member that knows no leader epoch may fetch from a deposed leader whose log is shorter, "
+    "A consumer that knows no leader epoch may fetch from a deposed leader whose log is shorter, "
     "and then applies auto.offset.reset.",
     "KIP-320",
 )
@@ -64,7 +64,7 @@ _MOVED: tuple[ContractRule, ...] = (
     permitted(_RESTARTED, given=UNCLEAN, by="unclean election").only_after(
         Cause.UNCLEAN_ELECTION, within_s=reasons.CLIENT_S
     ),
-    permitted(_RESET_BY_OLD_LEADER, "kept", by="auto.offset.reset").only_after(
+    permitted(_RESET_BY_OLD_LEADER, "kept", "reset", by="auto.offset.reset").only_after(
         Cause.ISOLATED_LEADER
     ),
     reasons.copies_destroyed(),
@@ -172,13 +172,13 @@ ORDER = (
         "nonmonotonic-poll",
         "A poll started at or below an offset that the consumer had already read.",
         *_MOVED,
-        kinds=("assign", "subscribe", "kept"),
+        kinds=("assign", "subscribe", "kept", "reset"),
     ),
     rule_set(
         "poll-skip",
         "A poll started beyond a record that the consumer never received.",
         *_MOVED,
-        kinds=("assign", "subscribe", "kept"),
+        kinds=("assign", "subscribe", "kept", "reset"),
     ),
     rule_set(
         "int-nonmonotonic-poll",

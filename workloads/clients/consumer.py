@@ -132,7 +132,7 @@ class RecordingConsumer:
             self.recorder.work.own([partition])
             self._event("assign", partition)
 
-    def seek(self, offsets: Mapping[int, int]) -> None:
+    def seek(self, offsets: Mapping[int, int], *, detail: str | None = None) -> None:
         """Seek to an offset per partition, and record each seek."""
         tps = [
             TopicPartition(self._topic, partition, offset) for partition, offset in offsets.items()
@@ -143,7 +143,7 @@ class RecordingConsumer:
         for tp in tps:
             # Negative offsets are logical ones, such as OFFSET_BEGINNING.
             offset = tp.offset if tp.offset >= 0 else None
-            self._event("seek", tp.partition, offset=offset)
+            self._event("seek", tp.partition, offset=offset, detail=detail)
 
     def committed(
         self, partitions: list[int], *, timeout_s: float, above: Mapping[int, int] | None = None
@@ -219,14 +219,14 @@ class RecordingConsumer:
     def _reset_lost_positions(self) -> None:
         """Seek to the log start or end where truncation or deletion has invalidated the position.
 
-        Starting from the beginning skips no record. The seek is recorded so that the verifier does
-        not blame Kafka for the repeated records.
+        Starting from the beginning skips no record. The seek is recorded as a reset, so that the
+        verifier can check that the position was gone.
         """
         for partition in sorted(self._lost):
             try:
                 tp = TopicPartition(self._topic, partition)
                 low, high = self._consumer.get_watermark_offsets(tp, timeout=_QUERY_S)
-                self.seek({partition: high if self.resets_to_end else low})
+                self.seek({partition: high if self.resets_to_end else low}, detail="reset")
             except KafkaException as error:
                 # The partition has no leader. The next poll retries.
                 _LOG.info("no log start for %s-%d yet: %s", self._topic, partition, error.args[0])

@@ -104,9 +104,19 @@ def resets_of_members():
         at(100, assigned), *sent(0, 1), at(202, given(9, 1, 0, 1)), at(210, given(9, 2, 0)),
         read(0, 1),
     ]  # fmt: skip
+    reset = at(206, event(9, "seek", topic=TOPIC, partition=0, offset=0, detail="reset"))
+    assigning = [*ops[1:4], reset, ops[4]]
+    yield case(
+        "a consumer is reset from a record that was lost", "nonmonotonic-poll", [],
+        [*assigning, read(0)], journals(KILL, leaders=CLEAN_ELECTION),
+    )  # fmt: skip
     early = ((0, FULL), (25, (2, 3)), (28, (2, 3, 1)))
     for name, ruling, faults, leaders in (
         ("was cut off", permitted("isolated-leader"), [Fault("partition", 204, 207)],
+         CLEAN_ELECTION),
+        ("had a link cut", permitted("isolated-leader"), [Fault("link", 204, 207, (1, 3))],
+         CLEAN_ELECTION),
+        ("saw a link between others cut", FORBIDDEN, [Fault("link", 204, 207, (2, 3))],
          CLEAN_ELECTION),
         ("was killed", FORBIDDEN, [KILL], CLEAN_ELECTION),
         ("resigned", FORBIDDEN, [], CLEAN_ELECTION),
@@ -116,6 +126,11 @@ def resets_of_members():
         yield case(
             f"a member goes back without a rebalance, and the leader {name}", "nonmonotonic-poll",
             ruling, ops, journals(*faults, leaders=leaders), subscribed=[9],
+        )  # fmt: skip
+        yield case(
+            f"a consumer is reset from a valid position, and the leader {name}",
+            "nonmonotonic-poll", ruling, [*assigning, read(0, 1)],
+            journals(*faults, leaders=leaders),
         )  # fmt: skip
 
 
@@ -129,14 +144,17 @@ def former_owners():
         at(211, processes(FIRST, 0, op=1)), read(0),
     ]  # fmt: skip
     moved = [told(100, FIRST), told(190, SECOND)]
-    for name, ruling, changes in (
-        ("before it learns of its eviction", permitted(""), moved),
-        ("after it was told", FORBIDDEN, [*moved, told(205, FIRST, "lost")]),
-        ("after it got the partition back", FORBIDDEN, [*moved, told(205, FIRST)]),
-        ("after it took the partition over", FORBIDDEN, [told(100, SECOND), told(202, FIRST)]),
+    cut = Fault("client_link", 170, 209, (3,))
+    for name, ruling, changes, fault in (
+        ("before it learns of its eviction", permitted("coordinator-fault"), moved, cut),
+        ("long after its eviction", FORBIDDEN, moved, Fault("client_link", 101, 110, (3,))),
+        ("after it was told", FORBIDDEN, [*moved, told(205, FIRST, "lost")], cut),
+        ("after it got the partition back", FORBIDDEN, [*moved, told(205, FIRST)], cut),
+        ("after it took the partition over", FORBIDDEN, [told(100, SECOND), told(202, FIRST)], cut),
     ):
         title = f"a member processes a committed record {name}"
-        yield case(title, "consume-repeat", ruling, [*ops, *changes], journals())
+        meta = {"group": {"name": "g one", "topic": TOPIC}}
+        yield case(title, "consume-repeat", ruling, [*ops, *changes], journals(fault), meta)
 
 
 def concurrent_commits():

@@ -20,6 +20,10 @@ def told(change, op, partition=0):
     return event(9, "rebalance", op=op, topic="orders", partition=partition, detail=change)
 
 
+def sought(offset, detail=None):
+    return event(9, "seek", topic="orders", partition=0, offset=offset, detail=detail)
+
+
 def back_after(what: Op) -> list[Op]:
     """A consumer goes back to where it was, and something has happened meanwhile."""
     return [*SENT, poll(9, 0, *given(0, 1)), what, poll(9, 1, *given(0)), LOG]
@@ -102,6 +106,38 @@ STORIES = (
             ops=back_after(event(9, reset)),
         )
         for reset in ("assign", "subscribe", "seek", "crash")
+    ),
+    Story(
+        title="a reset from a position that the log has excuses nothing",
+        why="KIP-320: a position is invalid only after a truncation or a deletion",
+        ops=back_after(sought(0, "reset")),
+        finds=[
+            row(
+                "nonmonotonic-poll", "reset", offset=0, value=(1, 0), process=9, at_s=6,
+                after_ns="4000000000", after_offset="1", after_poll="0", after_value=of(1, 1),
+                poll="1",
+            )
+        ],
+    ),
+    Story(
+        title="a reset to the end from a position that the log has skips records",
+        why="KIP-320: a position is invalid only after a truncation or a deletion",
+        ops=[*SENT, poll(9, 0, *given(0)), sought(3, "reset"), poll(9, 1, *given(3)), LOG],
+        finds=[
+            row(
+                "poll-skip", "reset", offset=3, value=(1, 3), process=9, at_s=6,
+                after_ns="4000000000", after_offset="0", after_poll="0", after_value=of(1, 0),
+                poll="1", skipped="2",
+            )
+        ],
+    ),
+    Story(
+        title="a reset from a position that the consumer had chosen is not checked",
+        why=_RESET,
+        ops=[
+            *SENT, poll(9, 0, *given(0, 1)), sought(9), sought(0, "reset"), poll(9, 1, *given(0)),
+            LOG,
+        ],
     ),
     Story(
         title="a seek of another consumer excuses nothing",

@@ -131,12 +131,13 @@ def consume_repeat(
     with_destruction = with_copy_destroyed(
         with_commit.drop("value"), commit_truncations, "given_ns"
     )
+    is_former = F.col("successor_ns") > F.col("own_ns")
     kind = (
         F.when(F.col("late").isNotNull(), "late")
         .when(F.col("destroyed"), "partly-destroyed")
         .when(F.col("commits") == EXACTLY_ONCE, EXACTLY_ONCE)
         .when(F.col("is_unanswered"), "unanswered")
-        .when(F.col("successor_ns") > F.col("own_ns"), "former-owner")
+        .when(is_former & (F.col("commits") != AT_MOST_ONCE), "former-owner")
         .when(F.col("committed").isNotNull(), "committed")
         .when(F.col("after_commits") == AT_MOST_ONCE, AT_MOST_ONCE)
         .otherwise("uncommitted")

@@ -19,7 +19,8 @@ def poll_skip(poll_jumps: DataFrame) -> DataFrame:
 
     The kind is the consumer's mode, "subscribe" or "assign", or "kept" if no rebalance touched the
     partition of a subscribed consumer. A new assignment or a crash between the polls explains any
-    jump, and a seek explains a jump to its target.
+    jump, and a seek explains a jump to its target. But the kind is "reset" if the consumer had to
+    seek, because its library reported a position as invalid that the final log has.
 
     Source: the poll-skip analysis of jepsen.tests.kafka.
     """

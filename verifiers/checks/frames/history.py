@@ -102,7 +102,8 @@ _declare(
     "poll_jumps",
     "One row each time a consumer went back or skipped records, without a seek or rebalance. `due` "
     "is the expected offset, and `skipped` the number of known records that it left out. "
-    "`is_kept`: no rebalance touched the partition of a subscribed consumer.",
+    "`is_kept`: no rebalance touched the partition of a subscribed consumer, or an assigned one "
+    "was reset from a valid position.",
     TURNS_SCHEMA, old_name="turns", described_by=order.turns, **_SCREENED,
 )
 _declare(

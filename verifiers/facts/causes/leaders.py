@@ -71,7 +71,11 @@ def isolated_leaders(events: RunEvents, tp: TopicPartition) -> Iterator[CauseWin
         controllers = _controllers_around(events, before.to_ns, after.from_ns)
         for fault in events.fault_spans.during(before.to_ns, after.from_ns):
             is_cut = controllers is None or fault.victims & {before.leader, *controllers}
-            if fault.traits.deposes_silently and is_cut:
+            traits = fault.traits
+            is_slow = traits.slows_links or traits.slows_cpu or traits.slows_disk
+            may_fence = traits.cuts_links or is_slow or (traits.hits_code and not traits.is_crash)
+            is_hindered = may_fence and not traits.is_harmless and before.leader in fault.victims
+            if (traits.deposes_silently and is_cut) or is_hindered:
                 yield CauseWindow(
                     cause=Cause.ISOLATED_LEADER, at_ns=before.to_ns, from_ns=before.to_ns,
                     text=f"{_election_text(events, tp, before, after)}, during {fault.name}",
