@@ -45,11 +45,10 @@ class AppReset:
             raise NotInjected("app_reset needs --app, and the addresses of the brokers.")
 
         def has_reset() -> bool:
-            counts[0] = connections.reset(turn=app.tally["resets"])
+            counts[0] = connections.reset()
             return counts[0] > 0
 
         is_reset = occurs(app, has_reset, _CONNECTED_S, "a connection of the program to a broker")
-        app.tally["resets"] += 1
         return Evidence(
             "inject",
             observed=is_reset,

@@ -28,6 +28,7 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from faults.address_change import AddressChange as AddressChange
     from faults.app_bad_input import AppBadInput as AppBadInput
+    from faults.app_cut import AppCut as AppCut
     from faults.app_input_expiry import AppInputExpiry as AppInputExpiry
     from faults.app_input_idle import AppInputIdle as AppInputIdle
     from faults.app_kill import AppKill as AppKill

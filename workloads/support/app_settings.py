@@ -127,8 +127,8 @@ class AppSettings(Load):
     )
     app_outage_s: float | None = setting(
         None,
-        "For how long the checklist takes a dependency or the input away. Default: 35s, and once "
-        "330s for Java.",
+        "For how long the checklist takes Kafka, a dependency or the input away. Default: 12s for "
+        "Kafka, otherwise 35s, and once 330s for Java.",
     )
     app_output: Names = setting(None, "The topics that the program writes.", "TOPIC,…")
     app_dump: str | None = setting(

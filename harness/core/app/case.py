@@ -49,6 +49,7 @@ class Case:
         adapt: returns the fault for a program and the number of an attempt.
         by_service: returns the fault for each service or status, if the case tries each in turn.
         without_service: why the case does not apply if that is empty.
+        is_limit_of_run: the case is then "not tried", because the reason is not the program's.
         is_rolling: it hits up to three brokers, one after another.
         outage_s: returns the hold, if it depends on the program.
         until: the hold begins once this is true, or after a time limit.
@@ -84,6 +85,7 @@ class Case:
     waits_for_timeout: bool = False
     is_on_request: bool = False
     without_service: str = "the program has connected to no other service"
+    is_limit_of_run: bool = False
     is_rolling: bool = False
     during: Callable[[Attempt], str] = lambda _: ""
     is_over: Callable[[Sequence[Hit]], bool] | None = None

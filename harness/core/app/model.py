@@ -128,7 +128,7 @@ class AppSpec:
         endpoint: the `host:port` at which it calls the recording endpoint. Port 0 is a free one.
         endpoint_statuses: those with which the case `endpoint-refuses` responds, in turn.
         registry: the URL or the service of its schema registry.
-        outage_s: for how long the checklist takes a dependency or the input away, or None.
+        outage_s: for how long the checklist takes Kafka, a dependency or the input away.
         required: the rule of `--app-require`.
         ordered: it must keep the order of the inputs of each key.
         stuck_after_s: it is stuck after this long without progress on a healthy cluster.
@@ -240,8 +240,8 @@ class Connections(Protocol):
     def can_reset(self) -> bool:
         """Return whether a socket of the program has been accessible to the run."""
 
-    def reset(self, *, turn: int) -> int:
-        """Reset the connections to one broker, and count them. Each turn takes the next broker."""
+    def reset(self) -> int:
+        """Reset and count the connections to the broker that has had the fewest resets."""
 
 
 class Expiry(Protocol):

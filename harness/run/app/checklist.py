@@ -243,9 +243,13 @@ class ChecklistRun:
         return "not reached", "there was no time left; give a longer --duration"
 
     def _untried(self, tried: _Tried, profile: AppProfile) -> Untried | None:
-        if not tried.case.by_service(tried.step.fault, self._app):
-            return "not applicable", tried.case.without_service
-        return why_untried(tried.case, self._scenario, self._app.spec, profile)
+        case = tried.case
+        untried = why_untried(case, self._scenario, self._app.spec, profile)
+        if case.by_service(tried.step.fault, self._app):
+            return untried
+        if case.is_limit_of_run:
+            return untried or ("not tried", case.without_service)
+        return "not applicable", case.without_service
 
     def _waits_s(self, tried: _Tried) -> float:
         """Return the time that a case spends in outages and timeouts."""

@@ -3,6 +3,7 @@
 import math
 import socket
 import time
+from collections import Counter
 from collections.abc import Callable, Iterable
 from contextlib import suppress
 from ipaddress import ip_address
@@ -33,6 +34,7 @@ class ConnectionWatch:
         self._pids = pids
         self._brokers = {address for broker in brokers for address in _resolved(*broker)}
         self._cpu_s: dict[int, float] = {}
+        self._resets = Counter[Address]()
         # The time before the first sample is that of --app-setup, and not the program's.
         self._sampled_s, self._idle_s = math.inf, 0.0
         self._is_blind = self._is_accessible = False
@@ -45,7 +47,8 @@ class ConnectionWatch:
             try:
                 process = psutil.Process(pid)
                 self._cpu_s[pid] = sum(process.cpu_times()[:2])
-                peers = {_normal(*each.peer) for each in _connections_of(process)}
+                remote = (each.raddr for each in process.net_connections("tcp"))
+                peers = {_normal(*peer) for peer in filter(None, remote)}
             except psutil.Error as error:
                 # The sockets of another user's process cannot be listed.
                 self._is_blind |= isinstance(error, psutil.AccessDenied)
@@ -70,24 +73,24 @@ class ConnectionWatch:
             self._is_accessible = any(each.is_accessible() for each in self._to_brokers())
         return self._is_accessible
 
-    def reset(self, *, turn: int) -> int:
+    def reset(self) -> int:
         connections = self._to_brokers()
         if not (brokers := sorted({_normal(*each.peer) for each in connections})):
             return 0
-        broker = brokers[turn % len(brokers)]
+        broker = min(brokers, key=lambda each: self._resets[each])
+        self._resets[broker] += 1
         return sum(each.reset() for each in connections if _normal(*each.peer) == broker)
 
     def _to_brokers(self) -> list[Connection]:
         connections = []
         for pid in self._pids():
             with suppress(psutil.Error):
-                connections += _connections_of(psutil.Process(pid))
+                connections += [
+                    Connection(pid, each.fd, each.raddr)
+                    for each in psutil.Process(pid).net_connections("tcp")
+                    if each.status == psutil.CONN_ESTABLISHED and each.raddr
+                ]
         return [each for each in connections if _normal(*each.peer) in self._brokers]
-
-
-def _connections_of(process: psutil.Process) -> list[Connection]:
-    sockets = process.net_connections("tcp")
-    return [Connection(process.pid, each.fd, each.raddr) for each in sockets if each.raddr]
 
 
 def _resolved(host: str, port: int) -> list[Address]:

@@ -249,6 +249,25 @@ def test_a_reset_is_followed_by_a_reconnection():
     run(test)
 
 
+def test_close_for_the_program_spares_the_clients_of_the_run():
+    async def test(bench):
+        program, _ = await bench.connect(request(PRODUCE, 1))
+        own, _ = await bench.connect(request(PRODUCE, 2, b"kafka-chaos-1"))
+        for reader in (program, own):
+            await reader.readexactly(8)
+
+        rule = bench.arm("close", of_program=True)
+
+        assert await program.read() == b""
+        new, _ = await bench.connect(request(PRODUCE, 3))
+        assert await new.read() == b""
+        new_own, _ = await bench.connect(request(PRODUCE, 4, b"kafka-chaos-1"))
+        assert await new_own.readexactly(8) == response(4)
+        assert [hit["client_id"] for hit in rule.hits] == ["app", "app"]
+
+    run(test)
+
+
 def test_close_ends_established_and_new_connections_with_a_fin_but_spares_observers():
     async def test(bench):
         established, _ = await bench.connect(request(PRODUCE, 1))

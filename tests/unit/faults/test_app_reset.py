@@ -4,7 +4,6 @@ import socket
 import subprocess
 import sys
 import threading
-from collections import Counter
 from contextlib import ExitStack
 from types import SimpleNamespace
 
@@ -47,7 +46,7 @@ def program():
         peers = [scope.enter_context(server.accept()[0]) for server in servers]
         assert [peer.recv(1) for peer in peers] == [b"+"] * 3
         watch = ConnectionWatch(lambda: [process.pid], addresses[1:])
-        app = SimpleNamespace(connections=watch, tally=Counter(), stop=threading.Event())
+        app = SimpleNamespace(connections=watch, stop=threading.Event())
         cluster = SimpleNamespace(fault_state={APP: app})
         yield SimpleNamespace(cluster=cluster, process=process, peers=peers, watch=watch)
 
@@ -66,9 +65,12 @@ def test_both_ends_of_a_connection_to_one_broker_see_a_reset(program):
         assert program.process.stdout.readline() == f"{index} x True\n"
 
 
-def test_the_next_turn_takes_the_next_broker(program):
-    assert program.watch.reset(turn=1) == 1
-    assert program.process.stdout.readline() == "2 ConnectionResetError True\n"
+def test_each_reset_takes_another_broker(program):
+    for index in (1, 2):
+        assert program.watch.reset() == 1
+        assert program.process.stdout.readline() == f"{index} ConnectionResetError True\n"
+
+    assert program.watch.reset() == 0
 
 
 def test_a_program_without_a_connection_to_a_broker_does_not_confirm_it(program, monkeypatch):

@@ -95,6 +95,7 @@ def test_the_traits_of_the_faults_are_these() -> None:
     assert those("hits_app") == {
         "app_kill",
         "app_pause",
+        "app_cut",
         "app_reset",
         "app_scale",
         "app_stop",

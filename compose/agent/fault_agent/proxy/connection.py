@@ -166,6 +166,11 @@ class Connection:
     def is_open(self) -> bool:
         return not (self.sender.has_eof or self.sender.is_closed)
 
+    def is_subject_to(self, rule: Rule) -> bool:
+        """The harness's observers are spared. Any sender could be one until its first request."""
+        sender = self.sender_id
+        return sender not in (None, OBSERVER_ID) and rule.applies_to(self._address, sender or "")
+
     def reset(self) -> None:
         self.sender.reset()
         self.broker.reset()
@@ -216,7 +221,7 @@ class Connection:
         for rule in self._shared.rules.values():
             rule.observe(sender_id, api_key, self._opened_ns)
             fails = rule.settings.effect in ON_NEW_CONNECTIONS and self.route in rule.routes
-            if is_new and fails and rule.is_active and sender_id != OBSERVER_ID:
+            if is_new and fails and rule.is_active and self.is_subject_to(rule):
                 is_new = False
                 self._fail_handshake(rule, rule.record(self.route, sender_id, None))
 

@@ -12,7 +12,7 @@ from typing import Any
 from fault_agent import AgentError
 from fault_agent.arguments import call
 from fault_agent.proxy.connection import Connection, Shared, reset_on_close
-from fault_agent.proxy.rules import OBSERVER_ID, ON_NEW_CONNECTIONS, Route, Rule, Settings
+from fault_agent.proxy.rules import ON_NEW_CONNECTIONS, Route, Rule, Settings
 
 _BACKLOG = 1024
 _ACCEPT_RETRY_S = 0.1
@@ -112,14 +112,11 @@ class Proxy:
             return
         hits_before = rule.hit_count
         for connection in list(self.shared.connections):
-            sender = connection.sender_id
-            # The sender is unknown until its first request. It could be one of the harness's own
-            # observers, which are never reset, so skip it too.
-            if connection.route != route or sender is None or sender == OBSERVER_ID:
+            if connection.route != route or not connection.is_subject_to(rule):
                 continue
             if not connection.sender.transport.is_closing():
                 rule.matched += 1
-                rule.record(route, sender, None)
+                rule.record(route, connection.sender_id or "", None)
                 (connection.reset if rule.settings.effect == "reset" else connection.close)()
         delay_s = rule.settings.ms / 1000 if rule.hit_count > hits_before else _RESET_POLL_S
         if delay_s and rule.settings.effect == "reset":

@@ -91,6 +91,7 @@ def test_every_built_in_fault_can_be_chosen_except_three():
         "upgrade",
         "own_command",
         "app_wipe",
+        "app_cut",
         "app_reset",
         "endpoint_error",
         "service_cut",
