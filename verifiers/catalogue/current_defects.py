@@ -465,4 +465,11 @@ CURRENT_DEFECTS = (
         advice="Give each transactional call your own timeout, and then create a new producer.",
         signs={"client-stuck(transaction)": libraries.request_was_dropped},
     ),
+    Defect(
+        id="kafkajs-1303",
+        finding=54,
+        title="A KafkaJS retry skips partitions that have moved",
+        link="https://github.com/tulios/kafkajs/issues/1303",
+        advice="Check that the result of send() names every partition that had records.",
+    ),
 )

@@ -1,4 +1,4 @@
-"""Defects of client libraries that a newer release has fixed. They only add to the advice."""
+"""Known defects of client libraries, and what fixes them. They only add to the advice."""
 
 import re
 from collections.abc import Iterable
@@ -9,13 +9,17 @@ Release = tuple[int, ...]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ClientFix:
-    """A defect of the releases from `since` until `fixed`, and the `anomalies` that it causes."""
+    """A defect of the releases from `since` until `fixed`, and the `anomalies` that it causes.
+
+    If no release has fixed it, it has a `workaround` instead.
+    """
 
     library: str
     issue: str
     effect: str
-    since: str
-    fixed: str
+    since: str = ""
+    fixed: str = ""
+    workaround: str = ""
     anomalies: tuple[str, ...]
 
 
@@ -36,19 +40,26 @@ CLIENT_FIXES = (
         effect="after quick leader changes, a consumer repeats OffsetForLeaderEpoch without end",
         anomalies=("app-stuck", "client-stuck"),
     ),
+    ClientFix(
+        library="kafkajs", issue="KafkaJS issue 1303", anomalies=("app-missing",),
+        effect="after a leader change, send() can resolve without the records of a partition",
+        workaround="Check that its result names every partition that had records.",
+    ),
 )  # fmt: skip
 _REPORTS_ITSELF_SINCE = {"sarama": (1, 47)}
 """Earlier releases send the version of the program, or "dev" (IBM/sarama pull request 3415)."""
 
 
 def upgrade_advice(anomaly: str, library: str, version: str) -> list[str]:
-    """Return a line for each fixed defect that fits. An empty `version` is unknown."""
+    """Return a line for each defect that fits. An empty `version` is unknown."""
     release, lines = _release(version), []
     for fix in CLIENT_FIXES:
         if fix.library != library or anomaly not in fix.anomalies:
             continue
         condition = "" if release else f", if {library} is older than {fix.fixed}"
-        if not release or _release(fix.since) <= release < _release(fix.fixed):
+        if fix.workaround:
+            lines.append(f"may be {fix.issue}: {fix.effect}. {fix.workaround}")
+        elif not release or _release(fix.since) <= release < _release(fix.fixed):
             lines.append(
                 f"may be {fix.issue}{condition}: {fix.effect}. Release {fix.fixed} fixes it; "
                 "upgrade to the newest."

@@ -47,5 +47,13 @@ def test_the_version_that_an_old_sarama_reports_is_not_its_own(reported, begins)
     assert advice_lines(seen)[-1].startswith(begins)
 
 
+def test_a_defect_that_no_release_has_fixed_gets_its_workaround():
+    spec = AppSpec(command="x", input="in", outputs=("out",), partitions=1)
+    seen = Symptom(anomaly="app-missing", spec=spec, profile=AppProfile(libraries=("kafkajs",)))
+
+    assert advice_lines(seen)[-1].endswith("names every partition that had records.")
+    assert upgrade_advice("app-duplicate", "kafkajs", "") == []
+
+
 def test_each_fix_names_existing_anomalies():
     assert all(name in CHECKERS for fix in CLIENT_FIXES for name in fix.anomalies)
