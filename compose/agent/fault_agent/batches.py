@@ -38,6 +38,8 @@ def batches(file: BinaryIO, size: int, name: str, *, begin: int = 0) -> Iterator
     while position + _PREFIX_BYTES + _MIN_BODY_BYTES <= size:
         file.seek(position)
         header = file.read(_HEADER_BYTES)
+        if len(header) < min(_HEADER_BYTES, size - position):
+            raise AgentError(f"{name} was truncated at {position} while it was read.")
         offset, length = struct.unpack_from(">qi", header)
         if length == 0:
             return  # the unwritten rest of a preallocated file

@@ -1,5 +1,6 @@
 """Cutting tails: at batch boundaries, never below what was flushed, and nothing points beyond."""
 
+import io
 import json
 import struct
 from pathlib import Path
@@ -8,6 +9,7 @@ from typing import Any
 import pytest
 
 from fault_agent import AgentError, processes, program
+from fault_agent.batches import batches
 from fault_agent.ends import ends
 from fault_agent.tails import cut_tails
 
@@ -185,6 +187,13 @@ def test_preallocated_zeros_of_a_flushed_log_are_not_counted_as_lost(disk):
 
     assert (cut.end_before, cut.end_after, cut.bytes_cut) == (5, 5, 0)
     assert path.stat().st_size == 600
+
+
+def test_a_segment_that_shrinks_while_it_is_read_is_an_error_of_the_agent():
+    batch = v2(0, 5)
+
+    with pytest.raises(AgentError, match="truncated at"):
+        list(batches(io.BytesIO(batch), 2 * len(batch), "00.log"))
 
 
 def test_a_file_that_is_not_a_kafka_log_is_not_changed(disk: Disk) -> None:
