@@ -311,6 +311,10 @@ Thread 3 (LWP 13 "rdk:broker1"):
 #1 rd_kafka_toppar_undelegate ()
 #2 rd_kafka_broker_fail ()
 """
+NO_BROKER = "".join(
+    f'Thread {number} (LWP 1{number} "rdk:{name}"):\n#0 poll ()\n'
+    for number, name in enumerate(("main", "main", "broker1", "broker2", "broker-1"))
+)
 OTHER_LOSSES = [
     {"faults": ()}, {"faults": (power_loss(50, 2),)}, {"states": HEALTHY},
     {"faults": (power_loss(50, 1, log="orders-0"),)}, {"faults": (power_loss(50, 1, to=11),)},
@@ -412,6 +416,15 @@ REPLICA_CASES = [
      [{"stacks": ""}, {"stacks": DEADLOCK.replace("mutex_lock", "x")}, {"client": "java:4.4.0"},
       {"stacks": DEADLOCK.replace("#2 rd_kafka_toppar", "Thread 4 (\n#0 rd_kafka_toppar")},
       {"violations": one(stacks="clients/process-3.stacks")}]),
+    ("librdkafka-5476",
+     Case("client-stuck(poll)", one(stacks="clients/process-2.stacks"),
+          stacks=DEADLOCK.replace("undelegate", "forget_leader")),
+     [{"stacks": DEADLOCK.replace("rd_kafka_broker_fail", "x")}]),
+    ("librdkafka-5301",
+     Case("client-stuck(poll)", one(stacks="clients/process-2.stacks"), stacks=NO_BROKER,
+          faults=(fault(10, 20, 1, ends_lead_by="shutdown"),)),
+     [{"stacks": ""}, {"stacks": NO_BROKER.replace("broker-1", "broker1")}, {"faults": ()},
+      {"client": "java:4.4.0"}]),
     ("finding-33",
      Case("client-gave-up(fatal)", one(at_s=51, error="GROUP_ID_NOT_FOUND"),
           logged=line(50, "[GroupId g] Converted the consumer group to a classic group.")),

@@ -472,4 +472,15 @@ CURRENT_DEFECTS = (
         link="https://github.com/tulios/kafkajs/issues/1303",
         advice="Check that the result of send() names every partition that had records.",
     ),
+    Defect(
+        id="librdkafka-5301",
+        finding=55,
+        title="A client forgets all brokers when they shut down together",
+        link=f"{LIBRDKAFKA}5301",
+        advice="Do not shut all brokers down at once. Replace a client whose statistics list no "
+        "broker.",
+        signs={"client-stuck": hangs.has_no_broker},
+        without_end={"client-stuck": OWN_EVIDENCE},
+        without_place={"client-stuck": OWN_EVIDENCE},
+    ),
 )
