@@ -7,6 +7,8 @@ ARGS ?=
 SEED ?= 7
 # Worker processes of `spark`, each with its own JVM; 0 runs the tests in pytest's own process.
 SPARK_WORKERS ?= 2
+# These test files share one Spark job.
+ONE_JOB := tests/spark/test_stories.py tests/spark/test_worse_runs.py
 # The versions of the Python packages. `make lock` updates them, and LOCK= installs the newest.
 LOCK ?= constraints.txt
 OLD_KAFKA := 0.10.2.2
@@ -24,7 +26,7 @@ sync = $(if $(filter output-sync,$(.FEATURES)),--output-sync=$(1))
 # Tests start hundreds of processes; without cached bytecode, each would compile its imports.
 export PYTHONDONTWRITEBYTECODE :=
 
-.PHONY: run test quick night-test night-spark night-suites guest-test hosts-test kubernetes-test random-histories drawn checker-cases lock mutants lint images unit clients spark stories suites benches pages docs contracts gallery doctor clean ready
+.PHONY: run test quick night-test night-spark night-suites guest-test hosts-test kubernetes-test random-histories drawn checker-cases lock mutants lint images unit clients spark stories suites suites-and-cases benches pages docs contracts gallery doctor clean ready
 .DELETE_ON_ERROR:
 
 run: ready
@@ -35,7 +37,13 @@ run: ready
 test: $(INSTALLED)
 	@$(MAKE) --no-print-directory --jobs=2 $(call sync,target) foreground-images background-lint
 	@$(MAKE) --no-print-directory --jobs=2 $(call sync,target) foreground-clients background-unit
-	@$(MAKE) --no-print-directory --jobs=2 $(call sync,target) foreground-suites background-spark SPARK_WORKERS=0
+	@$(MAKE) --no-print-directory --jobs=2 $(call sync,target) foreground-suites-and-cases background-spark \
+	  SPARK_WORKERS=0 SPARK_OPTIONS='$(addprefix --ignore=,$(ONE_JOB))'
+
+# The suites end before the Spark tests, so the longest Spark job follows them.
+suites-and-cases: suites
+	@echo "== every checker on every test case, and on worsened runs"
+	@$(BIN)/pytest --quiet $(ONE_JOB)
 
 # The output of a foreground target is shown at once, and that of a background target when it ends.
 foreground-%:
@@ -100,7 +108,7 @@ clients: $(INSTALLED)
 # Each worker has one session. A file stays with its worker, and the slowest files are listed first.
 spark: $(INSTALLED)
 	@echo "== Spark tests"
-	@$(BIN)/pytest --quiet --numprocesses=$(SPARK_WORKERS) --dist=loadfile --no-loadscope-reorder tests/spark
+	@$(BIN)/pytest --quiet --numprocesses=$(SPARK_WORKERS) --dist=loadfile --no-loadscope-reorder $(SPARK_OPTIONS) tests/spark
 
 checker-cases: $(INSTALLED)
 	@echo "== every checker on every test case"

@@ -1,5 +1,6 @@
 """Hypothesis profiles, the selection of tiers, and fixtures for all tests."""
 
+import gc
 import re
 import sys
 import threading
@@ -41,6 +42,11 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     if left_out:
         config.hook.pytest_deselected(items=left_out)
         items[:] = [item for item in items if item not in left_out]
+
+
+def pytest_collection_finish() -> None:
+    """Keep the collected tests out of garbage collections, each of which would take a second."""
+    gc.freeze()
 
 
 def pytest_runtest_setup(item: pytest.Item) -> None:

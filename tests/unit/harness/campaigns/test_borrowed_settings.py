@@ -101,7 +101,7 @@ def test_every_preference_that_an_opening_gets_is_also_sampled(workload):
     assert wanted - seen == set()
 
 
-@pytest.mark.parametrize("workload", SEARCHED)
+@pytest.mark.parametrize("workload", in_gate(1, SEARCHED))
 def test_every_fault_pattern_and_delay_of_an_opening_is_on_and_off(workload):
     texts = [
         {*split_calls(flags["faults"]), *split_calls(flags["patterns"])}
