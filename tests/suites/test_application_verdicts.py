@@ -92,6 +92,28 @@ def test_an_instance_that_stays_out_of_its_group_has_hung_although_the_other_wor
     assert ("An instance left its group" in console_of(done)) is not rejoins
 
 
+@pytest.mark.parametrize(
+    ("stops_at", "cases", "expected"),
+    [
+        ("no such error", "connections-reset,kafka-unreachable", ["passed", "passed"]),
+        # librdkafka logs this after a reset, but not after an orderly close.
+        ("POLLHUP", "connections-reset", ["failed"]),
+        ("_ALL_BROKERS_DOWN", "kafka-unreachable", ["failed"]),
+    ],
+)
+def test_a_program_that_stops_when_it_loses_its_connections_has_hung(
+    tmp_path, stops_at, cases, expected
+):
+    program = [sys.executable, str(Path(__file__).with_name("programs") / "fragile_relay.py")]
+    done = execute(
+        *CLI, "run", "--app", shlex.join([*program, stops_at]), "--app-input", "events",
+        "--app-output", "copies", "--app-cases", cases, "--app-stuck-after", "20s",
+        "--store", tmp_path,
+    )  # fmt: skip
+
+    assert states(verdict_of(done, tmp_path, *["app-stuck"] * ("failed" in expected))) == expected
+
+
 def test_the_mix_fills_a_duration_after_the_cases(tmp_path):
     # Few cases apply to one instance that only stores its inputs.
     done = execute(

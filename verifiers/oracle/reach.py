@@ -30,7 +30,9 @@ WITHOUT_PLACE: Mapping[tuple[Excuse, ...], str] = {
     ),
     (("share-undelivered", Cause.SHARE_HIT),): "Any member may have acquired the record.",
     _INTERNAL: "One partition of an internal topic holds state for every partition under test.",
-    (Cause.COORDINATOR_FAULT,): "One coordinator serves all members and partitions of the group.",
+    (Cause.COORDINATOR_FAULT, Cause.GROUP_OUTAGE): (
+        "One coordinator serves all members and partitions of the group."
+    ),
     (Cause.KAFKA_LOSS, Cause.SERVICE_KILL, Cause.STORE_LOSS, Cause.SERVICE_RESTART): (
         "The run does not know where a user's program keeps its state."
     ),

@@ -147,11 +147,13 @@ def former_owners():
     cut = Fault("client_link", 170, 209, (3,))
     for name, ruling, changes, fault in (
         ("before it learns of its eviction", permitted("coordinator-fault"), moved, cut),
+        ("while its coordinator lacks a follower", permitted("group-outage"), moved,
+         Fault("broker_kill", 170, 209)),
         ("long after its eviction", FORBIDDEN, moved, Fault("client_link", 101, 110, (3,))),
         ("after it was told", FORBIDDEN, [*moved, told(205, FIRST, "lost")], cut),
         ("after it got the partition back", FORBIDDEN, [*moved, told(205, FIRST)], cut),
         ("after it took the partition over", FORBIDDEN, [told(100, SECOND), told(202, FIRST)], cut),
-    ):
+    ):  # fmt: skip
         title = f"a member processes a committed record {name}"
         meta = {"group": {"name": "g one", "topic": TOPIC}}
         yield case(title, "consume-repeat", ruling, [*ops, *changes], journals(fault), meta)
