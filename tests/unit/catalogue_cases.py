@@ -430,6 +430,10 @@ REPLICA_CASES = [
           logged=line(50, "[GroupId g] Converted the consumer group to a classic group.")),
      [{"logged": ()}, {"violations": one(at_s=51, error="INVALID_REQUEST")},
       {"violations": one(at_s=80, error="GROUP_ID_NOT_FOUND")}]),
+    ("finding-33",
+     Case("client-gave-up(fatal)", one(at_s=51, error="GROUP_ID_NOT_FOUND"),
+          logged=line(50, "[GroupId g] Converted the empty consumer group to a classic group.")),
+     [{"logged": line(50, "[GroupId g] Converted the classic group to a consumer group.")}]),
     ("KIP-966", replace(KIP_966, kafka="4.4.0", features=((ELR_VERSION, 0),)),
      [{"features": ((ELR_VERSION, 1),)}, {"features": (("transaction.version", 1),)}]),
     # The record was acknowledged under the old version, which decides nothing.

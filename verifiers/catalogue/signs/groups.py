@@ -246,7 +246,7 @@ def group_was_downgraded(evidence: RunEvidence, violation: ViolationExample) -> 
         return None
     if violation.process not in evidence.run.subscribed:
         return None
-    lines = logged(evidence, "Converted the consumer group to a classic group")
+    lines = logged(evidence, "consumer group to a classic group.")
     return first(between(lines, violation.time_ns - _STEP_DOWN_NS, violation.time_ns))
 
 
