@@ -60,7 +60,20 @@ EXHAUSTED = Case(
     "client-gave-up(fatal)", one(error="UNKNOWN"), kafka="4.2.0", client="java:4.2.0",
     logged=no_next_id(),
 )  # fmt: skip
+LOADED = line(40, "Finished loading 7 transaction metadata from __transaction_state-0 in 9 ms")
+
+
+def rejected_epoch(at_s=50, current=1, previous=-1):
+    text = f"does not match current producer epoch {current} or previous producer epoch {previous}"
+    return line(at_s, f"Expected producer epoch 0 {text}")
+
+
 TRANSACTION_CASES = [
+    ("KAFKA-20357",
+     Case("client-gave-up(fenced)", one(at_s=50.1), logged=(*LOADED, *rejected_epoch())),
+     [{"logged": rejected_epoch()}, {"logged": (*LOADED, *rejected_epoch(at_s=45))},
+      {"logged": (*LOADED, *rejected_epoch(current=2))},
+      {"logged": (*LOADED, *rejected_epoch(previous=5))}]),
     ("KAFKA-20310", EXHAUSTED,
      [{"logged": no_next_id(client=20)}, {"logged": no_next_id(next_id=6)},
       {"logged": no_next_id(epoch=3276)}, {"logged": no_next_id(10)}, {"logged": no_next_id(85)},

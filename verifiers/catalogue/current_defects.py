@@ -483,4 +483,15 @@ CURRENT_DEFECTS = (
         without_end={"client-stuck": OWN_EVIDENCE},
         without_place={"client-stuck": OWN_EVIDENCE},
     ),
+    Defect(
+        id="KAFKA-20357",
+        finding=56,
+        title="A new coordinator fences the retry of an epoch bump",
+        versions=Versions(since="2.5"),
+        link=f"{JIRA}KAFKA-20357",
+        advice="After PRODUCER_FENCED, create a new producer, unless another instance is meant to "
+        "have the id.",
+        signs={"client-gave-up(fenced)": transactions.previous_epoch_was_forgotten},
+        without_place={"client-gave-up": "The coordinator's log line names no producer."},
+    ),
 )

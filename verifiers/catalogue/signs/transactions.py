@@ -193,6 +193,22 @@ def _loaded_without_next_id(line: Event) -> Event | None:
     return line._replace(is_conclusive=",COMMIT," in line.text) if is_of_load else None
 
 
+def previous_epoch_was_forgotten(
+    evidence: RunEvidence, violation: ViolationExample
+) -> Event | None:
+    """A new coordinator rejected the epoch below its own, because it knew no previous one."""
+    lines = logged(evidence, "or previous producer epoch -1")
+    for line in shortly_before(lines, violation, 2 * SECOND_NS):
+        epochs = re.search(r"epoch (\d+) does not match current producer epoch (\d+)", line.text)
+        loads = logged(evidence, " transaction metadata from __transaction_state-")
+        is_new = any(
+            load.node == line.node for load in between(loads, line.at_ns - RESPONSE_NS, line.at_ns)
+        )
+        if is_new and epochs and int(epochs[1]) + 1 == int(epochs[2]):
+            return line
+    return None
+
+
 def produce_was_late(evidence: RunEvidence, violation: ViolationExample) -> Event | None:
     """The open batch follows a marker of its producer and epoch, but was created before it."""
     log = replica_log(evidence, place_of(violation), number(violation, "broker"))
