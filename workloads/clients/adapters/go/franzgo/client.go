@@ -60,7 +60,9 @@ func Main() {
 
 func perform(r request) response {
 	limit := time.Duration(r.TimeoutMs) * time.Millisecond
-	if r.Op != "poll" {
+	if r.Op == "assign" || r.Op == "seek" {
+		limit = 50 * time.Second // the caller waits for 60 s
+	} else if r.Op != "poll" {
 		limit = cmp.Or(limit, 10*time.Second)
 	}
 	ctx, cancel := context.WithTimeout(background, limit)
@@ -119,7 +121,7 @@ func perform(r request) response {
 		return response{"offsets": offsetsOf(r.Partitions, positions)}
 	case "ends":
 		p := r.Place()
-		return response{"low": list(ctx, p, admin.ListStartOffsets), "high": list(ctx, p, ends())}
+		return response{"low": must(list(ctx, p, admin.ListStartOffsets)), "high": must(list(ctx, p, ends()))}
 	case "partitions":
 		topic := must(admin.ListTopics(ctx, r.Topic))[r.Topic]
 		check(topic.Err)

@@ -75,10 +75,18 @@ func resolve(ctx context.Context, p place) int64 {
 	case nil:
 		panic(problem{Name: "_NO_OFFSET", Message: "the group has committed none"})
 	}
+	listing := ends()
 	if p.At == "beginning" {
-		return list(ctx, p, admin.ListStartOffsets)
+		listing = admin.ListStartOffsets
 	}
-	return list(ctx, p, ends())
+	// A new partition may have no leader yet, and an assignment must not fail because of that.
+	for {
+		offset, err := list(ctx, p, listing)
+		if err == nil || ctx.Err() != nil {
+			return must(offset, err)
+		}
+		time.Sleep(100 * time.Millisecond)
+	}
 }
 
 func moved(event string) func(context.Context, *kgo.Client, map[string][]int32) {
@@ -255,14 +263,13 @@ func ends() func(context.Context, ...string) (kadm.ListedOffsets, error) {
 	return admin.ListEndOffsets
 }
 
-func list(ctx context.Context, p place, listing func(context.Context, ...string) (kadm.ListedOffsets, error)) int64 {
+func list(ctx context.Context, p place, listing func(context.Context, ...string) (kadm.ListedOffsets, error)) (int64, error) {
 	all, err := listing(ctx, p.Topic)
 	found, isListed := all.Lookup(p.Topic, p.Partition)
 	if !isListed { // otherwise the error concerns other partitions
-		check(cmp.Or(err, error(kerr.UnknownTopicOrPartition)))
+		return 0, cmp.Or(err, error(kerr.UnknownTopicOrPartition))
 	}
-	check(found.Err)
-	return found.Offset
+	return found.Offset, found.Err
 }
 
 func known() [][]any {
