@@ -63,6 +63,32 @@ def test_records_are_acknowledged_and_read(producer: Producer, consumer: Consume
     ]
 
 
+FAILS_ONCE = """
+import json, pathlib, sys
+request, marker = json.loads(input()), pathlib.Path(sys.argv[1])
+result = {"client": "c", "version": "1"} if marker.exists() else {"error": {"name": sys.argv[2]}}
+marker.touch()
+print(json.dumps({"id": request["id"], **result}), flush=True)
+sys.stdin.read()
+"""
+
+
+@pytest.mark.parametrize("kind", [Producer, Consumer])
+def test_a_client_is_opened_again_unless_its_settings_are_wrong(kind, monkeypatch, tmp_path):
+    def open_after(error):
+        command = [sys.executable, "-c", FAILS_ONCE, str(tmp_path / error), error]
+        monkeypatch.setenv(CLIENT_COMMAND, json.dumps(command))
+        return kind({"bootstrap.servers": "127.0.0.1:1"})
+
+    monkeypatch.setattr(foreign_client, "_REOPEN_PAUSE_S", 0)
+
+    pipe = open_after("CLUSTER_AUTHORIZATION_FAILED")._pipe
+    pipe.kill()
+    assert pipe.hello["client"] == "c"
+    with pytest.raises(KafkaException, match="_INVALID_ARG"):
+        open_after("_INVALID_ARG")
+
+
 def test_an_assignment_is_reported_before_its_records(
     producer: Producer, consumer: Consumer
 ) -> None:

@@ -6,6 +6,7 @@ Each instance starts the command in the `CLIENT_COMMAND` variable, and exchanges
     python -m workloads.clients.foreign_client MODULE SETTINGS_FILE
 """
 
+import logging
 import queue
 import runpy
 import sys
@@ -18,6 +19,7 @@ import confluent_kafka
 from confluent_kafka import KafkaError, KafkaException, TopicPartition
 
 from harness.core.errors import EnvironmentBroken
+from harness.core.wait import pause
 from workloads.clients.control import BEFORE_EXIT
 from workloads.clients.foreign_pipe import (
     AUTOMATIC,
@@ -32,6 +34,11 @@ from workloads.clients.foreign_pipe import (
     to_text,
 )
 
+_LOG = logging.getLogger(__name__)
+
+_REOPEN_S, _REOPEN_PAUSE_S = 30.0, 1.0
+_NOT_BY_FAULT = (KafkaError._INVALID_ARG, KafkaError._NOT_IMPLEMENTED, KafkaError._FATAL)
+"""Errors of `open` that are not retried. A client whose process has ended gives the last one."""
 _MAX_IN_FLIGHT = 20_000
 """Maximum records in flight. librdkafka allows 100,000, but it has no pipe in between."""
 _MAX_IN_FLIGHT_BYTES = 64 << 20
@@ -45,15 +52,24 @@ _SHARED: list[Pipe] = []
 """If this process has several clients, the one process of the library that serves them all."""
 
 
-def _shared_pipe() -> Pipe | None:
-    return next(iter(_SHARED), None)
+def _open(kind: str, config: Mapping[str, Any]) -> Pipe:
+    """Open a client. Some libraries connect in their constructor, which a fault can make fail."""
+    end_s = time.monotonic() + _REOPEN_S
+    while True:
+        try:
+            return Pipe(kind, config, within=next(iter(_SHARED), None))
+        except KafkaException as error:
+            if error.args[0].code() in _NOT_BY_FAULT or time.monotonic() >= end_s:
+                raise
+            _LOG.warning("the %s could not be opened, and is opened again: %s", kind, error)
+        pause(_REOPEN_PAUSE_S)
 
 
 class Producer:
     """Replaces `confluent_kafka.Producer`."""
 
     def __init__(self, config: Mapping[str, Any]) -> None:
-        self._pipe = Pipe("producer", config, within=_shared_pipe())
+        self._pipe = _open("producer", config)
         if differences := differing_settings(config, self._pipe.hello):
             self._pipe.kill()
             raise EnvironmentBroken(
@@ -215,7 +231,7 @@ class Consumer:
     """Replaces `confluent_kafka.Consumer`."""
 
     def __init__(self, config: Mapping[str, Any]) -> None:
-        self._pipe = Pipe("consumer", config, within=_shared_pipe())
+        self._pipe = _open("consumer", config)
         self._on_error: Callable[[KafkaError], None] = config.get("error_cb", lambda _: None)
         self._on_commit = config.get("on_commit")
         self._reports_eof = bool(config.get("enable.partition.eof"))
