@@ -349,8 +349,14 @@ def is_unclean(before: CommittedState, after: CommittedState) -> bool:
 
 
 def _completes_reassignment(before: CommittedState, after: CommittedState) -> bool:
-    """Return whether the leader was removed: its successor joins the ISR in the same change."""
-    return bool(after.replicas) and before.leader not in (None, *after.replicas)
+    """Return whether the leader was removed: its successor joins the ISR in the same change.
+
+    A cancellation removes the new replicas instead, and keeps the old ones, which Kafka lists last.
+    """
+    is_cancelled = set(before.replicas[-1:]) <= set(after.replicas) < set(before.replicas)
+    return (
+        bool(after.replicas) and before.leader not in (None, *after.replicas) and not is_cancelled
+    )
 
 
 def after_silence(events: Iterable[tuple[int, int]], silence_ns: int) -> Iterator[tuple[int, int]]:

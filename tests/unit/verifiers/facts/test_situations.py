@@ -3,6 +3,7 @@
 from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
@@ -10,6 +11,7 @@ from harness.core.support.registry import first_sentence
 from tests.documented import ROOT
 from tests.operation_lines import MOVE
 from tests.unit.event_story import S, Story
+from verifiers.facts.causes.run_events import is_unclean
 from verifiers.facts.situations.situation import SITUATIONS, reached, situations_summary
 
 Tell = Callable[[Story], object]
@@ -247,6 +249,19 @@ def test_a_leader_from_outside_the_isr_and_elr_is_unclean(
 
     assert reached(events)["unclean-election"]["count"] == led
     assert [change.at_ns for change in events.last_known_leaders] == [21 * S] * led
+
+
+@pytest.mark.parametrize(
+    ("leader", "replicas", "remaining", "expected"),
+    [(1, (1, 3, 2), (3, 2), True), (2, (1, 3, 2), (1, 3), False), (1, (1, 2), (3, 2), False)],
+    ids=["cancelled", "completed", "completed between two samples"],
+)
+def test_only_the_cancellation_of_a_reassignment_elects_uncleanly(
+    leader, replicas, remaining, expected
+):
+    before = SimpleNamespace(leader=leader, replicas=replicas, isr=(leader,), elr=())
+
+    assert is_unclean(before, SimpleNamespace(leader=3, replicas=remaining)) is expected
 
 
 def test_a_rejection_in_a_broker_log_takes_the_time_of_the_line_above(tmp_path: Path) -> None:
