@@ -494,4 +494,11 @@ CURRENT_DEFECTS = (
         signs={"client-gave-up(fenced)": transactions.previous_epoch_was_forgotten},
         without_place={"client-gave-up": "The coordinator's log line names no producer."},
     ),
+    Defect(
+        id="finding-57",
+        finding=57,
+        title="A restarted broker brings back a deleted setting",
+        advice="After a restart, check that the broker has no throttle from an earlier "
+        "reassignment.",
+    ),
 )
