@@ -1,15 +1,17 @@
 """Reset the connections of the user's application to one broker."""
 
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from typing import ClassVar
 
 from faults.scheduling.targets import TheApp
-from faults.support.app_instances import app_traits, application_of, occurs
+from faults.support.app_instances import app_traits, application_of
 from harness.core.cluster import Broker, Nodes
-from harness.core.errors import NotInjected
+from harness.core.errors import NotInjected, WaitTimeout
 from harness.core.evidence import EvidenceLabel, EvidenceLabels
 from harness.core.fault import Evidence, FaultTraits, Target, fault
+from harness.core.wait import wait_until
 
 _CONNECTED_S = 30.0
 
@@ -40,19 +42,18 @@ class AppReset:
 
     def inject(self, cluster: Nodes, victims: Sequence[Broker]) -> Evidence:
         del victims
-        app, counts = application_of(cluster), [0]
+        app, count = application_of(cluster), 0
         if (connections := app.connections) is None:
             raise NotInjected("app_reset needs --app, and the addresses of the brokers.")
-
-        def has_reset() -> bool:
-            counts[0] = connections.reset()
-            return counts[0] > 0
-
-        is_reset = occurs(app, has_reset, _CONNECTED_S, "a connection of the program to a broker")
+        with suppress(WaitTimeout):
+            count = wait_until(
+                connections.reset, timeout_s=_CONNECTED_S, interval_s=0.02, stop=app.stop,
+                what="a connection of the program to a broker",
+            )  # fmt: skip
         return Evidence(
             "inject",
-            observed=is_reset,
-            details={"closed_sockets": counts[0]},
+            observed=count > 0,
+            details={"closed_sockets": count},
             question="may the run trace the program's processes?",
         )
 
