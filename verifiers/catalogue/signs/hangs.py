@@ -9,7 +9,7 @@ from verifiers.run_folder.client_logs import native_threads
 
 _LOCK_ORDERS = (
     ("wrlock", "rd_kafka_metadata_refresh_topics", "rd_kafka_toppar_handle_OffsetForLeaderEpoch"),
-    ("mutex_lock", "rd_kafka_toppar_", "rd_kafka_broker_fail"),
+    ("mutex_lock", "rd_kafka_toppar_(undelegate|forget_leader)", "rd_kafka_broker_fail"),
 )
 _THREAD = re.compile(r'"rdk:(main|broker\d+)"')
 """The threads of bootstrap addresses and coordinators are named broker-1, and do not count."""
@@ -21,7 +21,7 @@ def deadlocked_on_bootstrap(evidence: RunEvidence, violation: ViolationExample) 
         return None
     threads = native_threads(evidence.run.path, violation.detail.get("stacks", ""))
     has_both = all(
-        any(all(function in stack for function in functions) for stack in threads)
+        any(all(re.search(function, stack) for function in functions) for stack in threads)
         for functions in _LOCK_ORDERS
     )
     return Event(at_ns=violation.time_ns) if has_both else None
