@@ -6,6 +6,7 @@ connection arrives just as one from that host would, and packet filters treat it
 
 import errno
 import os
+import random
 import select
 import signal
 import socket
@@ -14,7 +15,8 @@ import sys
 import tempfile
 import threading
 from collections.abc import Iterable, Mapping, Sequence
-from contextlib import ExitStack, suppress
+from contextlib import suppress
+from itertools import filterfalse, islice
 from pathlib import Path
 from typing import Any
 
@@ -30,13 +32,18 @@ from harness.provision.engine import ENGINE_ERRORS, exec_command
 
 LOOPBACK = "127.0.0.1"
 _START_S = 120.0
+# The kernel gives higher ports to any socket that has none. One of those could be taken before
+# its server starts, or while a broker is down. Kubernetes uses the ports from 30000 for its nodes.
+_PORTS = range(20000, 30000)
 
 
 def free_ports(count: int) -> list[int]:
-    """Return distinct ports that are currently free on this machine."""
-    with ExitStack() as stack:
-        listeners = [stack.enter_context(socket.create_server((LOOPBACK, 0))) for _ in range(count)]
-        return [listener.getsockname()[1] for listener in listeners]
+    """Return distinct ports that are free on this machine, and that no new connection will take."""
+    shuffled = random.SystemRandom().sample(_PORTS, len(_PORTS))
+    ports = list(islice(filterfalse(is_in_use, shuffled), count))
+    if len(ports) < count:
+        raise ClusterBroken(f"Fewer than {count} ports from {_PORTS[0]} to {_PORTS[-1]} are free.")
+    return ports
 
 
 def is_in_use(port: int) -> bool:

@@ -6,7 +6,6 @@ through a port on 127.0.0.1, and its changes are discarded when it stops.
 
 import hashlib
 import shutil
-import socket
 import subprocess
 import tempfile
 from collections.abc import Iterator, Sequence
@@ -21,6 +20,7 @@ from harness.host.cache import cache_folder
 from harness.provision import apt
 from harness.provision.engine import ENGINE_ERRORS
 from harness.provision.programs import run_logged
+from harness.provision.routes import free_ports
 
 HOST_PACKAGES = {
     "qemu-system-x86_64": "qemu-system-x86",
@@ -94,9 +94,7 @@ def running_guest(images: Sequence[str], folder: Path) -> Iterator[str]:
     install_tools()
     system, archive, console = ensure_system(), folder / "images.tar", folder / "console.log"
     _step(["docker", "save", "--output", archive, *images], "the guest's images")
-    with socket.socket() as unused:
-        unused.bind(("127.0.0.1", 0))
-        port = unused.getsockname()[1]
+    (port,) = free_ports(1)
     forward = f"tcp:127.0.0.1:{port}-:{ENGINE_PORT}"
     command = [
         "qemu-system-x86_64", "-accel", "tcg", "-cpu", "qemu64", "-smp", "1", "-m", "3072",

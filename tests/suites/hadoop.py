@@ -7,7 +7,6 @@ classpath. Configuration and ports are a test's own; jars are fetched once, into
 import fcntl
 import json
 import shutil
-import socket
 import subprocess
 import urllib.request
 from collections.abc import Iterator, Mapping
@@ -23,6 +22,7 @@ from harness.core.wait import wait_until
 from harness.host.cache import cache_folder
 from harness.host.java import find_java
 from harness.provision import apt
+from harness.provision.routes import free_ports
 from tests.spark.verifying import environment
 
 SPARK_JARS = Path(pyspark.__file__).parent / "jars"
@@ -108,15 +108,6 @@ def _jars(
         )  # fmt: skip
         draft.rename(folder)
     return folder
-
-
-def free_ports(count: int) -> list[int]:
-    """Return so many ports that nobody listens at now."""
-    with ExitStack() as stack:
-        sockets = [stack.enter_context(socket.socket()) for _ in range(count)]
-        for one in sockets:
-            one.bind(("127.0.0.1", 0))
-        return [int(one.getsockname()[1]) for one in sockets]
 
 
 @dataclass(frozen=True, kw_only=True)

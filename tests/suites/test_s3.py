@@ -11,9 +11,10 @@ import pyarrow.fs as pafs
 import pytest
 
 from harness.core.wait import wait_until
+from harness.provision.routes import free_ports
 from tests.spark.standalone import standalone
 from tests.spark.verifying import damaged, environment, kafka_chaos, stored
-from tests.suites.hadoop import free_ports, s3a_jars
+from tests.suites.hadoop import s3a_jars
 
 pytestmark = pytest.mark.nightly
 

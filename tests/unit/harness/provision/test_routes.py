@@ -8,6 +8,7 @@ from types import SimpleNamespace
 import psutil
 import pytest
 
+from harness.core.errors import ClusterBroken
 from harness.provision.routes import Routes, free_ports, is_in_use
 
 NETWORK = {"NetworkID": "0123456789abcdef", "Gateway": "172.18.0.1"}
@@ -18,6 +19,21 @@ def routes():
     made = Routes(None, image="", labels={})
     made._relay = SimpleNamespace(forward=lambda port, *_: port)
     return made
+
+
+def test_free_ports_are_below_those_that_linux_gives_to_other_sockets():
+    ports = free_ports(200)
+
+    assert len(set(ports)) == 200
+    assert max(ports) < 32768
+
+
+def test_a_port_with_a_listener_is_not_free(monkeypatch):
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        monkeypatch.setattr("harness.provision.routes._PORTS", [listener.getsockname()[1]])
+
+        with pytest.raises(ClusterBroken, match="Fewer than 1 ports"):
+            free_ports(1)
 
 
 def test_ports_are_relayed_if_the_engine_has_not_opened_them_here(routes):
