@@ -1,17 +1,12 @@
 """Let the Produce requests of the user's application fail."""
 
-from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import ClassVar, Literal
 
-from faults.scheduling.targets import TheApp
 from faults.support.app_instances import app_traits
-from faults.support.program_rule import ProgramRule, needs_requests
-from harness.core.cluster import Broker, Nodes
+from faults.support.program_rule import ProgramRule, ProgramRuleFault, needs_requests
 from harness.core.deployment.spec import ClusterSpec
-from harness.core.evidence import EvidenceLabels
-from harness.core.fault import Evidence, FaultTraits, Target, fault
-from harness.core.hit import Hit
+from harness.core.fault import FaultTraits, fault
 from harness.core.kafka.apis import api_key
 
 _NOT_LEADER_OR_FOLLOWER, _TOPIC_AUTHORIZATION_FAILED = 6, 29
@@ -38,7 +33,7 @@ _RULES = {
 
 @fault("app_write_error")
 @dataclass(frozen=True, slots=True)
-class AppWriteError:
+class AppWriteError(ProgramRuleFault):
     """Let the program's Produce requests fail, and those of no other client.
 
     `fatal` refuses every request with TOPIC_AUTHORIZATION_FAILED, which clients do not retry, as
@@ -58,22 +53,11 @@ class AppWriteError:
     traits: ClassVar[FaultTraits] = app_traits(
         "a Produce request of the program must be refused, or lose its response"
     )
-    own_target: ClassVar[Target] = TheApp()
-    evidence_labels: ClassVar[EvidenceLabels] = ProgramRule.evidence_labels
 
     kind: Literal["fatal", "retriable", "unavailable", "lost"] = "fatal"
 
     def unmet_requirement(self, cluster: ClusterSpec) -> str | None:
         return needs_requests("app_write_error", cluster)
 
-    def inject(self, cluster: Nodes, victims: Sequence[Broker]) -> Evidence:
-        del victims
-        return _RULES[self.kind].inject(cluster, cluster.brokers)
-
-    def hits(self, cluster: Nodes, victims: Sequence[Broker]) -> Sequence[Hit]:
-        del victims
-        return _RULES[self.kind].hits(cluster, cluster.brokers)
-
-    def heal(self, cluster: Nodes, victims: Sequence[Broker]) -> Evidence:
-        del victims
-        return _RULES[self.kind].heal(cluster, cluster.brokers)
+    def rule(self) -> ProgramRule:
+        return _RULES[self.kind]

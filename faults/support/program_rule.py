@@ -1,13 +1,18 @@
 """A rule in the request proxy that applies only to the user's program."""
 
+from abc import ABC, abstractmethod
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, ClassVar
 
+from faults.scheduling.targets import TheApp
 from faults.support.app_instances import application_of
 from faults.support.request_proxy import ProxiedListener, ProxyFault
 from harness.core.cluster import Broker, Nodes
 from harness.core.deployment.spec import ClusterSpec
+from harness.core.evidence import EvidenceLabels
+from harness.core.fault import Evidence, Target
+from harness.core.hit import Hit
 from harness.security.access import why_requests_are_unseen
 
 
@@ -46,6 +51,30 @@ class ProgramRule(OfProgram):
 
     def describe_hit(self, api: str | None, sender: str) -> str:
         return self.hit.format(api=api, sender=sender)
+
+
+class ProgramRuleFault(ABC):
+    """A fault on the program that consists of one rule on every broker."""
+
+    __slots__ = ()
+
+    own_target: ClassVar[Target] = TheApp()
+    evidence_labels: ClassVar[EvidenceLabels] = ProgramRule.evidence_labels
+
+    @abstractmethod
+    def rule(self) -> ProgramRule: ...
+
+    def inject(self, cluster: Nodes, victims: Sequence[Broker]) -> Evidence:
+        del victims
+        return self.rule().inject(cluster, cluster.brokers)
+
+    def hits(self, cluster: Nodes, victims: Sequence[Broker]) -> Sequence[Hit]:
+        del victims
+        return self.rule().hits(cluster, cluster.brokers)
+
+    def heal(self, cluster: Nodes, victims: Sequence[Broker]) -> Evidence:
+        del victims
+        return self.rule().heal(cluster, cluster.brokers)
 
 
 def needs_requests(name: str, cluster: ClusterSpec) -> str | None:
