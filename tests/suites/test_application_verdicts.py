@@ -19,6 +19,7 @@ from tests.suites.verdicts import kinds_ruled
 pytestmark = [pytest.mark.docker, pytest.mark.nightly]
 
 ORDERS = shlex.join([sys.executable, str(Path(__file__).with_name("programs") / "orders.py")])
+FRAGILE_RELAY = (sys.executable, str(Path(__file__).with_name("programs") / "fragile_relay.py"))
 KILLS = ("--faults", "app_kill", "--duration", "12s", "--seed", "1")
 CASES = ("--app-cases", "kill-before-first-commit,kill-before-produce,sigterm")
 IMPATIENT = ("--app-stuck-after", "20s")
@@ -80,11 +81,11 @@ def test_a_liveness_probe_permits_a_hang_and_the_result_shows_it(tmp_path):
 def test_an_instance_that_stays_out_of_its_group_has_hung_although_the_other_works(
     tmp_path, rejoins
 ):
-    program = [sys.executable, str(Path(__file__).with_name("programs") / "evicted_relay.py")]
+    program = [*FRAGILE_RELAY, "lost its partitions", *["rejoins"] * rejoins]
     done = execute(
-        *CLI, "run", "--app", shlex.join([*program, *["rejoins"] * rejoins]), "--app-input",
-        "events", "--app-output", "copies", "--app-cases", "rebalance-in-outage",
-        "--app-stuck-after", "15s", "--store", tmp_path,
+        *CLI, "run", "--app", shlex.join(program), "--app-input", "events", "--app-output",
+        "copies", "--app-cases", "rebalance-in-outage", "--app-stuck-after", "15s",
+        "--store", tmp_path,
     )  # fmt: skip
 
     report = verdict_of(done, tmp_path, *["app-stuck"] * (not rejoins))
@@ -104,9 +105,8 @@ def test_an_instance_that_stays_out_of_its_group_has_hung_although_the_other_wor
 def test_a_program_that_stops_when_it_loses_its_connections_has_hung(
     tmp_path, stops_at, cases, expected
 ):
-    program = [sys.executable, str(Path(__file__).with_name("programs") / "fragile_relay.py")]
     done = execute(
-        *CLI, "run", "--app", shlex.join([*program, stops_at]), "--app-input", "events",
+        *CLI, "run", "--app", shlex.join([*FRAGILE_RELAY, stops_at]), "--app-input", "events",
         "--app-output", "copies", "--app-cases", cases, "--app-stuck-after", "20s",
         "--store", tmp_path,
     )  # fmt: skip

@@ -1,4 +1,7 @@
-"""Copies "events" to "copies". It stops for good once it logs the text of its argument."""
+"""Copies "events" to "copies". Once it logs the text of its argument, it closes its consumer.
+
+With the second argument "rejoins" it then opens another, and otherwise it stays up without one.
+"""
 
 import logging
 import os
@@ -27,16 +30,27 @@ own = {
     "group.id": "relay", "auto.offset.reset": "earliest", "enable.auto.commit": False,
     "session.timeout.ms": 6000, "heartbeat.interval.ms": 1000,
 }  # fmt: skip
-producer, consumer = Producer(common | {"enable.idempotence": True}), Consumer(common | own)
-consumer.subscribe(["events"])
-while not stopped.is_set():
-    events = [each for each in consumer.consume(500, 0.1) if not each.error()]
-    for event in events:
-        producer.produce("copies", event.value(), event.key())
-    producer.flush()
-    try:
-        if events:
-            consumer.commit(asynchronous=False)
-    except KafkaException as error:
-        logging.warning("commit failed: %s", error)
+producer = Producer(common | {"enable.idempotence": True})
+
+
+def relay():
+    stopped.clear()
+    consumer = Consumer(common | own)
+    consumer.subscribe(["events"], on_lost=lambda *_: logging.warning("lost its partitions"))
+    while not stopped.is_set():
+        events = [each for each in consumer.consume(500, 0.1) if not each.error()]
+        for event in events:
+            producer.produce("copies", event.value(), event.key())
+        producer.flush()
+        try:
+            if events:
+                consumer.commit(asynchronous=False)
+        except KafkaException as error:
+            logging.warning("commit failed: %s", error)
+    consumer.close()
+
+
+relay()
+while sys.argv[2:] == ["rejoins"]:
+    relay()
 threading.Event().wait()
