@@ -1,12 +1,10 @@
 """Apply a caller's overrides to a scenario, and check that the result can run."""
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
-from pathlib import Path
 from typing import Any
 
 from harness.app_records.check import sample_records
-from harness.cluster.docker.compose_files.read import ComposeFile, read_compose_cluster
 from harness.configuration.app_checklist import APP_SCENARIO, choose_plan
 from harness.configuration.app_settings import check_app, names_app, with_app_faults
 from harness.configuration.broker_defaults import overridden_defaults
@@ -20,6 +18,7 @@ from harness.configuration.client_settings import (
     warn_once,
     with_producer_keys,
 )
+from harness.configuration.cluster_choice import choose_cluster
 from harness.configuration.descriptions import (
     means_none,
     parse_fault,
@@ -34,6 +33,12 @@ from harness.configuration.fault_requirements import (
 )
 from harness.configuration.field_values import field_values
 from harness.configuration.kubernetes_plan import described_cluster, for_pods
+from harness.configuration.schedule_fit import (
+    fit_to_cluster,
+    reject_container_only,
+    with_workload_ids,
+    without_absent_targets,
+)
 from harness.configuration.stated_contract import (
     broker_statements,
     resolve_contract,
@@ -41,8 +46,6 @@ from harness.configuration.stated_contract import (
 )
 from harness.configuration.stored_run import released_settings, with_stored_steps
 from harness.core.app.model import APP_WORKLOAD
-from harness.core.builds.distribution import read_distribution
-from harness.core.builds.patch import read_patch
 from harness.core.clients.library import INSTALLED, ClientLibrary
 from harness.core.contract import Contract
 from harness.core.deployment.needs import (
@@ -53,33 +56,22 @@ from harness.core.deployment.needs import (
 from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import UsageError
 from harness.core.fault import (
-    Fault,
-    Target,
-    describe,
     fault_traits,
-    lacking_capability,
-    target_traits,
 )
-from harness.core.kafka.time_limits import AUTO_REBALANCE, detection_timeouts_s
+from harness.core.kafka.time_limits import AUTO_REBALANCE
 from harness.core.scenario import SCENARIOS, Scenario, Schedule
-from harness.core.schedule import Checklist, Mix, Script, map_fields, schedule_of, scheduled_faults
-from harness.core.version import numbers
+from harness.core.schedule import Checklist, Mix, map_fields, schedule_of
 from harness.core.workload import (
     WORKLOADS,
     Demanding,
     Grouped,
-    Sharing,
-    TimeLimited,
     Workload,
-    transactional_ids_of,
 )
 from harness.core.workload_hooks import workload_hooks
 from harness.journals.run_dir import RunDir
 from harness.journals.run_info import salvage_info
 from harness.parsers.spellings import registered_spelling
 from harness.scenarios.checklist import CHECKLIST_S
-from harness.security.access import has_client_tls
-from harness.security.client_properties import read_client_properties
 
 DEFAULT_SCENARIO = "mixed"
 _SHARED_CLUSTER_TOPIC = "kafka-chaos-orders"
@@ -156,7 +148,7 @@ def _configure(name: str, overrides: Overrides) -> Scenario:
     changes = field_values(ClusterSpec, overrides.cluster, owner="The cluster")
     if changes.get("compose") and "brokers" in changes and overrides.workload_name == APP_WORKLOAD:
         changes["replaces_kafka"] = True
-    cluster, compose_file = _cluster(scenario.cluster, changes)
+    cluster, compose_file = choose_cluster(scenario.cluster, changes)
     of_brokers = broker_statements(changes.get("config", ()), compose_file)
     if cluster.kubernetes:
         cluster, of_brokers = described_cluster(cluster)
@@ -185,9 +177,7 @@ def _configure(name: str, overrides: Overrides) -> Scenario:
     schedule = with_app_faults(schedule, workload)
     schedule = _with_mix_overrides(name, schedule, overrides, topic=topics[1])
     schedule = with_extra_targets(schedule, has_user_targets=overrides.targets is not None)
-    schedule = _with_workload_ids(
-        schedule, workload, has_user_targets=overrides.targets is not None
-    )
+    schedule = with_workload_ids(schedule, workload, has_user_targets=overrides.targets is not None)
     if cluster.is_ours:
         cluster = _with_broker_config(cluster, scenario, workload, schedule)
     schedule = _within_reach(schedule, cluster, workload, overrides)
@@ -229,9 +219,9 @@ def _within_reach(
     """Drop the default targets that the cluster's back end cannot resolve."""
     has_user_targets = overrides.targets is not None
     if not cluster.backend.sees_nodes:
-        _reject_container_only(schedule, has_user_targets=has_user_targets)
+        reject_container_only(schedule, has_user_targets=has_user_targets)
     if isinstance(schedule, Mix) and not (has_user_targets or cluster.backend.reaches_nodes):
-        return _without_absent_targets(schedule, cluster, workload)
+        return without_absent_targets(schedule, cluster, workload)
     return schedule
 
 
@@ -251,10 +241,10 @@ def _completed(
     mix: Mix, overrides: Overrides, cluster: ClusterSpec, contract: Contract, workload: Workload
 ) -> Mix:
     if overrides.targets is None:
-        mix = with_request_target(_without_absent_targets(mix, cluster, workload))
+        mix = with_request_target(without_absent_targets(mix, cluster, workload))
     needed = max(mix.calm_share, workload_hooks(workload).calm_share)
     calm_share = needed if overrides.calm_share is None else overrides.calm_share
-    return replace(_fit_to_cluster(mix, cluster, contract, workload), calm_share=calm_share)
+    return replace(fit_to_cluster(mix, cluster, contract, workload), calm_share=calm_share)
 
 
 def _with_app_defaults(name: str, overrides: Overrides) -> tuple[str, Overrides]:
@@ -339,89 +329,6 @@ def _with_mix_overrides(
     return replace(schedule, **requested)
 
 
-def _reject_container_only(schedule: Schedule, *, has_user_targets: bool) -> None:
-    """Reject faults and targets that need a container, for brokers outside Docker."""
-    faults: list[Fault] = []
-    targets: list[Target] = []
-    if isinstance(schedule, Mix):
-        faults += scheduled_faults(schedule)
-        targets += schedule.targets if has_user_targets else ()
-    elif isinstance(schedule, Script):
-        faults += [step.fault for step in schedule.script]
-        targets += [step.target for step in schedule.script]
-    if names := _names_of(fault for fault in faults if fault_traits(fault).needs_container):
-        raise UsageError(
-            f"Brokers outside Docker do not support {names}: inject faults with your own commands, "
-            "--faults 'own_command(./break.sh, ./heal.sh, ./look.sh)', or run without faults, "
-            "`kafka-chaos run undisturbed`."
-        )
-    if names := _names_of(target for target in targets if target_traits(target).needs_container):
-        raise UsageError(
-            f"{names} cannot be resolved outside Docker: choose a leader, a follower or id(…)."
-        )
-
-
-def _names_of(entries: Iterable[object]) -> str:
-    return ", ".join(dict.fromkeys(describe(entry)["name"] for entry in entries))
-
-
-def _fit_to_cluster(mix: Mix, cluster: ClusterSpec, contract: Contract, workload: Workload) -> Mix:
-    """Drop the faults and targets that this cluster cannot have; raise UsageError if none remain.
-
-    Also sets the cluster and client timeouts around which fault durations are sampled.
-    """
-    faults, targets = mix.faults, mix.targets
-    if cluster.brokers + cluster.controllers == 1:
-        faults = tuple(fault for fault in faults if not fault_traits(fault).cuts_links)
-        if not faults:
-            raise UsageError("A single node has no links to partition: raise --brokers.")
-    if cluster.is_ours and has_client_tls(cluster):
-        faults = tuple(fault for fault in faults if not fault_traits(fault).reads_requests)
-        if not faults:
-            raise UsageError(
-                f"{_names_of(mix.faults)} must read requests, which TLS encrypts: "
-                "choose another --security, or another fault."
-            )
-    if contract.replication_factor == 1 and any(fault_traits(f).hits_pairs for f in faults):
-        raise UsageError("A link needs a leader and a follower: raise --replication-factor.")
-    followers = contract.replication_factor - 1
-    targets = tuple(t for t in targets if target_traits(t).needs_followers <= followers)
-    client_limits_s = workload.limits_s(contract) if isinstance(workload, TimeLimited) else ()
-    return replace(
-        mix,
-        faults=faults,
-        targets=targets,
-        limits_s=detection_timeouts_s(cluster),
-        client_limits_s=client_limits_s if mix.around_clients else (),
-        unclean_election=contract.unclean_election,
-    )
-
-
-def _without_absent_targets(mix: Mix, cluster: ClusterSpec, workload: Workload) -> Mix:
-    """Drop the scenario's default targets that do not exist in this run.
-
-    Targets that the user names are never dropped.
-    """
-    has_group, has_transactions = isinstance(workload, Grouped), transactional_ids_of(workload)
-
-    # An isolated controller holds no topic data that a fault could destroy or corrupt.
-    needs_brokers = cluster.controllers > 0 and any(
-        traits.destroys_data or traits.damages_data for traits in map(fault_traits, mix.faults)
-    )
-
-    def is_possible(target: Target) -> bool:
-        traits = target_traits(target)
-        return (
-            (has_group or not traits.needs_group)
-            and (isinstance(workload, Sharing) or not traits.needs_share_group)
-            and (bool(has_transactions) or not traits.needs_transactions)
-            and not (needs_brokers and traits.hits_controllers)
-            and not lacking_capability(target, cluster)
-        )
-
-    return replace(mix, targets=tuple(filter(is_possible, mix.targets)))
-
-
 def with_topic(scenario: Scenario, topic: str) -> Scenario:
     """Return the scenario with another topic in its workload and steps. A program keeps its own."""
     workload: Any = scenario.workload
@@ -435,55 +342,6 @@ def _on_topic(schedule: Schedule, old: str | None, new: str | None) -> Schedule:
         schedule, lambda name, value: new if name == "topic" and value == old else value
     )
     return changed
-
-
-def _with_workload_ids(
-    schedule: Schedule, workload: Workload, *, has_user_targets: bool
-) -> Schedule:
-    """Fill in the workload's group and transactional id where a target or event names none.
-
-    Raises:
-        UsageError: a step or a target chosen by the user needs one that the workload lacks.
-    """
-    ids: dict[str, str] = {}
-    if isinstance(workload, Grouped):
-        ids["group"] = workload.group
-    if transactional_ids := transactional_ids_of(workload):
-        ids["transactional_id"] = transactional_ids[0]
-    named: Schedule = map_fields(
-        schedule, lambda name, value: ids.get(name) if value is None else value
-    )
-    requested: list[tuple[str, Any]] = []
-    if isinstance(named, Script):
-        requested += [("a step", step.target) for step in named.script]
-        requested += [
-            ("a step", step.after.event) for step in named.script if step.after is not None
-        ]
-    elif isinstance(named, Mix) and has_user_targets:
-        requested += [("--targets", target) for target in named.targets]
-    for where, part in requested:
-        if (
-            target_traits(part).needs_share_group
-            and not isinstance(workload, Sharing)
-            and part.group == ids.get("group")
-        ):
-            raise UsageError(
-                f"{describe(part)['name']} in {where} needs a share group: choose --workload "
-                "share_group, or name your own with group=…."
-            )
-        for name in _WORKLOAD_ID_FIELDS:
-            if getattr(part, name, "") is None:
-                part_name, kind = describe(part)["name"], name.replace("_", " ")
-                raise UsageError(
-                    f"{part_name} in {where} needs the run's {kind}, and the workload "
-                    f"{WORKLOADS.name_of(workload)} has none: write {part_name}({name}=…), or "
-                    "choose another --workload."
-                )
-    return named
-
-
-_WORKLOAD_ID_FIELDS = ("group", "transactional_id")
-"""Fields of targets and events that default to the workload's value."""
 
 
 def _client(
@@ -504,77 +362,6 @@ def _client(
             )
         return ClientLibrary(kind="java", version=cluster.unpatched_kafka)
     return ClientLibrary.parse(overrides.client) if overrides.client else of_scenario
-
-
-_FIXED_BY_USER_CLUSTER = (
-    "image", "brokers", "controllers", "metadata", "features", "heap_mib", "config", "security",
-    "sasl", "racks", "log_dirs", "disk_mib", "port",
-)  # fmt: skip
-_FLAGS = {"config": "broker-config", "features": "feature"}
-"""The flags whose names differ from their fields."""
-_UNKNOWN = "unknown"
-
-
-def _cluster(spec: ClusterSpec, changes: dict[str, Any]) -> tuple[ClusterSpec, ComposeFile | None]:
-    compose, bootstrap = changes.get("compose"), changes.get("bootstrap")
-    label = changes.get("kafka", _UNKNOWN)
-    if changes.get("kubernetes"):
-        return _kubernetes_cluster(changes), None
-    # Nothing else checks the version of an image or of running brokers, and the verdict uses it.
-    if (bootstrap or changes.get("image")) and label != _UNKNOWN and not numbers(label):
-        raise UsageError(f"{label!r} is not a Kafka version: write that of the brokers.")
-    if (compose is None or changes.get("replaces_kafka")) and bootstrap is None:
-        requested = changes.get("kafka")
-        if "kafka_patch" in changes:
-            # The label of a stored run has the checksum that the file must still have.
-            read_patch(changes["kafka_patch"]).require(requested)
-            changes = {"kafka": spec.unpatched_kafka, **changes, "kafka_patch_sha512": None}
-        if "kafka_dist" in changes:
-            # The build replaces the scenario's version, and must match one that the user gave.
-            build = read_distribution(changes["kafka_dist"])
-            build.require(requested)
-            changes = {**changes, "kafka": build.label, "kafka_dist_sha512": None}
-        return replace(spec, **changes), None
-    if compose is not None and bootstrap is not None:
-        raise UsageError("--compose and --bootstrap both choose the cluster: leave one out.")
-    # The Kafka version can be detected only in a container, so --bootstrap accepts --kafka.
-    fixed = _FIXED_BY_USER_CLUSTER if compose is None else ("kafka", *_FIXED_BY_USER_CLUSTER)
-    if conflicts := [_FLAGS.get(name, name.replace("_", "-")) for name in fixed if name in changes]:
-        flag = "--bootstrap" if compose is None else "--compose"
-        hint = " For a program, --brokers 3 replaces the file's Kafka." if compose else ""
-        raise UsageError(
-            f"{flag} uses a cluster with its own settings: "
-            f"leave out --{', --'.join(conflicts)} or {flag}.{hint}"
-        )
-    properties = changes.get("client_config")
-    if properties is not None:
-        # Reject unusable client settings before anything starts.
-        read_client_properties(Path(properties))
-    custom = ClusterSpec(**{"kafka": _UNKNOWN, **changes})
-    if bootstrap is not None:
-        return custom, None
-    file = read_compose_cluster(custom)
-    described = replace(
-        custom,
-        brokers=file.brokers,
-        controllers=file.controllers,
-        internal_tls=file.internal_tls,
-        native=file.is_native,
-        metadata="zookeeper" if file.has_zookeeper else None,
-    )
-    return described, file
-
-
-def _kubernetes_cluster(changes: Mapping[str, Any]) -> ClusterSpec:
-    fixed = [name for name in ("kafka", *_FIXED_BY_USER_CLUSTER) if name in changes]
-    if conflicts := [_FLAGS.get(name, name.replace("_", "-")) for name in fixed]:
-        raise UsageError(
-            "--kubernetes uses a cluster with its own settings: "
-            f"leave out --{', --'.join(conflicts)}."
-        )
-    if properties := changes.get("client_config"):
-        read_client_properties(Path(properties))
-    return ClusterSpec(kafka=_UNKNOWN, **changes)
 
 
 def _workload(scenario: Scenario, overrides: Overrides) -> Workload:

@@ -1,0 +1,86 @@
+"""Choose a run's cluster: a built-in one, a Compose file, running brokers or Kubernetes."""
+
+from collections.abc import Mapping
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+from harness.cluster.docker.compose_files.read import ComposeFile, read_compose_cluster
+from harness.core.builds.distribution import read_distribution
+from harness.core.builds.patch import read_patch
+from harness.core.deployment.spec import ClusterSpec
+from harness.core.errors import UsageError
+from harness.core.version import numbers
+from harness.security.client_properties import read_client_properties
+
+_FIXED_BY_USER_CLUSTER = (
+    "image", "brokers", "controllers", "metadata", "features", "heap_mib", "config", "security",
+    "sasl", "racks", "log_dirs", "disk_mib", "port",
+)  # fmt: skip
+_FLAGS = {"config": "broker-config", "features": "feature"}
+"""The flags whose names differ from their fields."""
+_UNKNOWN = "unknown"
+
+
+def choose_cluster(
+    spec: ClusterSpec, changes: dict[str, Any]
+) -> tuple[ClusterSpec, ComposeFile | None]:
+    compose, bootstrap = changes.get("compose"), changes.get("bootstrap")
+    label = changes.get("kafka", _UNKNOWN)
+    if changes.get("kubernetes"):
+        return _kubernetes_cluster(changes), None
+    # Nothing else checks the version of an image or of running brokers, and the verdict uses it.
+    if (bootstrap or changes.get("image")) and label != _UNKNOWN and not numbers(label):
+        raise UsageError(f"{label!r} is not a Kafka version: write that of the brokers.")
+    if (compose is None or changes.get("replaces_kafka")) and bootstrap is None:
+        requested = changes.get("kafka")
+        if "kafka_patch" in changes:
+            # The label of a stored run has the checksum that the file must still have.
+            read_patch(changes["kafka_patch"]).require(requested)
+            changes = {"kafka": spec.unpatched_kafka, **changes, "kafka_patch_sha512": None}
+        if "kafka_dist" in changes:
+            # The build replaces the scenario's version, and must match one that the user gave.
+            build = read_distribution(changes["kafka_dist"])
+            build.require(requested)
+            changes = {**changes, "kafka": build.label, "kafka_dist_sha512": None}
+        return replace(spec, **changes), None
+    if compose is not None and bootstrap is not None:
+        raise UsageError("--compose and --bootstrap both choose the cluster: leave one out.")
+    # The Kafka version can be detected only in a container, so --bootstrap accepts --kafka.
+    fixed = _FIXED_BY_USER_CLUSTER if compose is None else ("kafka", *_FIXED_BY_USER_CLUSTER)
+    if conflicts := [_FLAGS.get(name, name.replace("_", "-")) for name in fixed if name in changes]:
+        flag = "--bootstrap" if compose is None else "--compose"
+        hint = " For a program, --brokers 3 replaces the file's Kafka." if compose else ""
+        raise UsageError(
+            f"{flag} uses a cluster with its own settings: "
+            f"leave out --{', --'.join(conflicts)} or {flag}.{hint}"
+        )
+    properties = changes.get("client_config")
+    if properties is not None:
+        # Reject unusable client settings before anything starts.
+        read_client_properties(Path(properties))
+    custom = ClusterSpec(**{"kafka": _UNKNOWN, **changes})
+    if bootstrap is not None:
+        return custom, None
+    file = read_compose_cluster(custom)
+    described = replace(
+        custom,
+        brokers=file.brokers,
+        controllers=file.controllers,
+        internal_tls=file.internal_tls,
+        native=file.is_native,
+        metadata="zookeeper" if file.has_zookeeper else None,
+    )
+    return described, file
+
+
+def _kubernetes_cluster(changes: Mapping[str, Any]) -> ClusterSpec:
+    fixed = [name for name in ("kafka", *_FIXED_BY_USER_CLUSTER) if name in changes]
+    if conflicts := [_FLAGS.get(name, name.replace("_", "-")) for name in fixed]:
+        raise UsageError(
+            "--kubernetes uses a cluster with its own settings: "
+            f"leave out --{', --'.join(conflicts)}."
+        )
+    if properties := changes.get("client_config"):
+        read_client_properties(Path(properties))
+    return ClusterSpec(kafka=_UNKNOWN, **changes)
