@@ -28,7 +28,7 @@ class DeadMembers:
         for group, own in by_key(dead, lambda member: member[0]).items():
             # If this fails, the run waits for the session timeout.
             with suppress(KafkaChaosError):
-                self._app.remove_from(group, [member for _, member in own])
+                self._app.evictions.remove_from(group, [member for _, member in own])
                 self._handled.update(own)
 
     def _of_no_instance(self) -> list[tuple[str, str]]:
@@ -45,5 +45,6 @@ class DeadMembers:
         # A member with an open connection belongs to another process, such as the feed.
         others = set(traffic.members) - set(traffic.disconnected)
         groups = {group for group, _ in traffic.members} - {group for group, _ in others}
-        members = [(group, each) for group in groups for each in app.described_members(group)]
+        described = app.evictions.described_members
+        members = [(group, each) for group in groups for each in described(group)]
         return members if starts_if_down() == starts else []

@@ -1,11 +1,10 @@
-"""A user's application during one run: its start, the waits for it, and the final read."""
+"""A user's application during one run: its start, its baseline, and the waits for it."""
 
 import os
 import threading
 import time
 from collections import Counter
 from collections.abc import Callable, Sequence
-from contextlib import suppress
 from dataclasses import asdict, replace
 from datetime import UTC, datetime
 from functools import partial
@@ -14,7 +13,7 @@ from harness.app_records.finder import IdFinder
 from harness.app_records.render import Renderer
 from harness.cluster.kafka_cluster import for_faults
 from harness.cluster.protocol.admin import Admin
-from harness.cluster.protocol.kafka_python import group_members, remove_members
+from harness.cluster.protocol.kafka_python import group_members
 from harness.core.app.dependencies import Dependency
 from harness.core.app.formats import AppSetup
 from harness.core.app.frameworks import framework_in_log
@@ -22,7 +21,6 @@ from harness.core.app.model import DUMP, FEED, AppSpec, BadInput
 from harness.core.app.outputs import rule_text
 from harness.core.app.traffic import Traffic
 from harness.core.errors import KafkaChaosError, UsageError, WaitTimeout
-from harness.core.support.grouping import by_key
 from harness.core.wait import StopOf, occurs, pause
 from harness.core.workload import ClientSpec
 from harness.journals.app import (
@@ -33,8 +31,6 @@ from harness.journals.app import (
     AppReady,
     AppSeen,
     BadInputs,
-    MembersRemoved,
-    OutputsRead,
 )
 from harness.run.app import preparation, probes, readiness
 from harness.run.app.bad_inputs import send_bad_inputs, write_markers
@@ -43,8 +39,9 @@ from harness.run.app.command_runtime import CommandRuntime, log_file
 from harness.run.app.commits import MAX_GROUPS, CommitWatch
 from harness.run.app.connections import ConnectionWatch
 from harness.run.app.control import Control, observe_control
+from harness.run.app.ending import Ending
+from harness.run.app.evictions import Evictions
 from harness.run.app.expiry import InputExpiry
-from harness.run.app.final_read import read_outputs
 from harness.run.app.first_reads import FirstReads
 from harness.run.app.instances import InstanceSet
 from harness.run.app.ledger import Input, Ledger
@@ -121,6 +118,7 @@ class AppSession:
         if isinstance(runtime, CommandRuntime) and (brokers := admin.addresses()):
             self.connections = ConnectionWatch(runtime.pids, brokers.values())
         self._throttle = Throttle(spec, self.ledger)
+        self.evictions = Evictions(context.cluster.access, self.record)
         self._members = MemberWatch(
             partial(group_members, context.cluster.access), lambda: self._commits.committing,
             lambda: self.instances.count_older(self._join_s), spec.instances,
@@ -288,7 +286,13 @@ class AppSession:
             self.control_failure = control.sentence
             context.progress.say(control.sentence)
             context.note([control.sentence])
-        self._plan_end(control)
+        Ending(
+            app=self, context=context, control=control, recovery=self.recovery,
+            catch_up=CatchUp(self.spec, self.ledger, self._throttle, context),
+            results=self.results, other_topics=self._other_topics, endpoint=self.endpoint,
+            observers=self._observers, find_pending=self._find_pending, record=self.record,
+        ).schedule()  # fmt: skip
+        context.after_load.append(self._close_program)
 
     def mark_ready(self) -> None:
         """Require the inputs that are sent from the first call on, and send at the full rate."""
@@ -316,28 +320,7 @@ class AppSession:
         return not self.connections.has_connected
 
     def remove_members(self, per_group: int | None = None) -> int:
-        traffic, count = self.traffic(), 0
-        # The newest come last. An older id may be one that its consumer no longer uses.
-        connected = [each for each in reversed(traffic.members) if each not in traffic.disconnected]
-        by_group = by_key(connected, lambda member: member[0])
-        for group in dict.fromkeys(group for group, _ in traffic.members):
-            own = self.described_members(group) or [each for _, each in by_group.get(group, ())]
-            with suppress(KafkaChaosError):
-                count += len(self.remove_from(group, own[:per_group])) if own else 0
-        return count
-
-    def described_members(self, group: str) -> list[str]:
-        """The proxy does not know the id of a member whose first JoinGroup has no response yet."""
-        with suppress(KafkaChaosError):
-            members = group_members(self._context.cluster.access, group)
-            return [member for member, is_static in members.items() if not is_static]
-        return []
-
-    def remove_from(self, group: str, members: Sequence[str]) -> tuple[str, ...]:
-        """Remove members from a group, and return those that were still in it."""
-        if removed := remove_members(self._context.cluster.access, group, members):
-            self.record(MembersRemoved(time_ns=time.monotonic_ns(), group=group, members=removed))
-        return removed
+        return self.evictions.remove_seen(self.traffic(), per_group)
 
     def send_bad_inputs(self, kind: BadInput) -> int:
         context = self._context
@@ -565,58 +548,10 @@ class AppSession:
         ]
         raise UsageError("\n".join(lines))
 
-    def _plan_end(self, control: Control) -> None:
-        context = self._context
-        catch_up = CatchUp(self.spec, self.ledger, self._throttle, context)
-        cluster_serves = context.await_working
-
-        def await_working() -> bool:
-            serves = cluster_serves()
-            if not serves or context.ended_early or control.lost:
-                return serves
-            if self.results:
-                self.recovery.await_rejoin()
-                self.results.end_input()
-            # The other instances may have caught up for one that its group has removed.
-            elif catch_up.await_due() != "stalled" and self.recovery.await_rejoin():
-                catch_up.await_due()
-            return serves
-
-        def await_rest() -> list[str]:
-            if self.results:
-                self.record(self.results.finish())
-                return []
-            awaited = catch_up.end_with(control.baseline) if control.lost else catch_up.await_rest()
-            self.record(awaited)
-            return self._record_pending() if awaited.outcome in ("quiet", "stalled") else []
-
-        def finish() -> None:
-            problems = await_rest()
-            self.record(AppSeen(time_ns=time.monotonic_ns(), profile=self.traffic().profile))
-            self.record(self._other_topics.unreplicated())
-            problems += self.endpoint.problems() if self.endpoint else []
-            # The program still runs: a dump may query it, and it must end its transactions.
-            problems += read_outputs(self.spec, self._observers, context)
-            self.record(OutputsRead(time_ns=time.monotonic_ns(), problems=tuple(problems)))
-            context.stop_clients("observer", limit_s=30.0)
-            self._close_program()
-
-        context.await_working = await_working
-        context.after_load.append(finish)
-
     def _find_pending(self) -> list[AppPending]:
         groups = self._commits.groups[:MAX_GROUPS]
         finder = IdFinder(self._formats, self._context.run_id)
         return list(self._other_topics.pending(groups, self.ledger.arrived, finder))
-
-    def _record_pending(self) -> list[str]:
-        """Journal the inputs that wait in other topics; return the problem if that fails."""
-        try:
-            for pending in self._find_pending():
-                self.record(pending)
-        except KafkaChaosError as error:
-            return [f"Its other topics could not be searched for the missing inputs: {error}"]
-        return []
 
     def _close_program(self) -> None:
         for watcher in self._watchers:

@@ -30,12 +30,14 @@ def test_a_member_that_was_joining_is_removed_only_if_it_is_certainly_dead(
         return ["dead", "joining"]
 
     app = SimpleNamespace(
-        spec=SimpleNamespace(instances=2), described_members=described,
+        spec=SimpleNamespace(instances=2),
         instances=SimpleNamespace(
             exited_s=time.monotonic() + 60, state=states.__getitem__, starts=lambda _: len(starts)
         ),
         traffic=lambda: Traffic(profile=AppProfile(), members=members, disconnected=(DEAD,)),
-        remove_from=lambda _, ids: removed.update(ids),
+        evictions=SimpleNamespace(
+            described_members=described, remove_from=lambda _, ids: removed.update(ids)
+        ),
     )  # fmt: skip
 
     DeadMembers(app).remove()
