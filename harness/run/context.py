@@ -1,6 +1,7 @@
 """The state shared by the parts of a run: cluster, clients, phases and run folder."""
 
 import math
+import os
 import threading
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -24,6 +25,8 @@ from harness.journals.run_info import PhaseInfo
 from harness.run.client_host import by_process
 from harness.run.client_process import ClientProcess, start_together, stop_all
 
+_STARTING_AT_ONCE = 2 * (os.cpu_count() or 1)
+"""Dozens of interpreters that load a library at once make the brokers miss their heartbeats."""
 _WAITS_FOR = {
     "start": "the cluster to start",
     "steady": "the clients to start",
@@ -123,17 +126,22 @@ class RunContext:
         self, specs: Sequence[ClientSpec], *, per_process: int = 1
     ) -> list[ClientProcess]:
         """Start the clients; raise EnvironmentBroken if one loads the wrong library."""
-        started = []
+        processes: list[list[ClientProcess]] = []
         for together in by_process(specs, per_process):
+            if len(processes) >= _STARTING_AT_ONCE:
+                self._require_library(processes[-_STARTING_AT_ONCE])
             runtime = self.runtime if _is_tested(together[0]) else ClientRuntime()
             clients = [(spec, self._settings_of(spec)) for spec in together]
-            started += start_together(clients, self.run_dir, runtime)
-        self.clients += started
-        if self.client is not None:
-            for client in started:
-                if _is_tested(client.spec):
-                    client.require_library(self.client)
+            processes.append(start_together(clients, self.run_dir, runtime))
+            self.clients += processes[-1]
+        started = [client for process in processes for client in process]
+        self._require_library(started)
         return started
+
+    def _require_library(self, clients: Sequence[ClientProcess]) -> None:
+        for client in clients:
+            if self.client is not None and _is_tested(client.spec):
+                client.require_library(self.client)
 
     def _settings_of(self, spec: ClientSpec) -> dict[str, Any]:
         return {

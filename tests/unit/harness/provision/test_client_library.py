@@ -254,6 +254,16 @@ def test_a_client_that_runs_another_library_ends_the_run(
     assert [client.is_running for client in context.clients] == [False, False]
 
 
+def test_only_a_few_clients_load_their_library_at_once(context, monkeypatch):
+    monkeypatch.setattr("harness.run.context._STARTING_AT_ONCE", 2)
+    others = [speaking(process, {"library": LOADED}) for process in (2, 3)]
+
+    with pytest.raises(EnvironmentBroken, match=r"Client 1 .* exited before reporting"):
+        context.start_clients([speaking(1, stays=False), *others])
+
+    assert [client.spec.process for client in context.clients] == [1, 2]
+
+
 @pytest.mark.parametrize("version", ["2.0.2", ("2.0.2", 33554944)])
 def test_a_client_reports_its_library_versions(
     monkeypatch: pytest.MonkeyPatch, version: object
