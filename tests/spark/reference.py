@@ -306,7 +306,8 @@ class Reference:
                 and one.send is not None
                 and self._was_read_to(one.partition, one.send["offset"])
             ]
-            if lacking and any(one.finals for one in parts):
+            is_owed = txn["type"] == "ok" and any(one.type == "info" for one in lacking)
+            if lacking and (is_owed or any(one.finals for one in parts)):
                 # Told at the lowest one; what is not known comes first.
                 first = min(
                     lacking,

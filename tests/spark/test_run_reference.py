@@ -38,7 +38,7 @@ NEEDS_BROKERS = frozenset(
 )  # fmt: skip
 """What cannot be told by what clients did."""
 
-NEEDS_ENDINGS = frozenset({"group-stuck", "client-gave-up", "unexplained-answer"})
+NEEDS_ENDINGS = frozenset({"group-stuck", "client-stuck", "client-gave-up", "unexplained-answer"})
 """What tells how clients and groups ended, and which answers they got: the stories know of it."""
 
 

@@ -30,7 +30,7 @@ from harness.core.op import OpType
 Remedy = Literal["retry", "abort", "replace"]
 
 _MAY_COMMIT_FAILED_SENDS = frozenset({"kafka-python"})
-"""Its `Sender._dispatch_error` fails an expired batch without failing the transaction."""
+"""It fails an expired batch without failing the transaction (finding 58)."""
 
 
 def remedy_of(error: KafkaError) -> Remedy:

@@ -1,6 +1,7 @@
 """Transactions: whole or not at all, read by nobody before, ended by one client."""
 
 from tests.spark.ops import TOPIC, Op, Rec, end, event, fail, final, info, ok, poll, txn
+from tests.spark.removal_runs import expiring
 from tests.spark.stories.values import cause_of_loss
 from tests.spark.story import Story, row
 
@@ -98,6 +99,28 @@ STORIES = (
             ],
         )
         for kind, lost in (("ok", [DESTROYED_B]), ("info", []))
+    ),
+    Story(
+        title="a commit without any of its unacknowledged records is torn",
+        why="a client must fail the commit of a transaction in which a send has failed, KIP-98",
+        ops=[info(1, 0, txn=0), info(1, 1, partition=1, txn=0), txn("ok", 1, 0), final()],
+        finds=[
+            row(
+                "torn-transaction", "decided", offset=None, value=(1, 0), process=1, at_s=1.5,
+                found="0", lacking="2", txn="0", type="ok",
+            ),
+        ],
+    ),
+    Story(
+        title="an unacknowledged record that retention may have deleted is not torn",
+        why="without a delivery report, its partition and offset are not known",
+        ops=[info(1, 0, partition=None, txn=0), txn("ok", 1, 0), final()],
+        topic=expiring(1),
+    ),
+    Story(
+        title="a commit with all of its unacknowledged records is not torn",
+        why=_ATOMIC,
+        ops=[info(1, 0, txn=0), info(1, 1, partition=1, txn=0), txn("ok", 1, 0), final(A, B)],
     ),
     Story(
         title="each torn transaction is told once",

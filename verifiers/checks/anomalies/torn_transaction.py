@@ -16,8 +16,8 @@ _KINDS = ("decided", "divergent", "explained", "last-known", "partly-destroyed",
 @checker(
     "torn-transaction",
     severity=Severity.FALSE,
-    one="transaction is only partly in the log",
-    many="transactions are only partly in the log",
+    one="transaction lacks records in the log",
+    many="transactions lack records in the log",
     skip_if_empty=("txns", "missing_txn_sends"),
 )
 def torn_transaction(
@@ -26,7 +26,8 @@ def torn_transaction(
     """Find transactions of which the final read has some records and lacks others.
 
     This covers committed transactions (`type` ok) and those with an unknown outcome (info); aborted
-    ones are G1a. Records beyond the end of the final read are ignored.
+    ones are G1a. A committed one also counts if the final read has none of its records, unless all
+    were acknowledged and so are lost writes. Records beyond the end of the final read are ignored.
 
     One row per transaction, at its lowest missing record. The kind is the worst `lost-write` kind
     of the missing records. It is "decided" if a missing record is still on disk or nothing explains
@@ -35,7 +36,7 @@ def torn_transaction(
     Source: atomicity of transactions, KIP-98.
     """
     outcomes = txns.select("process", "txn", F.col("type").alias("outcome"))
-    lacking = is_missing_part()
+    lacking, is_committed = is_missing_part(), F.col("outcome") == "ok"
     loss_ranks = _loss_ranks(suspect_txn_sends.where(lacking), losses, loss_causes)
     first = F.struct("topic", "partition", "offset", "value")
     torn = (
@@ -44,13 +45,15 @@ def torn_transaction(
         .agg(
             F.count_if("found").alias("present"),
             F.count_if(lacking).alias("absent"),
+            F.count_if(lacking & (F.col("type") == "info")).alias("unacknowledged"),
             F.min(F.when(lacking, first)).alias("first"),
             F.min(F.when(lacking, F.coalesce("rank", F.lit(0)))).alias("rank"),
             F.min("invoke_ns").alias("invoke_ns"),
             F.max("complete_ns").alias("complete_ns"),
         )
-        .where((F.col("present") > 0) & (F.col("absent") > 0))
+        .where(F.col("absent") > 0)
         .join(outcomes, ["process", "txn"])
+        .where((F.col("present") > 0) | (is_committed & (F.col("unacknowledged") > 0)))
     )
     return offences(
         torn.select("*", "first.*"),

@@ -12,6 +12,7 @@ from verifiers.facts.history.recorded import (
     was_searched,
     with_ends,
 )
+from verifiers.facts.history.removals import in_topics
 
 _VALUE = ["topic", "value"]
 
@@ -68,7 +69,8 @@ def parts(history: History, values: DataFrame) -> DataFrame:
     """Return the sends of transactions that the final read may contain only partly.
 
     These transactions have an acknowledged record that the final read lacks, or a record of unknown
-    outcome that it has. Sends that the client rejected are ignored.
+    outcome that it has, or they committed without the acknowledgement of a record. Sends that the
+    client rejected are ignored.
 
     Columns: process, txn, topic, partition, offset, value, type, invoke_ns and complete_ns of the
     send; found (the final read has it) and searched (the final read covered its offset, and
@@ -85,6 +87,9 @@ def parts(history: History, values: DataFrame) -> DataFrame:
         | ((F.col("type") == "info") & (F.col("finals") > 0))
     ).select(*_VALUE)
     suspects = sends.join(suspicious, _VALUE).select("process", "txn")
+    commits = history.txns.where(F.col("type") == "ok")
+    unacknowledged = sends.where(F.col("type") == "info").select("process", "txn")
+    suspects = suspects.unionByName(unacknowledged.join(commits, ["process", "txn"], "left_semi"))
     members = sends.join(suspects.distinct(), ["process", "txn"])
     read = (
         readable(history.final)
@@ -97,7 +102,9 @@ def parts(history: History, values: DataFrame) -> DataFrame:
     joined = with_ends(
         removals.with_compacted(members).join(read, _VALUE, "left"), history.ends, partition
     )
-    is_kept = ~F.col("compacted") & ~removals.may_have_expired(F.col("offset"))
+    # Without a delivery report, a send has no partition whose log start could be compared.
+    is_unplaced = F.col("partition").isNull() & in_topics(removals.expiring)
+    is_kept = ~(F.col("compacted") | is_unplaced | removals.may_have_expired(F.col("offset")))
     return joined.select(
         *sends.columns,
         F.coalesce("found", F.lit(False)).alias("found"),

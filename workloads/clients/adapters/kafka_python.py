@@ -101,7 +101,7 @@ class Producer:
         self._producer.send_offsets_to_transaction(_committable(offsets), group)
 
     def failed_send(self) -> None:
-        """The documentation promises that the commit fails, so that is left to the library."""
+        """The documentation promises atomicity, so the library must fail the commit."""
 
     def commit_transaction(self) -> None:
         self._producer.commit_transaction()
