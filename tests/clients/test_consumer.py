@@ -1,3 +1,4 @@
+import threading
 from collections.abc import Iterator
 from dataclasses import replace
 from itertools import groupby, pairwise
@@ -5,7 +6,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from confluent_kafka import KafkaError
+from confluent_kafka import KafkaError, KafkaException
 
 from harness.core.contract import Contract
 from harness.history.recorder import Identity, RawRecorder
@@ -88,7 +89,7 @@ def test_a_subscriber_joins_again_if_it_cannot_fetch_the_committed_offsets(run: 
     assert [step for step, _ in groupby(steps)] == ["subscribe", "error", "subscribe"]
 
 
-def test_a_consumer_whose_offset_is_out_of_range_records_its_seek(run: Run) -> None:
+def recording_consumer(run):
     recorder = RawRecorder(
         run.folder / "history" / "raw" / "100.frames",
         Identity(process=100, role="consumer", run_id=RUN_ID),
@@ -99,15 +100,45 @@ def test_a_consumer_whose_offset_is_out_of_range_records_its_seek(run: Run) -> N
         "bootstrap.servers": run.kafka.bootstrap,
         "group.id": "unused",
     }
-    consumer = RecordingConsumer(config, recorder, TOPIC)
+    return RecordingConsumer(config, recorder, TOPIC)
+
+
+def poll_until(consumer, count):
+    for _ in range(100):
+        if consumer.recorder.polled_count < count:
+            consumer.poll()
+            consumer.recorder.flush()
+
+
+def test_a_restarted_consumer_reads_its_partitions_again(run: Run, monkeypatch) -> None:
+    def fail(_partitions):
+        raise KafkaException(KafkaError(KafkaError._TIMED_OUT))
+
+    consumer = recording_consumer(run)
+    consumer.assign(list(range(PARTITIONS)))
+    poll_until(consumer, 8)
+
+    with monkeypatch.context() as without_leader:
+        without_leader.setattr(consumer, "assign", fail)
+        consumer.restart(threading.Event(), is_member=False)
+    assert consumer.is_dead
+    consumer.restart(threading.Event(), is_member=False)
+    poll_until(consumer, 16)
+    consumer.recorder.close()
+    consumer.close()
+
+    seal(run.folder)
+    assert sorted(row["value"] for row in run.rows("poll")) == sorted([*range(8)] * 2)
+    assigned = [row["partition"] for row in run.rows("event") if row["f"] == "assign"]
+    assert assigned == [*range(PARTITIONS)] * 2
+
+
+def test_a_consumer_whose_offset_is_out_of_range_records_its_seek(run: Run) -> None:
+    consumer = recording_consumer(run)
     consumer.assign(list(range(PARTITIONS)), offset=1000)
 
-    polls = 0
-    while recorder.polled_count < 8 and polls < 100:
-        consumer.poll()
-        recorder.flush()
-        polls += 1
-    recorder.close()
+    poll_until(consumer, 8)
+    consumer.recorder.close()
     consumer.close()
 
     seal(run.folder)

@@ -107,9 +107,25 @@ class RecordingConsumer:
         """Close the consumer, and after a second create one that has not subscribed yet."""
         self.close()
         self.recorder.work.owned = []
+        self._lost.clear()
         stop.wait(_REPLACE_S)
         self._consumer = Consumer(self._client_config)
         self.is_dead = self._has_fatal_error = False
+
+    def restart(self, stop: threading.Event, *, is_member: bool) -> None:
+        """Replace the client. The new one joins the group, or reads its partitions again."""
+        partitions = self.recorder.work.owned or []
+        self.replace_client(stop)
+        if is_member:
+            self.subscribe()
+            return
+        try:
+            self.assign(partitions)
+        except KafkaException as error:
+            # Some libraries need the partitions' leaders for this. The caller restarts it again.
+            _LOG.warning("the new consumer could not be assigned its partitions: %s", error.args[0])
+            self.recorder.work.own(partitions)
+            self.is_dead = True
 
     def assign(
         self,
@@ -281,10 +297,10 @@ def run(settings: ConsumerSettings, control: Control) -> None:
     new_partitions = NewPartitions(control, settings.topic)
     started = reread = time.monotonic()
     while not control.stop.is_set():
-        # Only a member of a group has errors from which the client does not recover.
-        if consumer.is_dead and settings.mode == "subscribe":
-            consumer.replace_client(control.stop)
-            consumer.subscribe()
+        if consumer.is_dead:
+            consumer.restart(control.stop, is_member=is_member)
+            control.report(recorder)
+            continue
         consumer.follow(new_partitions)
         now = time.monotonic()
         if (now - started) % (_BETWEEN_PAUSES_S + settings.pause_s) > _BETWEEN_PAUSES_S:

@@ -17,6 +17,7 @@ from typing import Any
 
 import confluent_kafka
 from confluent_kafka import KafkaError, KafkaException, TopicPartition
+from tenacity import RetryCallState, Retrying, retry_if_exception, stop_after_delay, wait_fixed
 
 from harness.core.errors import EnvironmentBroken
 from harness.core.wait import pause
@@ -44,6 +45,8 @@ _MAX_IN_FLIGHT = 20_000
 _MAX_IN_FLIGHT_BYTES = 64 << 20
 """Maximum bytes in flight: twice the Java producer's buffer.memory, so that its send() blocks as it
 does under real overload. The excess waits on the client's heap."""
+_ERROR_PAUSE_S = 0.1
+"""A library may fail every poll at once. Without a pause, a few of them starve the brokers."""
 _NO_TIMEOUT_S = 86_400.0
 _NO_OFFSET = -1001
 _BEGINNING, _END = -2, -1
@@ -52,17 +55,21 @@ _SHARED: list[Pipe] = []
 """If this process has several clients, the one process of the library that serves them all."""
 
 
+def _may_be_by_fault(error: BaseException) -> bool:
+    return isinstance(error, KafkaException) and error.args[0].code() not in _NOT_BY_FAULT
+
+
 def _open(kind: str, config: Mapping[str, Any]) -> Pipe:
     """Open a client. Some libraries connect in their constructor, which a fault can make fail."""
-    end_s = time.monotonic() + _REOPEN_S
-    while True:
-        try:
-            return Pipe(kind, config, within=next(iter(_SHARED), None))
-        except KafkaException as error:
-            if error.args[0].code() in _NOT_BY_FAULT or time.monotonic() >= end_s:
-                raise
-            _LOG.warning("the %s could not be opened, and is opened again: %s", kind, error)
-        pause(_REOPEN_PAUSE_S)
+
+    def log(state: RetryCallState) -> None:
+        error = state.outcome and state.outcome.exception()
+        _LOG.warning("the %s could not be opened, and is opened again: %s", kind, error)
+
+    return Retrying(
+        retry=retry_if_exception(_may_be_by_fault), wait=wait_fixed(_REOPEN_PAUSE_S),
+        stop=stop_after_delay(_REOPEN_S), before_sleep=log, reraise=True,
+    )(Pipe, kind, config, within=next(iter(_SHARED), None))  # fmt: skip
 
 
 class Producer:
@@ -241,6 +248,7 @@ class Consumer:
         self._every_s = float(config.get("auto.commit.interval.ms", 5000)) / 1000
         self._stored: dict[tuple[str, int], int] = {}
         self._committed_s = time.monotonic()
+        self._has_poll_failed = False
         self._ends: dict[tuple[str, int], int] = {}
         self._assigned: dict[tuple[str, int], None] | None = None
         self._callbacks: dict[str, Any] = {}
@@ -289,8 +297,7 @@ class Consumer:
         """Run the rebalance callbacks, and return the next records."""
         if time.monotonic() > self._committed_s + self._every_s:
             self._commit_stored()
-        request = {"op": "poll", "max": num_messages, "timeout_ms": int(timeout * 1000)}
-        response = self._pipe.call(request, timeout + _NO_TIMEOUT_S, self._on_rebalance)
+        response = self._poll(num_messages, timeout)
         messages = [_to_message(record) for record in response["records"]]
         if "assignment" in response:
             self._follow_assignment(response["assignment"], messages)
@@ -308,6 +315,16 @@ class Consumer:
         if self._reports_eof:
             messages += self._eof_events(response.get("positions", ()), messages)
         return messages
+
+    def _poll(self, max_records: int, timeout_s: float) -> dict[str, Any]:
+        if self._has_poll_failed:
+            pause(min(timeout_s, _ERROR_PAUSE_S))
+        # It stays set if the call raises an error.
+        self._has_poll_failed = True
+        request = {"op": "poll", "max": max_records, "timeout_ms": int(timeout_s * 1000)}
+        response = self._pipe.call(request, timeout_s + _NO_TIMEOUT_S, self._on_rebalance)
+        self._has_poll_failed = bool(response.get("errors")) and not response["records"]
+        return response
 
     def _follow_assignment(
         self, assignment: Iterable[Sequence[Any]], records: Sequence[Message]
