@@ -18,8 +18,9 @@ from harness.core.version import DEFAULT_KAFKA
 from harness.provision.adapter_builds import adapter_command, adapter_folder
 from harness.provision.client_packages import ensure_client
 from harness.provision.java_client import java_command
+from workloads.clients.conformance.mock_cluster import MockCluster
 from workloads.clients.conformance.session import check_client, needed_ops
-from workloads.clients.foreign_pipe import identify
+from workloads.clients.foreign_pipe import Pipe, identify
 
 REFERENCE = Path(__file__).parents[2] / "examples" / "clients" / "reference.py"
 
@@ -141,6 +142,18 @@ def test_every_built_in_adapter_passes_the_check(name, is_oldest):
     lacking = {} if adapter.offsets_in_transactions else {"send_offsets": "not implemented"}
     assert not_passed(document["client_checks"]) == lacking, stderr
     assert code == 0
+
+
+@pytest.mark.nightly
+def test_a_sarama_whose_default_version_is_2_1_opens_a_static_member():
+    command = ensure_client(ClientLibrary.parse("sarama:1.46.1"), say=print).command
+    cluster = MockCluster(brokers=1)
+    config = {"bootstrap.servers": cluster.bootstrap, "group.id": "g", "group.instance.id": "a"}
+
+    pipe = Pipe("consumer", config, command=command)
+    pipe.kill()
+
+    assert pipe.hello["version"] == "1.46.1"
 
 
 @pytest.mark.nightly

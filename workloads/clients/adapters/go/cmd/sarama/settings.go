@@ -70,6 +70,10 @@ func configureConsumer(c *sarama.Config) {
 	// Applies only to rebalances: a member that stops polling stays in the group.
 	millis("max.poll.interval.ms", &group.Rebalance.Timeout)
 	group.InstanceId = config["group.instance.id"]
+	// The default Version of older releases has no static membership.
+	if group.InstanceId != "" && !c.Version.IsAtLeast(sarama.V2_3_0_0) {
+		c.Version = sarama.V2_3_0_0
+	}
 	if config["isolation.level"] == "read_committed" {
 		c.Consumer.IsolationLevel = sarama.ReadCommitted
 	}
