@@ -28,11 +28,15 @@ _ORDINARY = re.compile(
     rf"|{OF_CONNECTIONS}|java\.util\.concurrent\.Timeout"
     r"|java\.lang\.Interrupted|org\.apache\.zookeeper\.|org\.I0Itec\.|kafka\.zookeeper\."
     r"|kafka\.common\.(?:NotLeader|NotAssignedReplica|StateChangeFailed)"
+    # A deposed leader truncates the records of a response that it is still sending.
+    r"|\S+\.KafkaException: Size of FileRecords \S+ has been truncated during write"
 )
 _ORDINARY_LINE = re.compile(
     r"(?i)timed out|time-?out|disconnect|not[ _](?:the )?(?:leader|controller|coordinator)"
     r"|not[ _]available|fenced|stale|unknown[ _](?:topic|leader)|not[ _]enough[ _]replicas"
     r"|(?:load|rebalance)_in_progress|exceptionally slow"
+    # A broker logs this for every new replica of an existing topic.
+    r"|to exist, but it was missing\. Creating"
 )
 """The same causes in an ERROR line without an exception."""
 _TEST_STORE = ".remote.storage.LocalTieredStorage"

@@ -64,6 +64,10 @@ def failures(path, *entries):
 
 INLINE = LOAD_FAILS.replace("due to odd", "due to {}: odd")
 NOT_LEADER = "org.apache.kafka.common.errors.NotLeaderOrFollowerException"
+TRUNCATED = (
+    "org.apache.kafka.common.KafkaException: Size of FileRecords /data/t-0/0.log has been "
+    "truncated during write: old size 209, new size 0"
+)
 
 
 @pytest.mark.parametrize(
@@ -203,6 +207,8 @@ def test_a_rare_error_line_is_listed_once_whatever_its_ids_and_after_the_excepti
         [(20, GOES_OFFLINE)],
         [(20, "ERROR Channel manager timed out before sending the request (kafka.server.X)")],
         [(20, "ERROR Unexpected error NOT_LEADER_OR_FOLLOWER in response (kafka.server.X)")],
+        [(20, "ERROR Expected partition t-0 to exist, but it was missing. Creating... (kafka.X)")],
+        [(20, ERROR + trace(TRUNCATED))],
         [(20, "ERROR Odd (org.apache.zookeeper.X)")],
         [(20, "INFO Completed transition to Leader (org.apache.kafka.raft.QuorumState)")],
     ],
