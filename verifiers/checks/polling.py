@@ -44,9 +44,11 @@ def jumps(turns: DataFrame, values: DataFrame, history: History) -> DataFrame:
 def may_be_reset(jumps: DataFrame, history: History) -> DataFrame:
     """Add `may_be_reset`: the jump went forward from an offset that was deleted during the run.
 
-    Without a final read of the partition, any offset may have been.
+    Any offset may have been if the partition had no final read, or if that read did not get its
+    log start offset, and left `low` at -1.
     """
-    is_below = F.col("low").isNull() | (F.col("due") < F.col("low"))
+    low = F.coalesce("low", F.lit(-1))
+    is_below = (low < 0) | (F.col("due") < low)
     is_deleted = in_topics(history.removals.expiring) & is_below
     is_reset = F.coalesce(is_deleted & (F.col("offset") > F.col("due")), F.lit(False))
     placed = with_ends(jumps, history.ends, jumps["partition"])

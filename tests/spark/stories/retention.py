@@ -60,6 +60,7 @@ WATERMARK = {
     "watermarks": [{"topic": "orders", "partition": 0, "leader_epoch": 0, "asked_ns": 5 * S,
                     "answered_ns": 5 * S, "offset": 5}]
 }  # fmt: skip
+NO_OFFSETS = [{**read_from(-1, -1)[0], "reached": -1, "complete": False}]
 # The only fault of a story ends at 1 s, and a deposed leader may respond for 5 s more.
 LATE_JUMP = [at(7, poll(9, 0, Rec(1, 1, 1))), at(20, poll(9, 1, Rec(1, 4, 4)))]
 
@@ -126,11 +127,12 @@ STORIES = (
         for when, sent_s, ruling in (("later", 20, []), ("before", 1, [("forbidden", "")]))
     ),
     *(
-        Story(title=f"without a final read, a consumer jumps over {what} records", why=RESET,
-              topic=expiring(5), ends=[], files=policy(9, "earliest"), finds=None,
+        Story(title=f"without {lacks}, a consumer jumps over {what} records", why=RESET,
+              topic=expiring(5), ends=ends, files=policy(9, "earliest"), finds=None,
               ops=[*(ok(1, n, n) for n in range(HIGH)), *jump(0, 4, at_s)],
               rulings={"poll-skip": [], "wrong-offset-reset": ruling})
         for what, at_s, ruling in (("expired", 9, []), ("young", 5, [("forbidden", "")]))
+        for lacks, ends in (("a final read", []), ("a final log start offset", NO_OFFSETS))
     ),
     case("latest continues at the log end", 4, log_start("leader", 0, 6), why=RESET,
          ops=[LATE_JUMP[0], at(20, poll(9, 1, Rec(1, 9, 9)))], files=policy(9, "latest"),
