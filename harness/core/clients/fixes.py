@@ -36,6 +36,18 @@ CLIENT_FIXES = (
         anomalies=("app-stuck", "client-stuck"),
     ),
     ClientFix(
+        library="sarama", issue="IBM/sarama pull request 3283", fixed="1.46.1",
+        effect="with TLS, a client waits without end for a handshake that gets no response",
+        anomalies=("app-stuck", "client-stuck"),
+    ),
+    # Epoch bumps began in 1.26.2.
+    ClientFix(
+        library="sarama", issue="IBM/sarama pull request 3762", since="1.26.2", fixed="1.61.1",
+        effect="after an epoch bump, an idempotent producer gives two batches the same sequence "
+        "number, and the broker acknowledges the second without writing it",
+        anomalies=("app-missing", "lost-write"),
+    ),
+    ClientFix(
         library="librdkafka", issue="librdkafka pull request 4433", since="2.1.0", fixed="2.3.0",
         effect="after quick leader changes, a consumer repeats OffsetForLeaderEpoch without end",
         anomalies=("app-stuck", "client-stuck"),

@@ -12,22 +12,26 @@ from verifiers.checks.checker import CHECKERS
 @pytest.mark.parametrize(
     ("anomaly", "library", "version", "fixed"),
     [
-        ("nonmonotonic-send", "sarama", "1.47.0", "1.48.0"),
-        ("nonmonotonic-send", "sarama", "1.48.0", None),
-        ("nonmonotonic-send", "sarama", "1.30.1", None),
-        ("nonmonotonic-send", "franz-go", "1.47.0", None),
-        ("lost-write", "sarama", "1.47.0", None),
-        ("client-stuck", "sarama", "1.32.0", "1.33.0"),
-        ("client-stuck", "sarama", "1.33.0", None),
-        ("client-stuck", "librdkafka", "2.1.1", "2.3.0"),
-        ("client-stuck", "librdkafka", "2.3.0", None),
+        ("nonmonotonic-send", "sarama", "1.47.0", ["1.48.0"]),
+        ("nonmonotonic-send", "sarama", "1.48.0", []),
+        ("nonmonotonic-send", "sarama", "1.30.1", []),
+        ("nonmonotonic-send", "franz-go", "1.47.0", []),
+        ("duplicate", "sarama", "1.47.0", []),
+        ("lost-write", "sarama", "1.60.0", ["1.61.1"]),
+        ("lost-write", "sarama", "1.61.1", []),
+        ("client-stuck", "sarama", "1.32.0", ["1.33.0", "1.46.1"]),
+        ("client-stuck", "sarama", "1.33.0", ["1.46.1"]),
+        ("client-stuck", "sarama", "1.46.1", []),
+        ("client-stuck", "librdkafka", "2.1.1", ["2.3.0"]),
+        ("client-stuck", "librdkafka", "2.3.0", []),
     ],
 )
 def test_a_fix_needs_its_library_release_and_anomaly(anomaly, library, version, fixed):
     lines = upgrade_advice(anomaly, library, version)
 
-    assert len(lines) == bool(fixed)
-    assert all(line.startswith("may be ") and f"Release {fixed} fixes it" in line for line in lines)
+    for line, release in zip(lines, fixed, strict=True):
+        assert line.startswith("may be ")
+        assert f"Release {release} fixes it" in line
 
 
 @pytest.mark.parametrize(
