@@ -356,6 +356,10 @@ STUCK = one(None, leader=1, missing=2, bound_s=30)
 CACHED = "Partition [orders,{}] on broker 1: Cached zkVersion [3] not equal to that in zookeeper"
 UNKNOWN_EPOCH = "leader replied with epoch 1 unknown to the replica for orders-{}. Will truncate"
 SHRINK = "[Partition orders-1 broker=1] Shrinking ISR from 1,2 to 1."
+NAMED = (
+    "Received request or response with leader OptionalInt[{}] and epoch 11 which is inconsistent "
+    "with current leader OptionalInt.empty and epoch {}"
+)
 REFUSAL = "Exiting because log truncation is not allowed for partition orders-1, current leader"
 
 REPLICA_CASES = [
@@ -499,6 +503,14 @@ REPLICA_CASES = [
           logged=line(50, OLD_EPOCH), faults=NEW_METADATA),
      [{"violations": one(at_s=52, broker=2, steps='[[1, "node 1", ""]]')}, {"faults": ()},
       {"violations": one(at_s=47, broker=1)}]),
+    *(("finding-65",
+       Case(anomaly, one(at_s=50, node=1, **{key: NAMED.format(1, 0)}), faults=NEW_METADATA),
+       [{"faults": (fault(45, 55, 1),)}, {"faults": (fault(45, 55, 2, replaces_metadata=True),)},
+        {"violations": one(at_s=60, node=1, **{key: NAMED.format(1, 0)})},
+        {"violations": one(at_s=50, node=1, **{key: NAMED.format(12, 0)})},
+        {"violations": one(at_s=50, node=1, **{key: NAMED.format(1, 11)})}])
+      for anomaly, key in (("broker-ended(exited)", "said"),
+                           ("dead-thread(fatal-fault)", "exception"))),
     ("finding-7",
      Case("replica-divergence(in-sync)", DIVERGED, kafka="2.8.2", faults=(power_loss(50, 1),),
           others={"epoch-disorder(ambiguous)": DIVERGED}),
@@ -631,7 +643,32 @@ def lost_commit(offset=12, at_s=60, fetched=8, committed_s=40):
     return {"lost-commit(in-sync)": lost}
 
 
+def fetched_later(offset=10):
+    return ((85, 3, "offset-fetch", None, None), (90, 3, "offset-fetch", None, offset))
+
+
+def leads_offsets(at_s=79, watermark=5, partition=0):
+    return line(
+        at_s,
+        f"[Broker id=1] Leader __consumer_offsets-{partition} with topic id Some(a) starts at "
+        f"leader epoch 2 from offset 9 with partition epoch 4, high watermark {watermark}, ISR [1]",
+    )
+
+
+BEHIND = one(group="g", committed_ns=ns(40), fetched=8)
+
 GROUP_CASES = [
+    ("finding-60",
+     Case("lost-commit(in-sync)", COMMIT, client="aiokafka:0.15.0", events=fetched_later(),
+          internal={OFFSETS: (*HEALTHY, (79, 2, (2, 3)))}),
+     [{"internal": {OFFSETS: DEPOSED}}, {"events": fetched_later(9)}, {"events": ()},
+      {"violations": BEHIND}, {"client": "java:4.4.0"}]),
+    ("finding-62",
+     Case("lost-commit(in-sync)", BEHIND, internal={OFFSETS: HEALTHY}, logged=leads_offsets(),
+          events=fetched_later(), client="sarama:1.62.0"),
+     [{"logged": leads_offsets(60)}, {"logged": leads_offsets(watermark=9)},
+      {"logged": leads_offsets(partition=1)}, {"events": fetched_later(9)}, {"events": ()},
+      {"violations": COMMIT}, {"kafka": "3.9.1"}, {"client": "java:4.4.0"}, {"client": None}]),
     ("KAFKA-20634", TRUNCATED_COMMIT,
      [{"logged": truncated()}, {"logged": unloaded()},
       # The usual order; a commit before the truncation, and one after the unloading.
@@ -811,6 +848,13 @@ def marker(offset, producer, kind="abort"):
     return batch(offset, producer, is_control=True) | {"marker": kind}
 
 
+def lookup_failed(at_s=50, error="KafkaConnectionError"):
+    return (
+        f"1970-01-01 00:00:{at_s:02},163 aiokafka.producer.sender FindCoordinator Request failed: "
+        f"{error}: closed\n"
+    )
+
+
 def not_ready(at_s=12, node="coordinator-2"):
     return (
         f"1970-01-01 00:00:{at_s:02},163 kafka.producer.sender Going to back off and retry: "
@@ -853,8 +897,22 @@ LIBRARY_CASES = [
        [{"batches": (*OVERTAKEN[:3], marker(13, 5, "commit"))}, {"batches": OVERTAKEN[:3]},
         {"batches": (*OVERTAKEN[:2], marker(12, 6, "commit"), marker(13, 5))},
         {"batches": (*OVERTAKEN[:2], marker(12, 5), marker(13, 6))},
-        {"batches": (batch(9, 6), batch(10), *OVERTAKEN[2:])}, {"client": "sarama:1.62.0"}])
+        {"client": "sarama:1.62.0"}])
       for anomaly in ("G1a(read_committed)", "dirty-read")),
+    ("finding-26",
+     replace(KAFKAJS, anomaly="G1a(read_committed)",
+             batches=(batch(9, 6), batch(10), *OVERTAKEN[2:])),
+     [{"batches": (batch(8, 6), marker(9, 6), batch(10), OVERTAKEN[3])}]),
+    *(("finding-26",
+       replace(KAFKAJS, anomaly=anomaly, violations=one(14, after_offset=9, skipped=1),
+               batches=OVERTAKEN, others={"G1a(read_committed)": one()}),
+       [{"others": {}}, {"violations": one(14, after_offset=9, skipped=2)},
+        {"violations": one(14, after_offset=10, skipped=1)}, {"batches": OVERTAKEN[:3]}])
+      for anomaly in ("poll-skip(assign)", "int-poll-skip(lost)")),
+    ("kafkajs-1630",
+     replace(KAFKAJS, anomaly="client-gave-up(client-side)",
+             violations=one(words="KafkaJSNonRetriableError: Failed to find group coordinator")),
+     [{"violations": one(words="KafkaJSNonRetriableError: other")}, {"client": "sarama:1.62.0"}]),
     ("finding-30", replace(KAFKAJS, unplaced=((2, 9, "info", 10),)),
      [{"unplaced": ((1, 9, "info", 10),)}, {"unplaced": ((2, 9, "info", 9),)},
       {"unplaced": ((2, 11, "info", 10),)}, {"unplaced": ()}, {"client": "sarama:1.62.0"}]),
@@ -869,6 +927,27 @@ LIBRARY_CASES = [
           last_words=not_ready()),
      [{"last_words": not_ready(5)}, {"last_words": not_ready(node="2")}, {"last_words": ""},
       {"client": "aiokafka:0.15.0"}, {"anomaly": "client-stuck(poll)"}]),
+    ("finding-28",
+     Case("client-stuck(transaction)", one(since_ns=ns(9)), client="aiokafka:0.15.0",
+          failed=(rejected(at_s=10, error="LEADER_NOT_AVAILABLE"), rejected())),
+     [{"failed": (rejected(),)}, {"client": "java:4.4.0"}, {"violations": one(since_ns=ns(11))},
+      {"violations": one(since_ns=ns(9), partitions="1,4")},
+      {"failed": (rejected(4, at_s=10, error="LEADER_NOT_AVAILABLE"), rejected())},
+      {"failed": (rejected(at_s=10, error="LEADER_NOT_AVAILABLE"), rejected(at_s=12))}]),
+    ("finding-61",
+     Case("client-gave-up(client-side)", one(), client="aiokafka:0.15.0",
+          last_words=lookup_failed()),
+     [{"last_words": lookup_failed(5)}, {"last_words": lookup_failed(error="UnknownError")},
+      {"events": ((51, 2, "fatal", None, None),)},
+      {"client": "kafka-python:3.0.13"}]),
+    ("finding-58",
+     Case("torn-transaction(explained)", one(txn=2, type="ok"), client="kafka-python:3.0.13",
+          failed=(rejected(at_s=82, error="_TIMED_OUT"),)),
+     [*({"failed": (other,)}
+        for other in (rejected(at_s=82), rejected(at_s=80, error="_TIMED_OUT"),
+                      rejected(4, at_s=82, error="_TIMED_OUT"),
+                      rejected(client=3, at_s=82, error="_TIMED_OUT"))),
+      {"violations": one(txn=2, type="info")}, {"client": "java:4.4.0"}]),
     ("kafkajs-598",
      Case("client-stuck(send)", one(partitions="1,4"), client="kafkajs:2.2.4",
           failed=(rejected(), rejected(4, error="UNKNOWN_PRODUCER_ID"))),

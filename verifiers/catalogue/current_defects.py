@@ -245,7 +245,10 @@ CURRENT_DEFECTS = (
         title="KafkaJS returns aborted records",
         advice="Do not rely on KafkaJS for read_committed if several transactional producers write "
         "to one partition.",
-        signs=dict.fromkeys(("G1a", "dirty-read"), libraries.aborts_were_not_sorted),
+        signs={
+            **dict.fromkeys(("G1a", "dirty-read"), libraries.aborts_overlapped),
+            **dict.fromkeys(("poll-skip", "int-poll-skip"), libraries.skipped_aborted_reads),
+        },
     ),
     Defect(
         id="finding-27",
@@ -258,6 +261,9 @@ CURRENT_DEFECTS = (
         finding=28,
         title="aiokafka's idempotent producer never recovers from an expired batch",
         advice="Create a new producer after an OutOfOrderSequenceNumber error.",
+        signs=dict.fromkeys(
+            ("client-stuck(send)", "client-stuck(transaction)"), libraries.sequence_was_used_up
+        ),
     ),
     Defect(
         id="librdkafka-5586",
@@ -500,5 +506,69 @@ CURRENT_DEFECTS = (
         title="A restarted broker brings back a deleted setting",
         advice="After a restart, check that the broker has no throttle from an earlier "
         "reassignment.",
+    ),
+    Defect(
+        id="finding-58",
+        finding=58,
+        title="kafka-python commits a transaction whose records have expired",
+        advice="Call flush() and check the future of every send before the commit.",
+        signs={"torn-transaction": libraries.batch_had_expired},
+    ),
+    Defect(
+        id="finding-59",
+        finding=59,
+        title="kafka-python's poll spins while a heartbeat has no response",
+        advice="Limit the memory of the consumer's process.",
+    ),
+    Defect(
+        id="finding-60",
+        finding=60,
+        title="aiokafka takes a failed offset fetch for a group without offsets",
+        advice='Set auto_offset_reset="none" once the group has offsets.',
+        signs={"lost-commit(in-sync)": libraries.fetch_error_was_ignored},
+    ),
+    Defect(
+        id="finding-61",
+        finding=61,
+        title="A closed connection ends aiokafka's transactional producer",
+        advice="Create a new producer, and treat the outcome of the transaction as unknown.",
+        signs={"client-gave-up(client-side)": libraries.lookup_lost_its_connection},
+    ),
+    Defect(
+        id="finding-62",
+        finding=62,
+        title="A new coordinator returns an offset from before an acknowledged commit",
+        versions=Versions(since="4.0"),
+        advice="Use a client that fetches offsets with require_stable, or make processing "
+        "idempotent.",
+        signs={"lost-commit(in-sync)": groups.high_watermark_lagged},
+    ),
+    Defect(
+        id="kafkajs-1630",
+        finding=63,
+        title="A KafkaJS consumer stops for good after a failed coordinator lookup",
+        link="https://github.com/tulios/kafkajs/issues/1630",
+        advice="Listen for the CRASH event, and create a new consumer if its restart is false.",
+        signs={"client-gave-up(client-side)": libraries.found_no_coordinator},
+        without_end={"client-gave-up": OWN_EVIDENCE},
+        without_place={"client-gave-up": OWN_EVIDENCE},
+    ),
+    Defect(
+        id="finding-64",
+        finding=64,
+        title="A leader that skips epochs keeps outdated follower offsets",
+        advice="No workaround is known. It needs a broker whose metadata lags, so avoid overload.",
+    ),
+    Defect(
+        id="finding-65",
+        finding=65,
+        title="A replaced controller exits while its peers still name it as the leader",
+        versions=Versions(since="3.9"),
+        advice="Start a controller with a new metadata directory only once the quorum has another "
+        "leader.",
+        signs=dict.fromkeys(
+            ("broker-ended(exited)", "dead-thread(fatal-fault)"), replication.was_named_leader
+        ),
+        stacks=(("IllegalStateException", replication.NO_EPOCH),),
     ),
 )

@@ -49,6 +49,10 @@ _HEARTBEAT_WITHOUT_MEMBER_ID = (
     "Request memberId= for static member with groupInstanceId={} is fenced",
 )
 """The coordinator's message in 2.8, and in later versions."""
+_LEADER_START = re.compile(r"starts at leader epoch \d+ from offset (\d+) .*?high watermark (\d+)")
+_LAGGING_NS = 10 * SECOND_NS
+_REQUIRE_STABLE = ("java", "librdkafka")
+"""Their offset fetches wait for the end of the log; librdkafka's with read_committed."""
 
 
 def commit_interval(violation: ViolationExample) -> tuple[int, int]:
@@ -70,13 +74,46 @@ def _offsets_partition(evidence: RunEvidence, group: str | None) -> Place:
 
 def offsets_were_reloaded(evidence: RunEvidence, violation: ViolationExample) -> Event | None:
     """The group got a new coordinator between the commit and its loss."""
-    changes = _coordinator_changes(evidence, offsets_partition(evidence, violation))
+    changes = leader_changes(evidence, offsets_partition(evidence, violation))
     return first(between(changes, *commit_interval(violation)))
 
 
 @once
-def _coordinator_changes(evidence: RunEvidence, place: Place) -> list[Event]:
+def leader_changes(evidence: RunEvidence, place: Place) -> list[Event]:
     return as_events(each for each in evidence.events.leader_changes if each.partition == place)
+
+
+def unless_lost(
+    evidence: RunEvidence, violation: ViolationExample, cause: Event | None
+) -> Event | None:
+    """Return the cause if the next fetch with an offset had the missing commit, or a later one.
+
+    A commit between the two fetches would hide a loss, so the cause is then not conclusive.
+    """
+    if cause is None:
+        return None
+    is_conclusive = True
+    for row in events_in(evidence, place_of(violation), "offset-fetch", "committed"):
+        if row["offset"] is None or row["time_ns"] <= (violation.time_ns or 0):
+            continue
+        if row["f"] == "offset-fetch":
+            is_kept = violation.offset is not None and row["offset"] >= violation.offset
+            return cause._replace(is_conclusive=is_conclusive) if is_kept else None
+        is_conclusive = False
+    return None
+
+
+def high_watermark_lagged(evidence: RunEvidence, violation: ViolationExample) -> Event | None:
+    """A new coordinator's high watermark was below its log end, and nothing was lost."""
+    if number(violation, "fetched") is None or evidence.client in _REQUIRE_STABLE:
+        return None
+    starts = logged_about(evidence, "] Leader ", offsets_partition(evidence, violation))
+    start = first(
+        line
+        for line in shortly_before(starts, violation, _LAGGING_NS)
+        if (offsets := _LEADER_START.search(line.text)) and int(offsets[2]) < int(offsets[1])
+    )
+    return unless_lost(evidence, violation, start)
 
 
 def truncated_commit_was_acknowledged(

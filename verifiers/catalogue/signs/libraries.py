@@ -3,7 +3,7 @@
 from bisect import bisect_right
 from itertools import pairwise
 from operator import itemgetter
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 import pyarrow.compute as pc
 
@@ -15,10 +15,10 @@ from verifiers.catalogue.batches import leader_log, written_ns
 from verifiers.catalogue.datasets import read_rows
 from verifiers.catalogue.evidence import (
     RESPONSE_NS,
+    SECOND_NS,
     Event,
     Place,
     RunEvidence,
-    as_events,
     between,
     first,
     number,
@@ -34,13 +34,23 @@ from verifiers.catalogue.history import (
     transaction_of,
 )
 from verifiers.catalogue.logs import clients_logged
-from verifiers.catalogue.signs.groups import commit_interval
+from verifiers.catalogue.signs.groups import (
+    commit_interval,
+    leader_changes,
+    offsets_partition,
+    unless_lost,
+)
 from verifiers.facts.timeline.late_requests import sender_of
 from verifiers.facts.timeline.returned_errors import returned_errors
 
 _ABORTABLE = ("TOPIC_AUTHORIZATION_FAILED", "GROUP_AUTHORIZATION_FAILED")
-_SEQUENCE_ERRORS = ("OUT_OF_ORDER_SEQUENCE_NUMBER", "UNKNOWN_PRODUCER_ID")
+_OUT_OF_ORDER = "OUT_OF_ORDER_SEQUENCE_NUMBER"
+_SEQUENCE_ERRORS = (_OUT_OF_ORDER, "UNKNOWN_PRODUCER_ID")
 _DROPPED = "Going to back off and retry: KafkaConnectionError: Node coordinator-"
+_LEADERLESS = ("LEADER_NOT_AVAILABLE", "NOT_LEADER")
+_LOOKUP_FAILED = "FindCoordinator Request failed: KafkaConnectionError"
+_NO_COORDINATOR = "Failed to find group coordinator"
+_LOADING_NS = 10 * SECOND_NS
 _FIRST_KEPT_POSITION = (3, 0)
 _CLOCK_MARGIN_NS = 5_000_000
 
@@ -71,6 +81,56 @@ def _abortable_errors(evidence: RunEvidence, process: int) -> list[Event]:
     ]
 
 
+def sequence_was_used_up(evidence: RunEvidence, violation: ViolationExample) -> Event | None:
+    """Since the last progress, a send expired without a leader, and later ones are rejected."""
+    process, since_ns = violation.process, number(violation, "since_ns")
+    if evidence.client != "aiokafka" or since_ns is None:
+        return None
+    expired = [send for error in _LEADERLESS for send in failed_sends(evidence, process, error)]
+    rejections = {
+        rejected.text: rejected
+        for rejected in shortly_before(failed_sends(evidence, process, _OUT_OF_ORDER), violation)
+        if any(e.text == rejected.text and since_ns <= e.at_ns < rejected.at_ns for e in expired)
+    }
+    # A transaction names no partition, because any one of them fails it.
+    stuck = filter(None, violation.detail.get("partitions", "").split(","))
+    has_all = all(f"{violation.topic}-{each}" in rejections for each in stuck)
+    return first(rejections.values()) if has_all else None
+
+
+def fetch_error_was_ignored(evidence: RunEvidence, violation: ViolationExample) -> Event | None:
+    """A fetch returned no offset just after the coordinator had moved, and nothing was lost."""
+    if evidence.client != "aiokafka" or number(violation, "fetched") is not None:
+        return None
+    moves = leader_changes(evidence, offsets_partition(evidence, violation))
+    move = unless_lost(evidence, violation, first(shortly_before(moves, violation, _LOADING_NS)))
+    # The adapter fetches each partition with a request of its own.
+    has_others = any(
+        row["offset"] is not None
+        for row in _events_by_process(evidence, "offset-fetch").get(violation.process, ())
+        if abs(row["time_ns"] - (violation.time_ns or 0)) < SECOND_NS
+    )
+    return move._replace(is_conclusive=True) if move and has_others else move
+
+
+def lookup_lost_its_connection(evidence: RunEvidence, violation: ViolationExample) -> Event | None:
+    """The lookup failed after the process's previous fatal error, and so in this producer."""
+    if evidence.client != "aiokafka":
+        return None
+    earlier_ns = [
+        row["time_ns"]
+        for row in _events_by_process(evidence, "fatal").get(violation.process, ())
+        if row["time_ns"] < (violation.time_ns or 0)
+    ]
+    lines = shortly_before(clients_logged(evidence, _LOOKUP_FAILED, violation.process), violation)
+    return first(line for line in lines if line.at_ns > max(earlier_ns, default=0))
+
+
+@once
+def _events_by_process(evidence: RunEvidence, kind: str) -> dict[int | None, list[dict[str, Any]]]:
+    return by_key(evidence.events.events_of(kind), itemgetter("process"))
+
+
 def position_was_kept(evidence: RunEvidence, violation: ViolationExample) -> Event | None:
     """A member regained the partition after another had this record, and kept its position."""
     version = (evidence.run.info.client or "").removeprefix("kafka-python:")
@@ -97,6 +157,19 @@ def request_was_dropped(evidence: RunEvidence, violation: ViolationExample) -> E
     return first(between(lines, since_ns, violation.time_ns))
 
 
+def batch_had_expired(evidence: RunEvidence, violation: ViolationExample) -> Event | None:
+    """The send to the partition timed out before the commit of its transaction returned."""
+    is_own = evidence.client == "kafka-python" and violation.detail.get("type") == "ok"
+    if not is_own or (txn := transaction_of(evidence, violation)) is None:
+        return None
+    return first(
+        send
+        for send in failed_sends(evidence, txn.process, "_TIMED_OUT")
+        if txn.from_ns < send.at_ns <= txn.to_ns
+        if send.text == f"{violation.topic}-{violation.partition}"
+    )
+
+
 def fetched_from_two_leaders(evidence: RunEvidence, violation: ViolationExample) -> Event | None:
     """After a leader change, a member went back to or below the record without a rebalance."""
     if evidence.client != "kafkajs" or violation.offset is None:
@@ -108,7 +181,7 @@ def fetched_from_two_leaders(evidence: RunEvidence, violation: ViolationExample)
         if not each.was_revoked and processed_ns <= each.to_ns <= repeated_ns
         if each.next_offset <= violation.offset <= each.last_offset
         for change in between(
-            _leader_changes(evidence, place), each.from_ns - RESPONSE_NS, each.from_ns
+            leader_changes(evidence, place), each.from_ns - RESPONSE_NS, each.from_ns
         )
     )
 
@@ -117,13 +190,8 @@ def polled_from_two_leaders(evidence: RunEvidence, violation: ViolationExample) 
     """A consumer polled the record again after a change of the partition's leader."""
     if evidence.client != "kafkajs" or (polled_ns := number(violation, "after_ns")) is None:
         return None
-    changes = _leader_changes(evidence, place_of(violation))
+    changes = leader_changes(evidence, place_of(violation))
     return first(between(changes, polled_ns - RESPONSE_NS, polled_ns))
-
-
-@once
-def _leader_changes(evidence: RunEvidence, place: Place) -> list[Event]:
-    return as_events(each for each in evidence.events.leader_changes if each.partition == place)
 
 
 class _Resumption(NamedTuple):
@@ -140,7 +208,7 @@ class _Resumption(NamedTuple):
 def _resumptions(evidence: RunEvidence, place: Place) -> dict[int | None, list[_Resumption]]:
     """Return them by member. A new consumer of a process has no position, and so does not count."""
     rows = events_in(evidence, place, "processed", "rebalance")
-    subscriptions = by_key(evidence.events.events_of("subscribe"), itemgetter("process"))
+    subscriptions = _events_by_process(evidence, "subscribe")
     resumptions: dict[int | None, list[_Resumption]] = {}
     for process, own in by_key(rows, itemgetter("process")).items():
         records = [(index, row) for index, row in enumerate(own) if row["f"] == "processed"]
@@ -168,22 +236,44 @@ def sequence_stayed_rejected(evidence: RunEvidence, violation: ViolationExample)
     return own[0] if all(own) else None
 
 
-def aborts_were_not_sorted(evidence: RunEvidence, violation: ViolationExample) -> Event | None:
-    """The record was aborted, after another producer had written later records and aborted."""
+def aborts_overlapped(evidence: RunEvidence, violation: ViolationExample) -> Event | None:
+    """The record was aborted, after another producer had aborted since it was written."""
     place = place_of(violation)
     log = leader_log(evidence, place) if evidence.client == "kafkajs" else None
     batch = log.batch_at(violation.offset) if log else None
     marker = log.markers_around(batch)[1] if log and batch else None
-    if log is None or batch is None or marker is None:
+    if batch is None or marker is None:
         return None
     aborts = _aborts(evidence, place)
     begin, end = (bisect_right(aborts, each.base_offset) for each in (batch, marker))
-    if begin == end or aborts[end - 1] != marker.base_offset:
+    has_overlap = end - begin > 1 and aborts[end - 1] == marker.base_offset
+    return Event(at_ns=violation.time_ns or 0) if has_overlap else None
+
+
+def skipped_aborted_reads(evidence: RunEvidence, violation: ViolationExample) -> Event | None:
+    """The skipped records are all aborted ones that another consumer should not have read."""
+    after, skipped = number(violation, "after_offset"), number(violation, "skipped")
+    if after is None or violation.offset is None:
         return None
-    others = filter(None, map(log.batch_at, aborts[begin : end - 1]))
-    lasts = (log.last_data_batch(each.producer_id, before=each.base_offset) for each in others)
-    is_overtaken = any(last and last.base_offset > batch.base_offset for last in lasts)
-    return Event(at_ns=violation.time_ns or 0) if is_overtaken else None
+    place = place_of(violation)
+    own = [each for each in _aborted_reads(evidence, place) if after < each < violation.offset]
+    log = leader_log(evidence, place) if own and len(own) == skipped else None
+    at_ns = written_ns(evidence, log.batch_at(max(own))) if log else None
+    return None if at_ns is None else Event(at_ns)
+
+
+@once
+def _aborted_reads(evidence: RunEvidence, place: Place) -> set[int]:
+    return {
+        read.offset
+        for read in evidence.violations("G1a", "read_committed")
+        if place_of(read) == place and read.offset is not None and aborts_overlapped(evidence, read)
+    }
+
+
+def found_no_coordinator(evidence: RunEvidence, violation: ViolationExample) -> Event | None:
+    is_own = evidence.client == "kafkajs" and _NO_COORDINATOR in violation.detail.get("words", "")
+    return Event(violation.time_ns) if is_own and violation.time_ns is not None else None
 
 
 @once

@@ -29,6 +29,7 @@ _APPLIED_ISR = re.compile(r"ISR (?:updated to |\[)([\d,]+)")
 _MIN_ISR = re.compile(r"min\.insync\.replicas -> (\d+)")
 _CONFIG_LAG_NS = 3 * SECOND_NS
 _EXPANSION_NS = 3 * SECOND_NS
+NO_EPOCH = "inconsistent with current leader OptionalInt.empty and epoch 0"
 _ERASED = "caused truncation of conflicting entries"
 _NEW_ENTRY = re.compile(r"New epoch entry EpochEntry[(\[]epoch=(\d+), startOffset=(\d+)")
 """Square brackets are the format of a Java record, which EpochEntry is in Kafka 4.4."""
@@ -78,10 +79,16 @@ def _erased(line: Event, violation: ViolationExample) -> bool:
     )
 
 
+def _is_during_replacement(evidence: RunEvidence, event: Event) -> bool:
+    """Return whether a fault was replacing the metadata directory of the event's node."""
+    return any(
+        fault.traits.replaces_metadata and event.node in fault.victims and fault.covers(event.at_ns)
+        for fault in evidence.run.decided_faults
+    )
+
+
 @once
 def _old_leads(evidence: RunEvidence, place: Place) -> list[Event]:
-    replaced = [f for f in evidence.run.decided_faults if f.traits.replaces_metadata]
-
     def erases_later_epoch(line: Event) -> bool:
         new, *erased = map(int, re.findall(r"epoch=(\d+)", line.text))
         return max(erased, default=0) > new
@@ -89,7 +96,7 @@ def _old_leads(evidence: RunEvidence, place: Place) -> list[Event]:
     return [
         line
         for line in filter(erases_later_epoch, logged_about(evidence, _ERASED, place))
-        if any(line.node in fault.victims and fault.covers(line.at_ns) for fault in replaced)
+        if _is_during_replacement(evidence, line)
     ]
 
 
@@ -185,6 +192,16 @@ def refused_to_truncate(_: RunEvidence, violation: ViolationExample) -> Event | 
     if not is_refusal or violation.time_ns is None:
         return None
     return Event(at_ns=violation.time_ns, node=number(violation, "node"))
+
+
+def was_named_leader(evidence: RunEvidence, violation: ViolationExample) -> Event | None:
+    """This node had an empty metadata directory, and a response named it as the quorum's leader."""
+    node, at_ns = number(violation, "node"), violation.time_ns
+    text = " ".join(violation.detail.get(key, "") for key in ("said", "exception"))
+    if at_ns is None or f"with leader OptionalInt[{node}] " not in text or NO_EPOCH not in text:
+        return None
+    failure = Event(at_ns=at_ns, node=node)
+    return failure if _is_during_replacement(evidence, failure) else None
 
 
 def expansion_was_forgotten(evidence: RunEvidence, violation: ViolationExample) -> Event | None:

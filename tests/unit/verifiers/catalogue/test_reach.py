@@ -109,6 +109,17 @@ def test_an_abort_without_a_next_producer_id_only_may_be_known(tmp_path):
     assert [each.id for each in report.possible_defects] == ["KAFKA-20310"]
 
 
+@pytest.mark.parametrize("defect", ["finding-60", "finding-62"])
+def test_a_missing_commit_that_was_overwritten_only_may_be_known(defect, tmp_path):
+    case = next(case for name, case, _ in CASES if name == defect)
+    events = ((82, 3, "committed", None, 20), *case.events)
+
+    report = with_defects(*build(replace(case, events=events), tmp_path))
+
+    assert report.known_defects == ()
+    assert [each.id for each in report.possible_defects] == [defect]
+
+
 CRASH = next(case for name, case, _ in CASES if name == "librdkafka-5280")
 
 
