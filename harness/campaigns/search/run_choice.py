@@ -49,8 +49,6 @@ _FAULT_KEY, _PATTERN_KEY = "fault ", "pattern "
 _TURNS = 6
 _DESTRUCTIVE_TURNS, _STEERED_TURNS, _FULL_SPEED_TURN, _TURN_WITHOUT_DENSE = (0, 3), (0, 2, 4), 1, 3
 """Runs take six turns in rotation, so that even a short search has each kind of run."""
-_BURSTS_EVERY = 4
-"""From the second run on, one in four has bursts. The openings take the runs before and after."""
 _UNCLEAN = "unclean_election"
 _OPENING_TRIGGERS = 4
 _EXCLUDE_TOURS = ("duration", "max_at_once", "image", "compose", "bootstrap", "kubernetes")
@@ -238,7 +236,8 @@ class NextRun:
 
     @property
     def _has_bursts(self) -> bool:
-        return self._step % _BURSTS_EVERY == 1
+        """Every second run has bursts. The openings take the runs before and after."""
+        return self._step % 2 == 1
 
     @property
     def _unclean_election(self) -> str | None:
@@ -261,7 +260,7 @@ class NextRun:
     def _repeated(self) -> Choice | None:
         """The run whose plan is tried with other settings, because it reached something new."""
         number = self.number - 2 * self.space.jobs
-        is_rotating = self.space.workloads or names_client(self._fixed) or self._has_bursts
+        is_rotating = self.space.workloads or names_client(self._fixed)
         if is_rotating or number in self.with_known_findings:
             return None
         before = {name for n, names in self.reached.items() if n < number for name in names}
@@ -328,8 +327,9 @@ class NextRun:
                     continue
                 if recipe.fits(self._fixed) and recipe.is_destructive == may_destroy:
                     yield aim, recipe
+            borrowed = self._borrower.plan(self._fixed)
             # A borrowed hold would also shorten the bursts.
-            if not self._has_bursts and (borrowed := self._borrower.plan(self._fixed)):
+            if borrowed and not (self._has_bursts and "hold" in borrowed.settings):
                 yield "", borrowed
         yield "", Recipe()
 

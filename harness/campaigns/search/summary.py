@@ -13,7 +13,7 @@ from harness.campaigns.shared.accepted_findings import AcceptedFindings
 from harness.campaigns.shared.campaign_state import CampaignState
 from harness.campaigns.shared.outcomes import Outcomes
 from harness.campaigns.shared.pages import render
-from harness.campaigns.shared.repetitions import firsts, repetitions
+from harness.campaigns.shared.repetitions import AGAIN, firsts, repetitions
 from harness.campaigns.shared.scenario_result import ScenarioResult
 from harness.campaigns.shared.time_spent import TimeSpent
 from harness.core.verdict import Verdict
@@ -112,16 +112,28 @@ class SearchSummary:
         }
         return {name: dict(each.most_common()) for name, each in counts.items() if each}
 
+    def _runs_with_findings(self) -> list[ScenarioResult]:
+        """Return the INVALID runs, and then each repetition with a violation that they lack."""
+        listed = invalid_runs(self.results)
+        for result in self.results:
+            if AGAIN in result.settings and result.verdict is Verdict.INVALID:
+                shown = {name for each in listed for name in shown_by(each)}
+                new = {name for each in listed for name in newly_shown_by(each, self.known)}
+                if shown_by(result) - shown or newly_shown_by(result, self.known) - new:
+                    listed.append(result)
+        return listed
+
     @property
     def found(self) -> list[dict[str, Any]]:
-        """The INVALID runs, and how many of their repetitions had one of their violations."""
+        """The runs with findings, and how many of their repetitions had one of their violations."""
         entries = []
-        for result in invalid_runs(self.results):
+        for result in self._runs_with_findings():
             again = repetitions(result, self.results)
             entries.append(
                 {
                     "run": result.run,
                     "number": result.settings["number"],
+                    "repetition": result.settings.get(AGAIN),
                     "seed": result.settings["seed"],
                     "flags": result.settings["flags"],
                     "forbidden": result.forbidden_counts,
@@ -233,10 +245,11 @@ class SearchSummary:
     def again(entry: Mapping[str, Any]) -> str:
         """Describe how often an entry of `found` was reproduced, and what is known about it."""
         reproduced = f"reproduced in {entry['found_again']} of {entry['repeated']} repetitions"
+        otherwise = "first seen in a repetition" if entry.get("repetition") else "not repeated"
         texts = (
             entry["known"] and "known",
             entry["matches"] and f"matches {' and '.join(entry['matches'])}",
-            reproduced if entry["repeated"] else "not repeated",
+            reproduced if entry["repeated"] else otherwise,
         )
         return ", ".join(filter(None, texts))
 

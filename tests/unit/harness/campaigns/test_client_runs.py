@@ -56,11 +56,12 @@ def test_a_client_gets_outages_where_kafka_cannot_move_leaders():
     assert first.settings["flags"]["consumers"] == 12
 
 
-def test_a_search_of_the_brokers_has_bursts_in_its_second_run_and_then_in_every_fourth():
-    numbers = [cell.settings["number"] for cell in cells(14) if has_bursts(cell)]
+def test_a_search_of_the_brokers_has_whole_bursts_in_every_second_run():
+    runs = [cell for cell in cells(14) if has_bursts(cell)]
 
     # The sixth run is the opening for unclean elections.
-    assert numbers == [2, 10, 14]
+    assert [cell.settings["number"] for cell in runs] == [2, 4, 8, 10, 12, 14]
+    assert not any(cell.settings["flags"].get("hold") for cell in runs)
 
 
 @pytest.mark.parametrize(

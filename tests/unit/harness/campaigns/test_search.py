@@ -96,8 +96,7 @@ def test_a_plan_that_reached_something_new_comes_once_more_with_other_settings()
     _reach(looked, 12, lambda n: {"common", *({f"new {n}"} if n in (8, 10) else ())})
 
     dealt = looked._chosen
-    # Run 10 is reserved for bursts, so the plan of run 8 does not come again.
-    assert [n for n in range(3, 13) if dealt[n].seed == dealt[n - 2].seed] == [12]
+    assert [n for n in range(3, 13) if dealt[n].seed == dealt[n - 2].seed] == [10, 12]
     assert dealt[12].flags != dealt[10].flags
 
 
@@ -439,9 +438,23 @@ def test_a_repetition_with_another_violation_does_not_reproduce_a_finding():
     first, same, other = _run(without_openings(), [Verdict.INVALID] * 3)
     other = replace(other, anomalies={"duplicate": AnomalyCount(count=1, permitted=False)})
 
-    (found,) = SearchSummary(seed=7, kafka="3.9.1", elapsed_s=1, results=[first, same, other]).found
+    found, _ = SearchSummary(seed=7, kafka="3.9.1", elapsed_s=1, results=[first, same, other]).found
 
     assert (found["found_again"], found["repeated"]) == (1, 2)
+
+
+def test_a_violation_that_only_repetitions_have_is_listed_once():
+    first, same, *others = _run(without_openings(), [Verdict.INVALID] * 4)
+    anomalies = {**LOST, "duplicate": AnomalyCount(count=1, permitted=False)}
+    results = [first, same, *(replace(each, anomalies=anomalies) for each in others)]
+
+    summary = SearchSummary(seed=7, kafka="3.9.1", elapsed_s=1, results=results)
+
+    assert [(each["repetition"], each["new"]) for each in summary.found] == [
+        (None, ["lost-write"]), (2, ["duplicate", "lost-write"]),
+    ]  # fmt: skip
+    (line,) = (each for each in summary.lines() if "duplicate ×1" in each)
+    assert "first seen in a repetition" in line
 
 
 @pytest.mark.parametrize(

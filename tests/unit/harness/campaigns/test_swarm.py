@@ -112,7 +112,7 @@ def test_only_the_destructive_list_destroys_data():
 def test_a_run_has_few_faults_and_one_in_three_destroys_data():
     subsets = [cell.run.scenario.schedule.faults for cell in default_cells()]
 
-    assert max(len(names(each) - {DELAYS}) for each in subsets) <= 4
+    assert max(len(names(each) - {DELAYS, BURST}) for each in subsets) <= 4
     assert len(set(subsets)) > 15
     assert sum(any(fault_traits(f).destroys_data for f in subset) for subset in subsets) == 6
 
