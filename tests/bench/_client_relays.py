@@ -31,7 +31,9 @@ def _build_python(bug: ClientBug, release: str, folder: Path, step: Step) -> Non
             step(["micromamba", "create", "-y", "-p", str(prefix), "-c", "conda-forge", *packages])
     step([python, "-m", "venv", str(folder / "venv")])
     pip = (str(folder / "venv" / "bin" / "python"), "-m", "pip")
-    step([*pip, "install", "--only-binary", ":all:", f"{bug.package}=={release}"])
+    # Before 0.9, aiokafka imports kafka-python, whose later releases lack what it needs.
+    others = ["kafka-python==2.0.2"] if bug.library == "aiokafka" else []
+    step([*pip, "install", "--only-binary", ":all:", f"{bug.package}=={release}", *others])
 
 
 def _build_go(bug: ClientBug, release: str, folder: Path, step: Step) -> None:
@@ -67,9 +69,11 @@ class _Relay:
 
 
 _RELAYS: Mapping[str, _Relay] = {
-    "librdkafka": _Relay(
-        "with_librdkafka.py", _build_python, ("{}/venv/bin/python", "{}/with_librdkafka.py")
-    ),
+    **{
+        name: _Relay(source, _build_python, ("{}/venv/bin/python", f"{{}}/{source}"))
+        for name in ("librdkafka", "kafka-python", "aiokafka")
+        for source in [f"with_{name.replace('-', '_')}.py"]
+    },
     "kafkajs": _Relay("with_kafkajs.js", _build_node, ("node", "{}/with_kafkajs.js")),
     "java": _Relay(
         "Relay.java",

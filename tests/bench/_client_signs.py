@@ -2,9 +2,12 @@
 
 import json
 import re
+from collections import Counter
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
+from itertools import pairwise
+from operator import itemgetter
 from pathlib import Path
 from typing import Any, Literal
 
@@ -58,7 +61,8 @@ class Run:
 class Sign:
     """A bug is found if a run has both a forbidden `violation` and the `evidence`.
 
-    `flags` of the search and `settings` of the relay translate the list's `settings`, and no more.
+    `flags` of the search and `settings` of the relay translate the list's `settings`. They
+    add only what the release needs in order to run.
     """
 
     violation: str
@@ -138,6 +142,50 @@ def _retries_a_dead_coordinator(run: Run) -> bool:
     return False
 
 
+def _stalled_after_quick_moves(run: Run) -> bool:
+    """A consumer stalled only in partitions whose leader had once moved twice within a second."""
+    moves: dict[int, list[int]] = {}
+    leaders: dict[int, int | None] = {}
+    for state in read_lines(run.path / "timeline.jsonl"):
+        if leaders.setdefault(state["partition"], state["leader"]) != state["leader"]:
+            moves.setdefault(state["partition"], []).append(state["time_ns"])
+        leaders[state["partition"]] = state["leader"]
+    quick = {str(p) for p, own in moves.items() if any(b - a < _S for a, b in pairwise(own))}
+    stalls = (dict(each["detail"]).get("partitions", "") for each in run.examples("client-stuck"))
+    return any(set(each.split(",")) <= quick for each in stalls)
+
+
+def _repeated_with_automatic_commits(run: Run) -> bool:
+    """The forbidden repeat was in a group that left its commits to the Java consumer."""
+    modes = (row["detail"] or "" for row in run.rows("event") if row["f"] == "subscribe")
+    return any(run.examples("consume-repeat")) and any(m.startswith("auto-polled") for m in modes)
+
+
+def _left_for_a_leaderless_partition(run: Run) -> bool:
+    """Three times, a member gave up its partitions right after it found one without a leader."""
+    rows = (row for row in run.rows("event") if row["f"] in ("error", "rebalance"))
+    ends = Counter(
+        old["process"]
+        for old, new in pairwise(sorted(rows, key=itemgetter("process", "time_ns")))
+        if old["process"] == new["process"] and new["detail"] == "revoked"
+        if "LEADER_NOT_AVAILABLE" in (old["detail"] or "")
+    )
+    return max(ends.values(), default=0) >= 3
+
+
+def _waits_without_idempotence(run: Run) -> bool:
+    """A goroutine that sends to a broker has waited for a minute, and idempotence is off."""
+    contract = json.loads((run.path / "run.json").read_text(encoding="utf-8"))["contract"]
+    waits = _logged(r"\[select, \d+ minutes\]:\n.*\(\*brokerProducer\)\.run\(")
+    return waits(run) and not contract["idempotence"]
+
+
+def _rejected_after_each_join(run: Run) -> bool:
+    """Five times, a member joined its group, and at once used an id that it had reset."""
+    rejected = r"synced group (?:.*\n){1,6}?.*(?:member_id was not recognized|is not current)"
+    return any(len(re.findall(rejected, log)) >= 5 for log in run.logs())
+
+
 _FRAMES = r"(?:.+\n)*?.*"
 """Any further lines of the same stack."""
 
@@ -213,5 +261,32 @@ SIGNS: Mapping[str, Sign] = {
         violation=f"{_HANG}|{_CRASH}",
         # The loop awaits only resolved promises, so the main thread never waits for I/O again.
         evidence=_logged(r'Thread 1 .*"node"\):\n(?!(?:#.*\n)*?#.*(poll|write))#0'),
+    ),
+    # The held-out bugs.
+    "librdkafka-3575": Sign(
+        violation=r"app-missing",
+        evidence=_logged(r"epoch bump.*skipped sequence numbers"),
+        # Kafka 4 has dropped the only version of ListOffsets that 1.7.0 sends.
+        flags=("--guarantee", "exactly-once", "--kafka", "3.9.1"),
+        # Only the debug log names the reason for an epoch bump.
+        settings={"transactional.id": "relay", "debug": "eos"},
+    ),
+    "librdkafka-4425": Sign(violation=r"client-stuck\(poll", evidence=_stalled_after_quick_moves),
+    "KAFKA-14196": Sign(violation=r"consume-repeat", evidence=_repeated_with_automatic_commits),
+    "sarama-3101": Sign(violation=_HANG, evidence=_left_for_a_leaderless_partition),
+    "sarama-3689": Sign(violation=_PRODUCER_HANG, evidence=_waits_without_idempotence),
+    "kafka-python-1985": Sign(
+        violation=_HANG,
+        # The heartbeat thread waits for the client's lock, and a callback for the coordinator's.
+        evidence=_logged(
+            r"(?s)\A(?=.*client_async\.py[^\n]* in poll\n[^\n]*base\.py[^\n]* in _run_once)"
+            r"(?=.*most recent call first\):\n[^\n]*coordinator/base\.py[^\n]*\n[^\n]*future\.py)"
+        ),
+    ),
+    "aiokafka-727": Sign(violation=_HANG, evidence=_rejected_after_each_join),
+    "aiokafka-1151": Sign(
+        violation=_CRASH,
+        evidence=_logged(r"in _get_conn\n +assert broker is not None"),
+        flags=("--workload", "transactional"),
     ),
 }

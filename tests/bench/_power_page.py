@@ -6,7 +6,7 @@ from pathlib import Path
 from harness.journals.run_dir import write_atomically
 from tests.bench._bugs import SET_NAMES
 from tests.bench._power_figures import GOAL_MIN, Contribution, Figures
-from tests.bench._power_real import MISSES, RealResult
+from tests.bench._power_real import MISSES, RealResult, RealSearch
 from verifiers.report.units import counted
 
 NOTES_BEGIN = "<!-- Notes begin: the command keeps the text between these two markers. -->"
@@ -26,21 +26,22 @@ without a script for them, and how quickly. It has four sets of bugs:
 [bugs seeded into Kafka 4.4.0](#seeded-bugs), [older known bugs](#results-on-the-known-bugs) and
 [bugs of client libraries](#bugs-of-client-libraries).
 
-- **We knew every measured bug while we wrote the search**, so the results say little about new
-  bugs. The only figures for bugs that we did not know are from earlier code: 0 of 3 real bugs
-  (release 1.1.0, in searches of nine minutes) and 2 of 5 seeded bugs (release 1.0.0).
-- **The first three sets were measured with release 1.2.0 or earlier**, whose search ran its
-  openings first. See the [known weaknesses](#known-weaknesses).
+- **We knew most measured bugs while we wrote the search**, so their results say little about new
+  bugs. The exceptions are the eight held-out client bugs, and two figures from earlier code: 0 of 3
+  real bugs (release 1.1.0, in searches of nine minutes) and 2 of 5 seeded bugs (release 1.0.0).
+- **The seeded bugs, the older known bugs and the fixed releases of the real bugs were measured with
+  release 1.2.0 or earlier**, whose search ran its openings first. See the
+  [known weaknesses](#known-weaknesses).
 
 """
 
 _REAL_METHOD = """\
 A language model chose the bugs from Kafka's history by severity, and read their triggers from the
-fixes. Each release and workload gets one search of 20 minutes with
+fixes. Each release and workload gets one search with
 `--known builtin --coverage`, which counts for all of its bugs. The fixed release is searched with
 the same seed for five minutes, or for one run more than the bug took to find. A fixed release
 without a result in the table has not been searched. If its result is *not executed*, it does not
-confirm the detection, as for KAFKA-14616 and KAFKA-19479. For the latter, a run of 4.0.2 with
+confirm the detection, as for KAFKA-19479. For that bug, a run of 4.0.2 with
 `--client java --split-batches on --flush-every 100` split 16 batches, and was VALID.
 
 - *found*: a run is INVALID, and its logs or its verdict have the bug's own sign. The fixed release
@@ -50,9 +51,13 @@ confirm the detection, as for KAFKA-14616 and KAFKA-19479. For the latter, a run
 - *executed*: the faulty methods were [entered](../reference/coverage.md), and a run had the input
   that they need. That does not show that the threads met in the wrong order.
 
+A violation in a repetition counts too. KAFKA-19479 showed only there, and its result was computed
+from the stored runs, because the summary of that commit did not list such violations. Most leader
+changes come from bursts, so a search has few if it spends its runs on leads and repetitions.
+
 `tests/bench/_real_bugs.py` has the methods and signs, and `real.jsonl` in the store the searches.
 
-    kafka-chaos bench power --set real --resume --page docs/results/power.md
+    kafka-chaos bench power --set real --budget 15m --resume --page docs/results/power.md
 
 """
 
@@ -193,7 +198,18 @@ def _real_results(results: Sequence[RealResult]) -> str:
     missed = {why: [r.bug.id for r in results if r.why_missed == why] for why in MISSES.values()}
     if rows := [_row(why, ", ".join(bugs)) for why, bugs in missed.items() if bugs]:
         lines += ["", *_head("why it was not found", "bugs"), *rows]
+    if searches := {(s.kafka, s.workload): s for each in results if (s := each.search)}:
+        lines += ["", *_head("release", "workload", "minutes", "leader changes per hour", "commit")]
+        lines += [_search_row(searches[key]) for key in sorted(searches)]
     return "\n".join(lines) + "\n\n" + _REAL_METHOD
+
+
+def _search_row(search: RealSearch) -> str:
+    rate = search.leader_changes_an_hour
+    return _row(
+        search.kafka, f"`{search.workload}`", f"{search.budget_s / 60:g}",
+        "not recorded" if rate is None else f"{rate:,.0f}", search.commit,
+    )  # fmt: skip
 
 
 def _real_row(result: RealResult) -> str:

@@ -70,6 +70,7 @@ class RealSearch:
     at_utc: str
     verdicts: Mapping[str, int]
     bugs: Mapping[str, Sighting]
+    leader_changes_an_hour: float | None = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -79,6 +80,8 @@ class RealResult:
     bug: RealBug
     affected: Sighting | None
     fixed: Sighting | None
+    search: RealSearch | None = None
+    """That of the affected release."""
 
     @property
     def is_found(self) -> bool:
@@ -106,13 +109,15 @@ def read_searches(path: Path) -> list[RealSearch]:
 
 
 def results_of(searches: Sequence[RealSearch]) -> list[RealResult]:
-    latest = {(each.kafka, name): seen for each in searches for name, seen in each.bugs.items()}
+    latest = {(each.kafka, name): each for each in searches for name in each.bugs}
+    seen = {(kafka, name): each.bugs[name] for (kafka, name), each in latest.items()}
     return [
         RealResult(
-            bug=bug, affected=latest.get((bug.affected, name)), fixed=latest.get((bug.fixed, name))
+            bug=bug, affected=seen.get((bug.affected, name)), fixed=seen.get((bug.fixed, name)),
+            search=latest.get((bug.affected, name)),
         )
         for name, bug in REAL_BUGS.items()
-    ]
+    ]  # fmt: skip
 
 
 def real_goals(results: Sequence[RealResult]) -> list[Goal]:
@@ -204,6 +209,7 @@ def _search(
         kafka=kafka, workload=workload, seed=seed, budget_s=budget_s, commit=commit(),
         at_utc=f"{now:%Y-%m-%d %H:%M}", bugs=bugs,
         verdicts=dict(Counter(each["verdict"] for each in document["runs"])),
+        leader_changes_an_hour=document["leader_changes_an_hour"],
     )  # fmt: skip
 
 

@@ -111,12 +111,9 @@ def test_a_resumed_bench_runs_only_the_missing_trials_and_writes_the_page(bench,
     [
         (["--bug", HELD_OUT], "is held out: add --held-out"),
         (["--bug", BUG, "--held-out"], "is not held out"),
-        (["--held-out"], "No sign tells"),
         (["--bug", "KAFKA-1"], "has no KAFKA-1"),
     ],
 )
-def test_a_bug_that_must_not_or_cannot_run_is_refused(tmp_path, monkeypatch, flags, message):
-    monkeypatch.setattr(_power_clients, "SIGNS", {})
-
+def test_a_bug_that_must_not_run_is_refused(tmp_path, flags, message):
     with pytest.raises(UsageError, match=message):
         power.main(["--set", "clients", "--store", str(tmp_path), *flags])

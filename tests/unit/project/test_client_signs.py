@@ -1,4 +1,4 @@
-"""The sign of each studied client bug matches that bug, and not its near misses."""
+"""The sign of each client bug matches that bug, and not its near misses."""
 
 import json
 
@@ -20,7 +20,7 @@ def write_run(path, violation, files, *, offset=7):
     anomalies = {name: {"forbidden_kinds": [kind]}} if name else {}
     verdict = {"verdict": "INVALID" if name else "VALID", "anomalies": anomalies}
     defaults = {"run.json": '{"cluster": {"security": "ssl"}}', "verdict.json": json.dumps(verdict)}
-    defaults["anomalies/1.parquet"] = [example | {"anomaly": name}]
+    defaults["anomalies/1.parquet"] = [example | {"anomaly": name, "detail": {"partitions": "0"}}]
     for file, content in (defaults | files).items():
         (path / file).parent.mkdir(parents=True, exist_ok=True)
         if isinstance(content, str):
@@ -73,6 +73,35 @@ def kafkajs(*messages):
     return relay(*(json.dumps({"level": "ERROR", "message": text}) for text in messages))
 
 
+def led(*moves_s):
+    states = enumerate((0, *moves_s))
+    lines = ({"partition": 0, "leader": leader, "time_ns": at_s * S} for leader, at_s in states)
+    return {"timeline.jsonl": "".join(f"{json.dumps(line)}\n" for line in lines)}
+
+
+def events(*steps):
+    rows = [
+        {"process": 200, "time_ns": number, "f": f, "detail": detail}
+        for number, (f, detail) in enumerate(steps)
+    ]
+    return {"history/event/1.parquet": rows}
+
+
+def idle_producer(state, *, idempotence=False):
+    stack = go_stack(f"goroutine 9 [{state}]:", "sarama.(*brokerProducer).run")
+    return stack | {"run.json": json.dumps({"contract": {"idempotence": idempotence}})}
+
+
+def python_stack(*frames):
+    lines = (f'  File "kafka/{file}", line 1 in {function}' for file, function in frames)
+    return "\n".join(("Thread 0x1 (most recent call first):", *lines))
+
+
+HEARTBEAT = python_stack(("client_async.py", "poll"), ("coordinator/base.py", "_run_once"))
+CALLBACK = python_stack(("coordinator/base.py", "_handle_heartbeat_failure"), ("future.py", "f"))
+NO_LEADER, REVOKED = ("error", "LEADER_NOT_AVAILABLE: no leader"), ("rebalance", "revoked")
+SYNCED = "Successfully synced group relay with generation 7"
+UNKNOWN_MEMBER = "Heartbeat failed: local member_id was not recognized; resetting and re-joining"
 RESET = "%4|OFFSET| t [0]: offset reset (at offset INVALID, broker 1) to offset BEGINNING: "
 UNVALIDATED = RESET + "Unable to validate offset and epoch: Local: "
 AWAITS = "\tat o.a.k.ConsumerNetworkClient.awaitMetadataUpdate(ConsumerNetworkClient.java:164)"
@@ -170,14 +199,51 @@ CASES = {
         client(MAIN, "#0 in v8::internal::Heap::Scavenge() ()", "#1 in ?? ()", suffix="stacks"),
         client(MAIN, "#0 in syscall ()", "#1 in uv__io_poll ()", suffix="stacks"),
     ),
+    "librdkafka-3575": (
+        "app-missing(skipped)",
+        relay("%7|DRAIN| Beginning partition drain for PID epoch bump: skipped sequence numbers"),
+        relay("%7|DRAIN| Beginning partition drain for PID epoch bump: unknown producer id"),
+    ),
+    "librdkafka-4425": ("client-stuck(poll)", led(5, 5.5), led(5, 7)),
+    "KAFKA-14196": (
+        "consume-repeat(committed)",
+        events(("subscribe", "auto-polled group")),
+        events(("subscribe", "after-processing group")),
+    ),
+    "sarama-3101": (
+        "group-stuck(stalled)",
+        events(*[NO_LEADER, REVOKED] * 3),
+        events(*[NO_LEADER] * 3, *[REVOKED] * 3),
+    ),
+    "sarama-3689": (
+        "client-stuck(send)",
+        idle_producer("select, 2 minutes"),
+        idle_producer("select"),
+        idle_producer("select, 2 minutes", idempotence=True),
+    ),
+    "kafka-python-1985": (
+        "app-stuck(hung)",
+        relay(HEARTBEAT, CALLBACK),
+        relay(HEARTBEAT),
+        relay(CALLBACK),
+    ),
+    "aiokafka-727": (
+        "app-stuck(hung)",
+        relay(*[SYNCED, UNKNOWN_MEMBER] * 5),
+        relay(*[SYNCED, UNKNOWN_MEMBER] * 2),
+        relay(*[SYNCED, "Heartbeat failed for group relay because it is rebalancing"] * 5),
+    ),
+    "aiokafka-1151": (
+        "client-gave-up(client-side)",
+        client('  File "client.py", line 408, in _get_conn', "    assert broker is not None"),
+        client('  File "client.py", line 405, in _get_conn', "    raise StaleMetadata"),
+    ),
 }
 """By bug: its violation, the files of a match, and those of each near miss."""
 
 
-def test_every_studied_bug_has_a_sign_with_a_test():
-    studied = {bug.id for bug in CLIENT_BUGS.values() if not bug.is_held_out}
-
-    assert studied <= SIGNS.keys() == {*CASES, "kafka-python-2628"}
+def test_every_bug_has_a_sign_with_a_test():
+    assert CLIENT_BUGS.keys() == SIGNS.keys() == {*CASES, "kafka-python-2628"}
 
 
 @pytest.mark.parametrize("bug", CASES)

@@ -10,6 +10,7 @@ from harness.core.version import numbers
 from harness.core.workload import WORKLOADS
 from harness.provision.jacoco import Method
 from tests.bench import power
+from tests.bench._power_page import page
 from tests.bench._power_real import RealResult, RealSearch, Sighting, results_of, sighting
 from tests.bench._real_bugs import REAL_BUGS, RealBug
 from verifiers.checks.checker import CHECKERS
@@ -80,6 +81,22 @@ def test_a_miss_is_blamed_on_a_race_only_if_its_code_was_executed(outcome, is_ra
     bug = replace(BUG, is_race=is_race)
 
     assert words in RealResult(bug=bug, affected=Sighting(outcome=outcome), fixed=None).why_missed
+
+
+def test_the_page_has_the_budget_and_the_leader_changes_of_the_latest_search():
+    bug = REAL_BUGS["KAFKA-18991"]
+    old = RealSearch(
+        kafka="4.0.0", workload="send_poll", seed=1, budget_s=1200, commit="old", at_utc="",
+        verdicts={}, bugs={bug.id: Sighting(outcome="executed")},
+    )  # fmt: skip
+    new = replace(old, budget_s=900, commit="new", leader_changes_an_hour=1234.4)
+
+    before, after = (
+        page([], contributions=(), notes="", real=results_of(each)) for each in ([old], [old, new])
+    )
+
+    assert "| 20 | not recorded | old |" in before
+    assert "| 15 | 1,234 | new |" in after
 
 
 def test_an_unknown_real_bug_is_rejected(tmp_path):
