@@ -32,6 +32,9 @@ without a script for them, and how quickly. It has four sets of bugs:
 - **The seeded bugs, the older known bugs and the fixed releases of the real bugs were measured with
   release 1.2.0 or earlier**, whose search ran its openings first. See the
   [known weaknesses](#known-weaknesses).
+- **Some commits that this page and its data name are not in the repository.** They were made
+  after 2110fd0e, and their changes are in the commits from there to 225cbd44. The history therefore
+  does not show when the fixes of the held-out bugs were first read.
 
 """
 
