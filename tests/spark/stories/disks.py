@@ -370,6 +370,15 @@ FLAWS = (
         disks=alike(Disk(content=ONE + v2(4, TEN[4:], codec=GZIP))),
         ends=ten(),
     ),
+    Story(
+        title="if the final read got no offsets, replicas are compared up to their checkpoints",
+        why=_CRC,
+        disks=one_bit(2),
+        ends=[{**end(high=-1), "low": -1, "reached": -1, "complete": False}],
+        files={"cluster/broker-1/data/replication-offset-checkpoint": b"0\n1\norders 0 10\n"},
+        finds=None,
+        kinds={"corrupt-record": ["disk"]},
+    ),
     *(
         Story(
             title=f"a changed bit on a disk is found (magic {magic})",

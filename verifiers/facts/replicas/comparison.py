@@ -139,6 +139,7 @@ def compare(
         (member.named(end.topic), end.partition): end.high
         for member in copied
         for end in member.run.ends
+        if end.high >= 0  # It is -1 if the final read did not get the partition's offsets.
     }
     bounds = known_bounds(replicas, ends)
     summaries = summarise(batches, replicas, bounds) if bounds else ()
