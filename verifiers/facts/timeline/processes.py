@@ -56,6 +56,10 @@ def read_processes(run: RunInput, clock: BrokerClock) -> list[_Row]:
             errors, status = _errors_before(log, clock, **span), end.status
             if _is_due_to_disk(run, failed_disks, number, status, errors, span):
                 continue
+            started_ns = max((e.to_ns for e in node.exits if e.from_ns < end.from_ns), default=0)
+            own = _errors_before(log, clock, **span, since_ns=started_ns)
+            # Of the errors of earlier processes, only a full disk can still be the reason.
+            errors = [each for each in errors if each in own or _NO_SPACE in each[1]]
             last_error = _worst(errors)
             is_planned = _failed_dirs(failed_disks, number, span) > 0
             # Kafka 2.8 logs this error after the one that has the reason.
@@ -63,11 +67,10 @@ def read_processes(run: RunInput, clock: BrokerClock) -> list[_Row]:
             if status == 1 and _is_early_restart(restarts, number, reason or last_error, **span):
                 continue
             # A search kills a broker that hangs while it exits (KAFKA-4039).
-            was_exiting = status == _KILL and any(level == "FATAL" for level, _ in errors)
+            was_exiting = status == _KILL and any(level == "FATAL" for level, _ in own)
             # `no-space` is for a disk that filled up by accident.
             kind = _kind(1 if was_exiting else status, None if is_planned else last_error)
-            started_ns = max((e.to_ns for e in node.exits if e.from_ns < end.from_ns), default=0)
-            if kind == "exited" and (line := _registration_timeout(log, clock, started_ns, **span)):
+            if kind == "exited" and (line := _registration_timeout(own)):
                 kind, last_error = "registration-timeout", line
             rows.append({**known, **span, "kind": kind, "status": status, "said": last_error})
         container = node.container
@@ -173,11 +176,7 @@ def _kind(status: int, last_error: str | None) -> str:
     return "crashed" if status > _BY_A_SIGNAL else "exited"
 
 
-def _registration_timeout(
-    log: Path, clock: BrokerClock, started_ns: int, from_ns: int, to_ns: int
-) -> str | None:
-    """Return the error in which this process, and not its predecessor, gave up registering."""
-    errors = _errors_before(log, clock, from_ns, to_ns, since_ns=started_ns)
+def _registration_timeout(errors: Sequence[tuple[str, str]]) -> str | None:
     return next((line for _, line in errors if _REGISTRATION_TIMEOUT.search(line)), None)
 
 

@@ -259,6 +259,15 @@ def test_the_worst_complaint_before_an_end_is_kept(tmp_path: Path) -> None:
     assert row["said"] == "Shutdown broker (kafka.B) java.io.IOException: disk gone"
 
 
+@pytest.mark.parametrize(("status", "kind"), [(3, "exited"), (137, "killed")])
+def test_the_error_of_one_process_does_not_describe_the_next(tmp_path, status, kind):
+    log = "[2026-11-22 12:00:28,000] FATAL Odd\n"
+
+    rows = run_of(tmp_path, (1, 30, 1), (1, 40, status), log=log)
+
+    assert [(row["kind"], row["said"]) for row in rows] == [("exited", "Odd"), (kind, None)]
+
+
 def test_a_broker_that_found_its_disk_full_has_a_kind_of_its_own(tmp_path: Path) -> None:
     log = (
         "[2026-11-22 12:00:27,000] ERROR Error while appending (kafka.A)\n"
