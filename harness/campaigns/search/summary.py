@@ -34,6 +34,13 @@ def shown_by(result: ScenarioResult) -> frozenset[str]:
     return frozenset(kinds.union(result.forbidden_counts))
 
 
+def _violations(result: ScenarioResult) -> frozenset[str]:
+    """Return `shown_by`, with a node's exceptions and deadlocks told apart by their stacks."""
+    failed = [each for each in result.fingerprints if each.failure]
+    names = {name for each in failed for name in (each.anomaly, f"{each.anomaly}({each.kind})")}
+    return (shown_by(result) - names) | {f"{each.anomaly} {each.failure}" for each in failed}
+
+
 def newly_shown_by(result: ScenarioResult, known: AcceptedFindings) -> frozenset[str]:
     """Return `shown_by` without the anomalies and kinds of which every finding is known."""
     names_by_known: dict[bool, set[str]] = {True: set(), False: set()}
@@ -117,9 +124,9 @@ class SearchSummary:
         listed = invalid_runs(self.results)
         for result in self.results:
             if AGAIN in result.settings and result.verdict is Verdict.INVALID:
-                shown = {name for each in listed for name in shown_by(each)}
+                shown = {name for each in listed for name in _violations(each)}
                 new = {name for each in listed for name in newly_shown_by(each, self.known)}
-                if shown_by(result) - shown or newly_shown_by(result, self.known) - new:
+                if _violations(result) - shown or newly_shown_by(result, self.known) - new:
                     listed.append(result)
         return listed
 
@@ -147,7 +154,7 @@ class SearchSummary:
                     "matches": result.defects,
                     "known": self.known.covers(result),
                     "repeated": len(again),
-                    "found_again": sum(bool(shown_by(result) & shown_by(r)) for r in again),
+                    "found_again": sum(bool(_violations(result) & _violations(r)) for r in again),
                 }
             )
         return entries

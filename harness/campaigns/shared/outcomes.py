@@ -4,14 +4,17 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from harness.campaigns.shared.accepted_findings import AcceptedFindings
-from harness.campaigns.shared.repetitions import firsts
+from harness.campaigns.shared.repetitions import firsts, repetitions
 from harness.campaigns.shared.scenario_result import ScenarioResult
 from harness.core.verdict import Verdict
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Outcomes:
-    """Numbers of runs without repetitions. An INVALID run is `known` if all its findings are."""
+    """Numbers of runs without repetitions.
+
+    An INVALID run is `known` if all its findings are, and those of its repetitions too.
+    """
 
     valid: int
     known: int
@@ -22,9 +25,14 @@ class Outcomes:
     def of(cls, results: Sequence[ScenarioResult], known: AcceptedFindings) -> "Outcomes":
         runs = firsts(results)
         invalid = [run for run in runs if run.verdict is Verdict.INVALID]
-        valid, covered = (
-            sum(r.verdict is Verdict.VALID for r in runs),
-            sum(map(known.covers, invalid)),
+        valid = sum(run.verdict is Verdict.VALID for run in runs)
+        covered = sum(
+            all(
+                known.covers(each)
+                for each in (run, *repetitions(run, results))
+                if each.verdict is Verdict.INVALID
+            )
+            for run in invalid
         )
         unknown = len(runs) - valid - len(invalid)
         return cls(valid=valid, known=covered, new=len(invalid) - covered, unknown=unknown)

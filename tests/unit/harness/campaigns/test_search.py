@@ -12,6 +12,7 @@ import pytest
 from faults.scheduling.targets import Controller
 from harness.campaigns.search.campaign import Search, SearchSummary
 from harness.campaigns.search.sampled_settings import BROKER_SAMPLES, sample_flags
+from harness.campaigns.shared.accepted_findings import AcceptedFindings, Known
 from harness.campaigns.shared.measurements import Measured
 from harness.campaigns.shared.pages import render
 from harness.campaigns.shared.scenario_result import AnomalyCount, ScenarioResult
@@ -441,6 +442,36 @@ def test_a_repetition_with_another_violation_does_not_reproduce_a_finding():
     found, _ = SearchSummary(seed=7, kafka="3.9.1", elapsed_s=1, results=[first, same, other]).found
 
     assert (found["found_again"], found["repeated"]) == (1, 2)
+
+
+def exits(*failures):
+    """Return a run and its repetitions, in each of which a broker exits with that failure."""
+    anomalies = {"broker-ended": AnomalyCount(count=1, permitted=False)}
+    runs = _run(without_openings(), [Verdict.INVALID] * len(failures))
+    exited = Fingerprint(anomaly="broker-ended", kind="exited")
+    return [
+        replace(run, anomalies=anomalies, fingerprints=(replace(exited, failure=failure),))
+        for run, failure in zip(runs, failures, strict=True)
+    ]
+
+
+def test_an_exit_with_another_exception_is_another_finding():
+    results = exits("IllegalState", "NullPointer", "IllegalState", "NullPointer")
+
+    first, other = SearchSummary(seed=7, kafka="3.9.1", elapsed_s=1, results=results).found
+
+    assert (first["found_again"], first["repeated"]) == (1, 3)
+    assert other["repetition"] == 1
+
+
+@pytest.mark.parametrize(("again", "new"), [("IllegalState", 0), ("NullPointer", 1)])
+def test_a_known_run_counts_as_new_if_its_repetition_has_a_new_finding(again, new):
+    results = exits("IllegalState", again)
+    known = AcceptedFindings(entries=(Known(fingerprint=results[0].fingerprints[0].id, why="x"),))
+
+    summary = SearchSummary(seed=7, kafka="3.9.1", elapsed_s=1, results=results, known=known)
+
+    assert (summary.outcomes.known, summary.outcomes.new) == (1 - new, new)
 
 
 def test_a_violation_that_only_repetitions_have_is_listed_once():
