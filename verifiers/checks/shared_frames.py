@@ -83,11 +83,11 @@ def build(
         txn_reads = persist(transactions.txn_reads(history))
         txn_sends = persist(transactions.parts(history, values))
         txn_frames = {
+            "suspect_txn_sends": txn_sends,
             "missing_txn_sends": txn_sends.where(transactions.is_missing_part()),
             "txn_reads": txn_reads,
             "txn_cycles": backward_edges(txn_reads, history),
         }
-        by_name["suspect_txn_sends"] = txn_sends
     # If no other value is suspect, most checkers need not even be planned.
     odd_values = records.without_unplaced(values)
     counted = {

@@ -68,6 +68,12 @@ INTEGRITY = (
         *transaction_state_lost(
             "decided", "partly-destroyed", "destroyed", destroyed=("destroyed",)
         ),
+        undecided(
+            "The transaction committed without the acknowledgement of a record that no consumer "
+            "read. The record was either never written, or removed by retention or compaction.",
+            "untraced",
+            source="KIP-98; Kafka documentation, cleanup.policy",
+        ),
         forbidden(reasons.NOT_ELIGIBLE, "last-known"),
         reasons.DIVERGENT,
         forbidden(
@@ -79,7 +85,7 @@ INTEGRITY = (
         forbidden(reasons.ISR_KEEPS),
         kinds=(
             *("decided", "divergent", "explained"),
-            *("last-known", "partly-destroyed", "destroyed"),
+            *("last-known", "partly-destroyed", "destroyed", "untraced"),
         ),
     ),
     rule_set(

@@ -1,7 +1,7 @@
 """Transactions: whole or not at all, read by nobody before, ended by one client."""
 
 from tests.spark.ops import TOPIC, Op, Rec, end, event, fail, final, info, ok, poll, txn
-from tests.spark.removal_runs import expiring
+from tests.spark.removal_runs import compacted, expiring, read_from
 from tests.spark.stories.values import cause_of_loss
 from tests.spark.story import Story, row
 
@@ -111,11 +111,36 @@ STORIES = (
             ),
         ],
     ),
+    *(
+        Story(
+            title=f"{case}, and it has an unacknowledged record that {remover} may have removed",
+            why="only a commit requires the record, and only a read shows that it was written",
+            ops=[info(1, 0, partition=partition, txn=0), txn(outcome, 1, 0), *polls, final()],
+            topic=topic,
+            ends=read_from(low, 1),
+            finds=None,
+            rulings={"torn-transaction": rulings},
+            kinds={"torn-transaction": ["untraced"]} if rulings else {},
+        )
+        for remover, topic, partition, low in (
+            ("retention", expiring(1), 0, 1),
+            ("retention in any partition", expiring(1), None, 1),
+            ("compaction", compacted(), 0, 0),
+        )
+        for case, outcome, polls, rulings in (
+            ("a transaction commits", "ok", [], [("unknown", "")]),
+            ("a transaction commits and is read", "ok", [poll(9, 0, A)], []),
+            ("a transaction has an unknown outcome", "info", [], []),
+        )
+    ),
     Story(
-        title="an unacknowledged record that retention may have deleted is not torn",
-        why="without a delivery report, its partition and offset are not known",
-        ops=[info(1, 0, partition=None, txn=0), txn("ok", 1, 0), final()],
-        topic=expiring(1),
+        title="a commit is torn on an expiring topic from which nothing has been deleted",
+        why=_ATOMIC,
+        ops=[info(1, 0, txn=0), txn("ok", 1, 0), final()],
+        topic=expiring(500),
+        ends=read_from(0, 1),
+        finds=None,
+        rulings={"torn-transaction": [("forbidden", "")]},
     ),
     Story(
         title="a commit with all of its unacknowledged records is not torn",

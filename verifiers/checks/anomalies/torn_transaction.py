@@ -18,7 +18,7 @@ _KINDS = ("decided", "divergent", "explained", "last-known", "partly-destroyed",
     severity=Severity.FALSE,
     one="transaction lacks records in the log",
     many="transactions lack records in the log",
-    skip_if_empty=("txns", "missing_txn_sends"),
+    skip_if_empty=("txns", "suspect_txn_sends"),
 )
 def torn_transaction(
     txns: DataFrame, suspect_txn_sends: DataFrame, losses: DataFrame, loss_causes: DataFrame
@@ -32,6 +32,8 @@ def torn_transaction(
     One row per transaction, at its lowest missing record. The kind is the worst `lost-write` kind
     of the missing records. It is "decided" if a missing record is still on disk or nothing explains
     its loss, which means that the transaction committed in one partition and aborted in another.
+    It is "untraced" if a committed transaction lacks only records that retention or compaction may
+    have removed, and one of them was neither acknowledged nor read.
 
     Source: atomicity of transactions, KIP-98.
     """
@@ -39,25 +41,34 @@ def torn_transaction(
     lacking, is_committed = is_missing_part(), F.col("outcome") == "ok"
     loss_ranks = _loss_ranks(suspect_txn_sends.where(lacking), losses, loss_causes)
     first = F.struct("topic", "partition", "offset", "value")
-    torn = (
+    counted = (
         suspect_txn_sends.join(loss_ranks, ["topic", "value"], "left")
         .groupBy("process", "txn")
         .agg(
             F.count_if("found").alias("present"),
             F.count_if(lacking).alias("absent"),
             F.count_if(lacking & (F.col("type") == "info")).alias("unacknowledged"),
+            F.count_if("untraced").alias("untraced"),
             F.min(F.when(lacking, first)).alias("first"),
+            F.min(F.when(F.col("untraced"), first)).alias("first_untraced"),
             F.min(F.when(lacking, F.coalesce("rank", F.lit(0)))).alias("rank"),
             F.min("invoke_ns").alias("invoke_ns"),
             F.max("complete_ns").alias("complete_ns"),
         )
-        .where(F.col("absent") > 0)
         .join(outcomes, ["process", "txn"])
-        .where((F.col("present") > 0) | (is_committed & (F.col("unacknowledged") > 0)))
+    )
+    is_owed = (F.col("present") > 0) | (is_committed & (F.col("unacknowledged") > 0))
+    is_torn = (F.col("absent") > 0) & is_owed
+    torn = counted.where(is_torn | (is_committed & (F.col("untraced") > 0))).withColumns(
+        {
+            "kind": F.when(is_torn, F.get(_ranks(), F.col("rank"))).otherwise("untraced"),
+            "first": F.when(is_torn, F.col("first")).otherwise(F.col("first_untraced")),
+            "absent": F.when(is_torn, F.col("absent")).otherwise(F.col("untraced")),
+        }
     )
     return offences(
         torn.select("*", "first.*"),
-        kind=F.get(_ranks(), F.col("rank")),
+        kind=F.col("kind"),
         time_ns="complete_ns",
         span=written("invoke_ns", F.col("complete_ns") + MARKER_NS),
         detail=columns("txn", type="outcome", found="present", lacking="absent"),

@@ -27,7 +27,7 @@ _RECORDS = struct(
 )  # fmt: skip
 _TXN_SENDS = struct(
     process=INT, txn=LONG, topic=TEXT, partition=INT, offset=LONG, value=LONG, type=TEXT,
-    invoke_ns=LONG, complete_ns=LONG, found=BOOL, searched=BOOL,
+    invoke_ns=LONG, complete_ns=LONG, found=BOOL, searched=BOOL, untraced=BOOL,
 )  # fmt: skip
 _SCREENED: dict[str, Any] = {"inputs": Input.ANY, "is_screened": True}
 
@@ -155,7 +155,8 @@ _declare(
 _declare(
     "suspect_txn_sends",
     "The sends of transactions that the final read may contain only partly. `found`: it has the "
-    "record. `searched`: it covered the offset, and the record cannot have been removed.",
+    "record. `searched`: it covered the offset, and the record cannot have been removed. "
+    "`untraced`: it may have been removed, and was neither acknowledged nor read.",
     _TXN_SENDS, old_name="parts",
 )
 _declare(

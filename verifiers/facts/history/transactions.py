@@ -73,8 +73,9 @@ def parts(history: History, values: DataFrame) -> DataFrame:
     client rejected are ignored.
 
     Columns: process, txn, topic, partition, offset, value, type, invoke_ns and complete_ns of the
-    send; found (the final read has it) and searched (the final read covered its offset, and
-    neither retention nor compaction may have removed it).
+    send; found (the final read has it); searched (the final read covered its offset, and neither
+    retention nor compaction may have removed it); and untraced (either may have removed it, and
+    neither an acknowledgement nor a read shows that it was ever written).
     """
     # The literal lets Spark skip the scan if the run has no transactions.
     inside = F.lit(history.transactional) & F.col("txn").isNotNull()
@@ -97,18 +98,20 @@ def parts(history: History, values: DataFrame) -> DataFrame:
         .select("topic", "value", F.lit(True).alias("found"))
         .distinct()
     )
+    polled = values.where(F.col("polls") > 0).select(*_VALUE, "polls")
     partition = F.coalesce("partition", F.lit(ANY_PARTITION))
     removals = history.removals
-    joined = with_ends(
-        removals.with_compacted(members).join(read, _VALUE, "left"), history.ends, partition
-    )
+    seen = removals.with_compacted(members).join(read, _VALUE, "left").join(polled, _VALUE, "left")
+    joined = with_ends(seen, history.ends, partition)
     # Without a delivery report, a send has no partition whose log start could be compared.
     is_unplaced = F.col("partition").isNull() & in_topics(removals.expiring)
     is_kept = ~(F.col("compacted") | is_unplaced | removals.may_have_expired(F.col("offset")))
+    is_unseen = (F.col("type") == "info") & F.col("found").isNull() & F.col("polls").isNull()
     return joined.select(
         *sends.columns,
         F.coalesce("found", F.lit(False)).alias("found"),
         (was_searched(F.col("offset")) & is_kept).alias("searched"),
+        (is_unseen & ~is_kept).alias("untraced"),
     )
 
 
