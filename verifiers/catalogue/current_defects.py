@@ -571,4 +571,10 @@ CURRENT_DEFECTS = (
         ),
         stacks=(("IllegalStateException", replication.NO_EPOCH),),
     ),
+    Defect(
+        id="finding-66",
+        finding=66,
+        title="kafka-python never completes a rejoin that outlasts a poll",
+        advice="Call partitions_for_topic() before the first poll, and use a long poll timeout.",
+    ),
 )

@@ -24,6 +24,8 @@ def batches(isolation_level="read_committed"):
         "orders", bootstrap_servers=os.environ["KAFKA_BOOTSTRAP_SERVERS"], group_id="archive",
         auto_offset_reset="earliest", enable_auto_commit=False, isolation_level=isolation_level,
     )  # fmt: skip
+    # Without the metadata it would join twice, and could hang (finding 66).
+    consumer.partitions_for_topic("orders")
     while True:
         if records := [each for part in consumer.poll(200).values() for each in part]:
             yield records

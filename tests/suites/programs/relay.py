@@ -53,6 +53,9 @@ def relay():
         "orders", "refunds", bootstrap_servers=BROKERS, group_id="relay",
         auto_offset_reset="earliest", enable_auto_commit=False,
     )  # fmt: skip
+    # Without the metadata it would join twice, and could hang (finding 66).
+    for topic in ("orders", "refunds"):
+        consumer.partitions_for_topic(topic)
     while True:
         time.sleep(0.2)
         if values := [record.value for batch in consumer.poll(500).values() for record in batch]:
