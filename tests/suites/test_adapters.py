@@ -93,7 +93,11 @@ def test_kafkajs_violates_only_isolation_if_transactions_overlap_and_poll(run):
     """`test_findings.py` shows without the adapter that the library returns aborted records."""
     report = run("kafkajs", "transactional").report
 
-    assert kinds_ruled(report, "forbidden") - {("dirty-read", "")} == {("G1a", "read_committed")}
+    forbidden = kinds_ruled(report, "forbidden")
+    assert ("G1a", "read_committed") in forbidden
+    # The consumers that do not receive those records may seem to skip them.
+    matches = {(each.id, each.anomaly, each.kind) for each in report.known_defects}
+    assert matches == {("finding-26", *each) for each in forbidden}
     doubts = {each.code for each in report.reason_details} - {ReasonCode.FORBIDDEN_ANOMALY}
     assert doubts == {ReasonCode.NO_FAULT}, report.reasons
 
