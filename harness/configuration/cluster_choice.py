@@ -1,6 +1,6 @@
 """Choose a run's cluster: a built-in one, a Compose file, running brokers or Kubernetes."""
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -48,12 +48,11 @@ def choose_cluster(
         raise UsageError("--compose and --bootstrap both choose the cluster: leave one out.")
     # The Kafka version can be detected only in a container, so --bootstrap accepts --kafka.
     fixed = _FIXED_BY_USER_CLUSTER if compose is None else ("kafka", *_FIXED_BY_USER_CLUSTER)
-    if conflicts := [_FLAGS.get(name, name.replace("_", "-")) for name in fixed if name in changes]:
+    if conflicts := _given_flags(fixed, changes):
         flag = "--bootstrap" if compose is None else "--compose"
         hint = " For a program, --brokers 3 replaces the file's Kafka." if compose else ""
         raise UsageError(
-            f"{flag} uses a cluster with its own settings: "
-            f"leave out --{', --'.join(conflicts)} or {flag}.{hint}"
+            f"{flag} uses a cluster with its own settings: leave out {conflicts} or {flag}.{hint}"
         )
     properties = changes.get("client_config")
     if properties is not None:
@@ -74,12 +73,16 @@ def choose_cluster(
     return described, file
 
 
+def _given_flags(fields: Sequence[str], changes: Mapping[str, Any]) -> str:
+    """Return the flags of those fields that the user has set, as text for an error message."""
+    given = (name for name in fields if name in changes)
+    return ", ".join("--" + _FLAGS.get(name, name.replace("_", "-")) for name in given)
+
+
 def _kubernetes_cluster(changes: Mapping[str, Any]) -> ClusterSpec:
-    fixed = [name for name in ("kafka", *_FIXED_BY_USER_CLUSTER) if name in changes]
-    if conflicts := [_FLAGS.get(name, name.replace("_", "-")) for name in fixed]:
+    if conflicts := _given_flags(("kafka", *_FIXED_BY_USER_CLUSTER), changes):
         raise UsageError(
-            "--kubernetes uses a cluster with its own settings: "
-            f"leave out --{', --'.join(conflicts)}."
+            f"--kubernetes uses a cluster with its own settings: leave out {conflicts}."
         )
     if properties := changes.get("client_config"):
         read_client_properties(Path(properties))

@@ -55,18 +55,11 @@ from harness.core.deployment.needs import (
 )
 from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import UsageError
-from harness.core.fault import (
-    fault_traits,
-)
+from harness.core.fault import fault_traits
 from harness.core.kafka.time_limits import AUTO_REBALANCE
 from harness.core.scenario import SCENARIOS, Scenario, Schedule
 from harness.core.schedule import Checklist, Mix, map_fields, schedule_of
-from harness.core.workload import (
-    WORKLOADS,
-    Demanding,
-    Grouped,
-    Workload,
-)
+from harness.core.workload import WORKLOADS, Demanding, Grouped, Workload
 from harness.core.workload_hooks import workload_hooks
 from harness.journals.run_dir import RunDir
 from harness.journals.run_info import salvage_info
