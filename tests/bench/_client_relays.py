@@ -68,12 +68,14 @@ class _Relay:
     command: tuple[str, ...] = ("{}/relay",)
 
 
+def _python_relay(source: str) -> _Relay:
+    return _Relay(source, _build_python, ("{}/venv/bin/python", "{}/" + source))
+
+
 _RELAYS: Mapping[str, _Relay] = {
-    **{
-        name: _Relay(source, _build_python, ("{}/venv/bin/python", f"{{}}/{source}"))
-        for name in ("librdkafka", "kafka-python", "aiokafka")
-        for source in [f"with_{name.replace('-', '_')}.py"]
-    },
+    "librdkafka": _python_relay("with_librdkafka.py"),
+    "kafka-python": _python_relay("with_kafka_python.py"),
+    "aiokafka": _python_relay("with_aiokafka.py"),
     "kafkajs": _Relay("with_kafkajs.js", _build_node, ("node", "{}/with_kafkajs.js")),
     "java": _Relay(
         "Relay.java",
