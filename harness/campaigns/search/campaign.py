@@ -13,7 +13,7 @@ from harness.campaigns.search.leads import leads_of
 from harness.campaigns.search.run_choice import Choice, NextRun, SearchSpace
 from harness.campaigns.search.sampled_settings import Flags
 from harness.campaigns.search.skipped_faults import skipped_faults, without_faults
-from harness.campaigns.search.summary import SearchSummary, invalid_runs, newly_shown_by, shown_by
+from harness.campaigns.search.summary import SearchSummary, invalid_runs, newly_shown_by, violations
 from harness.campaigns.shared.accepted_findings import AcceptedFindings
 from harness.campaigns.shared.campaign import (
     Campaign,
@@ -102,7 +102,7 @@ class Search:
         if self.stop_at or run.verdict is not Verdict.INVALID or self.known.covers(run):
             return False
         return not any(
-            shown_by(run) <= shown_by(earlier) and not self.known.covers(earlier)
+            violations(run) <= violations(earlier) and not self.known.covers(earlier)
             for earlier in invalid_runs(self.results)
             if earlier.settings["number"] < run.settings["number"]
         )

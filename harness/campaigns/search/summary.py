@@ -34,11 +34,11 @@ def shown_by(result: ScenarioResult) -> frozenset[str]:
     return frozenset(kinds.union(result.forbidden_counts))
 
 
-def _violations(result: ScenarioResult) -> frozenset[str]:
+def violations(result: ScenarioResult) -> frozenset[str]:
     """Return `shown_by`, with a node's exceptions and deadlocks told apart by their stacks."""
     failed = [each for each in result.fingerprints if each.failure]
     names = {name for each in failed for name in (each.anomaly, f"{each.anomaly}({each.kind})")}
-    return (shown_by(result) - names) | {f"{each.anomaly} {each.failure}" for each in failed}
+    return (shown_by(result) - names) | {f"{f.anomaly}({f.kind}) {f.failure}" for f in failed}
 
 
 def newly_shown_by(result: ScenarioResult, known: AcceptedFindings) -> frozenset[str]:
@@ -124,9 +124,9 @@ class SearchSummary:
         listed = invalid_runs(self.results)
         for result in self.results:
             if AGAIN in result.settings and result.verdict is Verdict.INVALID:
-                shown = {name for each in listed for name in _violations(each)}
+                shown = {name for each in listed for name in violations(each)}
                 new = {name for each in listed for name in newly_shown_by(each, self.known)}
-                if _violations(result) - shown or newly_shown_by(result, self.known) - new:
+                if violations(result) - shown or newly_shown_by(result, self.known) - new:
                     listed.append(result)
         return listed
 
@@ -150,11 +150,12 @@ class SearchSummary:
                     },
                     "shown": sorted(shown_by(result)),
                     "new": sorted(newly_shown_by(result, self.known)),
+                    "failures": sorted({each.failure for each in result.fingerprints} - {""}),
                     "fingerprints": [each.id for each in result.fingerprints],
                     "matches": result.defects,
                     "known": self.known.covers(result),
                     "repeated": len(again),
-                    "found_again": sum(bool(_violations(result) & _violations(r)) for r in again),
+                    "found_again": sum(bool(violations(result) & violations(r)) for r in again),
                 }
             )
         return entries
@@ -225,6 +226,7 @@ class SearchSummary:
                 f"  {forbidden or 'forbidden anomaly'}: run {entry['number']}, "
                 f"seed {entry['seed']}, {self.again(entry)}: {entry['run']}"
             )
+            lines += [f"    {failure}" for failure in entry["failures"]]
         lines += [f"  {fault}" for fault in self.skipped]
         if exceptions := self.exceptions:
             shown = exceptions[:_EXCEPTIONS_ON_CONSOLE]

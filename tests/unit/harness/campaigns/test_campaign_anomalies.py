@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 from junitparser import JUnitXml, Properties
 
-from harness.campaigns.search.campaign import shown_by
+from harness.campaigns.search.summary import shown_by
 from harness.campaigns.shared.scenario_result import AnomalyCount, ScenarioResult
 from harness.core.verdict import Verdict
 from tests.unit.campaign_commands import run_until_interrupted

@@ -464,6 +464,37 @@ def test_an_exit_with_another_exception_is_another_finding():
     assert other["repetition"] == 1
 
 
+def test_the_summary_names_the_exception_of_each_finding():
+    results = exits("IllegalState", "NullPointer")
+
+    summary = SearchSummary(seed=7, kafka="3.9.1", elapsed_s=1, results=results)
+
+    assert [entry["failures"] for entry in summary.found] == [["IllegalState"], ["NullPointer"]]
+    assert "    NullPointer" in summary.lines()
+    assert "  - `NullPointer`\n" in render("search.md.j2", summary=summary)
+
+
+def test_a_crash_does_not_reproduce_an_exit():
+    first, again = exits("no logged error", "no logged error")
+    crash = replace(again, fingerprints=(replace(again.fingerprints[0], kind="crashed"),))
+
+    found = SearchSummary(seed=7, kafka="3.9.1", elapsed_s=1, results=[first, crash]).found
+
+    assert found[0]["found_again"] == 0
+
+
+@pytest.mark.parametrize(("second", "repeated"), [("IllegalState", {1}), ("NullPointer", {1, 2})])
+def test_a_run_is_repeated_if_its_exception_is_new(second, repeated):
+    by_number = dict(enumerate(exits("IllegalState", second), start=1))
+    looked, results = without_openings(), []
+    for cell in islice(looked.cells(), 12):
+        like = by_number.get(cell.settings["number"], result(cell.settings))
+        results.append(replace(like, settings=cell.settings))
+        looked.results = list(results)
+
+    assert {each.settings["number"] for each in results if "again" in each.settings} == repeated
+
+
 @pytest.mark.parametrize(("again", "new"), [("IllegalState", 0), ("NullPointer", 1)])
 def test_a_known_run_counts_as_new_if_its_repetition_has_a_new_finding(again, new):
     results = exits("IllegalState", again)
