@@ -69,8 +69,9 @@ INTEGRITY = (
             "decided", "partly-destroyed", "destroyed", destroyed=("destroyed",)
         ),
         undecided(
-            "The transaction committed without the acknowledgement of a record that no consumer "
-            "read. The record was either never written, or removed by retention or compaction.",
+            "The transaction committed without the acknowledgement of a record that no "
+            "read_committed consumer read. The record was either never committed, or removed by "
+            "retention or compaction.",
             "untraced",
             source="KIP-98; Kafka documentation, cleanup.policy",
         ),

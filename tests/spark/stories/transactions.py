@@ -133,6 +133,25 @@ STORIES = (
             ("a transaction has an unknown outcome", "info", [], []),
         )
     ),
+    *(
+        Story(
+            title=f"a partly visible transaction lacks {case} record that may have expired",
+            why="a visible record shows the commit, and an offset shows the acknowledgement",
+            ops=[
+                info(1, 0, offset, txn=0), info(1, 1, txn=0), txn("info", 1, 0),
+                final(Rec(1, 1, 1)),
+            ],
+            topic=expiring(1),
+            ends=read_from(1, 2),
+            finds=None,
+            rulings={"torn-transaction": rulings},
+            kinds={"torn-transaction": ["untraced"]} if rulings else {},
+        )
+        for case, offset, rulings in (
+            ("an unacknowledged", None, [("unknown", "")]),
+            ("an acknowledged", 0, []),
+        )
+    ),
     Story(
         title="a commit is torn on an expiring topic from which nothing has been deleted",
         why=_ATOMIC,

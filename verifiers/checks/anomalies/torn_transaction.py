@@ -32,8 +32,8 @@ def torn_transaction(
     One row per transaction, at its lowest missing record. The kind is the worst `lost-write` kind
     of the missing records. It is "decided" if a missing record is still on disk or nothing explains
     its loss, which means that the transaction committed in one partition and aborted in another.
-    It is "untraced" if a committed transaction lacks only records that retention or compaction may
-    have removed, and one of them was neither acknowledged nor read.
+    It is "untraced" if a committed or partly visible transaction lacks only records that retention
+    or compaction may have removed, and one of them was neither acknowledged nor read.
 
     Source: atomicity of transactions, KIP-98.
     """
@@ -59,7 +59,8 @@ def torn_transaction(
     )
     is_owed = (F.col("present") > 0) | (is_committed & (F.col("unacknowledged") > 0))
     is_torn = (F.col("absent") > 0) & is_owed
-    torn = counted.where(is_torn | (is_committed & (F.col("untraced") > 0))).withColumns(
+    is_untraced = (F.col("untraced") > 0) & ((F.col("present") > 0) | is_committed)
+    torn = counted.where(is_torn | is_untraced).withColumns(
         {
             "kind": F.when(is_torn, F.get(_ranks(), F.col("rank"))).otherwise("untraced"),
             "first": F.when(is_torn, F.col("first")).otherwise(F.col("first_untraced")),

@@ -106,7 +106,9 @@ def parts(history: History, values: DataFrame) -> DataFrame:
     # Without a delivery report, a send has no partition whose log start could be compared.
     is_unplaced = F.col("partition").isNull() & in_topics(removals.expiring)
     is_kept = ~(F.col("compacted") | is_unplaced | removals.may_have_expired(F.col("offset")))
-    is_unseen = (F.col("type") == "info") & F.col("found").isNull() & F.col("polls").isNull()
+    # In a transaction of unknown outcome, only its offset shows that a send was acknowledged.
+    is_unacknowledged = (F.col("type") == "info") & F.col("offset").isNull()
+    is_unseen = is_unacknowledged & F.col("found").isNull() & F.col("polls").isNull()
     return joined.select(
         *sends.columns,
         F.coalesce("found", F.lit(False)).alias("found"),
