@@ -53,15 +53,16 @@ def read_processes(run: RunInput, clock: BrokerClock) -> list[_Row]:
             span = {"from_ns": end.from_ns, "to_ns": end.to_ns}
             if span["to_ns"] < run.origin_ns or _is_explained(stops, number, **span):
                 continue
-            errors, status = _errors_before(log, clock, **span), end.status
-            if _is_due_to_disk(run, failed_disks, number, status, errors, span):
-                continue
             started_ns = max((e.to_ns for e in node.exits if e.from_ns < end.from_ns), default=0)
-            own = _errors_before(log, clock, **span, since_ns=started_ns)
-            # Of the errors of earlier processes, only a full disk can still be the reason.
-            errors = [each for each in errors if each in own or _NO_SPACE in each[1]]
-            last_error = _worst(errors)
+            own, status = _errors_before(log, clock, **span, since_ns=started_ns), end.status
+            if _is_due_to_disk(run, failed_disks, number, status, own, span):
+                continue
             is_planned = _failed_dirs(failed_disks, number, span) > 0
+            # Of the errors of earlier processes, only a disk that is still full can be the reason.
+            healed_ns = _disk_healed_ns(run, number, before_ns=end.from_ns)
+            earlier = [] if is_planned else _errors_before(log, clock, **span, since_ns=healed_ns)
+            errors = [*(each for each in earlier if _NO_SPACE in each[1]), *own]
+            last_error = _worst(errors)
             # Kafka 2.8 logs this error after the one that has the reason.
             reason = _worst([each for each in errors if not each[1].startswith("Exiting Kafka. ")])
             if status == 1 and _is_early_restart(restarts, number, reason or last_error, **span):
@@ -166,6 +167,16 @@ def _failed_dirs(
     )
 
 
+def _disk_healed_ns(run: RunInput, node: int, *, before_ns: int) -> float:
+    """Return the end of the last disk fault on a node that ended before the given time."""
+    ends_ns = (
+        fault.end_ns
+        for fault in run.decided_faults
+        if fault.traits.fails_disk and node in affected_by(fault) and fault.end_ns < before_ns
+    )
+    return max(ends_ns, default=-math.inf)
+
+
 def _kind(status: int, last_error: str | None) -> str:
     if status == _KILL:
         return "killed"
@@ -188,7 +199,7 @@ def _of_container(state: ContainerState) -> str:
 
 
 def _errors_before(
-    log: Path, clock: BrokerClock, from_ns: int, to_ns: int, since_ns: float = -math.inf
+    log: Path, clock: BrokerClock, from_ns: int, to_ns: int, since_ns: float
 ) -> list[tuple[str, str]]:
     """Return the level and text of the errors that a node logged in its last 30 s."""
     if not log.is_file():

@@ -280,6 +280,33 @@ def test_a_broker_that_found_its_disk_full_has_a_kind_of_its_own(tmp_path: Path)
     assert row["kind"] == "no-space"
 
 
+@pytest.mark.parametrize(
+    ("earlier", "healed_s", "ends", "kind"),
+    [
+        ("Connection to 2 was disconnected", 60, [(1, 30, 137), (1, 40, 1)], "exited"),
+        ("No space left on device", 60, [(1, 30, 137), (1, 40, 1)], "exited"),
+        ("No space left on device", 32, [(1, 30, 137), (1, 40, 1)], "exited"),
+        ("No space left on device", 32, [(1, 30, 137), (1, 40, 139)], "crashed"),
+        ("No space left on device", 27, [(1, 30, 137), (1, 40, 1)], "no-space"),
+    ],
+    ids=["network error", "during the fault", "after the heal", "crash", "full again"],
+)
+def test_a_disk_fault_excuses_no_exit_for_the_error_of_an_earlier_process(
+    tmp_path, earlier, healed_s, ends, kind
+):
+    disk = kill(1, since=25, until=healed_s, stops=False, fault_id="2")
+    disk[0]["traits"]["fails_disk"] = True
+    log = (
+        f"[2026-11-22 12:00:28,000] ERROR Failed\njava.io.IOException: {earlier}\n"
+        "[2026-11-22 12:00:39,000] FATAL Exiting\njava.lang.NullPointerException\n"
+    )
+
+    (row,) = run_of(tmp_path, *ends, faults=[*kill(1, since=29, until=31), *disk], log=log)
+
+    assert row["kind"] == kind
+    assert ("NullPointerException" in row["said"]) is (kind != "no-space")
+
+
 def test_a_node_that_could_not_be_queried_is_reported(tmp_path: Path) -> None:
     rows = run_of(tmp_path, why="The fault agent does not answer.")
 

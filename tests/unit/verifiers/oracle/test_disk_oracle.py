@@ -28,6 +28,7 @@ def unexplained(
     path,
     *exits,
     error=FULL,
+    error_s=25,
     node=1,
     kafka="4.4.0",
     log_dirs=1,
@@ -38,7 +39,8 @@ def unexplained(
 ):
     """Return the kinds of the exits (second, status) of a node with a fault from 20 s to 40 s."""
     (path / "cluster/node").mkdir(parents=True)
-    (path / "cluster/node/server.log").write_text(f"[2026-11-22 12:00:25,000] ERROR {error}\n")
+    log = f"[2026-11-22 12:00:{error_s},000] ERROR {error}\n"
+    (path / "cluster/node/server.log").write_text(log)
     ends = [{"status": status, "from_ns": at * S, "to_ns": at * S} for at, status in exits]
     record = {"node": node, "service": "node", "container": {"running": True}, "why": None}
     document = {"asked_ns": 100 * S, "nodes": [{**record, "exits": ends}]}

@@ -27,7 +27,8 @@ INJECTED = "Error while appending records\njava.io.IOException: Input/output err
         (CRASH, {"hits": []}, [1], {}, ["exited"]),
         ({"hits_code": True}, HIT, [1], {}, ["exited"]),
         (IO_ERROR, HIT, [1], {}, []),
-        (IO_ERROR, {**HIT, "ended": [1]}, [137, 1], {}, []),
+        (IO_ERROR, {**HIT, "ended": [1]}, [137, 1], {"error_s": 31}, []),
+        (IO_ERROR, {**HIT, "ended": [1]}, [137, 1], {}, ["exited"]),
         (IO_ERROR, HIT, [137], {"log_dirs": 2}, []),
         (IO_ERROR, {"hits": []}, [1], {}, ["exited"]),
         (IO_ERROR, HIT, [1], {"log_dirs": 2}, ["exited"]),
@@ -35,7 +36,8 @@ INJECTED = "Error while appending records\njava.io.IOException: Input/output err
         (IO_ERROR, HIT, [139], {}, ["crashed"]),
     ],
     ids=["the crash", "a kill and a crash in recovery", "an exit after the restart", "no hit",
-         "a pause", "the last directory", "a kill and an error in recovery", "the heal's kill",
+         "a pause", "the last directory", "a kill and an error in recovery",
+         "an error before the kill", "the heal's kill",
          "no I/O error", "a directory is left", "another error", "a segmentation fault"],
 )  # fmt: skip
 def test_a_failpoint_explains_only_its_own_exits(
