@@ -68,8 +68,9 @@ def test_controller_elections(tmp_path, hours):
 @zones
 def test_the_last_error_of_a_broker_that_exited(tmp_path, hours):
     log = write_log(tmp_path, hours, "FATAL No space left on device")
+    clock = BrokerClock(readings=((20 * S, 0, 0),))
 
-    said = _worst(_errors_before(log, BrokerClock(readings=((20 * S, 0, 0),)), 21 * S, 22 * S))
+    said = _worst(_errors_before(log, clock, 21 * S, 22 * S, since_ns=0))
 
     assert "No space left on device" in said
 
