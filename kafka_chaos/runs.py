@@ -11,6 +11,7 @@ from harness.campaigns.shared.single_run import RunResult, run_and_verify, verif
 from harness.campaigns.shared.stored_runs import history_or_run, kind_of, open_run, tool_logs
 from harness.configuration.app_settings import APP_SETTINGS
 from harness.configuration.overrides import Overrides, configure
+from harness.configuration.skip import skipped_names
 from harness.configuration.stated_contract import source_lines
 from harness.core.app.queries import Queries, reject_queries
 from harness.core.contract import Contract
@@ -118,6 +119,7 @@ def verify(  # noqa: PLR0913 (what may be verified, and how)
     app_actual: str | None = None,
     app_where: str | None = None,
     app_tolerance: str | None = None,
+    skip: str | Iterable[str] = (),
 ) -> "Report | HistoryVerdict":
     """Verify a run folder, an op history, tool logs or lists of records. No cluster is needed.
 
@@ -142,6 +144,7 @@ def verify(  # noqa: PLR0913 (what may be verified, and how)
         ww_deps: for an op history, each write depends on the previous one in the log.
         say: receives progress messages.
         app_expect, app_actual, app_where, app_tolerance: replace the queries of a run folder.
+        skip: more names for the `Scenario.skip` of a run folder.
 
     Returns:
         The `verdict`, its `reasons`, and `anomalies` by name with counts and examples. With `sent`
@@ -153,6 +156,7 @@ def verify(  # noqa: PLR0913 (what may be verified, and how)
         EnvironmentBroken: there is no Java, or Spark did not start.
     """
     queries = Queries.given(app_expect, app_actual, app_where, app_tolerance)
+    skipped = skipped_names(skip)
 
     def verify_history(history: "HistoryInput") -> "HistoryVerdict":
         reject_queries(queries)
@@ -194,8 +198,14 @@ def verify(  # noqa: PLR0913 (what may be verified, and how)
             raise UsageError(f"{path} is a run folder, which has its own contract.")
         with TemporaryDirectory(prefix="kafka-chaos-run-") as fetched:
             run_dir = open_run(location, Path(fetched))
+            progress = Progress(say=say)
             return verify_and_report(
-                run_dir, master=master, progress=Progress(say=say), exact=exact, queries=queries
+                run_dir,
+                master=master,
+                progress=progress,
+                exact=exact,
+                queries=queries,
+                skip=skipped,
             ).report
     if kind is None:
         raise UsageError(f"There is no file or folder {path}.")

@@ -37,6 +37,7 @@ from harness.cli.options import (
     Plots,
     ReplicaLimit,
     SelfTest,
+    Skip,
     Store,
     Subscribe,
     Verified,
@@ -53,6 +54,7 @@ from harness.cli.sources import ConfiguredCommand, RunningCommand
 from harness.cli.up import up
 from harness.cli.upkeep import clean, doctor, heal
 from harness.cli.validate import ValidateCommand, validate
+from harness.configuration.skip import skipped_names
 from harness.configuration.stated_contract import source_lines
 from harness.configuration.versions import reject_misspelt_versions
 from harness.core.app.queries import Queries
@@ -201,6 +203,7 @@ def verify(
     app_actual: AppActual = None,
     app_where: AppWhere = None,
     app_tolerance: AppTolerance = None,
+    skip: Skip = None,
 ) -> None:
     """Verify run folders, op histories or the logs of Kafka's tools. Needs no cluster."""
     from harness.cli.verify import run_self_test, verify_paths, worst_exit_code
@@ -226,6 +229,7 @@ def verify(
         produced=produced or (),
         consumed=consumed or (),
         queries=queries,
+        skip=skipped_names(skip),
     )
     if as_json:
         documents = [path.document for path in results]

@@ -233,8 +233,9 @@ def _varies(name: object, value: Any) -> bool:  # noqa: ANN401 (what the file ho
     ):
         return False
     # A flat list of Compose files names alternatives; files to merge are a nested list.
-    if isinstance(value, list) and _is_repeatable(str(name)) and name != "compose":
-        # A flat list of pairs is a single value that applies to every run.
+    is_one_list = name == "skip" or (_is_repeatable(str(name)) and name != "compose")
+    if isinstance(value, list) and is_one_list:
+        # A flat list of pairs or of skipped names is a single value that applies to every run.
         return any(isinstance(each, list) for each in value)
     return isinstance(value, (dict, list))
 

@@ -22,6 +22,7 @@ from harness.cli.options import (
     Resume,
     Seed,
     ShardName,
+    Skip,
     Store,
     WorkloadName,
     new_seed,
@@ -54,6 +55,7 @@ def nightly(
     workload: WorkloadName = None,
     client: Client = None,
     duration: Duration = None,
+    skip: Skip = None,
     seed: Seed = None,
     resume: Resume = False,
     store: Store = DEFAULT_STORE,
@@ -107,6 +109,7 @@ def nightly(
         "workload": workload,
         "client": client,
         "duration": duration,
+        "skip": skip,
     }
     explicit = explicit_flags(context, given)
     if file is not None:
@@ -122,6 +125,7 @@ def nightly(
             workload=workload,
             client=client,
             duration_s=duration_s,
+            skip=skip,
             seed=seed,
         )
     with campaign_session(

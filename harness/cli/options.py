@@ -66,6 +66,7 @@ Kubernetes = BY_NAME["kubernetes"].parameter
 KubeContext = BY_NAME["kube_context"].parameter
 AgentImage = BY_NAME["agent_image"].parameter
 AgentNamespace = BY_NAME["agent_namespace"].parameter
+Skip = BY_NAME["skip"].parameter
 ClientConfig = BY_NAME["client_config"].parameter
 KafkaList = Annotated[
     str | None,
@@ -230,7 +231,7 @@ def experiment(command: Callable[..., None]) -> Callable[..., None]:
     """Add a run's settings to a command, which receives a scenario and a seed.
 
     --again takes both from an earlier run. It overrides the environment and all files, and cannot
-    be combined with another setting's flag, except to give a command's password again.
+    be combined with another setting's flag, except those that `_stored_experiment` accepts.
     """
 
     def with_experiment(given: Flags, **others: Any) -> None:  # noqa: ANN401
@@ -270,20 +271,20 @@ def stored_experiment(command: Callable[..., None]) -> Callable[..., None]:
 
     def with_stored(given: Flags, **others: Any) -> None:  # noqa: ANN401
         context = given["context"]
-        typed = {name: given[name] for name in kinds if _is_on_command_line(context, name)}
+        typed = {name: given[name] for name in flags if _is_on_command_line(context, name)}
         command(*_stored_experiment(others["path"], typed, subject=command.__name__), **others)
 
     help_ = "The run's value again, if it has a password."
     flags: dict[str, Any] = {
         name: Annotated[kind, option(_spelling(name), help=help_)] for name, kind in kinds.items()
-    }
+    } | {"skip": Skip}
     _, _, *own_parameters = inspect.signature(command).parameters.values()
     by_keyword = [each.replace(kind=each.KEYWORD_ONLY) for each in own_parameters]
     return _with_flags(command, with_stored, {**flags, "context": typer.Context}, by_keyword)
 
 
 def _stored_experiment(path: Path, typed: Flags, *, subject: str) -> tuple[Scenario, int]:
-    """Return a run's scenario and seed. The `typed` flags may only give passwords and cases."""
+    """Return a run's scenario and seed. `typed` may only give passwords, cases and skips."""
     from harness.configuration.overrides import repeated
     from harness.journals.run_dir import RunDir
     from harness.run.user_commands import commands_of
@@ -296,10 +297,10 @@ def _stored_experiment(path: Path, typed: Flags, *, subject: str) -> tuple[Scena
             )
 
     typed = dict(typed)
-    cases = typed.pop("app_cases", None)
+    cases, skip = typed.pop("app_cases", None), typed.pop("skip", None)
     supplied = {name: placeholders_in(str(value)) for name, value in typed.items()}
     reject([name for name in typed if not supplied[name]])
-    scenario, seed = repeated(RunDir.open(path), cases)
+    scenario, seed = repeated(RunDir.open(path), cases, skip)
     commands = commands_of(scenario)
     require_passwords(commands)
     stored = {name for _, command in commands for name in placeholders_in(command)}

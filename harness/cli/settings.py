@@ -21,6 +21,7 @@ from harness.configuration.descriptions import (
 )
 from harness.configuration.field_values import choices_of, field_values
 from harness.configuration.overrides import DEFAULT_SCENARIO, Overrides, configure
+from harness.configuration.skip import skipped_names
 from harness.configuration.stated_contract import split_topic_config
 from harness.core.contract import Contract
 from harness.core.deployment.pods import CONSENT_LABEL, IN_CLUSTER
@@ -195,6 +196,8 @@ class Setting:
                 _CALL_PARSERS[self.field](text)
         if self.name == "producer_config":
             with_producer_keys({}, {self.field: parsed})
+        if self.name == "skip":
+            skipped_names(parsed)
         if self.name == "consumer_config":
             parse_overrides("consumer", parsed)
         if self.name == "topic_config":
@@ -409,6 +412,15 @@ _GENERAL_SETTINGS: tuple[Setting, ...] = (
             "docs/reference/workloads.md."
         ),
     ),
+    Setting(
+        name="skip",
+        owner=Overrides,
+        field="skip",
+        help="Checkers and cases that the run does not need in order to be VALID. Such a case is "
+        "not tried. Such a checker may lack its evidence, but what it finds still counts.",
+        panel="Faults",
+        metavar=f"NAME{LIST_MARK}",
+    ),
 )
 
 
@@ -476,6 +488,7 @@ def flags_of(scenario: Scenario) -> dict[str, Any]:
         available_within_s=scenario.available_within_s,
         lease_margin_s=scenario.lease_margin_s,
         client=None if scenario.client is None else str(scenario.client),
+        skip=",".join(scenario.skip) or None,
     )
     flags: dict[str, Any] = {"scenario": scenario.name}
     for setting in SETTINGS:

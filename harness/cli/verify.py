@@ -1,7 +1,8 @@
 """The `verify` command, for run folders, op histories and the verifier's self-test."""
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import TYPE_CHECKING, Any
@@ -16,6 +17,7 @@ from harness.core.verdict import Verdict
 from harness.journals.run_dir import SCHEMA, RunDir, canonical_json
 
 if TYPE_CHECKING:
+    from harness.campaigns.shared.single_run import RunResult
     from verifiers.op_history.formats.origin import HistoryInput
     from verifiers.op_history.verdict import HistoryVerdict, OpOptions
     from verifiers.self_test.run_contents import AnomalyRow
@@ -48,6 +50,7 @@ def verify_paths(
     produced: Sequence[Path | str] = (),
     consumed: Sequence[Path | str] = (),
     queries: Queries | None = None,
+    skip: Sequence[str] = (),
 ) -> tuple[PathResult, ...]:
     """Verify run folders and op histories, print each verdict, and return the results in order.
 
@@ -81,8 +84,12 @@ def verify_paths(
         options = OpOptions(subscribe=subscribe, ww_deps=ww_deps)
         by_path |= _verify_histories(files, options, master=master, exact=exact, plots=plots)
     if folders:
-        runs = _verify_runs(folders, alone=alone, master=master, exact=exact, queries=queries)
-        by_path.update(runs.items())
+        from harness.campaigns.shared.single_run import verify_and_report_all
+
+        verify = partial(
+            verify_and_report_all, master=master, exact=exact, queries=queries, skip=skip
+        )
+        by_path.update(_verify_runs(folders, verify, alone=alone).items())
     return tuple(by_path[name] for name in inputs)
 
 
@@ -134,10 +141,11 @@ def _fields(example: dict[str, Any]) -> str:
 
 
 def _verify_runs(
-    paths: Sequence[Named], *, alone: bool, master: str | None, exact: bool, queries: Queries | None
+    paths: Sequence[Named],
+    verify: "Callable[..., Sequence[RunResult | KafkaChaosError]]",
+    *,
+    alone: bool,
 ) -> dict[Named, PathResult]:
-    from harness.campaigns.shared.single_run import verify_and_report_all
-
     by_path: dict[Named, PathResult] = {}
     opened: dict[Named, RunDir] = {}
 
@@ -155,13 +163,7 @@ def _verify_runs(
             except KafkaChaosError as error:
                 refuse(path, error)
         with console.live_progress() as progress:
-            results = verify_and_report_all(
-                list(opened.values()),
-                master=master,
-                progress=progress,
-                exact=exact,
-                queries=queries,
-            )
+            results = verify(list(opened.values()), progress=progress)
     for path, result in zip(opened, results, strict=True):
         if isinstance(result, KafkaChaosError):
             refuse(path, result)

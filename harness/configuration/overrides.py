@@ -1,6 +1,6 @@
 """Apply a caller's overrides to a scenario, and check that the result can run."""
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
 
@@ -39,6 +39,7 @@ from harness.configuration.schedule_fit import (
     with_workload_ids,
     without_absent_targets,
 )
+from harness.configuration.skip import skipped_names
 from harness.configuration.stated_contract import (
     broker_statements,
     resolve_contract,
@@ -95,6 +96,7 @@ class Overrides:
         client: a client library, in the syntax of `ClientLibrary.parse`; "java" is that of the
             brokers' version, and "librdkafka" the installed one.
         client_cmd: instead of `client`, a command that implements docs/reference/workloads.md.
+        skip: names for `Scenario.skip`, as a list or comma-separated.
     """
 
     cluster: Mapping[str, Any] = field(default_factory=dict)
@@ -118,6 +120,7 @@ class Overrides:
     topic_config: Mapping[str, Any] | None = None
     dense_faults: tuple[str | Mapping[str, Any], ...] | None = None
     calm_share: float | None = None
+    skip: str | Sequence[str] | None = None
 
 
 def configure(name: str, overrides: Overrides) -> Scenario:
@@ -196,6 +199,7 @@ def _configure(name: str, overrides: Overrides) -> Scenario:
         workload=workload,
         schedule=schedule,
         client=client,
+        skip=skipped_names(scenario.skip, overrides.skip),
         **field_values(Scenario, bounds, owner="The scenario"),
     )
     check_client_settings(scenario)
@@ -373,11 +377,13 @@ def _workload(scenario: Scenario, overrides: Overrides) -> Workload:
     return changed
 
 
-def repeated(run_dir: RunDir, app_cases: str | None = None) -> tuple[Scenario, int]:
+def repeated(
+    run_dir: RunDir, app_cases: str | None = None, skip: str | None = None
+) -> tuple[Scenario, int]:
     """Return the scenario and seed of a stored run. Raises UsageError for the run of a claim.
 
     The scenario has the steps of the run's plan, unless `app_cases` replaces them by these cases of
-    the checklist.
+    the checklist. `skip` adds to the names that the run skipped.
     """
     run, _ = salvage_info(run_dir.meta())
     if run.claim is not None:
@@ -389,6 +395,7 @@ def repeated(run_dir: RunDir, app_cases: str | None = None) -> tuple[Scenario, i
         )
     owner = f"settings in {run_dir.path / 'run.json'}"
     overrides = Overrides(**field_values(Overrides, released_settings(run), owner=owner))
+    overrides = replace(overrides, skip=skipped_names(overrides.skip, skip))
     if app_cases is not None:
         workload = {**overrides.workload, "app_cases": app_cases}
         unplanned: dict[str, Any] = dict.fromkeys((*_PLAN_FIELDS, "duration_s"))

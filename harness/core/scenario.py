@@ -128,6 +128,8 @@ class Scenario:
             run then continues to its checks, which report the state that the wait ended in.
         broker_config: broker properties for a managed cluster. `cluster.config` overrides them.
         client: the library of the client processes; None for the harness's own.
+        skip: the checkers and the cases of the checklist that the run does not need in order to be
+            VALID. Such a case is not tried. Such a checker still reports what it can find.
         contract_sources: where replication, minimum ISR and unclean election came from, if the
             scenario was configured by name. Ignored by `==`.
     """
@@ -148,6 +150,7 @@ class Scenario:
     client: ClientLibrary | None = None
     keeps_going: bool = False
     wait_limit_s: float = math.inf
+    skip: tuple[str, ...] = ()
     contract_sources: tuple[ContractSource, ...] = field(default=(), compare=False, repr=False)
 
     def __post_init__(self) -> None:

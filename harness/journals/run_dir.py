@@ -51,6 +51,7 @@ class RunFields(TypedDict, total=False):
     reasons: Sequence[str]
     provokes: Sequence[str]
     available_within_s: float | None
+    skip: Sequence[str]
     fewest_acked: int
     contract: Mapping[str, object]
     settings: Mapping[str, object]

@@ -199,6 +199,7 @@ class RunInfo:
     reasons: tuple[str, ...] = ()
     provokes: tuple[str, ...] = ()
     available_within_s: float | None = None
+    skip: tuple[str, ...] = ()
     fewest_acked: int | None = None
     contract: Mapping[str, Any] | None = None
     settings: Mapping[str, Any] | None = None

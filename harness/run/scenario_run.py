@@ -110,6 +110,7 @@ def settings_of(scenario: Scenario) -> dict[str, Any]:
         "available_within_s": scenario.available_within_s,
         "lease_margin_s": scenario.lease_margin_s,
         "client": _library_name(scenario.client),
+        **({"skip": list(scenario.skip)} if scenario.skip else {}),
     }
 
 
@@ -197,6 +198,7 @@ class ScenarioRun:
             "provokes": sorted(self.scenario.provokes(self.contract)),
             "duration_s": self.scenario.duration_s,
             "available_within_s": self.scenario.available_within_s,
+            "skip": list(self.scenario.skip),
             "clients": [client.described() for client in clients],
             "settings": settings_of(self.scenario),
             **({"group": workload.described()} if isinstance(workload, Grouped) else {}),

@@ -68,17 +68,18 @@ def verify_all(
     say: Say | None = None,
     exact: bool = False,
     queries: Queries | None = None,
+    skip: Sequence[str] = (),
 ) -> tuple[Report | KafkaChaosError, ...]:
     """Return the verdicts of several runs in order. The arguments are those of `verify`.
 
     A run that cannot be verified gets its error instead, and only EnvironmentBroken is raised.
-    `queries` replace those of the runs.
+    `queries` replace those of the runs, and `skip` adds to the names that they skip.
     """
     progress = say or _LOG.info
     results: dict[int, Report | KafkaChaosError] = {}
     ready: dict[int, LoadedRun] = {}
     for number, run_dir in enumerate(run_dirs):
-        load = partial(load_run, run_dir, queries)
+        load = partial(load_run, run_dir, queries, skip)
         result = result_or_error(f"{run_dir} cannot be read as a run", load)
         if isinstance(result, KafkaChaosError):
             results[number] = result

@@ -44,9 +44,10 @@ class LoadedRun:
     circumstances: Circumstances
 
 
-def load_run(run_dir: Path, queries: Queries | None = None) -> LoadedRun:
+def load_run(run_dir: Path, queries: Queries | None = None, skip: Sequence[str] = ()) -> LoadedRun:
     """Load a run, sealing its raw history first if necessary. Errors are those of `read_run`."""
     run = _with_queries(read_run(run_dir), queries) if queries else read_run(run_dir)
+    run = replace(run, info=replace(run.info, skip=tuple(sorted({*run.info.skip, *skip}))))
     if (run.path / "history" / "raw").is_dir():
         seal(run.path)
         run = replace(run, ends=read_ends(run.path))

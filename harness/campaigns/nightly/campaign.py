@@ -93,6 +93,7 @@ class Night:
     workload: str | None = None
     client: str | None = None
     duration_s: float | None = None
+    skip: str | None = None
     seed: int | None = None
 
     def __post_init__(self) -> None:
@@ -179,6 +180,7 @@ class Night:
             contract=contract,
             workload={"topic": topic},
             client=self.client,
+            skip=self.skip,
         )
         if name != CONTROL:
             overrides = replace(overrides, workload_name=self.workload, duration_s=self.duration_s)

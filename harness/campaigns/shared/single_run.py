@@ -67,10 +67,11 @@ def verify_and_report(
     progress: Progress | None = None,
     exact: bool = False,
     queries: Queries | None = None,
+    skip: Sequence[str] = (),
 ) -> RunResult:
     """Verify one run folder. Unlike the batch function below, this raises its error."""
     (result,) = verify_and_report_all(
-        [run_dir], master=master, progress=progress, exact=exact, queries=queries
+        [run_dir], master=master, progress=progress, exact=exact, queries=queries, skip=skip
     )
     if isinstance(result, KafkaChaosError):
         raise result
@@ -84,6 +85,7 @@ def verify_and_report_all(
     progress: Progress | None = None,
     exact: bool = False,
     queries: Queries | None = None,
+    skip: Sequence[str] = (),
 ) -> tuple[RunResult | KafkaChaosError, ...]:
     """Verify run folders together, write their verdicts and reports, and return results or errors.
 
@@ -96,7 +98,9 @@ def verify_and_report_all(
     # A run with missing evidence is not verified, so that it keeps the verdict that it has.
     refused = {run_dir: error for run_dir in run_dirs if (error := _why_unverifiable(run_dir))}
     paths = [run_dir.path for run_dir in run_dirs if run_dir not in refused]
-    verify = partial(verify_all, master=master, say=progress.say, exact=exact, queries=queries)
+    verify = partial(
+        verify_all, master=master, say=progress.say, exact=exact, queries=queries, skip=skip
+    )
     reports = iter(verify(paths) if paths else ())
     log.info("verified in %.1f s", (time.monotonic_ns() - begin_ns) / 1e9)
     results: list[RunResult | KafkaChaosError] = []
