@@ -1,5 +1,6 @@
 """Crash the user's application, at any moment or just before or after one of its requests."""
 
+import math
 import time
 from collections.abc import Sequence
 from contextlib import suppress
@@ -10,18 +11,18 @@ from faults.support.app_instances import AppFault, app_traits, application_of, o
 from faults.support.program_rule import ProgramRule, needs_requests
 from faults.support.request_selection import MAX_MS
 from harness.core.app.model import INSTANCES, Application
+from harness.core.app.needs import longer_than_commit_s
 from harness.core.cluster import Broker, Cluster
 from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import ClusterBroken, UsageError
 from harness.core.fault import Evidence, FaultTraits, fault
 from harness.core.hit import hit_details
 from harness.core.kafka.apis import api_key
-from harness.core.wait import pause
+from harness.core.wait import pause, waiting_for
 
 _COMMITS = ("OffsetCommit", "EndTxn")
 _AUTO_WAIT_S = 12.0
-_STALL_S = 7.0
-"""Both exceed 5 s, the default interval of auto-commit."""
+"""Above 5 s, the default interval of auto-commit."""
 _NAMED_WAIT_S = 70.0
 """Kafka Connect commits every 60 s by default."""
 _BACKLOG_COMMITS = 2
@@ -34,11 +35,10 @@ _ARMING_MS = 1000
 class _CutOff:
     """The moment at which the proxy cuts the program off: its next request of these APIs.
 
-    With `stalls`, its Produce requests do not reach a broker from the start.
+    Without any, its Produce requests do not reach a broker from the start.
     """
 
     apis: tuple[str, ...]
-    stalls: bool = False
     is_before: bool = False
     skip: int = 0
 
@@ -47,7 +47,7 @@ class _CutOff:
         settings = {
             "effect": "cut_off",
             "api_keys": list(map(api_key, self.apis)),
-            "blocked_keys": [api_key("Produce")] if self.stalls else [],
+            "blocked_keys": [] if self.apis else [api_key("Produce")],
             "before": self.is_before,
             "skip": self.skip,
             "start_ms": 0 if self.skip else _ARMING_MS,
@@ -57,8 +57,8 @@ class _CutOff:
         return ProgramRule(settings, f"withheld {{api}} {part} {{sender}}")
 
 
-_AFTER_PRODUCE = _CutOff(("Produce",))
-_TURNS = (_CutOff(_COMMITS, stalls=True), _CutOff(_COMMITS), None, _AFTER_PRODUCE)
+_AFTER_PRODUCE, _HELD_WRITES = _CutOff(("Produce",)), _CutOff(())
+_TURNS = (_HELD_WRITES, _CutOff(_COMMITS), None, _AFTER_PRODUCE)
 """The moments of `auto` that suit at-least-once. None is a kill at once."""
 
 
@@ -72,8 +72,8 @@ class AppKill(AppFault):
     reach Kafka, as if it had died at that moment. The sender of a request is not known, so all
     instances are killed. Otherwise one is.
 
-    With `auto`, the kills of a run take four moments in turn: after a commit while the program's
-    Produce requests are delayed, after a commit, at once, and after a Produce request. The first
+    With `auto`, the kills of a run take four moments in turn: after the program's Produce
+    requests have been held back, after a commit, at once, and after a Produce request. The first
     two lose inputs that were committed too early. The last repeats inputs, so it comes first unless
     the guarantee is at-least-once.
 
@@ -82,12 +82,14 @@ class AppKill(AppFault):
 
     Limits: requests are seen only in Docker and without TLS. With `auto`, a program that does not
     send the request within 12 s is killed anyway. A named request must come within 70 s.
+    Both waits are longer if the program has been seen to commit less often.
 
     Attributes:
         after: `OffsetCommit`, `Produce`, `TxnOffsetCommit`, `EndTxn`, `auto`, or `nothing` to kill
             at once.
-        before: instead of `after`, one of the four requests. With `Produce`, the program first gets
-            7 s in which it can commit what it has not written.
+        before: instead of `after`, one of the four requests. With `Produce`, these are held back
+            for longer than the program's commit interval and at least 7 s, so that it can commit
+            what it has not written.
         backlog_s: instead, keep all instances down for this long, and kill them again while they
             work through the backlog.
         every_instance: kill all instances, also without a request.
@@ -134,45 +136,43 @@ class AppKill(AppFault):
         if (trigger := self._trigger(app)) is None:
             app.hold_inputs()
             return take_down(cluster, chosen)
-        if trigger.stalls:
-            app.await_members()
-        rule, brokers = trigger.rule, cluster.brokers
-        limit_s = _STALL_S if trigger.stalls else _NAMED_WAIT_S if self._api else _AUTO_WAIT_S
+        rule, brokers, details = trigger.rule, cluster.brokers, dict[str, object]()
+        least_s = _NAMED_WAIT_S if self._api else _AUTO_WAIT_S
+        limit_s = max(least_s, longer_than_commit_s(app.commit_s))
         try:
-            rule.inject(cluster, brokers)
-            is_blocked = self.before == "Produce" and occurs(
-                app, lambda: rule.blocked(cluster, brokers), _NAMED_WAIT_S, "the program's Produce"
-            )
-            if is_blocked:
-                app.hold_inputs()
-            is_hit = occurs(
-                app, lambda: rule.hits(cluster, brokers), limit_s,
-                f"the program's {' or '.join(trigger.apis)}",
-            )  # fmt: skip
+            if trigger == _HELD_WRITES:
+                details = _hold_writes(cluster, limit_s)
+                is_hit = "held_s" in details
+            else:
+                rule.inject(cluster, brokers)
+                is_hit = occurs(
+                    app, lambda: rule.hits(cluster, brokers), limit_s,
+                    f"the program's {' or '.join(trigger.apis)}",
+                )  # fmt: skip
             app.hold_inputs()
-            evidence = take_down(cluster, everyone if is_hit or trigger.stalls else chosen)
-            hits = rule.hits(cluster, brokers) if is_hit else ()
+            evidence = take_down(cluster, everyone if is_hit else chosen)
+            if trigger.apis and (is_hit or self._api):
+                details = hit_details(rule.hits(cluster, brokers) if is_hit else ())
+            elif not is_hit and self._api:
+                details = hit_details(())
         except ClusterBroken:
             if self._api:
                 raise
             return take_down(cluster, cluster.fault_state.get(INSTANCES, chosen))
         finally:
             _release(cluster, rule)
-        # A correct program does not commit while its writes are delayed.
-        app.tally[f"missed {trigger}"] += not (is_hit or trigger.stalls)
-        details = {**evidence.details, **({"delayed": True} if trigger.stalls else {})}
-        if not is_hit and (is_blocked or not self._api):
-            return replace(evidence, details=details)
+        app.tally[f"missed {trigger}"] += not is_hit
+        is_missed = not is_hit and self._api is not None
         return replace(
             evidence,
-            observed=evidence.observed and is_hit,
-            details=details | hit_details(hits),
-            question="" if is_hit else f"does the program send {self._api} requests?",
+            observed=evidence.observed and not is_missed,
+            details={**evidence.details, **details},
+            question=f"does the program send {self._api} requests?" if is_missed else "",
         )
 
     def _trigger(self, app: Application) -> _CutOff | None:
         if self.before == "Produce":
-            return _CutOff(_COMMITS, stalls=True)
+            return _HELD_WRITES
         if self._api:
             return _CutOff((self._api,), is_before=self.before is not None)
         if self.after == "nothing" or self.instance is not None or not app.routes.ports:
@@ -183,10 +183,27 @@ class AppKill(AppFault):
             trigger
             for trigger in ordered
             if not app.tally[f"missed {trigger}"]
-            and (trigger != _AFTER_PRODUCE or spec.output_topics)
+            and (trigger not in (_AFTER_PRODUCE, _HELD_WRITES) or spec.output_topics)
         ]
         app.tally["kills"] += 1
         return turns[(app.tally["kills"] - 1) % len(turns)]
+
+
+def _hold_writes(cluster: Cluster, limit_s: float) -> dict[str, object]:
+    """Return the evidence, which is empty if no write came.
+
+    An earlier commit would prove nothing, because it may be for the writes before these.
+    """
+    app, rule = application_of(cluster), _HELD_WRITES.rule
+    app.await_members()
+    rule.inject(cluster, cluster.brokers)
+    if not occurs(app, lambda: rule.blocked(cluster, cluster.brokers), limit_s, "a write"):
+        return {}
+    begin_s, hold_s = time.monotonic(), longer_than_commit_s(app.commit_s)
+    app.hold_inputs()
+    with waiting_for("a commit interval while the writes are held back", timeout_s=hold_s):
+        pause(hold_s, app.stop)
+    return {"delayed": True, "held_s": math.ceil(10 * (time.monotonic() - begin_s)) / 10}
 
 
 def _kill_with_backlog(cluster: Cluster, numbers: Sequence[int], backlog_s: float) -> Evidence:

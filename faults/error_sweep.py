@@ -17,7 +17,8 @@ from faults.support.request_proxy import (
     is_encrypted,
     journal_of,
 )
-from harness.core.app.model import Application, application_in
+from harness.core.app.model import application_in
+from harness.core.app.needs import error_name
 from harness.core.cluster import Broker, Cluster, Nodes
 from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import UsageError
@@ -30,7 +31,6 @@ from harness.core.wait import occurs
 _WORKLOAD_CLIENTS = r"(producer|transactor|member|consumer)-\d+$"
 _CONTINUE_S = 2.5
 """How long a heal waits for a client to continue after its last error."""
-_RESUME_S = 10.0
 _SWEEP = "sweep"
 
 
@@ -86,6 +86,8 @@ class ErrorSweep:
         errors: `retriable`, `sequence` (the producer's state is lost), `fatal` or `all`.
         api: return only the errors of this API.
         seed: chooses the first error of each API. By default it is derived from the run's seed.
+        without: the names of errors to leave out, separated by spaces. `-after` at the end of a
+            name means the error that follows a performed request.
     """
 
     traits: ClassVar[FaultTraits] = FaultTraits(
@@ -95,10 +97,11 @@ class ErrorSweep:
         proof="the proxy must return an error to a client",
     )
     own_target: ClassVar[Target] = Receivers()
-    extra_lease_s: ClassVar[float] = _CONTINUE_S + _RESUME_S
+    extra_lease_s: ClassVar[float] = _CONTINUE_S
     evidence_labels: ClassVar[EvidenceLabels] = {
         **ProxyFault.evidence_labels,
         "returned": EvidenceLabel("proxy journal", "{} errors reached a client"),
+        # Runs of release 1.3.0 have this key.
         "restarted": EvidenceLabel("the program's output", "restarted after a fatal error: {}"),
         UNREACHED: EvidenceLabel("proxy journal", lambda _, cells: f"{len(cells)} not reached"),
     }
@@ -106,6 +109,7 @@ class ErrorSweep:
     errors: Literal["all", "retriable", "sequence", "fatal"] = "all"
     api: str | None = None
     seed: int | None = None
+    without: str = ""
 
     def __post_init__(self) -> None:
         if not self._cells():
@@ -126,6 +130,7 @@ class ErrorSweep:
     def inject(self, cluster: Cluster, victims: Sequence[Broker]) -> Evidence:
         is_program, counts = bool(application_in(cluster)), _counts(cluster)
         errors = [e for e in self._cells() if not (is_program and "workload" in e.words)]
+        errors = [e for e in errors if error_name(e.details()) not in self.without.split()]
         Random(self.seed or 0).shuffle(errors)  # noqa: S311 (seeded, not a secret)
         errors.sort(key=lambda error: (counts[error], KINDS.index(error.kind)))
         sweep = cluster.fault_state[_SWEEP] = (_ProgramSweep if is_program else _Sweep)(errors)
@@ -148,17 +153,11 @@ class ErrorSweep:
         cluster.ask_agent(victims[0], "proxy_disarm")
         occurs(has_continued, timeout_s=_CONTINUE_S, what="the clients to continue")
         journal = journal_of(cluster, victims) or {}
-        returned = [sweep.errors[hit["cell"]] for hit in journal.get("hits", ())]
-        _counts(cluster).update(returned)
-        details: dict[str, Any] = {
-            UNREACHED: [sweep.errors[number].details() for number in journal.get("unreached", ())]
-        }
+        hits = (hit for hit in journal.get("hits", ()) if "delivered_ns" in hit)
+        _counts(cluster).update(sweep.errors[hit["cell"]] for hit in hits)
+        unreached = [sweep.errors[number].details() for number in journal.get("unreached", ())]
         evidence = sweep.heal(cluster, victims)
-        app = application_in(cluster)
-        if app and any(error.kind == "fatal" for error in returned) and _has_stopped(app):
-            app.instances.restart()
-            details["restarted"] = True
-        return replace(evidence, details={**evidence.details, **details})
+        return replace(evidence, details={**evidence.details, UNREACHED: unreached})
 
     def _cells(self) -> list[BrokerError]:
         return [
@@ -178,13 +177,3 @@ def _counts(cluster: Cluster) -> Counter[BrokerError]:
     state = cluster.leased(replace(cluster.lease, fault_id="error_sweep")).fault_state
     counts: Counter[BrokerError] = state.setdefault("counts", Counter())
     return counts
-
-
-def _has_stopped(app: Application) -> bool:
-    """With queries, the inputs are held back, so nothing shows that the program still works."""
-    since_ns = time.monotonic_ns()
-    works = not app.spec.queries and occurs(
-        lambda: app.has_processed_since(since_ns) and app.has_all_members(), stop=app.stop,
-        timeout_s=_RESUME_S + app.startup_s, what="the program to continue after fatal errors",
-    )  # fmt: skip
-    return not (works or app.stop.is_set())

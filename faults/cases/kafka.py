@@ -22,6 +22,7 @@ from faults.scheduling.targets import CoordinatorOf, TransactionCoordinatorOf
 from harness.core.app.advice import READ_COMMITTED, SEMANTICS, Advice
 from harness.core.app.case import CASES, Attempt, Case
 from harness.core.app.model import FEED, Application, AppSpec
+from harness.core.app.needs import Facts, Need
 from harness.core.app.traffic import AppProfile, Traffic
 from harness.core.cluster import Broker, Cluster
 from harness.core.fault import Fault, Target
@@ -31,8 +32,6 @@ _CONSUMER = "Kafka's documentation, Consumer Configs"
 _TAKEOVER_MARGIN_S = 25.0
 """Brokers look for expired transactions every 10 s, and the group must then rebalance."""
 _HIDDEN_TAKEOVER_S = 7.0
-_FASTEST_TAKEOVER_S = 3.0
-"""A session timeout is at least 6 s, and heartbeats come every 3 s by default."""
 
 
 def _without_topic(spec: AppSpec, _: AppProfile) -> str:
@@ -113,19 +112,23 @@ def _has_written(attempt: Attempt, since: Traffic | None = None) -> bool:
     return attempt.app.traffic().writes.get(node, 0) > earlier.writes.get(node, 0)
 
 
-def _missed_leader(attempt: Attempt) -> str:
-    if not _is_deposed(attempt):
-        return "no other broker took over as leader"
+def _seen_of_leader(attempt: Attempt) -> Facts:
     profile = attempt.app.traffic().profile
     # With acks=all, the first request after the cut may be the last one.
     has_written = _has_written(attempt, attempt.before if profile.acks == ("all",) else None)
-    return "" if has_written or profile.unseen else "the program sent nothing to that leader"
+    return {"is_deposed": _is_deposed(attempt), "has_written": has_written or bool(profile.unseen)}
 
 
 def _has_rebalanced(attempt: Attempt) -> bool:
-    """Only the classic protocol shows a rebalance in a request of its own."""
-    before = attempt.before.requests.get("SyncGroup")
-    return not before or attempt.app.traffic().requests.get("SyncGroup", 0) > before
+    """Return whether the groups have settled with other members."""
+    now = attempt.app.membership()
+    return now.is_stable and now.members.keys() != attempt.members.members.keys()
+
+
+def _new_members(attempt: Attempt) -> int:
+    now = attempt.app.membership()
+    is_known = now.is_stable and attempt.members.is_stable
+    return len(now.members.keys() - attempt.members.members.keys()) if is_known else 0
 
 
 def _leave(fault: Fault, app: Application, _: int) -> Fault:
@@ -153,16 +156,12 @@ def _freeze(fault: Fault, app: Application, attempt: int) -> Fault:
     return replace(frozen, instance=instance, takeover_s=takeover_s)
 
 
-def _missed_takeover(attempt: Attempt) -> str:
-    if attempt.app.spec.input == FEED:
-        return ""
-    if attempt.details.get("evicted"):
-        return "" if _has_rebalanced(attempt) else "the group did not rebalance"
-    if not attempt.details.get("taken_over"):
-        return "no other instance took over its partitions"
-    is_shared = "ShareFetch" in attempt.before.requests
-    had_partitions = is_shared or attempt.details["waited_s"] > _FASTEST_TAKEOVER_S
-    return "" if had_partitions else "the frozen instance had no partitions"
+def _seen_of_takeover(attempt: Attempt) -> Facts:
+    return {
+        "has_feed": attempt.app.spec.input == FEED,
+        "is_shared": "ShareFetch" in attempt.before.requests,
+        "has_rebalanced": bool(attempt.details.get("evicted")) and _has_rebalanced(attempt),
+    }
 
 
 _WEAK_ACKS = Advice(
@@ -263,7 +262,12 @@ def _kills(name: str, api: Any) -> tuple[Case, Case]:  # noqa: ANN401 (a value o
     after = replace(
         before, name=f"kill-after-{name}", what=f"{killed} after {api}", fault=AppKill(api)
     )
-    return before, replace(after, inapplicable=_without_responses) if api == "Produce" else after
+    if api == "Produce":
+        return replace(before, need="commit-while-held"), replace(
+            after, inapplicable=_without_responses
+        )
+    need: Need | None = "commit" if api == "OffsetCommit" else None
+    return replace(before, need=need), replace(after, need=need)
 
 
 _IN_ORDER = (
@@ -288,7 +292,7 @@ _IN_ORDER = (
         name="leader-deposed", fault=Partition(), family="partition",
         what="a leader of the output was cut from its followers, and then deposed",
         inapplicable=_without_output_topic, candidates=_leaders_to_depose, until=_is_deposed,
-        has_hit=_has_written, missed=_missed_leader,
+        has_hit=_has_written, need="new-leader", observe=_seen_of_leader,
         advice=(_WEAK_ACKS, *NO_IDEMPOTENCE, _HANGING_CALL),
     ),
     *_kills("commit", "OffsetCommit"),
@@ -309,7 +313,7 @@ _IN_ORDER = (
     Case(
         name="writes-refused", what="writes were refused with an error that clients do not retry",
         fault=AppWriteError("fatal"), hold_s=5, family="write error", api="Produce",
-        inapplicable=_without_responses,
+        inapplicable=_without_responses, need="no-replay",
         advice=(
             Advice(
                 anomaly="app-missing", source=SEMANTICS,
@@ -344,19 +348,19 @@ _IN_ORDER = (
     ),
     Case(
         name="sigterm", what="an instance got SIGTERM", fault=AppStop(), family="stop",
-        needs_members=True, advice=(_NO_FLUSH,),
+        needs_members=True, progress_check="if-reassigned", advice=(_NO_FLUSH,),
     ),
     Case(
         name="instance-joins", what="an instance joined the group", fault=AppScale("join"),
         hold_s=1, family="scale", inapplicable=_without_rebalances, needs_members=True,
-        until=_has_rebalanced, advice=(_NO_FLUSH,),
-        missed=lambda attempt: "" if _has_rebalanced(attempt) else "the group did not rebalance",
+        until=lambda attempt: _new_members(attempt) > 0, need="new-member", advice=(_NO_FLUSH,),
+        observe=lambda attempt: {"new_members": _new_members(attempt)}, progress_check="always",
     ),
     Case(
         name="instance-leaves", what="an instance left the group", fault=AppScale("leave"),
         hold_s=1, family="scale", inapplicable=_without_rebalances, adapt=_leave,
         # `instance-joins` ends with an instance that leaves.
-        until=_has_rebalanced, advice=(_NO_FLUSH,), is_on_request=True,
+        is_on_request=True, needs_members=True, progress_check="if-reassigned", advice=(_NO_FLUSH,),
     ),
     Case(
         name="group-coordinator-killed", what="the group's coordinator was killed",
@@ -397,7 +401,8 @@ _IN_ORDER = (
     Case(
         name="frozen", what="an instance was frozen until its partitions had moved",
         fault=AppPause(), family="freeze", inapplicable=_without_rebalances, adapt=_freeze,
-        by_service=_moments, missed=_missed_takeover, needs_members=True, waits_for_timeout=True,
+        by_service=_moments, need="takeover", observe=_seen_of_takeover, needs_members=True,
+        waits_for_timeout=True,
         advice=(
             Advice(
                 anomaly="app-duplicate", source=SEMANTICS,

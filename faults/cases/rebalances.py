@@ -8,6 +8,7 @@ from faults.service_cut import ServiceCut
 from harness.core.app.advice import Advice
 from harness.core.app.case import CASES, Attempt, Case
 from harness.core.app.model import Application
+from harness.core.app.needs import Facts
 from harness.core.fault import Fault
 
 _RESTART_S = 2.0
@@ -23,21 +24,23 @@ def _sinks(_: Fault, app: Application) -> Mapping[str, Fault]:
     return sinks if traffic.members else {}
 
 
-def _rebalance(attempt: Attempt) -> str:
+def _rebalance(attempt: Attempt) -> Facts:
     """An instance that has exited because of the outage causes a rebalance too."""
     app = attempt.app
     if app.remove_members(per_group=1):
-        return ""
+        return {"has_rebalanced": True}
     has_exited = len(app.instances.running()) < app.spec.instances
     has_restarted = app.instances.since_start_s() < attempt.injection_s + _RESTART_S
-    return "" if has_exited or has_restarted else "no member could be removed from its group"
+    return {"has_rebalanced": has_exited or has_restarted}
 
 
 CASES.register("rebalance-in-outage")(
     Case(
         name="rebalance-in-outage", what="the group rebalanced during an outage of a sink",
         fault=AppWriteError("unavailable"), hold_s=5, family="scale", position=29,
-        by_service=_sinks, needs_members=True, during=_rebalance,
+        by_service=_sinks, needs_members=True, during=_rebalance, need="rebalance",
+        # Every program sends this request, but the proxy must be able to see its members.
+        api="Metadata",
         without_service="no sink can be taken away, or no dynamic member of a group was seen",
         advice=(
             Advice(

@@ -45,6 +45,7 @@ class AppFault:
         "state": EvidenceLabel("process table", per_broker("instance {} is {}")),
         "killed": EvidenceLabel("", "killed after ignoring SIGTERM: {}"),
         "delayed": EvidenceLabel("", "its Produce requests were delayed: {}"),
+        "held_s": EvidenceLabel("", "for {} s"),
         "taken_over": EvidenceLabel("the program's output", "every partition was processed: {}"),
         "waited_s": EvidenceLabel("", "after {} s"),
         "evicted": EvidenceLabel("", "{} members were removed from their groups"),

@@ -44,6 +44,7 @@ class BrokerError:
         return {
             "api": self.api, "error": self.name, "code": self.code, "kind": self.kind,
             "is_performed": "after" in self.words,
+            **({"at_join": True} if "joining" in self.words else {}),
         }  # fmt: skip
 
 

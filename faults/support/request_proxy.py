@@ -6,6 +6,7 @@ from contextlib import suppress
 from typing import Any, ClassVar, Literal, get_args
 from uuid import uuid4
 
+from harness.core.app.model import application_in
 from harness.core.cluster import Broker, Nodes
 from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import ClusterBroken, UsageError, WaitTimeout
@@ -161,6 +162,11 @@ class ProxyFault(ABC):
 
     def _arm(self, cluster: Nodes, node: Broker, port: int, settings: dict[str, Any]) -> None:
         cluster.ask_agent(node, "proxy_route", port=port, reset_direct=True)
+        if (app := application_in(cluster)) and (node.node_id, port) in app.routes.ports:
+            # The run's own clients gather the evidence about a user's program.
+            settings = settings | (
+                app.routes.senders() if self._listener(cluster) == "client" else {}
+            )
         cluster.ask_agent(
             node, "proxy_arm", port=port, node=node.node_id, rule=cluster.fault_state["rule"],
             settings=settings,

@@ -8,11 +8,11 @@ from harness.core.app.model import AppSpec
 from harness.core.errors import UsageError
 from harness.core.fault import fault_traits
 from harness.core.scenario import Scenario, Step
-from harness.core.schedule import Checklist, Mix
+from harness.core.schedule import CHECKLIST_S, Checklist, Mix
 from harness.core.workload import Workload
 from harness.core.workload_hooks import workload_hooks
 from harness.scenarios.app import app as mix_scenario
-from harness.scenarios.checklist import CHECKLIST_S, case_steps, checklist
+from harness.scenarios.checklist import case_steps, checklist
 from workloads.app import App
 
 APP_SCENARIO = "app"

@@ -59,13 +59,12 @@ from harness.core.errors import UsageError
 from harness.core.fault import fault_traits
 from harness.core.kafka.time_limits import AUTO_REBALANCE
 from harness.core.scenario import SCENARIOS, Scenario, Schedule
-from harness.core.schedule import Checklist, Mix, map_fields, schedule_of
+from harness.core.schedule import CHECKLIST_S, Checklist, Mix, map_fields, schedule_of
 from harness.core.workload import WORKLOADS, Demanding, Grouped, Workload
 from harness.core.workload_hooks import workload_hooks
 from harness.journals.run_dir import RunDir
 from harness.journals.run_info import salvage_info
 from harness.parsers.spellings import registered_spelling
-from harness.scenarios.checklist import CHECKLIST_S
 
 DEFAULT_SCENARIO = "mixed"
 _SHARED_CLUSTER_TOPIC = "kafka-chaos-orders"

@@ -25,6 +25,9 @@ from harness.core.support.input_limits import MAX_STEPS
 from harness.core.support.rotation import cycled
 from harness.deprecated.members import renamed_field
 
+CHECKLIST_S = 1800.0
+"""The default duration of a checklist. Only a shorter one limits its cases."""
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Script:
@@ -50,7 +53,7 @@ class Script:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Checklist:
-    """Steps that each have a `case`. They follow each other, and the duration limits them.
+    """Steps that each have a `case`. They follow each other, and a short duration limits them.
 
     Attributes:
         rest: planned for the whole duration. Its steps that are due after the last case are run.

@@ -1,6 +1,7 @@
 """Waiting with a timeout on the monotonic clock, and reporting waits that take long."""
 
 import logging
+import math
 import threading
 import time
 from collections.abc import Callable, Collection, Iterator
@@ -152,7 +153,7 @@ def wait_until(
     """
     begin = time.monotonic()
     stop = stop or threading.Event()
-    with waiting_for(what, timeout_s=timeout_s):
+    with waiting_for(what, timeout_s=timeout_s if timeout_s < math.inf else None):
         while True:
             value = condition()
             waited_s = time.monotonic() - begin

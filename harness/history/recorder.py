@@ -11,7 +11,7 @@ import pyarrow as pa
 
 from harness.core.errors import KafkaChaosError
 from harness.core.workload import Role
-from harness.history.format import RAW_SCHEMAS, Table, pack_frame
+from harness.history.format import RAW_SCHEMAS, Table, pack_frame, read_frames
 from harness.history.work import ClientWork
 from harness.journals.clock import clock_name
 
@@ -42,12 +42,16 @@ class Delivered(Protocol):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Identity:
-    """The client that writes a raw file. `run_id` has 16 hex digits; `topic` is a producer's."""
+    """The client that writes a raw file. `run_id` has 16 hex digits; `topic` is a producer's.
+
+    With `resumes`, it continues the file of a process that was killed.
+    """
 
     process: int
     role: Role
     run_id: str
     topic: str = ""
+    resumes: bool = False
 
 
 class RawRecorder:
@@ -67,8 +71,9 @@ class RawRecorder:
     ) -> None:
         """Create the file, or raise KafkaChaosError. Only clients that poll need `decode`."""
         self.identity = identity
+        creation = os.O_CREAT if identity.resumes else os.O_CREAT | os.O_EXCL
         try:
-            self._file = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_APPEND, 0o644)
+            self._file = os.open(path, os.O_WRONLY | os.O_APPEND | creation, 0o644)
         except OSError as error:
             raise KafkaChaosError(
                 f"The history {path} cannot be created ({error.strerror}): "
@@ -97,8 +102,21 @@ class RawRecorder:
         self._frames: list[bytes] = []
         self._due_ns = 0
         self._flush_ns = int(flush_s * 1e9)
+        if identity.resumes:
+            self._resume(path)
         self.event("start")
         self.flush()
+
+    def _resume(self, path: Path) -> None:
+        """Take the complete frames, and remove an unfinished last one."""
+        size = 0
+        for end, batch in read_frames(path) if path.stat().st_size else ():
+            size = end
+            self._take_earlier(batch)
+        os.ftruncate(self._file, size)
+
+    def _take_earlier(self, batch: pa.RecordBatch) -> None:
+        """Note where the killed process has left off."""
 
     def event(
         self,

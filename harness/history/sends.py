@@ -36,6 +36,7 @@ class SendRecorder(RawRecorder):
         acked_ns: their acknowledgement times.
         counts: completions flushed so far, by type.
         has_offsets: False with acks=0, where librdkafka invents some (finding 35).
+        resumed_at: the count of sequence numbers that a killed process may have used.
     """
 
     def __init__(
@@ -58,11 +59,16 @@ class SendRecorder(RawRecorder):
         self._offsets: list[int | None] = []
         self._first = value_of(identity.process, 0)
         self.pending = InFlightSends(self._first)
-        self._reserved = 0
+        self._reserved = self.resumed_at = 0
         self._reserved_ns = 0
         self._block = _MIN_RESERVED
         self._invoked_below = self._first
         super().__init__(path, identity, decode=decode, flush_s=flush_s)
+
+    def _take_earlier(self, batch: pa.RecordBatch) -> None:
+        if batch.schema.metadata[b"table"] == b"mark":
+            self._reserved = self.resumed_at = max(self._reserved, *batch["bound"].to_pylist())
+            self.pending = InFlightSends(self._first + self._reserved)
 
     @property
     def under_way(self) -> int:
@@ -126,7 +132,7 @@ class SendRecorder(RawRecorder):
     def close(self, *, used: int = 0) -> None:
         """End the history. Sends that are still pending become INFO."""
         self.abandon(error="still pending when the client closed")
-        super().close(used=used)
+        super().close(used=max(used, self.resumed_at))
 
     def _gathered(self) -> int:
         self._gather()

@@ -4,6 +4,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Any, Literal, get_args
 
+from harness.core.app.needs import Facts, Need
 from harness.core.app.outputs import OutputRule
 from harness.core.app.traffic import AppProfile
 from harness.journals.files import LinesFile
@@ -18,9 +19,11 @@ Outcome = Literal["caught-up", "quiet", "stalled", "unfinished"]
 - unfinished: it was still making progress, the cluster was unhealthy, or the run was stopped.
 """
 
-CaseOutcome = Literal["reached", "not reached", "not tried", "not applicable"]
+CaseOutcome = Literal["reached", "not reached", "not tried", "not applicable", "left out"]
 STOPPED = "the run was stopped"
 """The reason of a case that an interrupt cut short or prevented."""
+SHORTCUTS = FAILED_BASELINE, FAIL_FAST = "the baseline failed", "--fail-fast"
+"""The reasons of a case that was not tried, because the run had found a violation."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -73,7 +76,8 @@ class AppHang:
 
     `partitions` names the inputs and outputs that stood still, if others did not. It is empty if
     only some keys did. With `is_uncommitted`, it wrote outputs for them, but committed no offset.
-    `left` is a group that one instance had left, while the others did its work.
+    `left` is a group that one instance had left, while the others did its work. `ends` has the last
+    stable offsets of the output topics by partition, up to which the run's observer had read them.
     """
 
     event: Literal["hang"] = "hang"
@@ -82,6 +86,7 @@ class AppHang:
     partitions: tuple[str, ...] | None = optional()
     is_uncommitted: bool | None = optional()
     left: str | None = optional()
+    ends: Mapping[str, Mapping[int, int]] | None = optional()
 
     def __str__(self) -> str:
         if self.left:
@@ -151,6 +156,24 @@ class AppSeen:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class AppMeasured:
+    """Without a fault, the program has committed each partition every `commit_s`, if regularly."""
+
+    event: Literal["measured"] = "measured"
+    time_ns: int
+    commit_s: float | None = optional()
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ClientReplaced:
+    """An observer or producer of the run had stopped. Another process continues its history."""
+
+    event: Literal["replaced"] = "replaced"
+    time_ns: int
+    process: int
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class AppCase:
     """A case of the checklist has ended.
 
@@ -158,6 +181,8 @@ class AppCase:
         faults: the ids of its faults, including those of missed attempts.
         from_ns: the program had reached every earlier input before the first of them.
         suspected: the violations that the run itself had seen by then, by anomaly.
+        need: what must have happened in each of its `parts`.
+        observed: what the run has seen of that in each attempt, by the id of its fault.
     """
 
     event: Literal["case"] = "case"
@@ -169,6 +194,9 @@ class AppCase:
     faults: tuple[str, ...]
     from_ns: int
     suspected: Mapping[str, int] | None = optional()
+    need: Need | None = optional()
+    parts: tuple[str, ...] | None = optional()
+    observed: Mapping[str, Facts] | None = optional()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -287,6 +315,8 @@ AppEvent = (
     | AppAwaited
     | AppPending
     | AppSeen
+    | AppMeasured
+    | ClientReplaced
     | AppCase
     | MembersRemoved
     | BadInputs

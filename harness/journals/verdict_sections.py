@@ -214,7 +214,7 @@ class AppCause(_Section):
 class CaseResult(_Section):
     """A case of the checklist. `violations` counts the forbidden ones in its time by anomaly.
 
-    `state` is passed, failed, not reached, not tried or not applicable.
+    `state` is passed, failed, not reached, not tried, left out or not applicable.
     """
 
     name: str

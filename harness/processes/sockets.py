@@ -1,4 +1,4 @@
-"""Resets a TCP connection of another process on this machine."""
+"""Inspects and resets a TCP connection of another process on this machine."""
 
 import ctypes
 import os
@@ -11,6 +11,8 @@ from dataclasses import dataclass
 _PIDFD_GETFD = 438
 """The number of this system call on x86-64 and ARM."""
 _TCP_CLOSE = 7
+_LAST_DATA_SENT = struct.Struct("44xI")
+"""`tcpi_last_data_sent` of `struct tcp_info`, in milliseconds."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -26,6 +28,13 @@ class Connection:
         with suppress(OSError), self._duplicate():
             return True
         return False
+
+    def idle_s(self) -> float | None:
+        """Return for how long the process has sent nothing on it, if it is accessible."""
+        with suppress(OSError), self._duplicate() as shared:
+            info = shared.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, _LAST_DATA_SENT.size)
+            return float(_LAST_DATA_SENT.unpack(info)[0] / 1000)
+        return None
 
     def reset(self) -> bool:
         """Give the process and its peer ECONNRESET. Return whether the kernel closed it."""

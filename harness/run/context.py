@@ -138,6 +138,15 @@ class RunContext:
         self._require_library(started)
         return started
 
+    def resume_client(self, stopped: ClientProcess, **settings: object) -> ClientProcess:
+        """Kill a client that has stopped working, and start one that continues its history."""
+        stopped.kill()
+        spec = stopped.spec.with_settings(**settings)
+        given = self._settings_of(spec) | {"resumes": True}
+        resumed = ClientProcess(spec, given, self.run_dir)
+        self.clients[self.clients.index(stopped)] = resumed
+        return resumed
+
     def _require_library(self, clients: Sequence[ClientProcess]) -> None:
         for client in clients:
             if self.client is not None and _is_tested(client.spec):

@@ -47,6 +47,7 @@ _MAX_THREADS = 64
 _DENSE_WAIT_S = 90.0
 """How long a dense fault waits for a hit. Another fault may stop all requests for most of that."""
 _HIT_POLL_S = 0.25
+_COMMIT_INTERVALS = 8
 
 
 @dataclass(slots=True, kw_only=True)
@@ -142,6 +143,8 @@ class Injector:
             self.refuse(header, UsageError(reason))
             return None
         extra_s = _DENSE_WAIT_S if header.dense else fault_hooks(header.fault).extra_lease_s
+        # A fault may wait for the commits of a user's program.
+        extra_s += _COMMIT_INTERVALS * ((self.app and self.app.commit_s) or 0)
         lease = Lease(
             fault_id=header.fault_id,
             hold_s=header.hold_s,

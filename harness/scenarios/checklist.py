@@ -6,11 +6,8 @@ from faults.scheduling.targets import RandomBroker, TheApp
 from harness.core.app.case import CASES, Case
 from harness.core.fault import fault_traits
 from harness.core.scenario import Scenario, Step, scenario
-from harness.core.schedule import Checklist
+from harness.core.schedule import CHECKLIST_S, Checklist
 from harness.scenarios.app import app
-
-CHECKLIST_S = 1800.0
-"""The default duration. It only limits the checklist, which ends with its last case."""
 
 
 def case_steps() -> dict[str, Step]:

@@ -88,6 +88,12 @@ APPLICATIONS = (
             by="--app-liveness",
         ),
         _UNFINISHED,
+        undecided(
+            "The run saw no output, but the logs show that its own observer may have stopped. "
+            "Repeat the run.",
+            "unconfirmed",
+            source=_JOURNAL,
+        ),
         _MAY_BE_KAFKA,
         _MAY_BE_STORE.only_after(Cause.SERVICE_RESTART),
         busy_machine("stalled", "hung"),
@@ -96,7 +102,7 @@ APPLICATIONS = (
             "and new inputs arrived.",
             source=_JOURNAL,
         ),
-        kinds=("unfinished", "stalled", "hung", "probed"),
+        kinds=("unfinished", "stalled", "hung", "probed", "unconfirmed"),
     ),
     rule_set(
         "app-crash",

@@ -18,7 +18,7 @@ from verifiers.report import units
 from verifiers.report.model import RunRecord
 from verifiers.verdict.app_cases import ruled
 
-STATES = ("failed", "not reached", "passed", "not tried", "not applicable")
+STATES = ("failed", "not reached", "passed", "not tried", "left out", "not applicable")
 
 _EFFECTS = {
     "app-missing": "lost",

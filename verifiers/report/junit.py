@@ -83,7 +83,7 @@ def _checklist_case(record: RunRecord, result: CaseResult) -> TestCase:
         lines = app_checklist.explain(record, result)
         case.result[0].text = "\n".join(units.visible(line, 4000) for line in lines)
     elif state != "passed":
-        case.result = [(Error if state == "not reached" else Skipped)(text, state)]
+        case.result = [(Error if state in ("not reached", "not tried") else Skipped)(text, state)]
     case.system_out = text
     return case
 

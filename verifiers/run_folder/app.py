@@ -16,6 +16,7 @@ from harness.journals.app import (
     AppCompared,
     AppEvent,
     AppHang,
+    AppMeasured,
     AppPending,
     AppProgress,
     AppReady,
@@ -49,6 +50,7 @@ class AppRecord:
     hangs: Sequence[AppHang] = ()
     pending: Sequence[AppPending] = ()
     profile: AppProfile = _NOT_RECORDED
+    measured: AppMeasured | None = None
     cases: Sequence[AppCase] = ()
     bad_inputs: Sequence[BadInputs] = ()
     expired: Sequence[InputsExpired] = ()
@@ -72,6 +74,7 @@ class AppRecord:
             hangs=every(AppHang),
             pending=every(AppPending),
             profile=next((seen.profile for seen in reversed(every(AppSeen))), _NOT_RECORDED),
+            measured=next(iter(every(AppMeasured)), None),
             cases=every(AppCase),
             bad_inputs=every(BadInputs),
             expired=every(InputsExpired),
@@ -151,6 +154,12 @@ class AppRecord:
         return next(
             (c for c in self.commits_of(topic) if c.offsets.get(partition, -1) > offset), None
         )
+
+    def committed_during(self, hang: AppHang) -> bool:
+        """Return whether the program committed in the second half of a hang of all its work."""
+        from_ns = hang.time_ns - hang.still_s * 1e9 / 2
+        is_total = hang.partitions is None and not (hang.left or hang.is_uncommitted)
+        return is_total and any(from_ns < line.time_ns < hang.time_ns for line in self.commits)
 
     def first_change(self, fault: RecordedFault) -> InstanceChange | None:
         """Return what the injection of a fault on the program first did to an instance."""

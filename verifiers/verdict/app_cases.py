@@ -6,6 +6,7 @@ from collections.abc import Collection, Mapping, Sequence
 from harness.journals.app import AppCase
 from harness.journals.verdict import AnomalyFinding
 from harness.journals.verdict_sections import AppCause, AppSection, CaseResult
+from verifiers.run_folder.app_cases import checked_cases
 from verifiers.run_folder.folder import RunInput
 
 
@@ -13,11 +14,14 @@ def with_cases(
     section: AppSection, run: RunInput, findings: Mapping[str, AnomalyFinding]
 ) -> AppSection:
     """Return the section `app` with its `cases`."""
-    cases, first = (run.app.cases, run.app.first_case) if run.app else ((), None)
+    cases, first = checked_cases(run), run.app and run.app.first_case
     forbidden, undecided = (ruled(section, findings, each) for each in ("forbidden", "unknown"))
     # The first case comes before the baseline, so it also has what goes wrong without a fault.
     calm = {cause["anomaly"] for cause in (*forbidden, *undecided) if cause.get("is_calm")}
-    results = [_result(c, forbidden, undecided, calm if c is first else ()) for c in cases]
+    results = [
+        _result(c, forbidden, undecided, calm if first and c.name == first.name else ())
+        for c in cases
+    ]
     return {**section, "cases": results}
 
 
@@ -37,7 +41,7 @@ def ruled(
 def _has_kind(cause: AppCause, kinds: Collection[str]) -> bool:
     if not cause["kind"] and cause["anomaly"] in ("app-stuck", "app-phantom"):
         # Their checkers choose the kind of an input. A hang has its kind from the start.
-        return not set(kinds) <= {"hung", "probed"}
+        return not set(kinds) <= {"hung", "probed", "unconfirmed"}
     return cause["kind"] in kinds or not (cause["kind"] or kinds)
 
 

@@ -55,7 +55,7 @@ class Feed(ABC):
         pace = Pace(load.first_rate_per_s)
         while not control.stop.is_set():
             for order in control.taken_orders():
-                pace = Pace.ordered(order, load.first_rate_per_s, load.rate_per_s)
+                pace = Pace.ordered(order, load.rate_per_s)
                 if "clock" in order:
                     self._render.clock = EventClock(**order["clock"])
             due, wait_s = pace.due()

@@ -1,7 +1,8 @@
 """The observer process: records the outputs of a user's application, from topics or from a dump.
 
 During the run it records when each id arrives. Started with `is_final`, it reads every output once
-from its beginning. It reports `problem`, which is empty if the last read was complete.
+from its beginning. It reports `problem`, which is empty if the last read was complete, and the
+`positions` that it has reached, by topic and partition.
 """
 
 import hashlib
@@ -18,10 +19,12 @@ from pathlib import Path
 from tempfile import TemporaryFile
 from typing import IO, Any
 
+import pyarrow as pa
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaException, TopicPartition
 
 from harness.core.app.model import VANISHED
 from harness.core.secrets.commands import with_passwords
+from harness.core.wait import occurs
 from harness.history.format import read_frames
 from harness.history.recorder import Delivered, RawRecorder
 from harness.processes.command import ShellCommand
@@ -66,10 +69,14 @@ class ObserverSettings(ClientSettings):
 
 
 class OutputRecorder(RawRecorder):
-    """Records the table `output`. Until the final read, it keeps content only without ids."""
+    """Records the table `output`. Until the final read, it keeps content only without ids.
+
+    `positions` has the next offset to read, by topic and partition.
+    """
 
     def __init__(self, settings: ObserverSettings) -> None:
         self._is_final, self.finder = settings.is_final, settings.id_finder()
+        self.positions: dict[tuple[str, int], int] = {}
         role = settings.identity("reader" if settings.is_final else "observer")
         super().__init__(Path(settings.history), role, flush_s=settings.interval_s / 4)
 
@@ -90,7 +97,13 @@ class OutputRecorder(RawRecorder):
         self.polled_count += 1
 
     def progress(self) -> dict[str, Any]:
-        return super().progress() | {"doubt": self.finder.doubt}
+        positions = [(*place, offset) for place, offset in self.positions.items()]
+        return super().progress() | {"doubt": self.finder.doubt, "positions": positions}
+
+    def _take_earlier(self, batch: pa.RecordBatch) -> None:
+        if batch.schema.metadata[b"table"] == b"output":
+            rows = batch.select(["topic", "partition", "offset"]).to_pylist()
+            self.positions |= {(row["topic"], row["partition"]): row["offset"] + 1 for row in rows}
 
     def _gathered(self) -> int:
         return len(self._rows["output"])
@@ -113,13 +126,20 @@ def _follow_topics(settings: ObserverSettings, recorder: OutputRecorder, control
                 known = {
                     (t, n) for t in settings.outputs if t in topics for n in topics[t].partitions
                 }
-                new = [TopicPartition(*place, OFFSET_BEGINNING) for place in known - assigned]
+                new = [
+                    TopicPartition(*place, recorder.positions.get(place, OFFSET_BEGINNING))
+                    for place in known - assigned
+                ]
                 if new:
                     consumer.incremental_assign(new)
                 assigned |= known
         messages = consumer.consume(POLL_RECORDS, _POLL_S)
         recorder.polled(0, [message for message in messages if message.error() is None])
-        recorder.flush_if_due()
+        if recorder.flush_if_due():
+            # Unlike the offsets of the records, these pass markers and aborted records.
+            for each in consumer.position(consumer.assignment()):
+                if each.offset >= 0:
+                    recorder.positions[each.topic, each.partition] = each.offset
         control.report(recorder)
 
 
@@ -161,7 +181,8 @@ class Dump:
         self.vanished, self._began_ns = 0, 0
         self._present: set[int] = set()
         self._digest, self._size = hashlib.blake2b().digest(), 0
-        earlier = read_frames(Path(settings.earlier_history)) if settings.earlier_history else ()
+        history = settings.history if settings.resumes else settings.earlier_history
+        earlier = read_frames(Path(history)) if history else ()
         self._seen = Counter[int](
             value
             for _, batch in earlier
@@ -188,6 +209,7 @@ class Dump:
             # An incomplete dump still shows what has arrived, but not what is missing.
             for number, line in enumerate(() if problem and own.is_final else lines):
                 self._take(number, line.rstrip(b"\r\n"), printed)
+                control.report(self._recorder)
         if not (problem or own.is_final):
             self._compare(set(printed), began_ns)
         if len(self._seen) > known:
@@ -234,6 +256,7 @@ class Dump:
                     return f"The dump command did not end within {_DUMP_S:g} s.", b""
                 with suppress(subprocess.TimeoutExpired):
                     command.process.wait(_POLL_S)
+                control.report(self._recorder)
             command.close()
             file.seek(0)
             status, errors = command.process.returncode, file.read()
@@ -290,8 +313,12 @@ def _follow_dump(dump: Dump, recorder: OutputRecorder, control: Control) -> None
         usual = dump.usual_error_lines or 0
         state = {"usual_error_lines": usual, "dump_began_s": begin_s, "vanished": dump.vanished}
         control.answer({"problem": problem, **state})
-        control.report(recorder)
-        control.stop.wait(max(_DUMP_EVERY_S, _DUMP_PAUSES * (time.monotonic() - begin_s)))
+        pause_s = max(_DUMP_EVERY_S, _DUMP_PAUSES * (time.monotonic() - begin_s))
+        # The harness replaces a client that stops reporting.
+        occurs(
+            lambda: control.report(recorder), timeout_s=pause_s, stop=control.stop,
+            what="the next dump",
+        )  # fmt: skip
 
 
 def _read_dump(dump: Dump, control: Control) -> str:

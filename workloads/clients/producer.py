@@ -95,13 +95,13 @@ class Pace:
         self._sent = 0
 
     @classmethod
-    def ordered(cls, order: Mapping[str, Any], slow_per_s: float, full_per_s: float) -> "Pace":
+    def ordered(cls, order: Mapping[str, Any], full_per_s: float) -> "Pace":
         """Return the pace that the order "slow" asks for. One with a `clock` closes windows."""
         if "clock" in order:
             return cls(_CLOSING_RATE_PER_S, CLOSING_INPUTS)
-        if order.get("is_paused"):
-            return cls(None)
-        return cls(slow_per_s if order["is_slow"] else full_per_s)
+        if "rate_per_s" in order:
+            return cls(order["rate_per_s"])
+        return cls(_SLOW_RATE_PER_S if order["is_slow"] else full_per_s)
 
     def due(self) -> tuple[int, float]:
         """Return the number of records due now and, if that is 0, the seconds to wait."""
@@ -133,6 +133,8 @@ class SendingProducer:
         self._settings = settings
         self.recorder = settings.begin_sends(SendRecorder)
         self.recorder.has_offsets = str(settings.config.get("acks")) != "0"
+        if settings.resumes:
+            self.recorder.event("error", op=self.recorder.resumed_at, detail="new producer")
         self._encode = block_encoder(
             run_id=settings.run_id, topic=settings.topic, size_bytes=settings.record_size_bytes
         )
@@ -400,8 +402,7 @@ def run(settings: ProducerProcessSettings, control: Control) -> None:
     def obey(order: Mapping[str, Any]) -> None:
         nonlocal pace
         if order["do"] == "slow":
-            slow_per_s = settings.first_rate_per_s or _SLOW_RATE_PER_S
-            pace = Pace.ordered(order, slow_per_s, settings.rate_per_s)
+            pace = Pace.ordered(order, settings.rate_per_s)
         if "clock" in order and producer.app_inputs:
             producer.app_inputs.set_clock(EventClock(**order["clock"]))
 

@@ -45,7 +45,7 @@ class ClientSettings:
 
     Attributes:
         run_id: 16 hexadecimal digits.
-        history: the file to write, which must not exist yet.
+        history: the file to write, which must not exist yet unless the client `resumes` it.
         properties: a file of Kafka client security settings, if the cluster needs one.
         cwd: the harness's working directory, for relative paths.
         interval_s: time between progress lines. The history is flushed twice as often.
@@ -66,6 +66,7 @@ class ClientSettings:
     config: Config = field(default_factory=dict)
     keys: dict[str, int] | None = None
     app_formats: dict[str, Any] | None = None
+    resumes: bool = False
 
     @property
     def formats(self) -> AppFormats:
@@ -84,7 +85,9 @@ class ClientSettings:
     def identity(self, role: Role) -> Identity:
         """Return the identity in the history's header."""
         topic = self.topic if role == "producer" else ""
-        return Identity(process=self.process, role=role, run_id=self.run_id, topic=topic)
+        return Identity(
+            process=self.process, role=role, run_id=self.run_id, topic=topic, resumes=self.resumes
+        )
 
     def begin_polls(self, role: Role) -> RawRecorder:
         """Open the history of a consumer or reader."""
@@ -115,7 +118,7 @@ class ClientSettings:
 class SendingSettings(ClientSettings):
     """The settings of every producing client. A `rate_per_s` of 0 is unthrottled.
 
-    A `first_rate_per_s` above 0 applies at the start, and whenever the harness slows the load.
+    A `first_rate_per_s` above 0 applies until the harness orders another rate.
     """
 
     partitions: int

@@ -7,6 +7,7 @@ from contextlib import contextmanager
 from typing import Any
 
 from harness.cluster.protocol.broker_socket import verifying_context
+from harness.core.app.traffic import Membership
 from harness.core.changes import FeatureLevels, Reading, Voter
 from harness.core.errors import ClusterBroken, UsageError
 from harness.core.kafka.uuids import uuid_text
@@ -87,6 +88,26 @@ def group_members(access: Access, group: str) -> dict[str, bool]:
     if described["error"]:
         raise ClusterBroken(f"Could not describe the group {group}: {described['error']}")
     return {each["member_id"]: bool(each.get("group_instance_id")) for each in described["members"]}
+
+
+def classic_membership(access: Access, group: str) -> Membership | None:
+    """Return the members of a group; None unless it has the classic protocol."""
+    with _connected(access, "describe a group") as client:
+        described = client.describe_groups([group])[group]
+    if "GroupIdNotFound" in (described["error"] or "") or described["group_state"] == "Dead":
+        return None
+    if described["error"]:
+        raise ClusterBroken(f"Could not describe the group {group}: {described['error']}")
+
+    def partitions(assignment: object) -> frozenset[Partition]:
+        # The assignments of other kinds of groups, such as those of Connect, stay encoded.
+        topics = assignment["assigned_partitions"] if isinstance(assignment, dict) else ()
+        return frozenset((each["topic"], n) for each in topics for n in each["partitions"])
+
+    return Membership(
+        members={m["member_id"]: partitions(m["member_assignment"]) for m in described["members"]},
+        is_stable=described["group_state"] in ("Stable", "Empty"),
+    )
 
 
 def remove_members(access: Access, group: str, member_ids: Sequence[str]) -> tuple[str, ...]:

@@ -3,11 +3,12 @@
 import re
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, Literal
 
 from harness.core.app.advice import Advice
 from harness.core.app.model import Application, AppSpec
-from harness.core.app.traffic import AppProfile, Traffic
+from harness.core.app.needs import Facts, Need
+from harness.core.app.traffic import AppProfile, Membership, Traffic
 from harness.core.cluster import Broker, Cluster
 from harness.core.errors import UsageError
 from harness.core.fault import Fault, Target
@@ -21,8 +22,12 @@ class Attempt:
     """One attempt at a case, with its fault active.
 
     Attributes:
+        part: its key in the result of `Case.by_service`.
         before, injected: the program's traffic before and after the injection.
+        members: those of its groups before the injection, if the case `needs_members`.
         details: the evidence of the injection, which took `injection_s`.
+        hits: returns those of the fault so far.
+        now_ns: returns the time on the clock of the hits.
     """
 
     app: Application
@@ -32,6 +37,10 @@ class Attempt:
     injected: Traffic
     details: Mapping[str, Any]
     injection_s: float
+    part: str
+    members: Membership
+    hits: Callable[[], Sequence[Hit]]
+    now_ns: Callable[[], int]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True, eq=False)
@@ -41,12 +50,13 @@ class Case:
     Attributes:
         what: a clause, such as "the program was killed just after a Produce request".
         fault, target, hold_s: those of its step in a plan.
-        family: a short run tries one case of each family first.
+        family: a run with a short duration tries one case of each family first.
         position: its place in the checklist. Custom cases come before the outages.
         api: it applies only if the program sends this request.
         inapplicable: returns why else it does not apply to a program, or "".
         candidates: returns the victims instead of `target`, best first; one for each attempt.
         adapt: returns the fault for a program and the number of an attempt.
+        narrow: returns the fault without what the earlier attempts have achieved.
         by_service: returns the fault for each service or status, if the case tries each in turn.
         without_service: why the case does not apply if that is empty.
         is_limit_of_run: the case is then "not tried", because the reason is not the program's.
@@ -54,9 +64,12 @@ class Case:
         outage_s: returns the hold, if it depends on the program.
         until: the hold begins once this is true, or after a time limit.
         has_hit: whether inputs in flight have met the fault, if that shows before `until`.
-        during: acts at the start of the hold, and returns why it could not, or "".
-        is_over: given the fault's hits, whether the hold may end early.
-        missed: returns what the attempt lacks at the end of its hold, or "".
+        during: acts at the start of the hold, and returns what it has achieved.
+        is_over: whether the hold may end early.
+        need: what must have happened in each part, or the case is not reached.
+        observe: at the end of the hold, returns what the need asks and the fault does not record.
+        progress_check: says whether the program must work while the fault is active, before a heal
+            that could end a hang. With "if-reassigned", an instance is down.
         is_first: it runs as soon as the program has begun to work.
         needs_members: every instance must have had time to join its group.
         waits_for_timeout: it lasts for the program's session timeout.
@@ -75,11 +88,14 @@ class Case:
     inapplicable: Callable[[AppSpec, AppProfile], str] = lambda *_: ""
     candidates: Callable[[Application, Cluster], list[Broker]] | None = None
     adapt: Callable[[Fault, Application, int], Fault] = lambda fault, *_: fault
+    narrow: Callable[[Fault, Sequence[Facts]], Fault] = lambda fault, _: fault
     by_service: Callable[[Fault, Application], Mapping[str, Fault]] = lambda fault, _: {"": fault}
     outage_s: Callable[[Application], float] | None = None
     until: Callable[[Attempt], bool] = lambda _: True
     has_hit: Callable[[Attempt], bool] | None = None
-    missed: Callable[[Attempt], str] = lambda _: ""
+    need: Need | None = None
+    observe: Callable[[Attempt], Facts] = lambda _: {}
+    progress_check: Literal["always", "if-reassigned"] | None = None
     is_first: bool = False
     needs_members: bool = False
     waits_for_timeout: bool = False
@@ -87,8 +103,8 @@ class Case:
     without_service: str = "the program has connected to no other service"
     is_limit_of_run: bool = False
     is_rolling: bool = False
-    during: Callable[[Attempt], str] = lambda _: ""
-    is_over: Callable[[Sequence[Hit]], bool] | None = None
+    during: Callable[[Attempt], Facts] = lambda _: {}
+    is_over: Callable[[Attempt], bool] = lambda _: False
 
 
 CASES: Registry[Case] = Registry("case", "faults.cases")

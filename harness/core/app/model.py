@@ -11,7 +11,7 @@ from harness.core.app import outputs
 from harness.core.app.dependencies import Dependency, Endpoint
 from harness.core.app.outputs import OutputRule, output_text
 from harness.core.app.queries import Queries
-from harness.core.app.traffic import ProgramRoutes, Traffic
+from harness.core.app.traffic import Membership, ProgramRoutes, Traffic
 from harness.core.cluster import Broker, Nodes
 from harness.core.op import producer_of, sequence_of, value_of
 
@@ -227,9 +227,6 @@ class Instances(Protocol):
     def signal(self, number: int, signal: Signal) -> None:
         """Send a signal to all processes of an instance."""
 
-    def restart(self) -> None:
-        """Kill the running instances, and start them again."""
-
     def wipe(self, number: int) -> int:
         """Empty the state directory of an instance; return the number of entries removed."""
 
@@ -265,14 +262,20 @@ class Application(Protocol):
 
     Attributes:
         startup_s: how long it took from its first start to its first output.
+        regular_apis: the requests that it keeps sending, once a checklist has measured that.
         stop: set when the faults must end.
         tally: counts that faults keep from one injection to the next.
     """
 
     spec: AppSpec
     startup_s: float
+    regular_apis: tuple[str, ...]
     stop: threading.Event
     tally: Counter[str]
+
+    @property
+    def commit_s(self) -> float | None:
+        """The measured interval between its commits of a partition."""
 
     @property
     def instances(self) -> Instances: ...
@@ -304,8 +307,8 @@ class Application(Protocol):
     def await_members(self) -> None:
         """Give the instance that was started last the time to join its group."""
 
-    def has_all_members(self) -> bool:
-        """Return False while an instance that has had time to join is out of its group."""
+    def membership(self) -> Membership:
+        """Return the members of all its groups."""
 
     def remove_members(self, per_group: int | None = None) -> int:
         """Remove connected members from their groups, as a session timeout would; count them."""

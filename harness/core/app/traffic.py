@@ -77,6 +77,7 @@ class Traffic:
         reads: that of Fetch and ListOffsets requests by API, topic or topic id, and partition.
         members: the group and id of each dynamic member that was seen.
         disconnected: those whose connection has closed.
+        other_members: the ids of the latest members of share groups and streams groups.
     """
 
     profile: AppProfile
@@ -85,6 +86,18 @@ class Traffic:
     disconnected: tuple[tuple[str, str], ...] = ()
     members: tuple[tuple[str, str], ...] = ()
     reads: Mapping[tuple[str, str, int], int] = field(default_factory=dict)
+    other_members: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Membership:
+    """The members of some groups, by id, each with its topics and partitions.
+
+    `is_stable` unless a group is rebalancing, or could not be described.
+    """
+
+    members: Mapping[str, frozenset[tuple[str, int]]] = field(default_factory=dict)
+    is_stable: bool = True
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -1,5 +1,6 @@
 """The run that tests a user's program."""
 
+import time
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
@@ -11,9 +12,10 @@ from harness.core.scenario import Scenario, Step
 from harness.core.schedule import Checklist
 from harness.core.workload_hooks import workload_hooks
 from harness.run.app.applicability import why_untried
-from harness.run.app.checklist import run_checklist
 from harness.run.app.comparer import check_queries
-from harness.run.app.session import STARTING, AppSession
+from harness.run.app.driver import run_checklist
+from harness.run.app.session import AppSession
+from harness.run.app.startup import STARTING, Startup
 from harness.run.context import RunContext
 from harness.run.nemesis import plan
 from harness.run.scenario_run import ScenarioRun
@@ -55,18 +57,21 @@ class AppRun(ScenarioRun):
         scenario, steps = self.scenario, plan(self.scenario, context.seed)
         setup = workload_hooks(scenario.workload).app_setup_plan or AppSetup()
         app, used_s = AppSession(self.spec, setup, context, scenario.duration_s), 0.0
+        clients = scenario.workload.clients(self.contract)
+        startup = Startup(app=app, setup=setup, context=context, clients=clients)
         context.start_clock()
         if isinstance(scenario.schedule, Checklist):
-            used_s = run_checklist(scenario, scenario.schedule, steps, app, context)
+            used_s = run_checklist(scenario, scenario.schedule, steps, startup)
             if all(step.at_s < used_s for step in steps):
                 return
         else:
             with context.phase("steady", STARTING):
-                app.launch(scenario.workload.clients(self.contract))
-                app.begin_inputs()
-                app.finish_start(is_hit=any(fault_traits(step.fault).hits_app for step in steps))
-        if not app.control_failure:
-            app.ledger.forget_arrived()
-            lanes = {step.lane for step in steps if not step.case}
-            app.has_other_lanes = lanes not in ({"faults"}, {"operations"})
-            self._inject_faults(context, app=app, await_load=app.await_processing, from_s=used_s)
+                is_hit = any(fault_traits(step.fault).hits_app for step in steps)
+                if startup.run(is_hit=is_hit).sentence:
+                    return
+        app.ledger.forget_arrived()
+        lanes = {step.lane for step in steps if not step.case}
+        app.has_other_lanes = lanes not in ({"faults"}, {"operations"})
+        await_load = app.recovery.await_processing
+        self._inject_faults(context, app=app, await_load=await_load, from_s=used_s)
+        app.recovery.disturbed_ns = time.monotonic_ns()

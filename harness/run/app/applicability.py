@@ -1,11 +1,14 @@
 """Decides whether a case of the checklist can be tried with a program and a cluster."""
 
+import math
+
 from harness.core.app.case import Case
 from harness.core.app.model import FEED, AppSpec
 from harness.core.app.traffic import AppProfile
 from harness.core.fault import fault_traits, unmet_requirement
 from harness.core.kafka.apis import API_NAMES
 from harness.core.scenario import Scenario
+from harness.core.schedule import CHECKLIST_S
 from harness.journals.app import CaseOutcome
 from harness.security.access import why_requests_are_unseen
 
@@ -19,6 +22,8 @@ def why_untried(
     case: Case, scenario: Scenario, spec: AppSpec, profile: AppProfile | None = None
 ) -> Untried | None:
     """Return why a case cannot be tried; without a `profile`, as far as the settings show it."""
+    if case.name in scenario.skip:
+        return "left out", "--skip"
     hidden = why_requests_are_unseen(scenario.cluster)
     profile = profile or AppProfile(unseen=hidden or "", groups=("any",), apis=tuple(API_NAMES))
     # TLS rules a case out, but a proxy that has seen nothing is missing evidence.
@@ -38,6 +43,11 @@ def why_untried(
     if not reason and (fault_traits(case.fault).is_operation or scenario.cluster.kubernetes):
         reason = (unmet_requirement(case.fault, scenario.cluster) or "").rstrip(".")
     return ("not tried", reason) if reason else None
+
+
+def limit_s(scenario: Scenario) -> float:
+    """Return the time that the cases may take. Only a short duration limits them."""
+    return scenario.duration_s if scenario.duration_s < CHECKLIST_S else math.inf
 
 
 def _why_no_failover(scenario: Scenario) -> str:

@@ -18,6 +18,7 @@ _LIMIT_S = 600.0
 """How long a wait lasts for a program that is slow."""
 _TAIL_S = 8.0
 """How long to wait for the inputs that are not due."""
+_IN_FLIGHT_S = 1.0
 _SILENCE_S = 5.0
 """After this long without progress, the input is no longer throttled."""
 _FINAL_READ_S = 20.0
@@ -51,6 +52,29 @@ class CatchUp:
             self._outcome = self._wait()
         return self._outcome
 
+    def left_s(self) -> float:
+        """Return for how long the run's deadline lets it wait."""
+        return max(0.0, self._context.deadline_s - _FINAL_READ_S - time.monotonic())
+
+    def drains(self) -> bool:
+        """Pause the input, and return whether the program then gets to the last one.
+
+        If it does not, the input resumes: the program may wait for a full batch, or have stopped.
+        """
+        self._throttle.pause(is_paused=True)
+        pause(_IN_FLIGHT_S, self._context.stop)
+        if not (is_drained := self._await_tail()):
+            self._throttle.pause(is_paused=False)
+        return is_drained
+
+    def _await_tail(self) -> bool:
+        def is_done() -> bool:
+            self._ledger.refresh()
+            return not self._ledger.unreached()
+
+        limit_s, stop = _TAIL_S + self._ledger.latency_s, self._context.stop
+        return occurs(is_done, timeout_s=limit_s, stop=stop, what="the last outputs")
+
     def end_with(self, control: AppBaseline) -> AppAwaited:
         """Return the result of a baseline that has already waited for the inputs that it lost."""
         waited_s = round((control.time_ns - control.until_ns) / 1e9, 1)
@@ -60,13 +84,8 @@ class CatchUp:
 
     def await_rest(self) -> AppAwaited:
         """With the load stopped, give the remaining inputs a moment, and return the result."""
-
-        def is_done() -> bool:
-            self._ledger.refresh()
-            return not self._ledger.unreached()
-
         if self._outcome in ("caught-up", "quiet"):
-            occurs(is_done, timeout_s=_TAIL_S, stop=self._context.stop, what="the last outputs")
+            self._await_tail()
         return AppAwaited(
             time_ns=time.monotonic_ns(),
             due_ns=self._due_ns or time.monotonic_ns(),
@@ -81,7 +100,8 @@ class CatchUp:
         context, ledger, now_ns = self._context, self._ledger, time.monotonic_ns()
         context.report_counts()
         ledger.refresh()
-        if now_ns - ledger.progress_ns > _SILENCE_S * 1e9:
+        is_near_key = ledger.awaits_key(self._due_ns, _SILENCE_S)
+        if now_ns - ledger.progress_ns > _SILENCE_S * 1e9 and not is_near_key:
             self._throttle.lift()
         # Time at the low rate does not count against the program.
         since_ns = max(ledger.progress_ns, self._throttle.full_since_ns or now_ns)
@@ -103,9 +123,7 @@ class CatchUp:
 
     def _wait(self) -> Outcome:
         context = self._context
-        limit_s = _LIMIT_S + self._spec.stuck_after_s
-        if context.deadline_s < math.inf:
-            limit_s = min(limit_s, max(0.0, context.deadline_s - _FINAL_READ_S - time.monotonic()))
+        limit_s = min(_LIMIT_S + self._spec.stuck_after_s, self.left_s())
         what = f"the remaining outputs, or {self._spec.stuck_after_s:g} s without progress"
         with suppress(WaitTimeout):
             return wait_until(

@@ -58,6 +58,9 @@ class CommandRuntime:
     def pids(self) -> list[int]:
         return [pid for command in list(self._running.values()) for pid in command.states()]
 
+    def pids_of(self, number: int) -> list[int]:
+        return list(self._running[number].states())
+
     def addresses(self) -> list[str]:
         return []
 

@@ -2,7 +2,7 @@
 
 import math
 import time
-from collections import deque
+from collections import Counter, deque
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from itertools import product
@@ -21,7 +21,7 @@ MAX_GROUPS = 20
 """Each group needs its own client. A program that takes a new group at every start has many."""
 _TO_BE_REGULAR, _REMEMBERED = 3, 20
 """How many intervals between its commits show that the program keeps committing a partition."""
-_INTERVALS, _MARGIN_NS = 3, 4_000_000_000
+INTERVALS, _MARGIN_NS = 3, 4_000_000_000
 """A commit is overdue after this many of the usual intervals, and the margin."""
 
 Place = tuple[str, int]
@@ -32,11 +32,18 @@ class CommitRhythm:
 
     A program may commit only when it loses a partition. The next owner then fetches the offset, so
     an interval counts only if the program has sent no OffsetFetch during it.
+
+    Attributes:
+        calm_from_ns: no fault has been injected since then. One interval is enough in that time.
+        latest_ns: the time of the latest commit; 0 before the first.
     """
 
     def __init__(self) -> None:
+        self.calm_from_ns, self.latest_ns = math.inf, 0
         self._latest: dict[Place, tuple[int, int | None]] = {}
         self._intervals_ns: dict[Place, deque[int]] = {}
+        self._calm_ns: list[int] = []
+        self._calm_commits = Counter[Place]()
 
     def note(
         self, place: Place, time_ns: int, fetches: tuple[int | None, int | None] = (0, 0)
@@ -46,20 +53,38 @@ class CommitRhythm:
         if earlier is not None and earlier == fetches[1]:
             own = self._intervals_ns.setdefault(place, deque(maxlen=_REMEMBERED))
             own.append(time_ns - last_ns)
-        self._latest[place] = time_ns, fetches[0]
+        if last_ns > self.calm_from_ns:
+            self._calm_commits[place] += 1
+            # Some programs fetch their offsets all the time.
+            if earlier == fetches[1] or self._calm_commits[place] >= _TO_BE_REGULAR:
+                self._calm_ns.append(time_ns - last_ns)
+        self._latest[place], self.latest_ns = (time_ns, fetches[0]), time_ns
 
     def forget(self) -> None:
-        self._latest, self._intervals_ns = {}, {}
+        """Expect no commit of a partition until it has had another."""
+        self._latest = {}
 
-    def overdue(self, arrival_ns: Mapping[Place, int]) -> dict[Place, int]:
-        """Return since when a commit has been due, if inputs have kept arriving for far longer."""
-        due = {}
-        for place, (last_ns, _) in list(self._latest.items()):
-            if len(intervals_ns := list(self._intervals_ns.get(place, ()))) >= _TO_BE_REGULAR:
-                usual_ns = round(median(intervals_ns))
-                if arrival_ns.get(place, 0) > last_ns + _INTERVALS * usual_ns + _MARGIN_NS:
-                    due[place] = last_ns + usual_ns
-        return due
+    @property
+    def interval_s(self) -> float | None:
+        """The usual time between two commits of a partition; None unless they are regular."""
+        lists = [list(own) for own in list(self._intervals_ns.values())]
+        regular = [each for own in lists if len(own) >= _TO_BE_REGULAR for each in own]
+        medians = [median(each) / 1e9 for each in (regular, list(self._calm_ns)) if each]
+        return max(medians, default=None)
+
+    def overdue(self, arrival_ns: Mapping[Place, int], after_ns: int = 0) -> dict[Place, int]:
+        """Return since when a commit has been due, if inputs have kept arriving for far longer.
+
+        A partition that has had no commit after `after_ns` is overdue at once.
+        """
+        if (interval_s := self.interval_s) is None:
+            return {}
+        late_ns = INTERVALS * interval_s * 1e9 + _MARGIN_NS
+        return {
+            place: last_ns + round(interval_s * 1e9)
+            for place, (last_ns, _) in list(self._latest.items())
+            if arrival_ns.get(place, 0) > last_ns + late_ns * (last_ns > after_ns)
+        }
 
 
 class CommitWatch:
@@ -111,13 +136,14 @@ class CommitWatch:
                 self._record(AppCommits(time_ns=now_ns, group=group, offsets=offsets, topic=other))
                 changed += [((topic, n), now_ns) for n, _ in offsets.items() - before.items()]
         self._complete_s = began_s if is_complete else self._complete_s
-        # With queries, the commits themselves show how far the program has got.
-        if not self._spec.queries:
-            # The older count is from before the previous sample, which lacked these commits.
-            fetches = self._fetches[0], count_fetches()
-            for place, time_ns in changed:
-                self.rhythm.note(place, time_ns, fetches)
-            self._fetches += [fetches[1]] if is_complete else []
+        # The older count is from before the previous sample, which lacked these commits.
+        fetches = self._fetches[0], count_fetches()
+        for place, time_ns in changed:
+            self.rhythm.note(place, time_ns, fetches)
+        self._fetches += [fetches[1]] if is_complete else []
+        if len(self.groups) > MAX_GROUPS:
+            # The commits of the newer groups are not seen.
+            self.rhythm.forget()
 
     def is_current(self) -> bool:
         """Return whether the offsets of every group have just been read."""

@@ -81,9 +81,14 @@ class ConnectionWatch:
         self._resets[broker] += 1
         return sum(each.reset() for each in connections if _normal(*each.peer) == broker)
 
-    def _to_brokers(self) -> list[Connection]:
+    def is_silent(self, pids: Iterable[int], for_s: float) -> bool:
+        """Return whether some processes are known to have sent nothing to a broker for a time."""
+        idle_s = [each.idle_s() for each in self._to_brokers(pids)]
+        return self.can_reset() and all(each is not None and each > for_s for each in idle_s)
+
+    def _to_brokers(self, pids: Iterable[int] | None = None) -> list[Connection]:
         connections = []
-        for pid in self._pids():
+        for pid in self._pids() if pids is None else pids:
             with suppress(psutil.Error):
                 connections += [
                     Connection(pid, each.fd, each.raddr)

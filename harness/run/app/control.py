@@ -14,6 +14,8 @@ from harness.run.app.ledger import Input, Ledger
 
 CALM_S = 5.0
 """At the default rate, the inputs of this time have every key twice."""
+_CALM_INPUTS, _SLOW_CALM_S = 100, 60.0
+"""For a slow program, the baseline lasts until it has this many inputs, or this much longer."""
 _SETTLE_S = 8.0
 """How long one output may lag behind another. A relay often polls its outbox every 5 s."""
 LOST_S = 35.0
@@ -60,7 +62,9 @@ def observe_control(
         UsageError: it is unclear which outputs are required.
     """
     from_ns = time.monotonic_ns()
+    least = ledger.acknowledged + _CALM_INPUTS
     pause(CALM_S, stop)
+    occurs(lambda: ledger.acknowledged >= least, timeout_s=_SLOW_CALM_S, stop=stop, what="inputs")
     until_ns = time.monotonic_ns()
     is_past = await_past(until_ns)
     inputs = ledger.sent_between(from_ns, until_ns)

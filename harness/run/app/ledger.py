@@ -21,11 +21,12 @@ from harness.core.app.model import KEY_BURST, KEYS, AppSpec, key_of
 from harness.core.app.outputs import OutputRule, bits_of
 from harness.core.op import OpType, producer_of
 from harness.history.format import SEND_TYPES, read_frames
-from harness.journals.app import AppEvent, InputsExpired
+from harness.journals.app import AppCommits, AppEvent, InputsExpired
+
+EVERY_KEY = KEYS * KEY_BURST
+"""This many consecutive inputs of a producer have every key."""
 
 _OK = SEND_TYPES.index(OpType.OK)
-_EVERY_KEY = KEYS * KEY_BURST
-"""This many consecutive inputs of a producer have every key."""
 _RARE = 10
 """An output partition with this many times fewer records than the mean may be silent for long."""
 _RECENT_NS = 30_000_000_000
@@ -99,6 +100,7 @@ class Ledger:
         self._last_acknowledged: dict[int, int] = {}
         self._awaited: dict[int, int] = {}
         self._arrived_in_wait: set[tuple[int, int]] = set()
+        self._committed: dict[tuple[str, int], int] = {}
 
     def follow(self, files: Iterable[Path]) -> None:
         with self._lock:
@@ -106,7 +108,11 @@ class Ledger:
 
     def note(self, event: AppEvent) -> None:
         """Take a line of the journal."""
-        if isinstance(event, InputsExpired):
+        if isinstance(event, AppCommits):
+            for number, offset in event.offsets.items():
+                place = event.topic or self._spec.input, number
+                self._committed[place] = max(offset, self._committed.get(place, 0))
+        elif isinstance(event, InputsExpired):
             with self._lock:
                 self.refresh()
                 for value, each in list(self._waiting.items()):
@@ -182,6 +188,26 @@ class Ledger:
         """Count the waiting inputs that were acknowledged by a time, and are not overtaken."""
         return sum(not self._is_overtaken(*each) for each in self._required(due_ns))
 
+    def backlog(self) -> int:
+        """Count the unreached inputs, without those that the program has plainly gone past."""
+        return sum(
+            not self._is_overtaken(value, each)
+            and not (self._is_committed(each) and each.sent_ns < self._newest_sent_ns[each.place])
+            for value, each in self._required(math.inf)
+        )
+
+    def unsettled(self, from_ns: int, due_ns: float) -> int:
+        """Count the overtaken inputs of an interval that a restart would deliver again."""
+        missing = self.missing(from_ns, due_ns)
+        return sum(each.offset is not None and not self._is_committed(each) for each in missing)
+
+    def has_read_since(self, time_ns: int) -> bool:
+        """Return whether each partition has an input after a time that arrived or is committed."""
+        later = (each for _, each in self._required(math.inf) if each.sent_ns > time_ns)
+        committed = {each.place for each in later if self._is_committed(each)}
+        newest_ns = list(self._newest_sent_ns.items())
+        return all(sent_ns > time_ns or place in committed for place, sent_ns in newest_ns)
+
     def awaits_key(self, due_ns: float, within_s: float) -> bool:
         """Return whether the program has yet to get to the next use of an unreached input's key.
 
@@ -191,7 +217,7 @@ class Ledger:
         with self._lock:
             newest = {producer_of(value): value for value in sorted(self._newest_of_lane.values())}
             return all(self.active_since(time.monotonic_ns() - round(within_s * 1e9))) and any(
-                value < newest.get(producer_of(value), -1) < value + 2 * _EVERY_KEY
+                value < newest.get(producer_of(value), -1) < value + 2 * EVERY_KEY
                 for value, each in self._required(due_ns)
                 if not self._is_overtaken(value, each)
             )
@@ -255,7 +281,7 @@ class Ledger:
     def has_begun_everywhere(self) -> bool:
         """Return whether an input has arrived from every partition that any key leads to."""
         spec, active = self._spec, self.active_since(0)
-        has_all_keys = self.acknowledged >= _EVERY_KEY * spec.producers * len(spec.inputs)
+        has_all_keys = self.acknowledged >= EVERY_KEY * spec.producers * len(spec.inputs)
         return all(active) and (has_all_keys or len(active) >= spec.partitions * len(spec.inputs))
 
     def silent_inputs(self) -> list[str]:
@@ -283,6 +309,9 @@ class Ledger:
                     or each.place[0] in self.read_from_start
                 )
             ]
+
+    def _is_committed(self, entry: Input) -> bool:
+        return entry.offset is not None and entry.offset < self._committed.get(entry.place, 0)
 
     def _is_overtaken(self, value: int, entry: Input) -> bool:
         return self._newest_of_lane.get(entry.lane, -1) > value

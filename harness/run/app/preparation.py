@@ -21,6 +21,7 @@ from harness.core.wait import occurs
 from harness.processes.command import ShellCommand
 from harness.processes.masked_log import MaskedLog
 from harness.run.app.readiness import log_tail
+from harness.run.app.surroundings import Surroundings
 from harness.run.context import RunContext
 
 _SETUP_S = 600.0
@@ -103,6 +104,26 @@ def register_schemas(
             for part, schemas in (("value", formats.schemas), ("key", formats.key_schemas))
         )
     return replace(formats, registry=url, prefixes=prefixes, key_prefixes=key_prefixes)
+
+
+def prepare(
+    spec: AppSpec,
+    command: str | None,
+    formats: AppFormats,
+    around: Surroundings,
+    context: RunContext,
+) -> AppFormats:
+    """Take all steps before the program starts, and return the formats with their schemas' ids."""
+    url = around.registry_url
+    create_internal_topics(context)
+    if url:
+        await_registry(url, spec, context)
+    if command:
+        run_setup(command, around.variables, context.run_dir.path / "app" / "setup.log", context)
+    if url:
+        formats = register_schemas(formats, url, context.run_id, is_own=bool(around.registries))
+    write_reference_data(spec, formats, context)
+    return formats
 
 
 def create_internal_topics(context: RunContext) -> None:

@@ -36,7 +36,6 @@ class ProgressLedger(Ledger):
         self.confirmed: set[int] = set()
         self.last_sequence = self._changed_ns = 0
         self.is_in_doubt = False
-        self._committed: dict[tuple[str, int], int] = {}
         self._committed_s = self._passed_s = -math.inf
         self._frozen_s: dict[int, float] = {}
         self._takeover_s = 0.0
@@ -45,9 +44,6 @@ class ProgressLedger(Ledger):
         super().note(event)
         with self._lock:
             if isinstance(event, AppCommits):
-                for number, offset in event.offsets.items():
-                    place = event.topic or self._spec.input, number
-                    self._committed[place] = max(offset, self._committed.get(place, 0))
                 now_s = time.monotonic()
                 self._passed_s = now_s if now_s > self._committed_s + _COMMITS_S else self._passed_s
                 self._committed_s = now_s
@@ -62,11 +58,12 @@ class ProgressLedger(Ledger):
         with self._lock:
             super().refresh()
             for value, each in list(self._waiting.items()):
-                committed = self._committed.get(each.place, 0)
-                is_committed = each.offset is not None and each.offset < committed
+                is_committed = self._is_committed(each)
                 self._passed_s = time.monotonic() if is_committed else self._passed_s
                 if is_committed or each.acknowledged_ns < self._changed_ns:
                     self._reach(value, sum(set(self._bits.values())))
+            # Commits show neither repeats nor the order of the outputs.
+            self.oddities.clear()
 
     def _keeps_lacking(self, time_ns: int) -> bool:
         has_no_commits = time.monotonic() > self._committed_s + _COMMITS_S

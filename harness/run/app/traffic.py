@@ -154,4 +154,5 @@ def traffic_of(census: Mapping[str, Any]) -> Traffic:
         writes={int(node): count for node, count in census["writes"].items()},
         disconnected=tuple((group, member) for group, member in census["disconnected"]),
         members=tuple((group, member) for group, member in census.get("members", ())),
+        other_members=tuple(values("other_member")),
     )

@@ -17,6 +17,8 @@ from verifiers.facts.causes.time_limits import overdue
         "hung": ("hang: the program stayed up and did no work", "hangs: the program stayed up and "
                  "did no work"),
         "probed": ("hang was ended by a restart", "hangs were ended by a restart"),
+        "unconfirmed": ("hang was not confirmed by the logs", "hangs were not confirmed by the "
+                        "logs"),
         "unfinished": ("input was not yet processed when the run ended", "inputs were not yet "
                        "processed when the run ended"),
     },
@@ -30,6 +32,7 @@ def app_stuck(app_absent: DataFrame, app_hangs: DataFrame) -> DataFrame:
 
     If the program stayed up, and the run restarted it after that time, there is one row of the kind
     "hung" instead, or "probed" with --app-liveness. The same holds if only its commits stopped.
+    The kind is "unconfirmed" if the logs show that only the run's own observer had stopped.
 
     Source: --app-stuck-after in docs/guides/applications.md.
     """

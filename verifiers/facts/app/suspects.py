@@ -13,6 +13,7 @@ from pyspark.sql.types import ArrayType, MapType
 
 from harness.core.app.model import VANISHED
 from harness.core.app.outputs import bits_of, output_text
+from harness.journals.app import AppHang
 from verifiers.facts.app.join import topic_of_id
 from verifiers.facts.app.outputs import Required
 from verifiers.facts.causes.app import own_stops, suspects
@@ -41,6 +42,7 @@ _RUNS_SCHEMA = struct(
     stops=ArrayType(struct(at_ns=LONG, why=TEXT)), read_ns=LONG,
 )  # fmt: skip
 _HANGS_SCHEMA = struct(topic=TEXT, kind=TEXT, from_ns=LONG, until_ns=LONG)
+_ENDS_SCHEMA = struct(topic=TEXT, partition=INT, end=LONG, input=TEXT, until_ns=LONG)
 _CRASHES_SCHEMA = struct(topic=TEXT, instance=INT, crash=TEXT, crashed_ns=LONG)
 _VANISHED_SCHEMA = struct(vanished_topic=TEXT, topic=TEXT)
 
@@ -127,20 +129,55 @@ def vanished_frame(
 
 
 def hangs(
-    spark: SparkSession, apps: Iterable[tuple[JobRun, AppRecord]], runs: DataFrame
+    spark: SparkSession,
+    apps: Sequence[tuple[JobRun, AppRecord]],
+    runs: DataFrame,
+    outputs: DataFrame,
 ) -> DataFrame:
-    """Return the times in which a program stayed up and did no work, until the run restarted it."""
+    """Return the times in which a program stayed up and did no work, until the run restarted it.
+
+    A hang is "unconfirmed" if the final read has outputs from before it that the run's observer had
+    not read. If the run recorded no end offsets, the program's commits must have stood still.
+    `outputs` is the dataset `output` of the history.
+    """
+
+    def kind(app: AppRecord, hang: AppHang) -> str:
+        if hang.ends is None and app.spec.output_topics and app.committed_during(hang):
+            return "unconfirmed"
+        return "probed" if app.spec.liveness_s else "hung"
+
+    every = [(member, app, hang) for member, app in apps for hang in app.hangs]
     rows = [
-        (
-            member.named(app.spec.input),
-            "probed" if app.spec.liveness_s else "hung",
-            hang.time_ns - round(hang.still_s * S),
-            hang.time_ns,
-        )
-        for member, app in apps
-        for hang in app.hangs
+        (m.named(app.spec.input), kind(app, h), h.time_ns - round(h.still_s * S), h.time_ns)
+        for m, app, h in every
     ]
-    return _with_fault(frame_of(spark, rows, _HANGS_SCHEMA).join(runs, "topic"), F.col("from_ns"))
+    ends = [
+        (member.named(topic), partition, end, member.named(app.spec.input), hang.time_ns)
+        for member, app, hang in every
+        for topic, own in (hang.ends or {}).items()
+        for partition, end in own.items()
+    ]
+    offset, is_final = F.col("offset"), F.col("is_final")
+    was_seen = ~is_final & (F.col("time_ns") <= F.col("until_ns"))
+    unread = (
+        outputs.join(F.broadcast(frame_of(spark, ends, _ENDS_SCHEMA)), ["topic", "partition"])
+        .where(offset < F.col("end"))
+        .groupBy("input", "until_ns", "topic", "partition")
+        .agg(
+            F.max(F.when(is_final, offset)).alias("last"),
+            F.max(F.when(was_seen, offset)).alias("seen"),
+        )
+        .where(F.col("last") > F.coalesce("seen", F.lit(-1)))
+        .select(F.col("input").alias("topic"), "until_ns", F.lit("unconfirmed").alias("doubt"))
+        .distinct()
+    )
+    hung = frame_of(spark, rows, _HANGS_SCHEMA)
+    if ends:
+        hung = hung.join(unread, ["topic", "until_ns"], "left")
+        hung = hung.select(
+            "topic", F.coalesce("doubt", "kind").alias("kind"), "from_ns", "until_ns"
+        )
+    return _with_fault(hung.join(runs, "topic"), F.col("from_ns"))
 
 
 def crashes(

@@ -70,7 +70,7 @@ def application(inputs: FeatureInputs) -> FeatureFrames:
         "app-missing": suspects.absent(
             followed, runs, suspects.pending_frame(spark, apps), vanished
         ),
-        "app-stuck": suspects.hangs(spark, apps, runs),
+        "app-stuck": suspects.hangs(spark, apps, runs, inputs.history.outputs),
         "app-crash": suspects.crashes(spark, apps, runs),
         "app-duplicate": suspects.repeats(followed, runs),
         "app-disorder": suspects.disorder(ids, outputs, runs),

@@ -112,6 +112,11 @@ def _group(body: Reader) -> Fields:
     yield "group", body.text()
 
 
+def _other_heartbeat(body: Reader) -> Fields:
+    yield "group", body.text()
+    yield "other_member", body.text() or None
+
+
 def _api_versions(body: Reader) -> Fields:
     yield "library", f"{body.text()} {body.text()}" if body.version >= 3 else None
 
@@ -132,8 +137,8 @@ _PARSERS: dict[int, tuple[int, Callable[[Reader], Fields]]] = {
     18: (3, _api_versions),
     22: (2, _init_producer_id),
     68: (0, _consumer_group_heartbeat),
-    76: (0, _group),  # ShareGroupHeartbeat
-    88: (0, _group),  # StreamsGroupHeartbeat
+    76: (0, _other_heartbeat),  # ShareGroupHeartbeat
+    88: (0, _other_heartbeat),  # StreamsGroupHeartbeat
 }
 """By API key, with the first version that has compact fields (KIP-482)."""
 

@@ -1,8 +1,10 @@
 """The rules `app-processing`, `app-control`, `app-cases-reached` and `app-output-read`."""
 
 from harness.core.support.grouping import by_key
+from harness.journals.app import SHORTCUTS
 from verifiers.facts.features.app import APPLICATION
 from verifiers.run_folder.app import ACTIVE_S
+from verifiers.run_folder.app_cases import checked_cases
 from verifiers.verdict.adequacy.evidence import RunEvidence
 from verifiers.verdict.adequacy.rule import RuleResult, named, not_applicable, rule, rule_result
 from verifiers.verdict.adequacy.rules.load_during_faults import FEWEST_ACKED
@@ -59,15 +61,24 @@ def app_control(evidence: RunEvidence) -> RuleResult:
 
 @rule("app-cases-reached")
 def app_cases_reached(evidence: RunEvidence) -> RuleResult:
-    """Each case of the checklist that was tried happened while records were in flight."""
-    cases = evidence.run.app.cases if evidence.run.app else ()
-    if not cases:
+    """Each case of the checklist that applies was tried, and a bug could have failed it.
+
+    The exceptions are the cases that `--skip` names, or that `--app-cases` does not.
+    """
+    if not (cases := checked_cases(evidence.run)):
         return not_applicable("The run has no checklist.")
-    missed = by_key((case for case in cases if case.outcome == "not reached"), lambda c: c.reason)
+    missed = (case for case in cases if case.outcome in ("not reached", "not tried"))
     reasons = [
-        f"The run did not reach {named(case.name for case in own)}: {reason.rstrip('?.')}."
-        for reason, own in missed.items()
+        f"The run did not {'try' if outcome == 'not tried' else 'reach'} "
+        f"{named(case.name for case in own)}: {reason.rstrip('?.')}."
+        for (outcome, reason), own in by_key(missed, lambda c: (c.outcome, c.reason)).items()
     ]
+    # After a failed baseline or --fail-fast, the run has a result without them.
+    is_cut_short = any(case.reason in SHORTCUTS for case in cases)
+    if (untried := [c.name for c in cases if c.outcome == "not tried"]) and not is_cut_short:
+        reasons.append(
+            f"To leave out the cases that were not tried, add --skip {','.join(untried)}"
+        )
     return rule_result(reasons, reached=sum(case.outcome == "reached" for case in cases))
 
 

@@ -1,0 +1,115 @@
+"""Carries out the actions that the checklist decides on, and runs the threads beside it."""
+
+import time
+from collections.abc import Sequence
+from contextlib import ExitStack, closing
+from dataclasses import dataclass
+from typing import TypeVar
+
+from harness.cluster.kafka_cluster import for_faults
+from harness.core.scenario import Scenario, Step
+from harness.core.schedule import Checklist
+from harness.core.wait import occurs
+from harness.journals.fault_table import FaultJournal
+from harness.run.app import actions
+from harness.run.app.attempts import EFFECT_S
+from harness.run.app.checklist import ChecklistRun
+from harness.run.app.dead_members import DeadMembers
+from harness.run.app.first_case import start_with_first_case
+from harness.run.app.session import AppSession
+from harness.run.app.startup import STARTING, Startup
+from harness.run.context import RunContext
+from harness.run.injector import Injector
+from harness.run.operation_hosting import OperationHosting
+from harness.run.watcher import Watcher
+
+T = TypeVar("T")
+
+
+def run_checklist(
+    scenario: Scenario, schedule: Checklist, steps: Sequence[Step], startup: Startup
+) -> float:
+    """Start the program and try the cases. An interrupt or a failed client ends them.
+
+    Return how much of the duration they took; infinity if no fault may follow.
+    """
+    app, context = startup.app, startup.context
+    with ExitStack() as scope:
+        injector = Injector(
+            cluster=for_faults(context.cluster),
+            journal=scope.enter_context(closing(FaultJournal(context.run_dir.path))),
+            lease_margin_s=scenario.lease_margin_s + 2 * EFFECT_S,
+            app=app,
+            stop=app.stop,
+        )
+        injector.host_of = OperationHosting(injector=injector, seed=context.seed)
+        scope.callback(injector.heal_all)
+
+        def start(watcher: Watcher) -> None:
+            watcher.start()
+            scope.callback(lambda: context.note([watcher.failure] if watcher.failure else []))
+            scope.callback(watcher.stop)
+
+        def check_clients() -> None:
+            context.report_counts()
+            if context.note_failures():
+                context.ended_early = True
+                app.stop.set()
+
+        start(Watcher("removal of dead members", DeadMembers(app).remove, every_s=0.3))
+        driver = Driver(app, context, injector)
+        checklist = ChecklistRun(scenario, schedule, steps, app, context, time.monotonic_ns)
+        with context.phase("steady", STARTING):
+            start_with_first_case(scenario, checklist, startup, driver.run)
+        start(Watcher("watch of the clients", check_clients, every_s=1.0))
+        with context.phase("faults"):
+            return driver.run(checklist.try_all())
+
+
+@dataclass(frozen=True, slots=True)
+class Driver:
+    """The loop that acts."""
+
+    app: AppSession
+    context: RunContext
+    injector: Injector
+
+    def run(self, steps: actions.Steps[T]) -> T:
+        result = None
+        with closing(steps):
+            while True:
+                try:
+                    action = steps.send(result)
+                except StopIteration as end:
+                    value: T = end.value
+                    return value
+                result = self._perform(action)
+
+    def _perform(self, action: actions.Action) -> object:
+        app = self.app
+        match action:
+            case actions.Inject(header, victims):
+                return self.injector.inject(header, victims)
+            case actions.Heal(active):
+                return self.injector.heal(active)
+            case actions.Wait(until, limit_s, what, poll_s):
+                return occurs(until, timeout_s=limit_s, interval_s=poll_s, stop=app.stop, what=what)
+            case actions.Settle(began_ns, is_followed):
+                app.recovery.disturbed_ns = time.monotonic_ns()
+                return app.matching.settle(began_ns, is_followed=is_followed)
+            case actions.EndCase():
+                return app.matching.end_case()
+            case actions.HoldInputs():
+                app.matching.hold_inputs()
+            case actions.CheckTakeover():
+                app.matching.check_takeover()
+            case actions.Report():
+                self._report(action)
+        return None
+
+    def _report(self, report: actions.Report) -> None:
+        if report.case:
+            self.app.record(report.case)
+        for line in report.lines:
+            self.context.progress.say(line)
+        self.context.note([report.reason] if report.reason else [])

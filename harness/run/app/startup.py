@@ -1,0 +1,261 @@
+"""Starts the program, runs its baseline, and measures how often it commits."""
+
+import math
+import time
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+
+from harness.core.app.formats import AppSetup
+from harness.core.app.frameworks import framework_in_log
+from harness.core.app.model import FEED
+from harness.core.app.outputs import rule_text
+from harness.core.app.traffic import Traffic
+from harness.core.errors import UsageError
+from harness.core.wait import occurs, pause
+from harness.core.workload import ClientSpec
+from harness.journals.app import AppMeasured, AppReady, AppSeen
+from harness.run.app import probes, readiness
+from harness.run.app.command_runtime import log_file
+from harness.run.app.commits import MAX_GROUPS
+from harness.run.app.control import Control
+from harness.run.app.ending import schedule_ending
+from harness.run.app.session import AppSession
+from harness.run.context import RunContext
+
+STARTING = "the program to start and pass the baseline"
+"""What a run waits for before its faults."""
+
+_POLL_S = 0.25
+_ALL_PARTITIONS_S = 30.0
+"""After its first output, the program gets this long to start on the other partitions."""
+_LATE_INSTANCE_S = 15.0
+_DIVISION_S = 30.0
+_EARLY_SHARE = 1 / 3
+"""After this share of --app-ready-within, an idle program must have connected, and a silent one
+gets its input at the full rate."""
+_RAREST_COMMIT_S = 200.0
+"""How long to wait for the next commit of a group member, unless --app-stuck-after is longer."""
+_AUTO_COMMIT_S = 6.0
+
+
+@dataclass(slots=True, kw_only=True)
+class Startup:
+    """The steps before the faults. `run` takes them all, and a checklist adds its first case."""
+
+    app: AppSession
+    setup: AppSetup
+    context: RunContext
+    clients: Sequence[ClientSpec]
+    _calm: Traffic | None = None
+
+    def run(self, *, is_hit: bool) -> Control:
+        self.launch()
+        self.begin_inputs()
+        control = self.baseline(is_hit=is_hit)
+        self.app.commits.rhythm.calm_from_ns = math.inf
+        return control
+
+    def launch(self) -> None:
+        """Start the program and the clients."""
+        app, spec = self.app, self.app.spec
+        self.context.progress.say(f"Starting {spec.instances} × {spec.command or spec.service}")
+        if spec.input != FEED and not app.matching.waits_for_reads:
+            # If these first inputs come out, the program reads its topics from their start.
+            self.start_producers()
+        app.ledger.launched_ns = time.monotonic_ns()
+        app.follow_reads()
+        for number in range(spec.instances):
+            app.instances.start(number)
+        if self.setup.feed_url and app.around.is_program(self.setup.feed_url):
+            # The program itself confirms each input.
+            self._require_from_now()
+        if spec.input == FEED:
+            self.start_producers()
+        app.clients.start_others(self.clients)
+        for watcher in app.watchers:
+            watcher.start()
+
+    def start_producers(self) -> None:
+        self.app.clients.start_producers(self.clients)
+
+    def begin_inputs(self) -> None:
+        """Send inputs once the program is ready for them, and wait for its first output."""
+        app = self.app
+        if app.matching.waits_for_reads and not app.ledger.arrived:
+            self.await_first_output(unless=app.reads.has_begun)
+            occurs(
+                app.reads.is_settled, timeout_s=_DIVISION_S, interval_s=_POLL_S, stop=app.stop,
+                what="the program's instances to divide the partitions",
+            )  # fmt: skip
+        if app.matching.waits_for_reads:
+            self.start_producers()
+            app.pause_inputs(is_paused=False)
+        self.await_first_output()
+
+    def mark_ready(self) -> None:
+        """Require the inputs that are sent from the first call on, and send at the high rate."""
+        self._require_from_now()
+        self.app.throttle.follow_backlog()
+
+    def baseline(self, *, is_hit: bool) -> Control:
+        """Run the baseline, and prepare for the faults. `is_hit` means that some are faults on it.
+
+        Raises:
+            UsageError: faults on the program would prove nothing.
+        """
+        app, context = self.app, self.context
+        occurs(
+            app.ledger.has_begun_everywhere, timeout_s=_ALL_PARTITIONS_S, stop=context.stop,
+            what="the program to process every partition",
+        )  # fmt: skip
+        self.mark_ready()
+        output = app.around.runtime.last_output(0).decode(errors="replace")
+        app.logged_framework = framework_in_log(output)
+        control = self._observe()
+        if is_hit and not (control.lost or context.stop.is_set()):
+            self._probe(control)
+        app.record(seen := AppSeen(time_ns=time.monotonic_ns(), profile=app.traffic().profile))
+        context.progress.say(f"The program: {seen.profile}")
+        # A program that fails later may no longer have its connections.
+        app.dependencies()
+        if control.sentence:
+            context.progress.say(control.sentence)
+            context.note([control.sentence])
+        schedule_ending(app, context, control)
+        return control
+
+    def measure(self) -> None:
+        """After the baseline, find the commit interval and the requests that the program repeats.
+
+        A stalled program commits nothing either, so it must keep working meanwhile.
+        """
+        app, rhythm, begin_ns = self.app, self.app.commits.rhythm, time.monotonic_ns()
+        before, calm = app.traffic(), self._calm or app.traffic()
+        is_shared = "ShareFetch" in before.requests
+        may_commit = bool(app.commits.committing) or (before.profile.is_member and not is_shared)
+        # A transactional listener may send OffsetCommit only when it gets a partition.
+        sends_both = {"OffsetCommit", "TxnOffsetCommit"} <= set(before.requests)
+        limit_s = max(_RAREST_COMMIT_S, app.spec.stuck_after_s)
+
+        def is_known() -> bool:
+            if rhythm.interval_s or not may_commit or app.spec.input == FEED:
+                return True
+            is_late = time.monotonic_ns() > max(begin_ns, rhythm.latest_ns) + limit_s * 1e9
+            return is_late or not app.recovery.catch_up()
+
+        pause(_AUTO_COMMIT_S * sends_both, app.stop)
+        occurs(
+            is_known, timeout_s=4 * limit_s, interval_s=_POLL_S, stop=app.stop,
+            what="two commits of the program, to measure their interval",
+        )  # fmt: skip
+        after, earlier = app.traffic().requests, dict(calm.requests)
+        earlier |= {"OffsetCommit": before.requests["OffsetCommit"]} if sends_both else {}
+        app.regular_apis = tuple(
+            api for api in after if after[api] > earlier.get(api, 0) or api.endswith("Heartbeat")
+        )
+        rhythm.calm_from_ns = math.inf
+        app.measured_commit_s = app.commit_s
+        app.record(AppMeasured(time_ns=time.monotonic_ns(), commit_s=app.measured_commit_s))
+        if (app.commit_s or 0) > _AUTO_COMMIT_S:
+            self.context.progress.say(
+                f"The program commits every {app.commit_s:.0f} s, and most cases wait for a "
+                "commit. A shorter interval would shorten the run."
+            )
+
+    def await_first_output(self, unless: Callable[[], bool] = lambda: False) -> None:
+        """Wait for an output or for `unless`, or raise a UsageError that says what was seen."""
+        app, context = self.app, self.context
+        early_s, begin_s = _EARLY_SHARE * app.spec.ready_within_s, time.monotonic()
+
+        def is_decided() -> bool:
+            context.report_counts()
+            if app.connections:
+                app.connections.sample()
+            if time.monotonic() > begin_s + early_s:
+                app.throttle.lift()
+            exits = app.instances.unexpected_exits
+            cannot_run = len(exits) > app.spec.instances and set(exits) <= readiness.CANNOT_RUN
+            has_failed = cannot_run or self._ignores_brokers() or context.note_failures()
+            return bool(app.ledger.arrived) or has_failed or unless()
+
+        occurs(
+            is_decided, timeout_s=app.spec.ready_within_s, stop=context.stop,
+            interval_s=_POLL_S, what="the first input to reach the program's output",
+        )  # fmt: skip
+        waited_s = time.monotonic() - begin_s
+        app.startup_s = max(app.startup_s, waited_s)
+        if not (app.ledger.arrived or context.stop.is_set() or unless()):
+            raise UsageError("\n".join(self._why_no_output(waited_s)))
+
+    def _require_from_now(self) -> None:
+        ledger = self.app.ledger
+        if not ledger.ready_ns:
+            ledger.ready_ns = time.monotonic_ns()
+            self.app.record(AppReady(time_ns=ledger.ready_ns))
+
+    def _observe(self) -> Control:
+        app, context = self.app, self.context
+        if app.spec.instances > 1:
+            # The first outputs may all be those of the instance that started first.
+            pause(min(_LATE_INSTANCE_S, 1 + app.startup_s / 2), context.stop)
+            app.await_members()
+        context.progress.say("Baseline: a period without any fault")
+        app.commits.list_groups()
+        app.members.begin_baseline(app.commits.groups[:MAX_GROUPS])
+        self._calm, app.commits.rhythm.calm_from_ns = app.traffic(), time.monotonic_ns()
+        control = app.matching.baseline()
+        for doubt in filter(None, (each.counts.get("doubt") for each in app.clients.observers)):
+            raise UsageError(doubt)
+        app.record(control.baseline)
+        app.recovery.has_baseline = True
+        app.members.end_baseline()
+        if len(app.spec.outputs) > 1 and control.baseline.rule:
+            context.progress.say(f"Each input must reach {rule_text(control.baseline.rule)}")
+        return control
+
+    def _probe(self, control: Control) -> None:
+        """Check that faults on the program can show a loss."""
+        app = self.app
+        if app.may_be_launcher():
+            probes.reject_launcher(app, app.ledger)
+        app.commits.list_groups()
+        profile = app.traffic().profile
+        is_repeated = app.matching.may_repeat(control, profile)
+        probes.reject_redundant_instances(app, app.ledger, profile.groups, is_repeated=is_repeated)
+
+    def _ignores_brokers(self) -> bool:
+        app, exits = self.app, self.app.instances.unexpected_exits
+        # Only the proxy is sure to see the connections of a process that soon exits.
+        may_have_connected = exits and (not app.routes.ports or app.traffic().requests)
+        if (
+            app.connections is None
+            or app.commits.groups
+            or app.ledger.outputs
+            or may_have_connected
+        ):
+            return False
+        return app.connections.ignores_brokers(_EARLY_SHARE * app.spec.ready_within_s)
+
+    def _why_no_output(self, waited_s: float) -> list[str]:
+        """Stop the program, and return the lines of the error."""
+        app, spec, exits = self.app, self.app.spec, self.app.instances.unexpected_exits
+        app.commits.list_groups()
+        requests = app.traffic().requests
+        seen = [*readiness.observations(spec, app.ledger, app.commits, exits, requests)]
+        seen += [text for each in app.clients.observers if (text := each.counts.get("problem"))]
+        app.instances.close()
+        logs = [log_file(self.context.run_dir.path / "app", 0)]
+        logs += [p.log_file for p in app.clients.producers if spec.input == FEED or p.failure()]
+        lines = [
+            f"No input reached {spec.output_names} within {waited_s:.0f} s "
+            "(--app-ready-within), so no fault was injected."
+        ]
+        if app.connections and self._ignores_brokers():
+            lines = readiness.not_connected(
+                app.connections.others, waited_s, has_exited=bool(exits)
+            )
+        return [
+            *lines,
+            *(f"  {line}" for line in (*seen, *self.context.reasons)),
+            *(line for file in logs for line in readiness.log_tail(file)),
+        ]
