@@ -31,6 +31,7 @@ if TYPE_CHECKING:
     from faults.app_cut import AppCut as AppCut
     from faults.app_input_expiry import AppInputExpiry as AppInputExpiry
     from faults.app_input_idle import AppInputIdle as AppInputIdle
+    from faults.app_input_transactions import AppInputTransactions as AppInputTransactions
     from faults.app_kill import AppKill as AppKill
     from faults.app_pause import AppPause as AppPause
     from faults.app_reset import AppReset as AppReset

@@ -213,7 +213,7 @@ class MembersRemoved:
 class BadInputs:
     """Each of these partitions of the input topic has got one record of `app_bad_input`.
 
-    The kind "marker" names no partition: each may have got a transaction marker without a record.
+    The kind "marker" names no partition: those of every input may have got transaction markers.
     """
 
     event: Literal["bad-inputs"] = "bad-inputs"

@@ -1,7 +1,7 @@
 """Measure how many ordinary bugs the checklist finds, and whether it accuses correct programs.
 
-Usage: `kafka-chaos bench checklist [NAME…]`. Each of 23 programs has one bug and a corrected twin.
-The goal is that at most one bug is missed, and that every twin is VALID. All but two programs keep
+Usage: `kafka-chaos bench checklist [NAME…]`. Each of 25 programs has one bug and a corrected twin.
+The goal is that at most one bug is missed, and that every twin is VALID. All but three keep
 their library's default timeouts. Identical twins run once, and runs that are in `--store` already
 are not repeated. With `--alone`, a wrong program gets only its expected case, which saves an hour.
 The Java programs need Maven and a JDK.
@@ -15,6 +15,7 @@ import sys
 from dataclasses import dataclass
 from pathlib import Path
 
+from harness.core.app.case import CASES
 from tests.bench._goals import Goal, exit_code
 
 _FOLDER = Path(__file__).with_name("programs")
@@ -48,7 +49,7 @@ def _build(main_class):
 
 @dataclass(frozen=True)
 class Program:
-    """`case` must fail for the wrong variant. It is requested if its name ends in -input.
+    """`case` must fail for the wrong variant. It is requested if it is no default case.
 
     Without `outputs`, the programs of kafka-python have a dump, and the others write `invoices`.
     """
@@ -71,7 +72,7 @@ class Program:
             "--app-input", self.inputs,
             *(self.outputs or (_DUMP if is_sink else _INVOICES)),
             *self.flags,
-            *(cases if is_alone or self.case.endswith("-input") else ()),
+            *(cases if is_alone or CASES[self.case].is_on_request else ()),
             *(("--app-stuck-after", "15s") if is_alone else ()),
         ]  # fmt: skip
 
@@ -90,6 +91,8 @@ PROGRAMS = {
         Program("no_flush_on_sigterm", "librdkafka", "sigterm"),
         Program("drops_on_revoke", "librdkafka", "rebalance-in-outage"),
         Program("keeps_failed_producer", "librdkafka", "producer-forgotten"),
+        Program("consecutive_offsets", "librdkafka", "transactional-input"),
+        Program("ignored_timeout", "librdkafka", "delivery-timeout", ("--app-outage", "25s")),
         Program("no_deduplication", "kafka-python", "kill-before-commit", _ONCE),
         Program("deduplication_by_offset", "kafka-python", "duplicate-input", _ONCE),
         Program("check_then_insert", "kafka-python", "frozen", _ONCE),

@@ -18,6 +18,7 @@ from workloads.clients.app_inputs import AppInputs
 from workloads.clients.client_config import PRODUCER_NICENESS
 from workloads.clients.control import Control, library_name, main
 from workloads.clients.errors import error_text, underlying_error
+from workloads.clients.input_transactions import InputTransactions
 from workloads.clients.keyed_records import with_keys
 from workloads.clients.new_partitions import NewPartitions
 from workloads.clients.outcome import REFUSED, outcome_of
@@ -139,6 +140,7 @@ class SendingProducer:
             run_id=settings.run_id, topic=settings.topic, size_bytes=settings.record_size_bytes
         )
         self.app_inputs = AppInputs(settings) if settings.app_formats else None
+        self.transactions = InputTransactions(settings)
         self._block = range(0)
         self._chunk = range(0)
         self._encoded_from = 0
@@ -190,6 +192,12 @@ class SendingProducer:
         )
         return sent
 
+    def transact(self) -> bool:
+        """Return whether inputs go in transactions, and send one unless it could overtake sends."""
+        if self.transactions.is_on and not len(self._producer):
+            self.transactions.commit(self.send)
+        return self.transactions.is_on
+
     def follow(self, new: NewPartitions) -> None:
         """Also send to added partitions, if this producer sends to the topic's last partition."""
         added, own = new.take(self._producer), self._settings
@@ -220,7 +228,7 @@ class SendingProducer:
 
     def _send_some(self, values: range) -> int:
         """Send the values, and return how many were queued. This is the hot loop."""
-        produce: Callable[..., None] = self._producer.produce
+        produce: Callable[..., None] = self.transactions.produce or self._producer.produce
         delivered = self._delivered
         settings = self._settings
         topic, partitions, keyed = settings.topic, settings.partitions, settings.keyed
@@ -403,13 +411,15 @@ def run(settings: ProducerProcessSettings, control: Control) -> None:
         nonlocal pace
         if order["do"] == "slow":
             pace = Pace.ordered(order, settings.rate_per_s)
+        if order["do"] == "transact":
+            producer.transactions.switch(is_on=order["is_on"])
         if "clock" in order and producer.app_inputs:
             producer.app_inputs.set_clock(EventClock(**order["clock"]))
 
     new_partitions = NewPartitions(control, settings.topic, obey)
     while not control.stop.is_set():
         producer.follow(new_partitions)
-        due, wait_s = pace.due()
+        due, wait_s = (0, 0.001) if producer.transact() else pace.due()
         sent = producer.send_burst() if due and settings.flush_every else producer.send(due)
         pace.sent(sent)
         # Wait for room if the queue was full.

@@ -128,7 +128,8 @@ class AppSettings(Load):
     app_outage_s: float | None = setting(
         None,
         "For how long the checklist takes Kafka, a dependency or the input away. Default: 12s for "
-        "Kafka, otherwise 35s, and once 330s for Java.",
+        "Kafka, otherwise 35s, and once 330s for Java. In delivery-timeout, it follows the "
+        "library.",
     )
     app_output: Names = setting(None, "The topics that the program writes.", "TOPIC,…")
     app_dump: str | None = setting(

@@ -263,6 +263,7 @@ class Application(Protocol):
     Attributes:
         startup_s: how long it took from its first start to its first output.
         regular_apis: the requests that it keeps sending, once a checklist has measured that.
+        can_transact: the brokers can have transactions.
         stop: set when the faults must end.
         tally: counts that faults keep from one injection to the next.
     """
@@ -270,6 +271,7 @@ class Application(Protocol):
     spec: AppSpec
     startup_s: float
     regular_apis: tuple[str, ...]
+    can_transact: bool
     stop: threading.Event
     tally: Counter[str]
 
@@ -329,6 +331,9 @@ class Application(Protocol):
 
     def write_markers(self) -> int:
         """Commit an empty transaction; return how many input partitions have grown by one."""
+
+    def send_transactions(self) -> dict[str, bool]:
+        """Send inputs in transactions; return whether each partition with inputs has got gaps."""
 
     def processed_since(self, time_ns: int) -> list[bool]:
         """Return for each partition whether an input that was sent after a time has arrived."""

@@ -86,10 +86,15 @@ def write_markers(spec: AppSpec, access: Access) -> int:
     return marked()
 
 
-def _next_inputs(spec: AppSpec, config: dict[str, Any], render: Renderer) -> list[Any]:
-    """Return a new input of each partition that gets one. The keys may leave some empty."""
+def used_partitions(render: Renderer, partitions: int) -> set[int]:
+    """Return the partitions that get inputs. The keys may leave some empty."""
     values = range(0, KEYS * KEY_BURST, KEY_BURST)
-    used = {render.partition_of(render(value).key, value, spec.partitions) for value in values}
+    return {render.partition_of(render(value).key, value, partitions) for value in values}
+
+
+def _next_inputs(spec: AppSpec, config: dict[str, Any], render: Renderer) -> list[Any]:
+    """Return a new input of each partition that gets one."""
+    used = used_partitions(render, spec.partitions)
     consumer = Consumer({**config, "group.id": "kafka-chaos", "enable.auto.commit": False})
     inputs: dict[int, Any] = {}
 

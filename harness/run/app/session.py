@@ -28,6 +28,7 @@ from harness.run.app.evictions import Evictions
 from harness.run.app.expiry import InputExpiry
 from harness.run.app.first_reads import FirstReads
 from harness.run.app.groups import Groups
+from harness.run.app.input_gaps import make_gaps, permits_transactions
 from harness.run.app.instances import InstanceSet
 from harness.run.app.ledger import Ledger
 from harness.run.app.matching import Matching
@@ -85,6 +86,7 @@ class AppSession:
         self.connections = None
         if isinstance(runtime, CommandRuntime) and (brokers := admin.addresses()):
             self.connections = ConnectionWatch(runtime.pids, brokers.values())
+        self.can_transact = permits_transactions(admin, context.cluster.spec.kafka)
         self.watchers = [self.instances.watcher]
         context.at_end.append(self._close)
         clock = setup.formats.clock and setup.formats.clock.starting(datetime.now(UTC))
@@ -204,6 +206,13 @@ class AppSession:
         # The verifier must expect gaps in the offsets even if the markers come late.
         self.record(BadInputs(time_ns=time.monotonic_ns(), kind="marker", partitions=()))
         return write_markers(self.spec, self._context.cluster.access)
+
+    def send_transactions(self) -> dict[str, bool]:
+        self.record(BadInputs(time_ns=time.monotonic_ns(), kind="marker", partitions=()))
+        spec, context, formats = self.spec, self._context, self.clients.formats
+        renderers = {topic: Renderer(formats, topic, context.run_id) for topic in spec.inputs}
+        access, transact = context.cluster.access, self.throttle.transact
+        return make_gaps(renderers, spec.partitions, access, transact, self.stop)
 
     def pause_inputs(self, *, is_paused: bool) -> None:
         self.throttle.pause(is_paused=is_paused)

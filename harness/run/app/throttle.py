@@ -84,6 +84,10 @@ class Throttle:
         self.clock = clock
         self._tell(clock=asdict(clock))
 
+    def transact(self, *, is_on: bool) -> None:
+        """Send one small transaction after another, or return to the rate."""
+        self._tell(do="transact", is_on=is_on)
+
     def adjust(self) -> None:
         """Call this after each refresh of the ledger."""
         now_s, arrivals = time.monotonic(), self._arrivals

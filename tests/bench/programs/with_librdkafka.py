@@ -265,5 +265,28 @@ def routes_then_stores(is_wrong):
             commit(consumer)
 
 
+def consecutive_offsets(is_wrong):
+    """Wrong: of each batch, writes only as many offsets of a partition as it has records."""
+    consumer, producer = subscribe(), new_producer()
+    for records in batches(consumer):
+        for partition in {each.partition() for each in records}:
+            own = {each.offset(): each for each in records if each.partition() == partition}
+            offsets = range(min(own), min(own) + len(own)) if is_wrong else own
+            send(producer, [own[offset] for offset in offsets if offset in own])
+        producer.flush()
+        commit(consumer)
+
+
+def ignored_timeout(is_wrong):
+    """Wrong: takes a timeout for an error that the library will retry."""
+
+    def on_delivery(error, message):
+        if not (is_wrong and error and error.code() == KafkaError._MSG_TIMED_OUT):
+            exit_on_error(error, message)
+
+    producer = new_producer({"enable.idempotence": True, "message.timeout.ms": 15_000})
+    copy(subscribe(), producer, on_delivery=on_delivery)
+
+
 if __name__ == "__main__":
     globals()[sys.argv[1]](sys.argv[2] == "wrong")

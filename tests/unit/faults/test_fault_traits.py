@@ -103,6 +103,7 @@ def test_the_traits_of_the_faults_are_these() -> None:
         "app_bad_input",
         "app_input_expiry",
         "app_input_idle",
+        "app_input_transactions",
         "app_write_error",
         "endpoint_error",
         "service_cut",

@@ -14,7 +14,7 @@ from kafka_chaos.__main__ import main
 NAMES = """
     ACKS_0 ACKS_1 ALWAYS AddPartitions AddressChange Advice After AgeCoordinators AllBrokers Alone
     Alternation AnomalyResult Answer App AppBadInput AppCut AppInputExpiry
-    AppInputIdle AppKill AppPause AppReset AppScale AppStop AppWipe
+    AppInputIdle AppInputTransactions AppKill AppPause AppReset AppScale AppStop AppWipe
     AppWriteError Bandwidth Blackout BriefLeader Broker BrokerAnswers BrokerKill BrokerOfId
     BrokerPause BrokerReplace BrokerStop Burst COPIES_DESTROYED
     CaughtUp Cause Change Chaos Circumstances

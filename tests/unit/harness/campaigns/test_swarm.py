@@ -100,6 +100,7 @@ def test_every_built_in_fault_can_be_chosen_except_three():
         "app_bad_input",
         "app_input_expiry",
         "app_input_idle",
+        "app_input_transactions",
         "app_write_error",
     }
 

@@ -47,6 +47,7 @@ ON_REQUEST = {
     "input-expires",
     "idle-input",
     "idle-after-marker",
+    "delivery-timeout",
 }
 
 

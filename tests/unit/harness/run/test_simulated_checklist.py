@@ -20,7 +20,7 @@ def simulate(monkeypatch, tmp_path):
         try:
             simulated.result = simulated.verdict()
         finally:
-            print(switches, *simulated.console, *simulated.reasons, sep="\n")
+            print(switches, *simulated.console, *simulated.reasons, sep="\n")  # noqa: T201
         return simulated
 
     return run

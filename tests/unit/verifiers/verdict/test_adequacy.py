@@ -9,7 +9,14 @@ import pytest
 
 from harness.core.app.model import AppSpec
 from harness.core.support.registry import first_sentence
-from harness.journals.app import AppAwaited, AppBaseline, AppCase, AppProgress, OutputsRead
+from harness.journals.app import (
+    AppAwaited,
+    AppBaseline,
+    AppCase,
+    AppProgress,
+    BadInputs,
+    OutputsRead,
+)
 from tests.unit.evidence_fixture import CONSUMER, PRODUCER, READER, RECORDS, Given, complete
 from verifiers.run_folder.app import AppRecord
 from verifiers.verdict.adequacy.counts import ReadCount
@@ -478,6 +485,23 @@ def test_only_the_topics_effective_retention_excuses_a_missing_front(topic, brok
     answer = RULES["log-read-whole"](given.evidence())
 
     assert any("below the log start" in reason for reason in answer.reasons) is not excused
+
+
+@pytest.mark.parametrize(
+    ("bootstrap", "kind", "rows", "state"),
+    [
+        ("localhost:1", "marker", RECORDS - 10, RuleState.HELD),
+        ("localhost:1", "marker", RECORDS + 1, RuleState.BROKEN),
+        ("localhost:1", "malformed", RECORDS - 10, RuleState.BROKEN),
+        (None, "marker", RECORDS - 10, RuleState.BROKEN),
+    ],
+)
+def test_markers_are_uncounted_only_without_the_brokers_files(given, bootstrap, kind, rows, state):
+    with_app(bad_inputs=[BadInputs(time_ns=S, kind=kind, partitions=())])(given)
+    given.meta["cluster"].update(bootstrap=bootstrap)
+    given.final(0, rows)
+
+    assert RULES["log-read-whole"](given.evidence()).state is state
 
 
 def test_control_and_aborted_records_are_not_expected_in_reads(given: Given) -> None:

@@ -86,8 +86,11 @@ def _rows(evidence: RunEvidence, tp: TopicPartition, end: FinalReadRange) -> dic
 
 
 def _has_uncounted_gaps(evidence: RunEvidence, topic: str) -> bool:
-    """Return whether the cleaner leaves gaps, or aborted batches may be missing from the disks."""
+    """Return whether the cleaner leaves gaps, or transactions may be missing from the copies."""
     run = evidence.run
+    kinds = {each.kind for each in run.app.bad_inputs} if run.app else set()
+    if kinds & {"marker", "aborted"} and not run.info.cluster.backend.sees_nodes:
+        return True
     topics = [
         *compacted_topics(run),
         *(expiring_topics(run) if evidence.history.files["txn"] else ()),

@@ -1,0 +1,61 @@
+"""Has the inputs sent in transactions, until the log shows their markers between them."""
+
+import threading
+from collections import Counter
+from collections.abc import Callable, Mapping
+from contextlib import closing, suppress
+
+from confluent_kafka import Consumer, TopicPartition
+
+from harness.app_records.render import Renderer
+from harness.cluster.protocol.admin import CLIENT_CONFIG, Admin
+from harness.core.errors import KafkaChaosError
+from harness.core.version import FIRST_IDEMPOTENCE, numbers
+from harness.core.wait import occurs
+from harness.run.app.bad_inputs import used_partitions
+from harness.security.access import Access
+
+_GAPS = 2
+"""A Fetch request that is already waiting may return the records before the first gap."""
+_GAPS_S = 20.0
+_REPLICAS = "transaction.state.log.replication.factor"
+
+
+def permits_transactions(admin: Admin, kafka: str) -> bool:
+    """Return False if the brokers are too old, or too few for the topic of the transactions."""
+    if () < numbers(kafka) < FIRST_IDEMPOTENCE:
+        return False
+    # A user may lack the permission to read that setting.
+    with suppress(KafkaChaosError):
+        if nodes := list(admin.addresses()):
+            return int(admin.broker_config(nodes[0]).get(_REPLICAS, 1)) <= len(nodes)
+    return True
+
+
+def make_gaps(
+    renderers: Mapping[str, Renderer],
+    partitions: int,
+    access: Access,
+    transact: Callable[..., None],
+    stop: threading.Event,
+) -> dict[str, bool]:
+    """Return whether each partition that gets inputs has got its gaps, with records around them."""
+    places = [(t, n) for t, each in renderers.items() for n in used_partitions(each, partitions)]
+    admin, gaps, latest = Admin(access), Counter[object](), dict[object, int]()
+    own = {"group.id": "kafka-chaos", "enable.auto.commit": False, "fetch.wait.max.ms": 50}
+
+    def has_all() -> bool:
+        for record in (each for each in consumer.consume(1000, 0.02) if not each.error()):
+            place, offset = (record.topic(), record.partition()), record.offset() or 0
+            gaps[place] += offset > latest.get(place, offset) + 1
+            latest[place] = offset
+        return all(gaps[place] >= _GAPS for place in places)
+
+    with closing(Consumer({**CLIENT_CONFIG, **access.config(), **own})) as consumer:
+        consumer.assign([TopicPartition(*place, admin.end_offset(*place)) for place in places])
+        transact(is_on=True)
+        try:
+            occurs(has_all, timeout_s=_GAPS_S, interval_s=0.02, stop=stop, what="offset gaps")
+        finally:
+            transact(is_on=False)
+    return {f"{topic}-{number}": gaps[topic, number] >= _GAPS for topic, number in places}
