@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 from harness.campaigns.shared.single_run import RunResult, run_and_verify, verify_and_report
 from harness.campaigns.shared.stored_runs import history_or_run, kind_of, open_run, tool_logs
 from harness.configuration.app_settings import APP_SETTINGS
+from harness.configuration.gaps import gap_lines
 from harness.configuration.overrides import Overrides, configure
 from harness.configuration.skip import skipped_names
 from harness.configuration.stated_contract import source_lines
@@ -92,6 +93,8 @@ def prepare_run(
             f"Only a registered scenario is changed by {', '.join(sorted(overrides))}: "
             "use dataclasses.replace for a Scenario object."
         )
+    for line in gap_lines(scenario):
+        say(line)
     chosen_seed = secrets.randbelow(1_000_000) if seed is None else seed
     return scenario, Runner(
         run=run_of(scenario),

@@ -9,6 +9,8 @@ data:
     context: in-cluster
     workload: [send_poll, consumer_group, transactional]
     duration: 5m
+    # These checkers need agent-image.
+    skip: [corrupt-batch, deadlock]
 ---
 apiVersion: v1
 kind: PersistentVolumeClaim

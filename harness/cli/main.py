@@ -54,6 +54,7 @@ from harness.cli.sources import ConfiguredCommand, RunningCommand
 from harness.cli.up import up
 from harness.cli.upkeep import clean, doctor, heal
 from harness.cli.validate import ValidateCommand, validate
+from harness.configuration.gaps import gap_lines
 from harness.configuration.skip import skipped_names
 from harness.configuration.stated_contract import source_lines
 from harness.configuration.versions import reject_misspelt_versions
@@ -140,7 +141,8 @@ def run(
         )
         # With a program, the contract's producer is only the run's own feeder.
         has_app = workload_hooks(scenario.workload).application is not None
-        for line in (*([] if has_app else [str(scenario.contract)]), *source_lines(scenario)):
+        contract = [] if has_app else [str(scenario.contract)]
+        for line in (*contract, *source_lines(scenario), *gap_lines(scenario)):
             progress.say(line)
         return Runner(
             run=run_of(scenario),

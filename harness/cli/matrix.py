@@ -67,6 +67,7 @@ def matrix(
     )
     from harness.campaigns.shared.campaign import Session, with_own_default_kafka
     from harness.campaigns.shared.resume import on_default_kafka
+    from harness.configuration.gaps import gap_lines
     from harness.configuration.overrides import DEFAULT_SCENARIO as DEFAULT_MIX
     from harness.configuration.stated_contract import source_lines, stated_flags
     from harness.provision.versions import reject_unknown_versions
@@ -102,7 +103,8 @@ def matrix(
             dimensions, lambda choice: make({**common, **choice}, None), seed=seed
         )
         say = session.progress.say
-        for line in dict.fromkeys(line for each in scenarios for line in source_lines(each)):
+        notes = (line for each in scenarios for line in (*source_lines(each), *gap_lines(each)))
+        for line in dict.fromkeys(notes):
             say(line)
         for choice, why in left_out.items():
             say(f"left out: {choice}: {why}")

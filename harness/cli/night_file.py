@@ -18,6 +18,7 @@ from harness.cli.single_values import (
     are_templates,
     cannot_be_commands,
 )
+from harness.configuration.gaps import gap_lines
 from harness.configuration.secret_flags import hidden
 from harness.configuration.stated_contract import source_lines
 from harness.configuration.versions import reject_misspelt_versions
@@ -73,8 +74,8 @@ def read_night(path: Path, *, below: Flags, seed: int | None) -> NightMatrix:
     )
 
 
-def describe_night(night: NightMatrix) -> tuple[int, list[str]]:
-    """Return how many combinations can be run, and lines about skipped ones and stated settings.
+def describe_night(night: NightMatrix) -> tuple[int, list[str], bool]:
+    """Return how many combinations can be run, notes on them, and whether one cannot be VALID.
 
     Raises UsageError for a misspelt version.
     """
@@ -86,7 +87,9 @@ def describe_night(night: NightMatrix) -> tuple[int, list[str]]:
 
     runnable, left_out = replace(night, make=make).combinations()
     lines = [line for s in scenarios for line in (*reject_misspelt_versions(s), *source_lines(s))]
-    return len(runnable), [*(night.left_out_lines() if left_out else ()), *dict.fromkeys(lines)]
+    gaps = [line for each in scenarios for line in gap_lines(each)]
+    skipped = night.left_out_lines() if left_out else ()
+    return len(runnable), [*skipped, *dict.fromkeys([*lines, *gaps])], bool(gaps)
 
 
 def write_template(path: Path, text: str) -> None:

@@ -23,6 +23,7 @@ from harness.cli.session import campaign_session, end
 from harness.cli.settings import Flags, option, scenario_of
 from harness.configuration.app_settings import names_app
 from harness.configuration.client_capabilities import without_unsupported
+from harness.configuration.gaps import gap_lines
 from harness.configuration.stated_contract import source_lines, stated_flags
 from harness.core.app.model import APP_WORKLOAD
 from harness.core.errors import UsageError
@@ -115,7 +116,7 @@ def search(
         reject_unknown_versions(first.cluster, first.client, say=session.progress.say)
         given_flags = {name: value for name, value in flags.items() if name != "seed"}
         stated = stated_flags(first)
-        for line in source_lines(first, sampled=settings == "drawn"):
+        for line in (*source_lines(first, sampled=settings == "drawn"), *gap_lines(first)):
             session.progress.say(line)
         campaign = Search(
             make=make,

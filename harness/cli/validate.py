@@ -17,6 +17,7 @@ from harness.cli.scenario_file import is_scenario_file
 from harness.cli.sources import ConfiguredCommand
 from harness.cluster.docker.compose_files.nodes import ServiceNode
 from harness.cluster.docker.compose_files.read import ComposeFile, read_compose_cluster
+from harness.configuration.gaps import gap_lines, known_gaps
 from harness.configuration.stated_contract import source_lines
 from harness.configuration.versions import reject_misspelt_versions
 from harness.core.app.formats import AppFormats
@@ -35,7 +36,7 @@ if TYPE_CHECKING:
 
 _NIGHT_FILE = "kafka-chaos.night-file"
 """The key of a night file's path in the command context's `meta`."""
-_NIGHTLY_SETTINGS = ("kafka", "kafka_dist", "kafka_patch", "workload", "client", "duration")
+_NIGHTLY_SETTINGS = ("kafka", "kafka_dist", "kafka_patch", "workload", "client", "duration", "skip")
 """The settings that `nightly` takes from pyproject.toml."""
 
 
@@ -68,11 +69,12 @@ def _validate_night(path: Path, context: typer.Context) -> None:
         raise UsageError(f"{path} defines the runs: leave out {', '.join(explicit)}.")
     below = {name: settings[name] for name in _NIGHTLY_SETTINGS if settings[name] is not None}
     night = read_night(path, below=below, seed=0)
-    count, lines = describe_night(night)
+    count, lines, has_gaps = describe_night(night)
     if not count:
         night.reject()
     console.print_lines(lines)
-    console.say(f"{path} is a valid night file: {count:,} combinations for `kafka-chaos nightly`.")
+    state = "can run, but cannot be VALID" if has_gaps else "is a valid night file"
+    console.say(f"{path} {state}: {count:,} combinations for `kafka-chaos nightly`.")
     if context.params["as_json"]:
         document = {"night_file": str(path), "combinations": count, "notes": lines}
         typer.echo(canonical_json(document), nl=False)
@@ -116,10 +118,13 @@ def validate(scenario: Scenario, seed: int, as_json: Json = False) -> None:
     checks = _check_protocol(scenario)
     document["client_checks"] = None if checks is None else [asdict(each) for each in checks]
     failed = dict.fromkeys(each.op for each in checks or () if each.is_failure)
+    document["gaps"] = [asdict(gap) for gap in known_gaps(scenario)]
+    console.print_lines(gap_lines(scenario))
     if failed:
         console.say(f"The client cannot run this scenario: correct {', '.join(failed)}.")
     else:
-        console.say(f"Scenario {scenario.name} is valid: {steps:,} steps.")
+        state = "can run, but cannot be VALID" if document["gaps"] else "is valid"
+        console.say(f"Scenario {scenario.name} {state}: {steps:,} steps.")
     if as_json:
         typer.echo(canonical_json(document), nl=False)
     if failed:

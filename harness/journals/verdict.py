@@ -363,8 +363,8 @@ class Report:
         situations: by name, how often each occurred, during which faults, and when first.
         possible_defects: the entries that may explain violations, but lack conclusive evidence.
             Their findings stay new.
-        checkers: "ran", "skipped", "not checked", "could not run" or "crashed", by name.
-        not_checked: for each checker in that state, why it could not read its evidence.
+        checkers: "ran", "skipped", "not checked", "could not run", "left out" or "crashed".
+        not_checked: why each checker that is "not checked" or "left out" lacked its evidence.
         checked_shares: for each checker that events can excuse, the share of the load, from 0 to 1,
             in which it could have failed.
         adequacy: `state`, `reasons` and `figures` of each adequacy rule, by name.

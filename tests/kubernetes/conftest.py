@@ -42,8 +42,9 @@ class User:
 
     def run(self, *words, **options):
         """Return the finished command, and the verdict document."""
+        skip = () if "--agent-image" in words else ("--skip", "corrupt-batch,deadlock")
         done = self.command(
-            "run", *words, *self.cluster, "--store", self.store, "--json", **options
+            "run", *words, *skip, *self.cluster, "--store", self.store, "--json", **options
         )
         print(done.stderr)  # noqa: T201 (pytest shows it after a failure)
         return done, json.loads(done.stdout)

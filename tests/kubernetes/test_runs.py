@@ -57,6 +57,7 @@ def test_every_fault_without_privileges_is_valid_from_outside(user, tmp_path):
     assert verdict["liveness"]["outages"]["4"][0]["gap_s"] > 5
     assert {"corrupt-batch", "deadlock"} == verdict["not_checked"].keys()
     assert verdict["checkers"]["dead-thread"] != "not checked"
+    assert verdict["checkers"]["deadlock"] == "left out"
     logs = "".join(log.read_text() for log in user.folder.glob("cluster/*/server.log"))
     # Only a pod that is gone has logged this.
     assert logs.count("Terminating process due to signal SIGTERM") == 3

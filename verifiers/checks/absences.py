@@ -5,6 +5,8 @@ from dataclasses import dataclass
 
 from harness.core.version import numbers
 from harness.journals.clients import STUCK_CLIENTS, acks_all_processes
+from harness.journals.quorum import QUORUM
+from harness.journals.refusals import REFUSALS
 from harness.journals.run_dir import RunDir
 from harness.journals.samples import IsrCountSample
 from harness.journals.threads import THREADS
@@ -31,8 +33,8 @@ class Absence:
     Attributes:
         is_missing: it should have, so its checkers could not run, and the run is not VALID.
         exists: False if the frame says nothing about the run, so that no checker may use it.
-        is_unreadable: the user's cluster has the evidence, but some of it could not be read. The
-            result says so beside the verdict.
+        is_unreadable: its checkers apply, but the run or the user's cluster gave them too little to
+            check. The run is not VALID either.
     """
 
     why: str
@@ -57,16 +59,40 @@ def missing(why: str) -> Absence:
     return Absence(why, is_missing=True, exists=False)
 
 
-def needs_agent(facts: RunFacts, otherwise: Absence) -> Absence:
-    """Name a check that a run on Docker would have made, and one on pods could not."""
-    backend = facts.run.info.cluster.backend
-    if backend.manages_pods and not backend.has_agent:
-        return Absence("the JVMs are out of reach without --agent-image", is_unreadable=True)
-    return otherwise
+def _unrecorded(facts: RunFacts, why: str) -> Absence:
+    """Explain evidence that is absent as a whole. Built-in clusters lack it only in older runs."""
+    cluster = facts.run.info.cluster
+    if not cluster.backend.sees_nodes:
+        why = "the nodes are out of reach with --bootstrap"
+    return Absence(why, is_unreadable=not cluster.is_built_in)
+
+
+def _without_jvms(facts: RunFacts, why: str) -> Absence:
+    is_out_of_reach = bool(_without_agent(facts))
+    return _unrecorded(
+        facts, "the JVMs are out of reach without --agent-image" if is_out_of_reach else why
+    )
 
 
 def of_rejected_batches(facts: RunFacts) -> Absence:
-    return needs_agent(facts, Absence("no broker reported its count of rejected batches"))
+    why = "no broker reported its count of rejected batches"
+    counts = [each for sample in REFUSALS.read(facts.run.path) for each in sample.brokers]
+    if any(each.batches is None and not each.why for each in counts):
+        return Absence("brokers before 2.4 do not count rejected batches")
+    return Absence(why, is_unreadable=True) if counts else _without_jvms(facts, why)
+
+
+def of_voter_logs(facts: RunFacts) -> Absence | None:
+    quorum, cluster = QUORUM.read(facts.run.path), facts.run.info.cluster
+    unread = [voter for voter in (quorum.voters if quorum else ()) if voter.why]
+    # On a built-in cluster, the checker reports such a voter itself.
+    if unread and (cluster.has_compose_brokers or cluster.image):
+        return Absence(f"voter {unread[0].node} was not read ({unread[0].why})", is_unreadable=True)
+    why = "the run did not record the high watermarks of several KRaft voters"
+    if facts.timeline.rows["voter_logs"]:
+        return None
+    has_several = not cluster.uses_zookeeper and len(cluster.voter_ids) > 1
+    return _unrecorded(facts, why) if has_several else Absence(why)
 
 
 def unless_first_layout(facts: RunFacts, absence: Absence) -> Absence:
@@ -157,7 +183,8 @@ def _isr_was_small(events: RunEvents) -> bool:
 def of_availability_windows(facts: RunFacts) -> Absence:
     if facts.run.info.available_within_s is None:
         return Absence("the scenario sets no bound (available_within_s)")
-    return Absence("the faults never left enough brokers available during the load")
+    why = "the faults never left enough brokers available during the load; raise --gap"
+    return Absence(why, is_unreadable=True)
 
 
 def of_coordinators(facts: RunFacts) -> Absence:
@@ -175,14 +202,16 @@ def of_clients(facts: RunFacts) -> Absence | None:
 def of_broker_logs(facts: RunFacts) -> Absence | None:
     # Only the releases that dump threads require the logs, so older runs keep their verdicts.
     expected = {dump.node for dump in THREADS.read(facts.run.path) if dump.pid}
+    if pods := facts.run.info.cluster.pods:
+        expected |= {*pods.broker_ids, *pods.voter_ids}
     saved = {node for node, _ in broker_logs(RunDir(facts.run.path))}
     if unsaved := expected - saved:
         return _unreadable(facts, f"the log of node {min(unsaved)} was not saved")
     if not facts.timeline.timeline.clock.readings:
         why = "the brokers' clock was not sampled"
-        return Absence(why, is_missing=bool(expected))
-    has_logs = facts.timeline.logs.nodes
-    return _unread_logs(facts) or (None if has_logs else Absence("the run has no broker log"))
+        return Absence(why, is_missing=True) if expected else _unrecorded(facts, why)
+    unsaved_logs = None if facts.timeline.logs.nodes else _unrecorded(facts, "no log was saved")
+    return _unread_logs(facts) or unsaved_logs
 
 
 def _unreadable(facts: RunFacts, why: str) -> Absence:
@@ -211,22 +240,24 @@ def _nodes(ids: Collection[int]) -> str:
 
 
 def of_elections(facts: RunFacts) -> Absence:
-    return _unread_logs(facts) or Absence("no broker log shows a controller election")
+    why = "no broker log shows a controller election"
+    # A running cluster need not elect a controller, but one that the run has started must.
+    if facts.run.info.cluster.backend.manages_pods:
+        return _unread_logs(facts) or Absence(why)
+    return _unread_logs(facts) or _unrecorded(facts, f"{why}; log the controller at INFO")
 
 
 def of_thread_dumps(facts: RunFacts) -> Absence | None:
     dumps = THREADS.read(facts.run.path)
-    # A custom image may lack a JVM that can be attached to.
-    is_required = bool(dumps) and facts.run.info.cluster.is_built_in
     for last in {dump.node: dump for dump in dumps}.values():
-        if last.why and is_required:
+        if last.why:
             why = f"the last thread dump of node {last.node} failed ({last.why.rstrip('.')})"
-            return Absence(why, is_missing=True)
+            return _unreadable(facts, why)
     if any(dump.pid for dump in dumps):
         return None
     if dumps:
         return _unreadable(facts, "no node's JVM gave a thread dump")
-    return needs_agent(facts, Absence("the run has no thread dump"))
+    return _without_jvms(facts, "the run has no thread dump")
 
 
 def of_quorum_states(facts: RunFacts) -> Absence | None:
@@ -238,4 +269,4 @@ def of_quorum_states(facts: RunFacts) -> Absence | None:
     why = "no broker log shows the state of a KRaft voter"
     if logs.nodes and not (cluster.uses_zookeeper or cluster.is_built_in):
         return _unreadable(facts, f"{why}; set the level of org.apache.kafka.raft to INFO")
-    return Absence(why)
+    return Absence(why) if cluster.uses_zookeeper else _unrecorded(facts, why)

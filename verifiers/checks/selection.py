@@ -1,7 +1,7 @@
 """Decides which checkers are executed, and gives the reason for each one that is not."""
 
 from collections.abc import Callable, Collection, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cache
 
 from harness.core.errors import UsageError
@@ -10,7 +10,7 @@ from verifiers.checks.checker import CHECKERS, Checker
 from verifiers.checks.frame import Frame, Input, is_built_in
 
 RAN, SKIPPED, COULD_NOT_RUN, CRASHED = "ran", "skipped", "could not run", "crashed"
-NOT_CHECKED = "not checked"
+NOT_CHECKED, LEFT_OUT = "not checked", "left out"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -19,7 +19,7 @@ class Decision:
 
     Attributes:
         state: for the verdict. RAN means that the checker is executed.
-        why: the reason for SKIPPED, NOT_CHECKED or COULD_NOT_RUN.
+        why: the reason for SKIPPED, NOT_CHECKED, COULD_NOT_RUN or LEFT_OUT.
         is_executed: its violations count. It may also be executed on incomplete evidence, or
             together with other runs that have data for it.
         is_checked: the run has data for it, and it is executed or its condition rules it out.
@@ -45,6 +45,7 @@ def select_checkers(
 
     A checker is executed if its frames exist, unless it declares a condition that holds.
     `may_skip=False` ignores the conditions. Built-in checkers for the other input are left out.
+    `--skip` only excuses a lack of evidence, so that it can never hide a violation.
     """
 
     @cache
@@ -53,11 +54,15 @@ def select_checkers(
             return Absence(f"this kind of input has no frame {frame.name}", exists=False)
         return None if facts is None else frame.absence(facts)
 
-    return {
+    decisions = {
         name: _decide(check, absence, is_empty, may_skip=may_skip)
         for name, check in CHECKERS.items()
         if check.applies_to(kind) or not is_built_in(check.find)
     }
+    for name in decisions.keys() & (facts.run.info.skip if facts else ()):
+        if decisions[name].state in (NOT_CHECKED, COULD_NOT_RUN):
+            decisions[name] = replace(decisions[name], state=LEFT_OUT)
+    return decisions
 
 
 def _decide(

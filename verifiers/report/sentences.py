@@ -366,12 +366,17 @@ def missing_evidence(record: RunRecord) -> tuple[str, ...]:
 
 def not_checked(record: RunRecord) -> list[str]:
     """Return a sentence for each reason why checkers could not read their evidence."""
-    whys = record.report.not_checked
-    by_why = by_key(whys, whys.__getitem__)
-    lines = [f"Not checked: {', '.join(names)}, because {why}." for why, names in by_why.items()]
+    report, whys = record.report, record.report.not_checked
+    groups = by_key(whys, lambda name: (report.checkers.get(name) == "left out", whys[name]))
+    lines = [
+        f"Not checked: {', '.join(names)}{' (left out with --skip)' * is_left_out}, because {why}."
+        for (is_left_out, why), names in groups.items()
+        # The reasons for UNKNOWN name the others.
+        if is_left_out or report.verdict is not Verdict.UNKNOWN
+    ]
     if record.cluster.backend.manages_pods:
         lines.append(
-            "Not checked: the invariants of replication, because only built-in brokers record the "
+            "The invariants of replication do not apply, because only built-in brokers record the "
             "states of their replicas."
         )
     return lines

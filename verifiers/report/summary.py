@@ -115,8 +115,11 @@ def _next_steps(record: RunRecord) -> list[str]:
 
 def _limit(line: str, *, is_long: bool) -> int:
     # A truncated command, path or link is useless.
-    if line.startswith(
-        ("  again:", "  report:", "  shrink:", "  bug report:", "  this case", "  these cases")
+    if (
+        line.startswith(
+            ("  again:", "  report:", "  shrink:", "  bug report:", "  this case", "  these cases")
+        )
+        or " add --skip " in line
     ):
         return 4000
     long_starts = ("  matches ", "  may be ", "  invariants", "  Not checked: ")

@@ -24,7 +24,7 @@ from verifiers.checks.execution import (
     run_checkers,
 )
 from verifiers.checks.frame import Frames, FrameSources, Input
-from verifiers.checks.selection import NOT_CHECKED, select_checkers
+from verifiers.checks.selection import LEFT_OUT, NOT_CHECKED, select_checkers
 from verifiers.checks.shared_frames import SharedFrames, build
 from verifiers.facts.brokers.exceptions import broker_exceptions
 from verifiers.facts.causes.effects import Latency, effects
@@ -432,7 +432,7 @@ class Verification:
             not_checked={
                 name: each.why
                 for name, each in found.decisions.items()
-                if each.state == NOT_CHECKED
+                if each.state in (NOT_CHECKED, LEFT_OUT)
             },
             checked_shares=evidence.checked_shares,
             timing_s=_phases(run),

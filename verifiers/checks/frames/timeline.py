@@ -115,7 +115,7 @@ _declare(
     "One row with a null `kind` per batch of each KRaft voter's metadata log, with that voter's "
     "high watermark. One row of the kind `truncation` per logged refusal to truncate to `offset`, "
     "and one of the kind `unread` per running voter that cannot be compared, which says `why`.",
-    without_rows=Absence("the run did not record the high watermarks of several KRaft voters"),
+    why_empty=absences.of_voter_logs,
 )
 _declare(
     "broker_failures",

@@ -119,7 +119,7 @@ def test_a_night_may_test_a_program(tmp_path):
     }  # fmt: skip
     (tmp_path / "night.yaml").write_text(yaml.safe_dump(night))
 
-    assert describe_night(read_night(tmp_path / "night.yaml", below={}, seed=1)) == (4, [])
+    assert describe_night(read_night(tmp_path / "night.yaml", below={}, seed=1)) == (4, [], False)
 
 
 def test_every_run_of_a_search_kills_the_program_and_keeps_its_records_safe():

@@ -343,22 +343,27 @@ def test_a_fault_that_failed_is_reported_with_its_error(tmp_path: Path) -> None:
     assert "Fault 9, broker_kill: it failed: Nobody to hit." in words
 
 
-def test_unchecked_anomalies_and_possible_defects_are_beside_the_verdict(tmp_path: Path) -> None:
+@pytest.mark.parametrize(
+    ("state", "remark"), [("not checked", ""), ("left out", " (left out with --skip)")]
+)
+def test_unchecked_anomalies_and_possible_defects_are_beside_the_verdict(
+    tmp_path: Path, state: str, remark: str
+) -> None:
     folder = fixture.invalid(tmp_path)
     report = read_verdict(RunDir(folder))
     whys = dict.fromkeys(("dead-thread", "log-dir-offline"), "the layout is unknown")
     anomaly = next(name for name, finding in report.anomalies.items() if finding.forbidden)
     match = DefectMatch(id="K-1", title="Odd", link="", advice="", anomaly=anomaly, kind="")
-    checkers = {**report.checkers, **dict.fromkeys(whys, "not checked")}
+    checkers = {**report.checkers, **dict.fromkeys(whys, state)}
     report = replace(report, checkers=checkers, not_checked=whys, possible_defects=(match,))
     write_verdict(folder, report)
-    note = "Not checked: dead-thread, log-dir-offline, because the layout is unknown."
+    note = f"Not checked: dead-thread, log-dir-offline{remark}, because the layout is unknown."
 
     page, lines = page_of(folder), console_lines(read_record(folder))
 
     assert lines[1] == f"  {note}"
     assert note in page.partition("</header>")[0]
-    assert "dead-thread: not checked (the layout is unknown)." in words_of(page)
+    assert f"dead-thread: {state} (the layout is unknown)." in words_of(page)
     for text in (words_of(page), "".join(lines), (folder / "summary.md").read_text()):
         assert note in text
         assert "ay be K-1" in text

@@ -2,7 +2,8 @@
 
 from collections.abc import Mapping, Sequence
 
-from verifiers.checks.selection import COULD_NOT_RUN, CRASHED, RAN, SKIPPED, Decision
+from harness.core.support.grouping import by_key
+from verifiers.checks.selection import COULD_NOT_RUN, CRASHED, NOT_CHECKED, RAN, SKIPPED, Decision
 from verifiers.verdict.adequacy.evidence import RunEvidence
 from verifiers.verdict.adequacy.rule import RuleResult, rule, rule_result
 
@@ -13,8 +14,8 @@ def checkers_ran(evidence: RunEvidence) -> RuleResult:
 
     A checker is skipped if the run has nothing for it to check, such as transactions, or if its
     condition rules out its anomaly. It "could not run" if evidence that it needs is missing. It
-    is "not checked" if a user's cluster has that evidence in a form that cannot be read, which the
-    result says beside the verdict.
+    is "not checked" if a user's cluster has that evidence in a form that cannot be read. Both break
+    the rule, unless `--skip` names the checker, which is then "left out".
     """
     return result_of(evidence.found.decisions, evidence.found.crashes)
 
@@ -26,7 +27,12 @@ def result_of(decisions: Mapping[str, Decision], crashes: Sequence[str]) -> Rule
         return {name: each.why for name, each in decisions.items() if each.state == state}
 
     could_not = whys(COULD_NOT_RUN)
-    reasons = [f"The checker {name} could not run: {why}." for name, why in could_not.items()]
+    lacking = could_not | whys(NOT_CHECKED)
+    reasons = [
+        f"The checker{'s' * (len(names) > 1)} {', '.join(names)} could not run: {why}. To leave "
+        f"{'them' if names[1:] else 'it'} out, add --skip {','.join(names)}."
+        for why, names in by_key(lacking, lacking.__getitem__).items()
+    ]
     return rule_result(
         [*reasons, *crashes],
         ran=len(whys(RAN)),
