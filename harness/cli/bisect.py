@@ -65,5 +65,7 @@ def bisect(
     with campaign_session(store=store, resume=resume, master=master, budget=budget) as session:
         summary = run_bisect(bisected, run_dir.name, session)
     console.print_lines(summary.lines())
-    verdict = Verdict.VALID if bisected.is_answered else Verdict.UNKNOWN
+    verdict = (
+        Verdict.VALID if bisected.is_answered and not bisected.trials.gaps else Verdict.UNKNOWN
+    )
     end(session, summary.document(), verdict.exit_code, as_json=as_json)

@@ -60,5 +60,5 @@ def shrink(
         file = folder / "shrunk.yaml"
         write_atomically(file, scenario_text(smallest.scenario, seed))
         console.say(f"  again: kafka-chaos run {file}")
-    verdict = Verdict.VALID if summary.is_reproduced else Verdict.UNKNOWN
+    verdict = Verdict.VALID if summary.is_reproduced and not summary.gaps else Verdict.UNKNOWN
     end(session, summary.document(), verdict.exit_code, as_json=as_json)

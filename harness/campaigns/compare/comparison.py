@@ -22,7 +22,7 @@ from harness.campaigns.compare.statistics import (
 )
 from harness.campaigns.nightly.known_findings import KnownFindings
 from harness.campaigns.shared.pages import render
-from harness.campaigns.shared.scenario_result import ScenarioResult
+from harness.campaigns.shared.scenario_result import ScenarioResult, undecided_gaps
 from harness.core.errors import UsageError
 from harness.core.verdict import Verdict
 from harness.journals.run_dir import SCHEMA, write_atomically
@@ -224,10 +224,14 @@ class RunComparison:
 
         That takes five conclusive, comparable runs of B, at least one VALID and no more UNKNOWN
         runs than conclusive ones, and no finding in a run of B that A has nothing to compare with.
+        Runs that the machine prevented count as UNKNOWN. No run may have an undecided anomaly.
         """
         a, b, conclusive = self.a.name, self.b.name, self.conclusive
         if untested := self._shown("no such runs of A"):
             return f"{b} shows {_list_findings(untested)} with no comparable conclusive run of {a}"
+        for side in (self.b, self.a):
+            for gap in undecided_gaps(side.runs):
+                return f"{side.name} has {gap[0].lower()}{gap[1:-1]}"
         if not self.like:
             return f"no run of {b} has the workload and contract class of a conclusive run of {a}"
         if len(conclusive) < MIN_RUNS:
@@ -235,9 +239,9 @@ class RunComparison:
             return f"{b} has {runs} comparable with {a}, and {MIN_RUNS} are needed"
         if all(run.verdict is not Verdict.VALID for run in conclusive):
             return f"no run of {b} is VALID"
-        if 2 * len(conclusive) < len(self.like):
-            unknown = len(self.like) - len(conclusive)
-            return f"{unknown:,} of {len(self.like):,} runs of {b} are UNKNOWN"
+        total = len(self.like) + sum(run.by_machine for run in self.b.runs)
+        if 2 * len(conclusive) < total:
+            return f"{total - len(conclusive):,} of {total:,} runs of {b} are UNKNOWN"
         return ""
 
     @property

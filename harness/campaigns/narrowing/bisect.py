@@ -256,7 +256,7 @@ class BisectSummary:
                 f"missed it with a probability of {self.doubt:.2g}."
             )
         lines.append(f"  {self.runs} runs, {self.elapsed_s / 60:.0f} min")
-        return [*lines, *self.state.notes]
+        return [*lines, *self.state.notes, *bisect.trials.gaps]
 
     def document(self) -> dict[str, Any]:
         """Return the summary as one JSON object."""
@@ -271,6 +271,7 @@ class BisectSummary:
             "seed": bisect.seed,
             "answered": bisect.is_answered,
             "answer": bisect.answer,
+            "gaps": bisect.trials.gaps,
             "bad": bad,
             "good": good,
             "doubt": self.doubt if bisect.is_answered else None,

@@ -363,6 +363,7 @@ class ShrinkSummary:
     shown: Tally
     elapsed_s: float
     state: CampaignState = CampaignState.ENDED
+    gaps: Sequence[str] = ()
 
     @property
     def is_reproduced(self) -> bool:
@@ -373,7 +374,7 @@ class ShrinkSummary:
         """Return the summary for a console."""
         if self.smallest is None or self.before is None:
             headline = f"{self.finding} of {self.run} was not reproduced in {self.runs} runs."
-            return [headline, *self.state.notes]
+            return [headline, *self.state.notes, *self.gaps]
         first = f"reproduced in {self.first} runs of the original; " if self.first.made else ""
         lines = [
             f"{self.finding} of {self.run}, Kafka {self.kafka}: {first}{self.tried} candidates, "
@@ -388,7 +389,7 @@ class ShrinkSummary:
         for number, step in enumerate(steps_of(self.smallest.scenario), start=1):
             when, fault, target, hold = step.words()
             lines.append(f"  {number}  {when}  {fault}  {target}  for {hold}")
-        return [*lines, *self.state.notes]
+        return [*lines, *self.state.notes, *self.gaps]
 
     def document(self) -> dict[str, Any]:
         """Return the summary as one JSON object."""
@@ -402,6 +403,7 @@ class ShrinkSummary:
             "seed": self.seed,
             "first": {"shown": self.first.shown, "made": self.first.made},
             "reproduced": self.is_reproduced,
+            "gaps": list(self.gaps),
             "candidates": self.tried,
             "runs": self.runs,
             "elapsed_s": round(self.elapsed_s, 1),
@@ -452,7 +454,7 @@ def run_shrink(shrink: Shrink, run: str, session: Session) -> tuple[ShrinkSummar
             run=run, kafka=shrink.scenario.cluster.kafka, finding=shrink.finding, seed=shrink.seed,
             first=shrink.trials.of(0), tried=len(shrink.tried), runs=len(results),
             before=shrink.tried[0].scenario if shrink.tried else None, smallest=smallest,
-            shown=shown, elapsed_s=time.monotonic() - begin, state=state,
+            shown=shown, elapsed_s=time.monotonic() - begin, state=state, gaps=shrink.trials.gaps,
         )  # fmt: skip
 
     campaign = Campaign(

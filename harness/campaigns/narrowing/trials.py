@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Any, Generic, Protocol, TypeVar
 
 from harness.campaigns.shared.campaign import Cell
-from harness.campaigns.shared.scenario_result import ScenarioResult
+from harness.campaigns.shared.scenario_result import ScenarioResult, undecided_gaps
 from harness.core.errors import UsageError
 from harness.core.verdict import Verdict
 from harness.journals.run_dir import RunDir, canonical_json, write_atomically
@@ -122,6 +122,11 @@ class Trials(Generic[C]):
     most: int = MOST
     results: Sequence[ScenarioResult] = field(default_factory=tuple)
     base: int | None = 0
+
+    @property
+    def gaps(self) -> list[str]:
+        """Why a candidate may have been rejected wrongly."""
+        return undecided_gaps([run for run in self.results if not self.finding.is_in(run)])
 
     def of(self, number: int) -> Tally:
         """Return a candidate's tally so far."""

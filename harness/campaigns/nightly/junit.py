@@ -54,9 +54,7 @@ def _case(name: str, runs: Sequence[NightRun], known: KnownFindings) -> TestCase
     case = TestCase(name, classname="kafka_chaos.nightly", time=seconds)
     worst = Verdict.merge(known.verdict(run.result) for run in runs)
     deciding = [run for run in runs if known.verdict(run.result) is worst]
-    if all(run.result.by_machine for run in runs):
-        case.result = [Skipped(_message(runs, "not run"))]
-    elif worst is Verdict.VALID and all(run.result.stopped for run in runs):
+    if worst is Verdict.VALID and all(run.result.stopped for run in runs):
         case.result = [Error(_message(runs, "stopped"), Verdict.UNKNOWN.name)]
     elif worst is Verdict.VALID:
         invalid = [run for run in runs if run.result.verdict is Verdict.INVALID]

@@ -11,7 +11,7 @@ from harness.campaigns.nightly.run_log import (
 )
 from harness.campaigns.shared.accepted_findings import AcceptedFindings, Known
 from harness.campaigns.shared.campaign_state import CampaignState
-from harness.campaigns.shared.scenario_result import ScenarioResult
+from harness.campaigns.shared.scenario_result import ScenarioResult, undecided_gaps
 from harness.core.verdict import Verdict
 
 ABSENT_NIGHTS = 10
@@ -57,7 +57,7 @@ class KnownFindings(AcceptedFindings):
 
 def gaps_of_night(results: Sequence[ScenarioResult], state: CampaignState) -> list[str]:
     """Return the reasons why a campaign cannot be VALID even if no run found anything."""
-    gaps = state.notes
+    gaps = [*state.notes, *undecided_gaps(results)]
     if not any(map(verifies_a_combination, results)):
         gaps.append("None of the requested combinations was run to its end and verified.")
     controlled = {

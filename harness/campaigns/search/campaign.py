@@ -29,6 +29,7 @@ from harness.campaigns.shared.coverage import coverage_lines
 from harness.campaigns.shared.repetitions import (
     AGAIN,
     REPEATS,
+    RETRY,
     firsts,
     numbered,
     topic_of,
@@ -89,13 +90,24 @@ class Search:
     def cells(self) -> Iterator[Cell[ScenarioResult]]:
         """Yield runs, with repetitions of each run that found something new."""
         for cell in with_repetitions(
-            map(self._cell, count(1)),
+            self._attempts(),
             results=lambda: self.results,
             is_wanted=self._is_repeated,
         ):
             yield cell
             if self.stop_at_first and cell.settings.get(AGAIN) == REPEATS:
                 return
+
+    def _attempts(self) -> Iterator[Cell[ScenarioResult]]:
+        """Yield new runs, and a second attempt at each that lacked evidence."""
+        retried: set[int] = set()
+        for number in count(1):
+            for result in filter(self.known.lacks_evidence, firsts(self.results)):
+                # After a resume, there are also results of runs that have not been yielded yet.
+                if (earlier := int(result.settings["number"])) < number and earlier not in retried:
+                    retried.add(earlier)
+                    yield self._cell(earlier, is_retry=True)
+            yield self._cell(number)
 
     def _is_repeated(self, run: ScenarioResult) -> bool:
         # With --stop-at, spend no time on repeating the version's other defects.
@@ -113,7 +125,7 @@ class Search:
     @property
     def cannot_start(self) -> bool:
         """Whether no run so far got as far as its load, so that more runs would only waste time."""
-        return len(self.results) >= _FAILED_STARTS and all(
+        return sum(RETRY not in each.settings for each in self.results) >= _FAILED_STARTS and all(
             result.verdict is Verdict.UNKNOWN and not result.acked for result in self.results
         )
 
@@ -121,19 +133,23 @@ class Search:
         """Return whether a run has a new finding of one of the `stop_at` anomalies."""
         return bool(self.stop_at & newly_shown_by(result, self.known))
 
-    def _cell(self, number: int, again: int | None = None) -> Cell[ScenarioResult]:
+    def _cell(
+        self, number: int, again: int | None = None, *, is_retry: bool = False
+    ) -> Cell[ScenarioResult]:
         if number not in self._chosen:
             self._chosen[number] = self._choose(number)
         flags, seed = self._chosen[number].flags, self._chosen[number].seed
         purpose = self._chosen[number].purpose
-        scenario = self.make(flags, topic_of(number, again))
+        scenario = self.make(flags, topic_of(number, again) + "-retry" * is_retry)
         settings = {
             "number": number,
             "seed": seed,
             "flags": {name: value for name, value in flags.items() if value is not None},
             **({"purpose": purpose} if purpose else {}),
+            **({RETRY: True} if is_retry else {}),
         }
         label = f"number {number} (repetition {again})" if again else f"number {number}"
+        label += " (second attempt)" * is_retry
         workload = flags.get("workload") if self.workloads else ""
         return scenario_cell(
             scenario,
@@ -143,7 +159,7 @@ class Search:
             ),
             seed=seed,
             shares_cluster=True,
-            again=None if again else partial(self._cell, number),
+            again=None if again else partial(self._cell, number, is_retry=is_retry),
         )
 
     def _choose(self, number: int) -> Choice:

@@ -9,7 +9,7 @@ from typing import Any
 
 from harness.campaigns.search.run_choice import purposes_of
 from harness.campaigns.shared.campaign import EXECUTED, campaigns_in, stored_settings
-from harness.campaigns.shared.repetitions import AGAIN
+from harness.campaigns.shared.repetitions import AGAIN, RETRY
 from harness.core.errors import HistoryUnreadable, KafkaChaosError
 from harness.journals.run_dir import (
     RunDir,
@@ -63,7 +63,7 @@ def _completed(folder: Path) -> Iterator[str]:
     if len(lines) > 1 and _was_shortened(folder.parent / lines[-1]["run"]):
         lines.pop()
     for line in lines:
-        if not (line.get("stopped") or AGAIN in line["settings"]):
+        if not (line.get("stopped") or line["settings"].keys() & {AGAIN, RETRY}):
             yield from purposes_of(line["settings"])
 
 

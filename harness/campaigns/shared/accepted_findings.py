@@ -6,7 +6,8 @@ from dataclasses import asdict, dataclass, field
 from datetime import date
 from typing import Any
 
-from harness.campaigns.shared.scenario_result import ScenarioResult
+from harness.campaigns.shared.repetitions import RETRY
+from harness.campaigns.shared.scenario_result import ScenarioResult, undecided_gaps
 from harness.core.errors import UsageError
 from harness.core.verdict import Verdict
 from harness.core.version import numbers
@@ -93,15 +94,11 @@ class AcceptedFindings:
     def verdict(self, result: ScenarioResult) -> Verdict:
         """Return what a run contributes to the campaign's verdict; VALID is neutral.
 
-        A run that the environment prevented is neutral. So is a stopped run without a new finding,
-        because the campaign's state accounts for it. An INVALID run whose findings are all known
-        contributes the verdict that it would have without them.
+        A stopped run without a new finding is neutral, because the campaign's state accounts for
+        it. An INVALID run whose findings are all known contributes the verdict that it would have
+        without them.
         """
-        if (
-            result.by_machine
-            or result.is_inconclusive_stop
-            or (result.stopped and self.covers(result))
-        ):
+        if result.is_inconclusive_stop or (result.stopped and self.covers(result)):
             return Verdict.VALID
         if result.verdict is not Verdict.INVALID or not self.covers(result):
             return result.verdict
@@ -111,19 +108,30 @@ class AcceptedFindings:
         """INVALID for a new finding; VALID if the search is complete and has no gaps."""
         if any(r.verdict is Verdict.INVALID and not self.covers(r) for r in results):
             return Verdict.INVALID
-        is_valid = is_complete and self._of_ended(results) and not self.gaps_of_search(results)
+        has_runs = any(not each.stopped for each in results)
+        is_valid = is_complete and has_runs and not self.gaps_of_search(results)
         return Verdict.VALID if is_valid else Verdict.UNKNOWN
 
     def gaps_of_search(self, results: Sequence[ScenarioResult]) -> list[str]:
-        """Return a sentence if more than half of the runs are UNKNOWN."""
-        verdicts = self._of_ended(results)
-        unknown = verdicts.count(Verdict.UNKNOWN)
-        if 2 * unknown <= len(verdicts):
-            return []
-        return [f"The search is inconclusive: {unknown:,} of {len(verdicts):,} runs lack evidence."]
+        """Return why a search without a new finding is not VALID.
 
-    def _of_ended(self, results: Sequence[ScenarioResult]) -> list[Verdict]:
-        return [self.verdict(each) for each in results if not (each.by_machine or each.stopped)]
+        A run that lacks evidence is tried again, and one of its attempts must be conclusive. The
+        last runs are verified too late for that. They are excused if they are at most half.
+        """
+        ended = [each for each in results if not each.stopped]
+        settled = {_plan_of(r) for r in ended if r.run and self.verdict(r) is Verdict.VALID}
+        lacking = [r for r in ended if self.lacks_evidence(r) and _plan_of(r) not in settled]
+        gaps = undecided_gaps(results)
+        if 2 * len(lacking) > len(ended) or any(RETRY in r.settings or not r.run for r in lacking):
+            gaps.append(
+                f"The search is inconclusive: {len(lacking):,} of {len(ended):,} runs lack "
+                f"evidence. The last: {' '.join(lacking[-1].doubts[:1])}"
+            )
+        return gaps
+
+    def lacks_evidence(self, result: ScenarioResult) -> bool:
+        """Return whether a run is UNKNOWN for a reason that another attempt can remove."""
+        return self.verdict(result) is Verdict.UNKNOWN and not result.undecided
 
     def heading(self, verdict: Verdict, results: Sequence[ScenarioResult]) -> str:
         """Return a campaign's verdict for display. VALID would hide what known defects did."""
@@ -137,6 +145,11 @@ class AcceptedFindings:
         return bool(result.fingerprints) and all(
             self.of(each, kafka=result.kafka) for each in result.fingerprints
         )
+
+
+def _plan_of(result: ScenarioResult) -> object:
+    # The shards of a search have the same numbers, but other seeds.
+    return result.settings.get("number"), result.settings.get("seed")
 
 
 def _from_catalogue(fingerprint: Fingerprint) -> Known | None:

@@ -37,13 +37,17 @@ class Budget:
     verifications_s: list[float] = field(default_factory=list)
     _begin_s: float = field(default_factory=lambda: time.monotonic())
 
-    def fits_another_run(self, *, waiting: int) -> bool:
-        """Return whether one more run and `waiting` pending verifications fit."""
+    def fits_another_run(self, *, waiting: int, may_shorten: bool = True) -> bool:
+        """Return whether one more run and `waiting` pending verifications fit.
+
+        A run that may not be shortened needs as long as the longest one so far.
+        """
         if self.total_s is None or not self.runs_s:
             return True
         with_faults_s = median(self.startups_s or [0.0]) + _SHORTEST_FAULTS_S + WIND_DOWN_S
         shortest_s = max(self.shortest_run_s, with_faults_s)
         runs_s = [min(seconds, shortest_s) for seconds in self.runs_s]
+        runs_s = runs_s if may_shorten else [max(self.runs_s)]
         needed_s = time_needed_s(runs_s, self.verifications_s, waiting=waiting)
         return time.monotonic() - self._begin_s + needed_s <= self.total_s
 

@@ -118,6 +118,7 @@ class Cell(Generic[R]):
         interpret: builds the result from the verified run, in the verifier process.
         without_run: builds the result if there is no verified run.
         again: builds the cell of the nth repetition; None if the run is never repeated.
+        may_shorten: False if the run needs all its steps, as a checklist does. It gets no deadline.
     """
 
     settings: Mapping[str, Any]
@@ -128,6 +129,7 @@ class Cell(Generic[R]):
     interpret: Interpret[R]
     without_run: Callable[[RunFailure], R]
     again: "Callable[[int], Cell[R]] | None" = None
+    may_shorten: bool = True
 
     @property
     def key(self) -> str:
@@ -342,7 +344,9 @@ class _Runs(Generic[R, S]):
             self._take_runs(leave=0 if is_exclusive else self.jobs.count - 1)
             if self._stop.is_set() or self._campaign.is_over():
                 break
-            if not self._budget.fits_another_run(waiting=len(self._queue)):
+            if not self._budget.fits_another_run(
+                waiting=len(self._queue), may_shorten=cell.may_shorten
+            ):
                 break
             self._session.progress.say(f"run {number}{total}: {cell.title}")
             self._start(cell, number)
@@ -417,7 +421,9 @@ class _Runs(Generic[R, S]):
             progress=progress,
             stop=self._stop,
             pool=pool if cell.shares_cluster else ClusterPool(),
-            deadline_s=deadline_s if self._campaign.shortens_runs else math.inf,
+            deadline_s=deadline_s
+            if self._campaign.shortens_runs and cell.may_shorten
+            else math.inf,
         )
 
     def take_results(self, *, leave: int) -> None:

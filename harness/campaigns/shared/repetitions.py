@@ -9,6 +9,8 @@ from harness.campaigns.shared.scenario_result import ScenarioResult
 REPEATS = 3
 AGAIN = "again"
 """The extra setting of a repetition: its number."""
+RETRY = "retry"
+"""The extra setting of a search's second attempt at a run that lacked evidence."""
 
 
 def with_repetitions(

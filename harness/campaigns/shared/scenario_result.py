@@ -6,7 +6,7 @@ from functools import partial
 from itertools import zip_longest
 from typing import Any
 
-from harness.campaigns.shared.campaign import Cell, RunFailure
+from harness.campaigns.shared.campaign import Cell, RunFailure, key_of
 from harness.campaigns.shared.measurements import Measured, measure
 from harness.campaigns.shared.pages import tally
 from harness.campaigns.shared.preceding_step import PrecedingStep, preceding_steps
@@ -16,6 +16,7 @@ from harness.core.contract import Contract
 from harness.core.errors import HistoryUnreadable, UsageError
 from harness.core.fault import fault_traits
 from harness.core.scenario import Scenario
+from harness.core.schedule import Checklist
 from harness.core.verdict import Verdict
 from harness.core.workload import WORKLOADS
 from harness.journals.faults import read_faults
@@ -36,6 +37,7 @@ from verifiers.verdict.fingerprint import Fingerprint, fingerprints
 HEADLINES = {"lost": "lost-write", "duplicated": "duplicate", "reordered": "nonmonotonic-send"}
 """The anomaly that each column of the contract matrix counts."""
 _NOT_GIVEN = -1
+_NAMED_RUNS = 3
 _ONE_POLL_NS = 100_000_000
 
 
@@ -163,6 +165,11 @@ class ScenarioResult:
         return self.stopped and self.verdict is not Verdict.INVALID
 
     @property
+    def undecided(self) -> list[str]:
+        """The anomalies that may be violations, which no other run can rule out."""
+        return [name for name, each in self.anomalies.items() if each.undecided_count]
+
+    @property
     def doubts(self) -> tuple[str, ...]:
         """The reasons that would remain if no forbidden anomaly had been found."""
         return tuple(
@@ -274,6 +281,21 @@ def tally_of(results: Sequence[ScenarioResult]) -> str:
     return f"{text}, {not_run:,} NOT RUN" if not_run else text
 
 
+def undecided_gaps(results: Sequence[ScenarioResult]) -> list[str]:
+    """Return a sentence if runs have undecided anomalies, which make any campaign UNKNOWN.
+
+    A stopped run counts too, because a hang may have made it overdue, until a resume replaces it.
+    """
+    ended = {key_of(each.settings) for each in results if not each.stopped}
+    runs = [
+        f"{', '.join(each.undecided)} in {each.run}"
+        for each in results
+        if each.undecided and not (each.stopped and key_of(each.settings) in ended)
+    ]
+    more = f", and {len(runs) - _NAMED_RUNS:,} more runs" * (len(runs) > _NAMED_RUNS)
+    return [f"Undecided anomalies: {'; '.join(runs[:_NAMED_RUNS])}{more}."] if runs else []
+
+
 def scenario_cell(
     scenario: Scenario,
     *,
@@ -293,6 +315,7 @@ def scenario_cell(
         interpret=partial(_result_of_run, settings, _ScenarioFacts.of(scenario)),
         without_run=partial(_without_run, settings, scenario, seed),
         again=again,
+        may_shorten=not isinstance(scenario.schedule, Checklist),
     )
 
 

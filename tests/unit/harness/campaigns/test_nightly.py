@@ -305,12 +305,12 @@ def test_a_control_is_not_repeated_for_its_intended_loss(machine: Machine, tmp_p
 
 
 @pytest.mark.parametrize(
-    ("error", "verdict"),
-    [(EnvironmentBroken("no room"), Verdict.VALID), (ClusterBroken("mute"), Verdict.UNKNOWN)],
+    ("error", "by_machine"),
+    [(EnvironmentBroken("no room"), True), (ClusterBroken("mute"), False)],
     ids=["for want of room on the disk", "a cluster that does not start"],
 )
-def test_an_environment_failure_is_not_counted_against_kafka(
-    machine: Machine, tmp_path: Path, monkeypatch, error: KafkaChaosError, verdict: Verdict
+def test_a_run_that_did_not_start_makes_the_night_unknown_and_says_why(
+    machine: Machine, tmp_path: Path, monkeypatch, error: KafkaChaosError, by_machine: bool
 ) -> None:
     session = Session(store=tmp_path)
     cells = list(islice(Night(seed=7).cells(), 3))
@@ -324,15 +324,14 @@ def test_an_environment_failure_is_not_counted_against_kafka(
 
     summary = run_nightly(Night(seed=7), session)
 
-    by_machine = verdict is Verdict.VALID
-    assert summary.verdict is verdict
+    assert summary.verdict is Verdict.UNKNOWN
     assert ("2 VALID, 0 UNKNOWN, 0 INVALID, 1 NOT RUN" in summary.tally) is by_machine
     assert any("not run, 1 time: " in line and "no room" in line for line in summary.notes()) is (
         by_machine
     )
     suites = JUnitXml.fromfile(str(only(tmp_path) / "junit.xml"))
     ends = [type(end).__name__ for suite in suites for case in suite for end in case.result]
-    assert ends == ["Skipped" if by_machine else "Error"]
+    assert ends == ["Error"]
 
 
 def only(store: Path) -> Path:

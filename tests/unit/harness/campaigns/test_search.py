@@ -272,11 +272,13 @@ def test_the_summary_splits_the_time_since_the_resume() -> None:
     [
         ([Verdict.VALID, Verdict.UNKNOWN], Verdict.VALID),
         ([Verdict.VALID, Verdict.UNKNOWN, Verdict.UNKNOWN], Verdict.UNKNOWN),
+        ([Verdict.UNKNOWN, Verdict.VALID] * 3, Verdict.VALID),
+        ([*[Verdict.UNKNOWN] * 2, *[Verdict.VALID] * 5], Verdict.UNKNOWN),
         ([Verdict.UNKNOWN], Verdict.UNKNOWN),
         ([], Verdict.UNKNOWN),
     ],
 )
-def test_a_search_without_a_finding_is_valid_if_half_of_its_runs_are(
+def test_a_search_without_a_finding_is_unknown_if_a_second_attempt_is(
     verdicts: list[Verdict], whole: Verdict
 ) -> None:
     results = _run(search(), verdicts)
@@ -288,12 +290,23 @@ def test_a_search_without_a_finding_is_valid_if_half_of_its_runs_are(
     assert is_explained == (whole is Verdict.UNKNOWN and bool(verdicts))
 
 
-@pytest.mark.parametrize(("by_machine", "whole"), [(False, Verdict.UNKNOWN), (True, Verdict.VALID)])
-def test_runs_that_could_not_be_executed_count_unless_the_machine_was_the_cause(by_machine, whole):
-    valid, *others = _run(search(), [Verdict.VALID, Verdict.UNKNOWN, Verdict.UNKNOWN])
-    results = [valid, *(replace(each, run="", by_machine=by_machine) for each in others)]
+@pytest.mark.parametrize("by_machine", [False, True])
+def test_a_run_that_could_not_be_executed_counts_until_its_second_attempt(by_machine):
+    results = _run(search(), [Verdict.VALID, Verdict.VALID, Verdict.UNKNOWN, Verdict.VALID])
+    results[2] = replace(results[2], run="", by_machine=by_machine)
+    summary = SearchSummary(seed=7, kafka="k", elapsed_s=1, results=results)
 
-    assert SearchSummary(seed=7, kafka="k", elapsed_s=1, results=results).verdict is whole
+    assert replace(summary, results=results[:3]).verdict is Verdict.UNKNOWN
+    assert summary.verdict is Verdict.VALID
+
+
+def test_a_second_attempt_has_the_same_plan_and_its_finding_is_repeated():
+    looked = search(stop_at_first=True)
+
+    first, second, *again = _run(looked, [Verdict.UNKNOWN, *[Verdict.INVALID] * 9])
+
+    assert second.settings == {**first.settings, "retry": True}
+    assert [each.settings for each in again] == [{**second.settings, "again": n} for n in (1, 2, 3)]
 
 
 def test_runs_share_a_cluster_and_have_settings_of_their_own() -> None:
