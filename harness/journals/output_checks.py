@@ -19,10 +19,10 @@ _DAMAGES = {
 def why_blind(checks: Sequence[OutputCheck], spec: AppSpec) -> str:
     """Return why the queries could not show a loss, or "".
 
-    They must notice the loss of each output that has records, unless --app-require leaves it out
-    or lists an alternative that they do notice.
+    They must notice one lost record in each output that has any, unless --app-require leaves it
+    out or lists an alternative that they do notice.
     """
-    noticed = {each["output"] for each in checks if "emptied" in each["noticed"]}
+    noticed = {each["output"] for each in checks if "removed" in each["noticed"]}
     blind = {each["output"]: each for each in checks if each["records"]}
     blind = {name: each for name, each in blind.items() if name not in noticed}
     rule = spec.required or [[name] for name in spec.outputs]
@@ -35,12 +35,13 @@ def why_blind(checks: Sequence[OutputCheck], spec: AppSpec) -> str:
         if name in blind and not blind[name]["is_read"]
         else "Take the rows of --app-actual from it, and those of --app-expect from the input"
     )
+    loss = f"all of {output_text([name])} were"
+    if name in blind and "emptied" in blind[name]["noticed"]:
+        loss = f"one record of {output_text([name])} were"
+        advice = "Compare ids, counts or sums, without a tolerance that hides one record"
     others = ",".join(table_name(each) for each in spec.outputs if each in noticed)
     optional = f", or leave it unchecked with --app-require {others}" * bool(others)
-    return (
-        f"The queries would not notice if all of {output_text([name])} were lost. {advice}"
-        f"{optional}."
-    )
+    return f"The queries would not notice if {loss} lost. {advice}{optional}."
 
 
 def check_line(checks: Sequence[OutputCheck]) -> str:

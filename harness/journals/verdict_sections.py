@@ -238,7 +238,7 @@ class DifferentRow(_Section):
 class OutputCheck(_Section):
     """Which damage to the baseline's `records` of an `output` the queries have `noticed`.
 
-    A damage is "emptied", "removed" for a last record, "removed-earlier" for a first one,
+    A damage is "emptied", "removed" for one record, "removed-earlier" for the first one,
     "repeated", or "changed" and the name of a field. An output is damaged only if it has records,
     and `is_read` by a query.
     """

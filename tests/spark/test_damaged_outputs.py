@@ -54,10 +54,6 @@ def test_all_copies_are_compared_in_one_job(check, spark):
             "record or a changed n.",
         ),
         (
-            ("SELECT count(*) > 0 FROM orders", "SELECT count(*) > 0 FROM out"), [b"a", b"b"],
-            "the loss of all records, but not a lost record, a repeated record or a changed value.",
-        ),
-        (
             (TOTAL, "SELECT sum(value) FROM out"), [n.to_bytes(8) for n in (3, 30)],
             "a lost record, a repeated record and a changed value.",
         ),
@@ -120,3 +116,52 @@ def test_an_output_that_no_query_reads_is_named_and_must_be_optional_or_empty(
     assert line.startswith("Nothing checks 'audit'.")
     assert refusal.endswith("leave it unchecked with --app-require out.") == is_refused
     assert bool(refusal) == is_refused
+
+
+MANY = [{"id": n, "account": n % 5, "cents": 7 * n % 60} for n in (*range(1, 60), 0)]
+"""The last record has the lowest id, and adds 0 to a sum."""
+
+
+def on_both(query):
+    return query.format("orders"), query.format("out")
+
+
+@pytest.mark.parametrize(
+    "query",
+    in_gate(
+        2,
+        [
+            "SELECT DISTINCT cents div 20 FROM {}",
+            "SELECT min(id) FROM {}",
+            "SELECT max(cents) FROM {}",
+            "SELECT count(*) > 0 FROM {}",
+            "SELECT (count(*) + 2) div 4 FROM {}",
+        ],
+    ),
+)
+def test_queries_that_would_not_notice_one_lost_record_are_refused(check, query):
+    line, refusal = check(*on_both(query), orders=MANY, out=MANY)
+
+    assert "would not notice if one record of 'out' were lost" in refusal
+    assert "the loss of all records" in line
+
+
+@pytest.mark.parametrize(
+    ("queries", "out"),
+    in_gate(2, [
+        (on_both("SELECT sum(cents) FROM {} WHERE cents > 54"), MANY),
+        pytest.param(
+            (TOTAL, "SELECT total FROM latest_out WHERE key = 'closed'"),
+            [(b"closed", {"total": 1}), (b"closed", {"total": 1770}), (b"open", {"total": 0})],
+            id="one window, and a later one that is still open",
+        ),
+        (on_both("SELECT sum(cents) FROM {}"), MANY),
+        (on_both("SELECT account, count(*) FROM {} GROUP BY 1"), MANY),
+        pytest.param(
+            on_both("SELECT account, max_by(cents, offset) FROM {} GROUP BY 1"), [*MANY, MANY[-1]],
+            id="the last value per key, whose last update is repeated",
+        ),
+    ]),
+)  # fmt: skip
+def test_a_query_is_accepted_although_the_last_record_does_not_matter(check, queries, out):
+    assert check(*queries, orders=MANY, out=out)[1] == ""

@@ -8,6 +8,8 @@ from typer.testing import CliRunner
 from harness.cli.main import app
 from harness.cli.verify import verify_paths
 from harness.configuration.overrides import repeated
+from harness.core.app.queries import Queries
+from harness.core.errors import UsageError
 from harness.journals.run_dir import RunDir
 from tests.stored_runs import (
     CHECKLIST,
@@ -142,3 +144,25 @@ def test_stored_cases_invariants_queries_and_clock_offsets_keep_their_results(tm
     assert "Case kill-before-produce failed: 11 inputs lost" in console
     assert repeated(RunDir(folders[0]))[0].workload.app_input
     assert repeated(RunDir(folders[2]))[0].workload.app_expect
+
+
+def test_verify_refuses_queries_that_would_miss_the_loss_of_a_stored_run(tmp_path):
+    bands = "SELECT DISTINCT cents div 50 FROM {} WHERE cents > 300"
+    queries = Queries(expect=bands.format("orders"), actual=bands.format("large"))
+    folder = unpack(QUERIES, tmp_path)
+
+    with pytest.raises(UsageError, match="would not notice if one record of 'large' were lost"):
+        verify_paths([folder], subscribe=False, ww_deps=False, master=None, queries=queries)
+
+
+def test_verify_can_leave_out_the_checkers_that_a_stored_run_has_no_evidence_for(tmp_path):
+    folder = unpack(NAMES[1], tmp_path)
+    RunDir(folder).update(cluster=RunDir(folder).meta()["cluster"] | {"image": "theirs"})
+
+    unknown = CliRunner().invoke(app, ["verify", str(folder), "--json"])
+    names = ",".join(json.loads(unknown.stdout)["not_checked"])
+    valid = CliRunner().invoke(app, ["verify", str(folder), "--skip", names])
+
+    assert (unknown.exit_code, valid.exit_code) == (3, 0)
+    assert "add --skip deadlock." in " ".join(unknown.stderr.split())
+    assert "deadlock (left out with --skip)" in " ".join(valid.stderr.split())

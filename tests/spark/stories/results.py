@@ -87,15 +87,6 @@ STORIES = (
         actual=f"SELECT sum(total) FROM {OUTPUT}", expected=("unreadable", FORBIDDEN),
     ),
     case(
-        "a query that needs no output", ([], WAITED),
-        actual=f"SELECT sum(n) FROM {TOPIC} LEFT JOIN {OUTPUT} ON false",
-        reasons=[
-            "The program's result was not compared in full. The queries would not notice if all "
-            f"of '{OUTPUT}' were lost. Take the rows of --app-actual from it, and those of "
-            "--app-expect from the input."
-        ],
-    ),
-    case(
         "an output that was not read", ([1], {"problems": ("It has no leader.",), **WAITED}),
         reasons=["The program's result was not compared in full. It has no leader."],
     ),

@@ -52,7 +52,7 @@ def compare_results(
 ) -> Results:
     """Raises UsageError if the queries fail in the baseline, or differ there.
 
-    So it does if they could not show a loss, unless the run has gone on with them.
+    So it does if they could not show a lost record.
     """
     spec, large = app.spec, LargeFiles.of(member.run.path)
     files = [table_file(member.run.path, number) for number in range(len(spec.tables))]
@@ -71,10 +71,8 @@ def compare_results(
         )  # fmt: skip
         if outcomes:
             section["outputs"] = check_outputs(queries, outcomes[0][0])
-            blind = why_blind(section["outputs"], spec)
-            if blind and not app.comparisons[1:]:
+            if blind := why_blind(section["outputs"], spec):
                 raise UsageError(blind)
-            problems += filter(None, [blind])
         if not all(each.differences.isEmpty() for _, each in outcomes):
             rows = _attributed(queries, app, outcomes, suspects).localCheckpoint()
             wrong = rows.where(queries.is_forbidden() & (F.col("kind") != "unfinished"))

@@ -4,6 +4,7 @@ from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from functools import partial
+from itertools import compress
 
 from pyspark.sql import Column, DataFrame, Window
 from pyspark.sql import functions as F
@@ -22,6 +23,10 @@ from verifiers.spark.session import tuned
 _MAX_FIELDS = 12
 """Each field needs its own copy. Those that a query names come first."""
 _COPY = "(copy)"
+_GROUPS = 4
+"""Each round of the search for single records follows this many groups, and splits them so."""
+_ENOUGH_RECORDS = 3
+"""An extreme, or the only record with its value, is noticed even by a query that misses others."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -44,6 +49,13 @@ def check_outputs(queries: ResultQueries, control: AppCompared) -> list[OutputCh
             for damage, change in _damages(name, control.tables[name], queries)
         ]
         noticed = dict(zip(copies, _are_noticed(queries, control, copies), strict=True))
+        views = [*map(tables.view_names(queries.spec).get, queries.reads_of_outputs().tables)]
+        for copy in (each for each in copies if each.damage == "removed"):
+            # Of a changelog, only the last record of each key is meant to matter.
+            is_changelog = (copy.output, "latest") in views
+            edges = {"removed"} if is_changelog else {"removed", "removed-earlier"}
+            if not all(noticed[c] for c in copies if c.output == copy.output and c.damage in edges):
+                noticed[copy] = _notices_other_loss(queries, control, copy.output)
     return [
         OutputCheck(
             output=name, records=control.tables[name].rows, is_read=name in read,
@@ -54,6 +66,44 @@ def check_outputs(queries: ResultQueries, control: AppCompared) -> list[OutputCh
     ]  # fmt: skip
 
 
+def _notices_other_loss(queries: ResultQueries, control: AppCompared, output: str) -> bool:
+    """Return whether one lost record is noticed, although the output's first or last is not.
+
+    That one may be filtered out, superseded, or part of an open window. If only one or two records
+    matter, they must be aggregates: the loss of single inputs must be noticed too.
+    """
+    count = _count_needed_records(queries, control, output)
+    return count >= _ENOUGH_RECORDS or (
+        count > 0
+        and any(
+            _count_needed_records(queries, control, name) >= _ENOUGH_RECORDS
+            for name in queries.spec.inputs
+        )
+    )
+
+
+def _count_needed_records(queries: ResultQueries, control: AppCompared, table: str) -> int:
+    """Find a few records whose loss alone is noticed, by splitting the groups whose loss is."""
+    rows, modulus, remainders = control.tables[table].rows, 1, [0]
+    while remainders and modulus <= rows:
+        parts = [n + part * modulus for part in range(_GROUPS) for n in remainders]
+        parts, modulus = [n for n in parts if n < rows], modulus * _GROUPS
+        losses = [_without(_position() % modulus == n) for n in parts]
+        copies = [_Copy(output=table, damage="removed", change=each) for each in losses]
+        remainders = list(compress(parts, _are_noticed(queries, control, copies)))[:_GROUPS]
+    return min(rows, len(remainders))
+
+
+def _position(*, from_end: bool = False) -> Column:
+    """Number the records from 0. From the end, the first is the last one of a partition."""
+    order = (F.desc if from_end else F.asc)("offset")
+    return F.row_number().over(Window.partitionBy(F.lit(0)).orderBy(order, "partition")) - 1
+
+
+def _without(is_lost: Column) -> Callable[[DataFrame], DataFrame]:
+    return lambda rows: rows.withColumn("is_lost", is_lost).where("NOT is_lost").drop("is_lost")
+
+
 def _are_noticed(
     queries: ResultQueries, control: AppCompared, copies: Sequence[_Copy]
 ) -> list[bool]:
@@ -62,7 +112,7 @@ def _are_noticed(
         return []
     damages = [Damaged(table=copy.output, change=copy.change) for copy in copies]
     expected, actual = queries.results(control)
-    if queries.expects_from_output():
+    if queries.expects_from_output() or copies[0].output not in queries.spec.outputs:
         expected = _numbered([expected, *(queries.expected(control, each) for each in damages)])
     else:
         numbers = F.explode(F.sequence(F.lit(0), F.lit(len(copies))))
@@ -96,16 +146,12 @@ def _numbered(results: Sequence[DataFrame]) -> DataFrame:
 def _damages(
     name: str, cut: TableCut, queries: ResultQueries
 ) -> Iterator[tuple[str, Callable[[DataFrame], DataFrame]]]:
-    def at(rows: DataFrame, edge: Callable[[str], Column]) -> DataFrame:
-        """Mark the first or the last record of each partition."""
-        offset = edge("offset").over(Window.partitionBy("partition"))
-        return rows.withColumn("is_edge", F.col("offset") == offset)
-
+    is_last = _position(from_end=True) == 0
     yield "emptied", lambda rows: rows.limit(0)
-    yield "removed", lambda rows: at(rows, F.max).where("NOT is_edge").drop("is_edge")
+    yield "removed", _without(is_last)
     if name != DUMP:
-        yield "removed-earlier", lambda rows: at(rows, F.min).where("NOT is_edge").drop("is_edge")
-    yield "repeated", lambda rows: rows.union(at(rows, F.max).where("is_edge").drop("is_edge"))
+        yield "removed-earlier", _without(_position() == 0)
+    yield "repeated", lambda rows: rows.union(_without(~is_last)(rows))
     if not cut.fields:
         yield "changed value", _with_other_value
     is_named = queries.reads_of_outputs().has_column

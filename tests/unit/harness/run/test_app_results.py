@@ -18,7 +18,7 @@ from harness.run.app.results import ResultWatch
 from workloads.clients.producer import Pace
 
 ROW = {"row": "who=1", "kind": "too-high", "expected": "n=1", "actual": "n=2", "difference": "+1"}
-OUT = {"output": "out", "records": 5, "is_read": True, "noticed": ["emptied"], "unnoticed": []}
+OUT = {"output": "out", "records": 5, "is_read": True, "noticed": ["removed"], "unnoticed": []}
 RIGHT = Response(expected=5, outputs=[OUT])
 WRONG = Response(expected=5, count=1, digest=1, rows=[ROW], is_right=False)
 
@@ -259,6 +259,7 @@ def test_a_liveness_probe_restarts_the_program_before_a_difference_counts(clock)
         (WRONG, "who=1: expected n=1, actual n=2, difference +1"),
         (Response(), "gives no row"),
         (Response(expected=5, outputs=[OUT | {"noticed": []}]), "would not notice if all of 'out'"),
+        (Response(expected=5, outputs=[OUT | {"noticed": ["emptied"]}]), "if one record of 'out'"),
         (Response(error="--app-actual fails"), "--app-actual fails"),
     ],
 )
