@@ -14,7 +14,10 @@ _SIGNALLED = 128
 _BEFORE_ABORT = re.compile(
     r"(?m)^(?:.*: Assertion [`'].*' failed\.|\*\*\* \S+:\d+:\w+: assert: .*"
     r"|# +SIG(?:SEGV|BUS|ILL|FPE) \(0x\w+\).*|double free or corruption.*"
-    r"|Assertion failed: .*|(?:free|malloc|realloc)\(\): .*|corrupted (?:size|double-linked).*)$"
+    r"|Assertion failed: .*|\w*(?:free|alloc|_chunk|tcache)\w*\(\): (?!.*out of memory).*"
+    r"|corrupted (?:size|double-linked).*|invalid (?:fastbin entry|chunk size).*"
+    r"|\*\*\* .* \*\*\*: .*terminated|\*\*\* Error in `.*|Fatal glibc error: (?!.*memory).*"
+    r"|The futex facility returned .*|pure virtual method called)$"
 )
 """From the C library, librdkafka and the JVM. Without such a line, `abort()` may be deliberate."""
 _DELIBERATE = re.compile(
@@ -23,6 +26,8 @@ _DELIBERATE = re.compile(
 )
 _LAST_LINES = 200
 """In the first process of a container, `abort()` ends with SIGSEGV, after one of those lines."""
+_REPORTED_FAULT = re.compile(r"(?m)^(?:Fatal Python error: )?Segmentation fault")
+"""A shell or Python prints this. After an abort, either has printed "Aborted" first."""
 _GO_EXIT = 2
 _GO_SIGNAL = re.compile(r"(?m)^SIG(?:SEGV|BUS|ILL|FPE): .*(?=\nPC=)")
 _GO_END = re.compile(r"(?m)^(?:panic|fatal error): .*(?=\n(?:.*\n){0,8}?goroutine \d+ )")
@@ -35,10 +40,15 @@ _GO_DEFECT = re.compile(
 _MAX_LENGTH = 200
 
 
-def crash_of(exit_code: int, output: str) -> str:
-    """Return what shows that a process crashed, or "". 128 + n is the exit code of signal n."""
-    number, end = exit_code - _SIGNALLED, "\n".join(output.splitlines()[-_LAST_LINES:])
-    if number in _FAULTS and not (number == signal.SIGSEGV and _DELIBERATE.search(end)):
+def crash_of(exit_code: int, output: str, *, is_first_process: bool = False) -> str:
+    """Return what shows that a process crashed, or "". 128 + n is the exit code of signal n.
+
+    `is_first_process` is true if it may have had pid 1 in a container.
+    """
+    number = exit_code - _SIGNALLED
+    if number == signal.SIGSEGV and is_first_process and _has_aborted(output):
+        number = signal.SIGABRT
+    if number in _FAULTS:
         return signal.Signals(number).name
     if number == signal.SIGABRT:
         lines = _BEFORE_ABORT.findall(output)
@@ -49,3 +59,8 @@ def crash_of(exit_code: int, output: str) -> str:
     else:
         lines = []
     return lines[-1].strip("#* ")[:_MAX_LENGTH] if lines else ""
+
+
+def _has_aborted(output: str) -> bool:
+    end = "\n".join(output.splitlines()[-_LAST_LINES:])
+    return bool(_DELIBERATE.search(end)) and ("Aborted" in end or not _REPORTED_FAULT.search(end))

@@ -2,7 +2,8 @@
 
 It kills them all when the descriptor's pipe is closed, which the kernel does when the process that
 holds its other end dies. It also does when the shell exits, as a service manager would. SIGTERM is
-passed on to all of them, and they may then take their time. The exit status is the shell's.
+passed on to all of them, and they may then take their time. The exit status is the shell's, or
+after SIGTERM that of the program which the shell has left behind.
 
 It is started as a script, so it imports nothing of the harness.
 """
@@ -12,6 +13,7 @@ import os
 import signal
 import sys
 import threading
+import time
 from contextlib import suppress
 
 import psutil
@@ -19,6 +21,8 @@ import psutil
 _PR_SET_CHILD_SUBREAPER = 36
 """Orphans become children of this process, so even a daemon stays a descendant (prctl(2))."""
 _POLL_S = 0.02
+_SHELL_EXIT_S = 0.25
+_ORDINARY_SIGNALS = (signal.SIGTERM, signal.SIGKILL, signal.SIGPIPE, signal.SIGHUP, signal.SIGINT)
 
 
 def descendants(pid: int) -> dict[int, str]:
@@ -49,7 +53,27 @@ def signal_descendants(pid: int, number: int) -> bool:
         with suppress(ProcessLookupError, PermissionError):
             os.kill(child, number)
             has_sent = True
+            if number == signal.SIGTERM:
+                _await_shell(child)
     return has_sent
+
+
+def _await_shell(pid: int) -> None:
+    """Let a shell die first: until it does, it can still collect and discard its child's status."""
+    with suppress(psutil.Error):
+        process, limit_s = psutil.Process(pid), time.monotonic() + _SHELL_EXIT_S
+        is_shell = os.path.basename(process.exe()) in ("sh", "bash", "dash", "busybox")
+        while is_shell and process.status() != psutil.STATUS_ZOMBIE and time.monotonic() < limit_s:
+            threading.Event().wait(_POLL_S / 10)
+
+
+def _status(shell: int, orphans: list[int]) -> int:
+    """Return a stopped command's status, given its processes' codes; -n is signal n."""
+    crashes = [code for code in orphans if code < 0 and -code not in _ORDINARY_SIGNALS]
+    was_terminated = shell in (-signal.SIGTERM, 128 + signal.SIGTERM)
+    exits = [code for code in orphans if code >= 0 and was_terminated]
+    # A panic in Go exits with 2, which the status of a helper must not hide.
+    return crashes[0] if crashes else 2 if 2 in exits else max(exits, default=shell)
 
 
 def _kill_all() -> None:
@@ -78,7 +102,7 @@ def main(watched: int, command: str) -> int:
     defaults = (signal.SIGPIPE, signal.SIGXFSZ, signal.SIGINT)
     shell = os.posix_spawn("/bin/sh", ["sh", "-c", command], os.environ, setsigdef=defaults)
     threading.Thread(target=kill_when_closed, daemon=True).start()
-    code = 0
+    code, orphans = 0, []
     with suppress(ChildProcessError):
         while True:
             pid, status = os.wait()
@@ -86,6 +110,9 @@ def main(watched: int, command: str) -> int:
                 code = os.waitstatus_to_exitcode(status)
                 if not is_stopping.is_set():
                     _kill_all()
+            elif is_stopping.is_set():
+                orphans.append(os.waitstatus_to_exitcode(status))
+    code = _status(code, orphans)
     # Without prctl, an orphan may still be shutting down.
     while descendants(os.getpid()):
         threading.Event().wait(_POLL_S)

@@ -72,11 +72,76 @@ def test_an_exit_that_a_program_chooses_is_no_crash(tmp_path):
         (139, "A write failed.\n", True),
         (139, "Unhandled exception. ProduceException\n   at Main()\n", False),
         (139, "terminate called after throwing an instance of 'error'\n", False),
+        (139, "Unhandled exception, ignored\nFatal Python error: Segmentation fault\n", True),
     ],
-    ids=["cgo", "musl", "fault", "dotnet-in-a-container", "c++-in-a-container"],
+    ids=["cgo", "musl", "fault", "dotnet-in-a-container", "c++-in-a-container", "reported"],
 )
 def test_the_last_output_tells_a_crash_from_an_abort(exit_code, output, is_crash):
-    assert bool(crash_of(exit_code, output)) is is_crash
+    assert bool(crash_of(exit_code, output, is_first_process=True)) is is_crash
+
+
+@pytest.mark.parametrize("line", ["Unhandled exception in a handler", "cache: out of memory"])
+def test_no_log_line_excuses_a_memory_fault_outside_a_container(tmp_path, line):
+    assert crashes(tmp_path, f"echo {line}; kill -SEGV $$") == ["SIGSEGV"]
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "munmap_chunk(): invalid pointer",
+        "malloc_consolidate(): invalid chunk size",
+        "tcache_thread_shutdown(): unaligned tcache chunk detected",
+        "*** stack smashing detected ***: terminated",
+        "*** buffer overflow detected ***: terminated",
+        "Fatal glibc error: malloc.c:2599 (sysmalloc): assertion failed: (old_top == 0)",
+    ],
+)
+def test_an_abort_by_the_c_library_is_a_crash(line):
+    assert crash_of(134, f"{line}\n")
+    assert crash_of(139, f"Unhandled exception, ignored\n{line}\n", is_first_process=True)
+
+
+@pytest.mark.parametrize(
+    ("handler", "stop", "ends"),
+    [
+        ("ctypes.string_at(0)", "close", (139, "SIGSEGV")),
+        ("ctypes.string_at(0)", "restart", (137, None)),
+        ("os._exit(0)", "close", (0, None)),
+        ("os.abort()", "close", (134, None)),
+    ],
+)
+@pytest.mark.parametrize("wrapper", ["{}; true", "bash -c '{}; true'; true"], ids=["sh", "nested"])
+def test_a_stop_shows_how_the_program_behind_a_shell_ended(tmp_path, wrapper, handler, stop, ends):
+    (tmp_path / "app.py").write_text(
+        f"import ctypes, os, signal, time\nsignal.signal(signal.SIGTERM, lambda *_: {handler})\n"
+        "open('ready', 'w').close()\ntime.sleep(600)"
+    )
+    command = f"cd {tmp_path}; ulimit -c 0; " + wrapper.format(f"{sys.executable} app.py")
+    events, runtime = [], CommandRuntime(command, {"APP_STATE_ROOT": str(tmp_path)}, tmp_path)
+    instances = InstanceSet(runtime, events.append, print)
+    try:
+        instances.start(0)
+        wait_until((tmp_path / "ready").is_file, timeout_s=60, what="the program")
+        getattr(instances, stop)()
+    finally:
+        runtime.close()
+
+    assert [(each.exit_code, each.crash) for each in events if each.event == "exited"] == [ends]
+
+
+def test_the_signal_that_saves_the_stacks_is_no_crash(tmp_path):
+    command = "exec " + python(f'open("{tmp_path}/ready", "w"); __import__("time").sleep(600)')
+    events, runtime = [], CommandRuntime(command, {"APP_STATE_ROOT": str(tmp_path)}, tmp_path)
+    instances = InstanceSet(runtime, events.append, print)
+    try:
+        instances.start(0)
+        wait_until((tmp_path / "ready").is_file, timeout_s=60, what="the program")
+        instances.restart(stacks="hang.stacks")
+    finally:
+        runtime.close()
+
+    exits = [(each.exit_code, each.crash) for each in events if each.event == "exited"]
+    assert exits == [(132, None)]
 
 
 def test_the_log_of_an_earlier_start_is_no_evidence(tmp_path):

@@ -34,6 +34,11 @@ class RunContainer:
         with self._doing("start"):
             self._container.start()
 
+    @property
+    def has_init(self) -> bool:
+        """Whether the engine's init process has pid 1 in it."""
+        return bool(self._container.attrs["HostConfig"].get("Init"))
+
     def exit_code(self) -> int | None:
         """Return None while it runs or is paused."""
         with self._doing("inspect"):

@@ -55,6 +55,10 @@ class CommandRuntime:
             log.seek(max(self._logged_before[number], log.seek(0, os.SEEK_END) - OUTPUT_BYTES))
             return log.read()
 
+    def is_first_process(self, number: int) -> bool:
+        del number
+        return False
+
     def pids(self) -> list[int]:
         return [pid for command in list(self._running.values()) for pid in command.states()]
 

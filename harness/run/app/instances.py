@@ -29,6 +29,9 @@ class Runtime(Protocol):
     def last_output(self, number: int) -> bytes:
         """Return what an instance has printed since its start, or the end of that."""
 
+    def is_first_process(self, number: int) -> bool:
+        """Return whether an instance's program may have pid 1, which SIGABRT does not end."""
+
     def addresses(self) -> list[str]:
         """Return the IP addresses that only its instances have."""
 
@@ -52,6 +55,8 @@ class _Slot:
     exited_s: float | None = 0.0
     exit_code: int | None = None
     is_held: bool = False
+    is_dumped: bool = False
+    """Its stacks were requested, with a signal that looks like a crash."""
 
 
 class InstanceSet:
@@ -59,7 +64,7 @@ class InstanceSet:
 
     Attributes:
         unexpected_exits: the status of each exit that the harness did not cause.
-        crashes: counts those of them that were crashes.
+        crashes: counts the crashes, even those of an instance that was being stopped.
         signalled_ns: when an instance last got a signal, and `exited_s` when one last exited.
     """
 
@@ -114,6 +119,7 @@ class InstanceSet:
             if self._has_exited(number) and not self._is_closed:
                 self._runtime.start(number)
                 slot.starts, slot.started_s, slot.exited_s = slot.starts + 1, time.monotonic(), None
+                slot.is_dumped = False
                 self._record(
                     InstanceChange(event="started", time_ns=time.monotonic_ns(), instance=number)
                 )
@@ -138,6 +144,7 @@ class InstanceSet:
         numbers = self.running()
         for number in numbers:
             self.hold_down(number)
+            self._slots[number].is_dumped = bool(stacks)
         if stacks and numbers:
             self._runtime.save_stacks(numbers, stacks)
         for number in numbers:
@@ -175,11 +182,13 @@ class InstanceSet:
         """Return whether an instance has no process, and journal its exit the first time."""
         slot = self._slots.get(number, _Slot())
         if slot.exited_s is None and (code := self._runtime.exit_code(number)) is not None:
-            crash = "" if slot.is_held else self._crash(number, code)
+            crash = "" if slot.is_dumped else self._crash(number, code)
             # A program that fails in a loop would flood the console.
             if not slot.is_held and code != slot.exit_code:
                 how = "crashed" if crash else "exited"
                 self._say(f"Instance {number} {how} with status {code}, and is restarted.")
+            elif slot.is_held and crash:
+                self._say(f"Instance {number} crashed with status {code} while it was stopping.")
             self.crashes += bool(crash)
             self.unexpected_exits += [] if slot.is_held else [code]
             slot.exited_s = self.exited_s = time.monotonic()
@@ -193,7 +202,8 @@ class InstanceSet:
         return slot.exited_s is not None
 
     def _crash(self, number: int, code: int) -> str:
-        return crash_of(code, self._runtime.last_output(number).decode(errors="replace"))
+        output = self._runtime.last_output(number).decode(errors="replace")
+        return crash_of(code, output, is_first_process=self._runtime.is_first_process(number))
 
     def _restart(self) -> None:
         with self._lock:

@@ -47,6 +47,9 @@ class ServiceRuntime:
         output = self._containers[number].log()[self._logged_before[number] :]
         return MASKS.apply_to_bytes(output[-OUTPUT_BYTES:])
 
+    def is_first_process(self, number: int) -> bool:
+        return not self._containers[number].has_init
+
     def addresses(self) -> list[str]:
         """Return those of the instances' gates. Without a gate, an address changes at a restart."""
         own = {container.id for container in self._containers}

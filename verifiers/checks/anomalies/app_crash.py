@@ -15,7 +15,7 @@ from verifiers.checks.details import columns
 def app_crash(app_crashes: DataFrame) -> DataFrame:
     """Find the exits of an instance that only a defect causes, such as a segmentation fault.
 
-    One row per exit. An exit that the run has caused or requested does not count.
+    One row per exit. A crash also counts while the run stops the instance.
 
     Source: "Crashes" in docs/reference/checklist.md.
     """
