@@ -139,6 +139,10 @@ TRANSACTION_CASES = [
 # -- producers -------------------------------------------------------------------------------------
 
 
+def shutdown(at_s, until_s, *brokers):
+    return fault(at_s, until_s, *brokers, ends_lead_by="shutdown", stops_process=True)
+
+
 def rejection(ending, *, at_s=79.9, producer=5, log="orders-1", sequence=7, offset=11, broker=1):
     text = (
         f"Error processing append operation on partition {log}\n"
@@ -432,6 +436,7 @@ REPLICA_CASES = [
      Case("client-stuck(poll)", one(stacks="clients/process-2.stacks"), stacks=DEADLOCK),
      [{"stacks": ""}, {"stacks": DEADLOCK.replace("mutex_lock", "x")}, {"client": "java:4.4.0"},
       {"stacks": DEADLOCK.replace("#2 rd_kafka_toppar", "Thread 4 (\n#0 rd_kafka_toppar")},
+      {"process_2": {"process": 2, "role": "producer"}},
       {"violations": one(stacks="clients/process-3.stacks")}]),
     ("librdkafka-5476",
      Case("client-stuck(poll)", one(stacks="clients/process-2.stacks"),
@@ -440,8 +445,12 @@ REPLICA_CASES = [
       {"stacks": DEADLOCK.replace("undelegate", "destroy")}]),
     ("librdkafka-5301",
      Case("client-stuck(poll)", one(stacks="clients/process-2.stacks"), stacks=NO_BROKER,
-          faults=(fault(10, 20, 1, ends_lead_by="shutdown"),)),
+          faults=(shutdown(20, 30, 1, 2), shutdown(21, 31, 3))),
      [{"stacks": ""}, {"stacks": NO_BROKER.replace("broker-1", "broker1")}, {"faults": ()},
+      {"faults": (shutdown(20, 30, 1, 2),)}, {"faults": (shutdown(85, 95, 1, 2, 3),)},
+      {"faults": (shutdown(20, 30, 1, 2), shutdown(31, 40, 3))},
+      {"faults": (fault(20, 30, 1, 2, 3, stops_process=True),)},
+      {"violations": one(stacks="clients/process-2.stacks", since_ns=ns(4))},
       {"client": "java:4.4.0"}]),
     ("finding-33",
      Case("client-gave-up(fatal)", one(at_s=51, error="GROUP_ID_NOT_FOUND"),

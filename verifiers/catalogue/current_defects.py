@@ -486,8 +486,7 @@ CURRENT_DEFECTS = (
         advice="Do not shut all brokers down at once. Replace a client whose statistics list no "
         "broker.",
         signs={"client-stuck": hangs.has_no_broker},
-        without_end={"client-stuck": OWN_EVIDENCE},
-        without_place={"client-stuck": OWN_EVIDENCE},
+        without_place={"client-stuck": "The shutdown of all brokers affects every client."},
     ),
     Defect(
         id="KAFKA-20357",

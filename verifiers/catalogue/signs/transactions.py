@@ -148,11 +148,15 @@ def _held_end_txns(evidence: RunEvidence, process: int) -> list[tuple[int, int, 
 
 def _rejected_after_stall(evidence: RunEvidence, txn: Transaction) -> Event | None:
     """Without a held request, only the rejection of the producer's own EndTxn shows a late one."""
-    was_stalled = any(
-        from_ns < txn.from_ns <= to_ns + _RETRANSMISSION_NS
-        for from_ns, to_ns in zip(*stalls(evidence.run.decided_faults).values(), strict=True)
-    )
-    lines = _about_transactor(evidence, _REJECTED_END, None, txn.process) if was_stalled else []
+    stalled = {
+        node
+        for fault in evidence.run.decided_faults
+        for from_ns, to_ns in zip(*stalls([fault]).values(), strict=True)
+        if from_ns < txn.from_ns <= to_ns + _RETRANSMISSION_NS
+        for node in fault.victims
+    }
+    lines = _about_transactor(evidence, _REJECTED_END, None, txn.process) if stalled else []
+    lines = [line for line in lines if line.node in stalled]
     # The client aborts a transaction after it has recorded the failure.
     return first(between(lines, txn.from_ns, min(txn.settled_ns, txn.to_ns + RESPONSE_NS)))
 

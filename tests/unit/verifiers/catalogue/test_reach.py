@@ -102,6 +102,69 @@ def test_a_violation_elsewhere_is_new(name, case, tmp_path):
     assert still_matches(case, elsewhere, tmp_path) is is_declared
 
 
+def matches(case, folder, **changes):
+    return still_matches(replace(case, **changes), lambda violation: violation, folder)
+
+
+EVIDENCE = {"faults": 2, "logged": 1, "client_logged": 1, "events": 1}
+"""The fields of a case with recorded events, and how many times each of those begins with."""
+LATER_EVIDENCE = {
+    ("lost-write", "logged"): "The time is the send's, and the truncation names the offset.",
+    ("lost-commit", "events"): "A later fetch of the commit shows that it was never lost.",
+}
+"""By anomaly and field, why an event may come at any time after the violation."""
+
+
+def postponed(case, field):
+    def after(entry):
+        count = EVIDENCE[field]
+        return (*(at_s + 800 for at_s in entry[:count]), *entry[count:])
+
+    if field == "faults":
+        return tuple((after(arguments), more) for arguments, more in case.faults)
+    return tuple(map(after, getattr(case, field)))
+
+
+@pytest.mark.parametrize(
+    ("case", "field"),
+    [
+        pytest.param(case, field, id=f"{name}-{field}")
+        for name, case, _ in CASES
+        for field in EVIDENCE
+        if getattr(case, field) and case.violations[0].time_ns
+        if (anomaly_of(case), field) not in LATER_EVIDENCE
+    ],
+)
+def test_an_event_long_after_the_violation_is_no_evidence(case, field, tmp_path):
+    """Each kind of evidence moves alone, so that a timely one cannot stand in for the others."""
+    late = matches(case, tmp_path / "late", **{field: postponed(case, field)})
+
+    assert not late or matches(case, tmp_path / "none", **{field: ()})
+
+
+@pytest.mark.parametrize(
+    "case", [pytest.param(case, id=name) for name, case, _ in CASES if case.faults]
+)
+def test_a_fault_on_an_unrelated_node_is_no_evidence(case, tmp_path):
+    moved = tuple(
+        ((*arguments[:2], *(node + 50 for node in arguments[2:])), more | {"cut": None})
+        for arguments, more in case.faults
+    )
+
+    assert not matches(case, tmp_path / "moved", faults=moved) or matches(
+        case, tmp_path / "none", faults=()
+    )
+
+
+@every_case
+def test_a_sign_with_its_own_evidence_needs_nothing_else(name, case, tmp_path):
+    """Otherwise that reason would exempt the time and the place of the other evidence."""
+    defect, anomaly = DEFECTS[name], anomaly_of(case)
+    is_own = OWN_EVIDENCE in (defect.without_end.get(anomaly), defect.without_place.get(anomaly))
+
+    assert not is_own or matches(case, tmp_path, **dict.fromkeys(EVIDENCE, ()))
+
+
 def test_an_abort_without_a_next_producer_id_only_may_be_known(tmp_path):
     report = with_defects(*build(replace(EXHAUSTED, logged=no_next_id(result="ABORT")), tmp_path))
 
