@@ -73,7 +73,7 @@ class Response:
             return f"{flag} gives no row for {inputs:,} inputs, so the run would prove nothing."
         if self.rounded:
             return "\n  ".join([
-                "Without any fault, rows differ by no more than the rounding of 32-bit floats.",
+                "Without any fault, rows differ by no more than rounding.",
                 *row_lines(self.rounded), ROUNDING_FIX,
             ])  # fmt: skip
         if not self.count:

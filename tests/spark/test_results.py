@@ -51,7 +51,7 @@ def test_an_aggregate_is_compared_by_its_group_with_the_latest_record_of_each_ke
 
 def test_a_fraction_may_differ_only_by_rounding(compare):
     orders = [{"id": n, "price": p} for n, p in enumerate((0.3, 0.0000005, 19.99, 1.5))]
-    paid = enumerate((0.1 + 0.2, 0.00000049999, 20.0, 1.5))
+    paid = enumerate((0.1 + 0.2, 0.0000005 - 1e-22, 20.0, 1.5))
     out = [{"id": str(n), "paid": price} for n, price in (*paid, (3, 1.5))]
 
     queries = "SELECT id, price FROM orders", "SELECT id, paid FROM out"
@@ -59,6 +59,25 @@ def test_a_fraction_may_differ_only_by_rounding(compare):
         ("id=2", "too-high", "price=19.99", "price=20.0", "+0.01"),
         ("id=3", "repeated", "price=1.5", "price=1.5 2 times", "+1 row"),
     ]  # fmt: skip
+
+
+def test_a_small_amount_is_not_lost_in_the_error_of_a_sum(compare):
+    amounts = {1: [0.5, 0.0000012], 2: [0.1] * 3000, 3: [1000.1, 2000.2, -3000.3], 4: [0.5, 1e-8]}
+    orders = [{"who": who, "n": n} for who, own in amounts.items() for n in own]
+    totals = {1: 0.5, 2: 300.0, 3: 0.0, 4: 0.5}
+    out = [{"who": who, "total": total} for who, total in totals.items()]
+
+    assert compare(SUMS, "SELECT who, total FROM out", orders=orders, out=out) == [
+        ("who=1", "rounding", "total=0.5000012", "total=0.5", "-0.0000012"),
+        ("who=4", "rounding", "total=0.50000001", "total=0.5", "-0.00000001"),
+    ]
+
+
+def test_the_rounding_of_a_query_is_not_the_programs(compare):
+    queries = "SELECT who, n / 3.0 AS third FROM orders", "SELECT who, third FROM out"
+    out = [{"who": each["who"], "third": each["n"] / 3} for each in ORDERS]
+
+    assert compare(*queries, orders=ORDERS, out=out) == []
 
 
 def test_fractions_in_structs_and_arrays_may_differ_by_rounding_too(compare):
@@ -70,7 +89,7 @@ def test_fractions_in_structs_and_arrays_may_differ_by_rounding_too(compare):
     assert {row[0][:4] for row in rows} == {"id=2"}
 
 
-@pytest.mark.parametrize(("copy", "kind"), [(0.00000049999, "repeated"), (0.1, "unexpected")])
+@pytest.mark.parametrize(("copy", "kind"), [(0.0000005 - 3e-20, "repeated"), (0.1, "unexpected")])
 def test_a_repeated_fraction_may_be_rounded_the_other_way(compare, copy, kind):
     orders = [{"id": 1, "p": 0.0000005}]
     out = [*orders, {"id": 1, "p": copy}]
@@ -231,3 +250,31 @@ def test_no_listed_function_is_of_a_kind_that_reads_more_than_its_arguments(spar
 
     assert len(classes) > 200
     assert [each for each in classes if re.search("xml|Reflect|Current|Rand|InputFile", each)] == []
+
+
+@pytest.mark.parametrize(
+    ("written", "kinds"), [((1, 2, 3), []), ((1, 2, 2, 3), []), ((1, 3), ["missing"])]
+)
+def test_a_program_may_keep_or_drop_the_copy_of_an_input(compare, written, kinds):
+    orders, out = ([{"id": n} for n in each] for each in ((1, 2, 2, 3), written))
+
+    rows = compare("SELECT id FROM orders", "SELECT id FROM out", orders=orders, out=out)
+
+    assert [row[1] for row in rows] == kinds
+
+
+def test_equal_inputs_of_different_times_are_no_copies(compare):
+    orders = [(None, {"who": 1, "n": 5}, {"time_ms": time_ms}) for time_ms in (1, 2)]
+
+    rows = compare(SUMS, "SELECT who, n FROM out", orders=orders, out=[{"who": 1, "n": 5}])
+
+    assert [row[1] for row in rows] == ["too-low"]
+
+
+@pytest.mark.parametrize(("times", "kinds"), [(1, []), (2, []), (3, ["repeated"])])
+def test_a_filter_may_pass_on_the_copy_of_an_input(compare, times, kinds):
+    order = {"id": id_of(SAMPLE_RUN, 1), "n": 5}
+
+    rows = compare(None, None, "n > 0", orders=[order] * 2, out=[order] * times)
+
+    assert [row[1] for row in rows] == kinds

@@ -12,10 +12,13 @@ RESULT = "app-result"
 UNREADABLE = "unreadable"
 """The kind of difference of an output record that the queries cannot read."""
 ROUNDING = "rounding"
-"""The kind of difference that a sum in 32-bit floats could explain."""
+"""The kind of difference that a sum in 32-bit floats, or printing six decimals, could explain."""
 FLOAT_ERROR = 2**-12
 """Such a sum of 50,000 prices stays within this share, even if they all end in .99."""
-ROUNDING_FIX = "If the program uses 32-bit floats, give --app-tolerance 0.03%."
+ROUNDING_FIX = (
+    "If the program uses 32-bit floats, give --app-tolerance 0.03%. If it prints six decimals, "
+    "give --app-tolerance 0.000001."
+)
 WRONG_SUMS = ("too-high", "too-low")
 """The kinds of difference that show a wrong state, which explains other kinds too."""
 LIKE_ANOMALY = {"repeated": "app-duplicate", "missing": "app-missing"}

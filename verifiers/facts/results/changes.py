@@ -53,7 +53,7 @@ def _growth(queries: ResultQueries, compared: AppCompared, earlier: AppCompared)
     """Return `back`, which leads from the expected numbers of a row to its earlier ones."""
     with failure_of("--app-expect"):
         now, then = queries.expected(compared), queries.expected(earlier)
-        rows, _ = differences(now, then, queries.aggregated, queries.tolerances)
+        rows, _ = differences(now, then, queries.aggregated, queries.tolerances, queries.summands)
     return rows.groupBy("row").agg(
         F.first("numbers").alias("back"), F.bool_or(F.size("numbers") == 0).alias("is_new")
     )

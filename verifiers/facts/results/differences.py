@@ -28,9 +28,30 @@ DIFFERENCE_SCHEMA = struct(
 
 Tolerances = Mapping[str, Tolerance]
 
-_DIGITS, _RELATIVE = 6, 1e-11
-"""The order of a sum changes the last digits of a fraction."""
+_DIGITS = 6
+"""Programs often print this many decimals, and Spark's division of decimals keeps at least them."""
+_PRINTED_ERROR = 1.5 * 10**-_DIGITS
+_SIGNIFICANT, _CUT_SHARE = "%.13e", 1e-13
+"""Fractions are grouped by 14 digits, which moves two of them apart by at most this share."""
+_EPSILON = 2.0**-52
+_SUM_SHARE = 1e-11
+"""Up to this share, a difference makes the caller measure the `Summands`: it is `rounding`."""
 _NESTED = (T.ArrayType, T.MapType, T.StructType)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Summands:
+    """How many values a fraction may be computed from, and the sum of their absolute values.
+
+    Each addition is off by an epsilon of the sum so far. That is about the result, or about one of
+    the values if they cancel out.
+    """
+
+    count: int = 1
+    size: float = 0.0
+
+
+_SINGLE = Summands()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -40,6 +61,7 @@ class _Pair:
     Attributes:
         is_nested: both results have arrays, maps or structs, which are compared as JSON.
         may_fail: one result has text. The field `unconverted` has it if it is not of that type.
+        error: by how much arithmetic alone can change a fraction.
     """
 
     name: str
@@ -49,6 +71,7 @@ class _Pair:
     is_nested: bool
     may_fail: bool
     tolerance: Tolerance | None
+    error: Tolerance
 
     @property
     def unconverted(self) -> str:
@@ -64,6 +87,7 @@ def differences(
     actual: DataFrame,
     aggregated: Collection[int],
     tolerances: Tolerances | None = None,
+    summands: Summands = _SINGLE,
 ) -> tuple[DataFrame, int]:
     """Return the differences in DIFFERENCE_SCHEMA, and the number of expected rows. Runs a job.
 
@@ -72,7 +96,7 @@ def differences(
     Raises:
         UsageError: the results do not have the same columns, or a tolerance fits none.
     """
-    pairs, counts = _counted(expected, actual, aggregated, tolerances or {})
+    pairs, counts = _counted(expected, actual, aggregated, tolerances or {}, summands)
     grouped = _grouped(counts, pairs).localCheckpoint()
     total, differing = grouped.agg(F.sum("rows"), F.count("k")).collect()[0]
     if not differing:
@@ -84,12 +108,16 @@ def planned_differences(
     expected: DataFrame, actual: DataFrame, aggregated: Collection[int], tolerances: Tolerances
 ) -> DataFrame:
     """Return the rows of `differences` without running a job."""
-    pairs, counts = _counted(expected, actual, aggregated, tolerances)
+    pairs, counts = _counted(expected, actual, aggregated, tolerances, _SINGLE)
     return _described(_matched(_grouped(counts, pairs), counts, pairs), pairs)
 
 
 def _counted(
-    expected: DataFrame, actual: DataFrame, aggregated: Collection[int], tolerances: Tolerances
+    expected: DataFrame,
+    actual: DataFrame,
+    aggregated: Collection[int],
+    tolerances: Tolerances,
+    summands: Summands,
 ) -> tuple[list[_Pair], DataFrame]:
     """Return each distinct row, with how often it is expected, `e`, and is there, `a`."""
     actual, pairs = _in_order(actual, expected.columns), list[_Pair]()
@@ -103,6 +131,7 @@ def _counted(
             tolerance=own or (tolerances.get("") if kind == "double" else None),
             is_nested=all(isinstance(each, _NESTED) for each in types),
             may_fail=kind != "string" and any(isinstance(each, T.StringType) for each in types),
+            error=_error(types, summands) if kind == "double" else Tolerance(),
         )  # fmt: skip
         pairs.append(pair)
     numbers = [pair.name.lower() for pair in pairs if pair.is_number]
@@ -115,6 +144,14 @@ def _counted(
     counts = F.sum("e").alias("e"), F.sum(1 - F.col("e")).alias("a")
     counted = rows.groupBy(*_fields(pairs)).agg(*counts)
     return pairs, _tolerated(counted, pairs) if any(p.tolerance for p in pairs) else counted
+
+
+def _error(types: Sequence[T.DataType], summands: Summands) -> Tolerance:
+    """A query's own division of decimals is rounded to its scale."""
+    scales = [each.scale for each in types if isinstance(each, T.DecimalType)]
+    units = [0.5 * 10.0**-scale for scale in scales if scale >= _DIGITS]
+    amount = min(_EPSILON * summands.size, _PRINTED_ERROR) + sum(units)
+    return Tolerance(amount=amount, share=_CUT_SHARE + _EPSILON * summands.count)
 
 
 def _tolerated(counts: DataFrame, pairs: Sequence[_Pair]) -> DataFrame:
@@ -207,12 +244,16 @@ def _converted(result: DataFrame, pairs: Sequence[_Pair], is_expected: int) -> D
         if isinstance(own.dataType, _NESTED):
             given = F.to_json(_rounded(given, own.dataType) if pair.is_nested else given)
         column = given.try_cast(pair.type)
-        rounded = F.round(column, _DIGITS) if pair.type == "double" else column
+        rounded = _significant(column) if pair.type == "double" else column
         columns.append(rounded.alias(pair.field))
         if pair.may_fail:
             columns.append(F.when(column.isNull(), given.cast("string")).alias(pair.unconverted))
     renamed = result.toDF(*(pair.field for pair in pairs))
     return renamed.select(*columns, F.lit(is_expected).alias("e"))
+
+
+def _significant(number: Column) -> Column:
+    return F.format_string(_SIGNIFICANT, number).try_cast("double")
 
 
 def _rounded(column: Column, own: T.DataType) -> Column:
@@ -235,18 +276,18 @@ def _delta(x: Column, y: Column, pair: _Pair) -> Column:
 def _permitted(x: Column, pair: _Pair) -> Column:
     """Return by how much a number may differ from the expected one."""
     own, size = pair.tolerance or Tolerance(), F.abs(x[pair.field].cast("double"))
-    amount, share = (1.5 * 10**-_DIGITS, _RELATIVE) if pair.type == "double" else (0.0, 0.0)
-    return amount + own.amount + (share + own.share) * size
+    return pair.error.amount + own.amount + (pair.error.share + own.share) * size
 
 
 def _float_error(x: Column, y: Column, pair: _Pair) -> Column:
-    """Return how far rounding may have moved a number that fits in 32 bits; else 0."""
+    """Return how far rounding may have moved a fraction that was printed, or fits in 32 bits."""
     if pair.type != "double":
         return F.lit(0.0)
     narrow = y[pair.field].cast("float")
     # A program prints either the shortest text of its float, or that of the same double.
     forms = (F.round(each.cast("double"), _DIGITS) for each in (narrow, narrow.cast("string")))
-    return F.when(y[pair.field].isin(*forms), FLOAT_ERROR * F.abs(x[pair.field])).otherwise(0.0)
+    share = F.when(F.round(y[pair.field], _DIGITS).isin(*forms), FLOAT_ERROR).otherwise(_SUM_SHARE)
+    return share * F.abs(x[pair.field]) + _PRINTED_ERROR
 
 
 def _is_close(x: Column, y: Column, pair: _Pair, more: Column | None = None) -> Column:
@@ -273,7 +314,12 @@ def _described(rows: DataFrame, pairs: Sequence[_Pair]) -> DataFrame:
     numbers = [pair for pair in values if pair.is_number]
 
     def delta(pair: _Pair) -> Column:
-        return F.when(~_is_close(x, y, pair), F.round(_delta(x, y, pair), _DIGITS))
+        exact = _delta(x, y, pair)
+        shown = F.round(exact, _DIGITS)
+        if pair.type == "double":
+            tiny = F.format_string("%.2e", exact).try_cast("double")
+            shown = F.when(F.abs(exact) < 2 * _PRINTED_ERROR, tiny).otherwise(shown)
+        return F.when(~_is_close(x, y, pair), shown)
 
     def is_rounded(pair: _Pair) -> Column:
         return _is_close(x, y, pair, _float_error(x, y, pair))
@@ -345,7 +391,6 @@ def _signed(number: Column) -> Column:
 def _plain(number: Column) -> Column:
     """Return a number as text, without an exponent unless it is huge."""
     text = number.cast("string")
-    digits = F.regexp_replace(
-        text.try_cast(f"decimal(38,{_DIGITS})").cast("string"), r"0{1,5}$", ""
-    )
+    fixed = text.try_cast("decimal(38,18)").cast("string")
+    digits = F.regexp_replace(fixed, r"(\.\d+?)0*$", "$1")
     return F.coalesce(F.when(text.contains("E"), digits), text)

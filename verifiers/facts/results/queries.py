@@ -5,6 +5,7 @@ from dataclasses import dataclass, replace
 
 from pyspark.sql import Column, DataFrame, SparkSession, Window
 from pyspark.sql import functions as F
+from pyspark.sql.types import DoubleType
 
 from harness.core.app.model import DUMP, ENDPOINT, FEED, AppSpec
 from harness.core.app.outputs import output_text
@@ -14,7 +15,7 @@ from harness.journals.app import AppCompared
 from harness.journals.comparison import Response
 from harness.journals.verdict_sections import DifferentRow
 from verifiers.facts.results import tables
-from verifiers.facts.results.differences import DIFFERENCE_SCHEMA, differences
+from verifiers.facts.results.differences import DIFFERENCE_SCHEMA, Summands, differences
 from verifiers.facts.results.errors import QueryError, failure_of
 from verifiers.facts.results.parsed import UNNAMED_COLUMN, ParsedTopics
 from verifiers.facts.results.plans import Reads, aggregated_columns, check_repeatable, inspect_query
@@ -42,9 +43,9 @@ class Outcome:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Damaged:
-    """A `change` of the stored rows of one `table`."""
+    """A `change` of the stored rows of one `table`, or (None) of every input."""
 
-    table: str
+    table: str | None
     change: Callable[[DataFrame], DataFrame]
 
 
@@ -55,6 +56,7 @@ class ResultQueries:
 
     Attributes:
         aggregated: after a comparison, the positions of the result's aggregated columns.
+        summands: those of the last comparison that needed them.
         parsed: what earlier comparisons have left of long topics. None reads them again.
     """
 
@@ -63,6 +65,7 @@ class ResultQueries:
         for name, value in _SETTINGS.items():
             self.spark.conf.set(name, value)
         self.aggregated: set[int] = set()
+        self.summands = Summands()
         self._files = dict(zip(spec.tables, files, strict=True))
         self._views, self._queries = tables.view_names(spec), spec.queries or Queries()
         self.tolerances = self._queries.tolerances()
@@ -77,7 +80,8 @@ class ResultQueries:
     def compare(self, compared: AppCompared, control: AppCompared | None = None) -> Outcome:
         """Return the differences. The outputs must keep the types of `control`, the baseline.
 
-        A row that the inputs with an unknown outcome can change has the kind "unconfirmed".
+        A row that the inputs with an unknown outcome can change has the kind "unconfirmed". A row
+        may count the inputs that the run's producer wrote twice either once or twice.
         """
         try:
             return self._compare(compared, control)
@@ -91,6 +95,9 @@ class ResultQueries:
         if self._queries.where is not None:
             with failure_of("--app-where"):
                 rows, count = differences(*self._filtered(compared, None), ())
+                if not rows.isEmpty() and self._has_copies(compared):
+                    copied = self._filtered(compared, None, counts_copies=True)
+                    rows = self._milder(rows, differences(*copied, ())[0])
             return Outcome(differences=rows, expected=count // len(self.spec.stated_rule or ()))
         reads, before = self.reads_of_outputs(), control or compared
         cuts = {
@@ -186,16 +193,54 @@ class ResultQueries:
         expected, actual = self.results(compared)
         with failure_of("A query"):
             aggregated = self.aggregated = self.aggregated or aggregated_columns(expected)
-            rows, count = differences(expected, actual, aggregated, self.tolerances)
+
+            def compared_with(own: DataFrame) -> tuple[DataFrame, int]:
+                return differences(own, actual, aggregated, self.tolerances, self.summands)
+
+            rows, count = compared_with(expected)
+            if not rows.isEmpty() and self._has_new_summands(rows, compared):
+                rows, count = compared_with(expected)
+            if not rows.isEmpty() and self._has_copies(compared):
+                distinct = self.expected(compared, Damaged(table=None, change=tables.first_copies))
+                rows = self._milder(rows, compared_with(distinct)[0])
             unknown = compared.tables[FEED].unknown if FEED in compared.tables else 0
             if unknown and not rows.isEmpty():
                 others = (self.expected(compared, None, some) for some in _subsets(unknown))
-                changed = union([differences(expected, each, aggregated)[0] for each in others])
+                changed = union(
+                    [differences(expected, e, aggregated, {}, self.summands)[0] for e in others]
+                )
                 changed = changed.select("row", F.lit("unconfirmed").alias("own")).distinct()
                 rows = rows.join(changed, "row", "left").withColumn(
                     "kind", F.coalesce("own", "kind")
                 )
         return rows.select(*DIFFERENCE_SCHEMA.names), count
+
+    def _has_copies(self, compared: AppCompared) -> bool:
+        topics = (name for name in self.spec.inputs if name != FEED and name in compared.tables)
+        return any(tables.has_copies(self._stored(name, compared, None)) for name in topics)
+
+    def _milder(self, rows: DataFrame, others: DataFrame) -> DataFrame:
+        """Return the differences of each row from `others`, unless those are forbidden."""
+        blamed = others.where(self.is_forbidden()).select("row")
+        milder = others.join(blamed, "row", "anti").join(rows.select("row"), "row", "semi")
+        return rows.join(blamed, "row", "semi").unionByName(milder).localCheckpoint()
+
+    def _has_new_summands(self, rows: DataFrame, compared: AppCompared) -> bool:
+        """Measure the inputs' fractions if a difference may be the error of their sum."""
+        if rows.where(F.col("kind") == ROUNDING).isEmpty():
+            return False
+        reads = self.reads_of("--app-expect", self._queries.expect or "")
+        count, size = 0, 0.0
+        for name in self.tables_of(reads):
+            cut = compared.tables[name]
+            table = tables.decoded(self._stored(name, compared, None), cut, None)
+            named = [each for each in table.schema if reads.has_column(each.name)]
+            own = [f"`{f.name.replace('`', '``')}`" for f in named if f.dataType == DoubleType()]
+            # Without a fraction, each input counts as 1.
+            sums = table.agg(F.count("*"), *(F.sum(F.abs(each)) for each in own)).collect()[0]
+            count, size = count + sums[0], size + max(filter(None, sums[1:]), default=sums[0])
+        self.summands = Summands(count=count, size=size)
+        return True
 
     def _unconverted(self, compared: AppCompared, error: QueryError) -> tuple[DataFrame, int]:
         """Return an output's value that a query cannot convert as the only difference."""
@@ -210,7 +255,8 @@ class ResultQueries:
 
     def _stored(self, name: str, compared: AppCompared, damaged: Damaged | None) -> DataFrame:
         rows = tables.stored_rows(self.spark, self._files[name], compared.tables[name])
-        return damaged.change(rows) if damaged and damaged.table == name else rows
+        is_changed = damaged and name in ((damaged.table,) if damaged.table else self.spec.inputs)
+        return damaged.change(rows) if damaged and is_changed else rows
 
     def _view(
         self,
@@ -276,7 +322,7 @@ class ResultQueries:
         return f"SELECT {columns} FROM `{view}`"  # noqa: S608 (checked like any other query)
 
     def _filtered(
-        self, compared: AppCompared, damaged: Damaged | None
+        self, compared: AppCompared, damaged: Damaged | None, *, counts_copies: bool = False
     ) -> tuple[DataFrame, DataFrame]:
         """Return the ids that match, and those of each required output."""
         spec = self.spec
@@ -298,7 +344,9 @@ class ResultQueries:
             ids = union([each.select(F.explode("ids").alias("id")) for each in outputs])
             written = ids.join(exempt, "id", "anti").join(records, "id", "left")
             found.append(written.select("id", "record", *output))
-            wanted.append(records.where("matches").select("id", "record", *output))
+            matching = records.where("matches")
+            matching = matching.join(every.select("id"), "id") if counts_copies else matching
+            wanted.append(matching.select("id", "record", *output))
         return union(wanted), union(found)
 
 

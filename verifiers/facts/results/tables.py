@@ -58,6 +58,22 @@ def is_within(cut: TableCut) -> Column:
     return F.expr(" OR ".join(ranges) or "false")
 
 
+def _send() -> list[Column]:
+    """Return what the copies of one send share. Without an id, that includes its timestamp."""
+    time_ms = F.when(F.size("ids") == 0, F.col("time_ms"))
+    return [*map(F.col, ("partition", "key", "value", "ids")), time_ms]
+
+
+def has_copies(rows: DataFrame) -> bool:
+    return not rows.groupBy(F.xxhash64(*_send())).count().where("count > 1").isEmpty()
+
+
+def first_copies(rows: DataFrame) -> DataFrame:
+    """Drop the later copies of the inputs that the run's producer wrote more than once."""
+    copy = F.row_number().over(Window.partitionBy(*_send()).orderBy("offset"))
+    return rows.withColumn("copy", copy).where("copy = 1").drop("copy")
+
+
 def last_records(rows: DataFrame) -> DataFrame:
     """Return the last row of each key in each partition."""
     place = packed_place()
