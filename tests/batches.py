@@ -37,11 +37,15 @@ def v2(base: int, values: Iterable[int], *, epoch: int = 0, codec: int = 0) -> b
     return bytes(content)
 
 
+def idempotent(base: int, values: Iterable[int], *, producer_epoch: int) -> bytes:
+    return transactional(base, values, producer=5, producer_epoch=producer_epoch, in_txn=False)
+
+
 def transactional(
-    base: int, values: Iterable[int], *, producer: int, producer_epoch: int = 0
+    base: int, values: Iterable[int], *, producer: int, producer_epoch: int = 0, in_txn: bool = True
 ) -> bytes:
     """Return a record batch of a transaction."""
-    builder: Any = DefaultRecordBatchBuilder(2, 0, True, producer, producer_epoch, 0, 1 << 22)
+    builder: Any = DefaultRecordBatchBuilder(2, 0, in_txn, producer, producer_epoch, 0, 1 << 22)
     for delta, value in enumerate(values):
         builder.append(delta, timestamp=1, key=None, value=_ENCODE(value), headers=[])
     content = bytearray(builder.build())

@@ -1,6 +1,8 @@
-"""An event excuses nothing at a later time or in another place, unless reach.py says why.
+"""An event excuses only its own time, place and effect, unless reach.py says why.
 
 Every test case in which an event excuses a violation is verified again with all events moved.
+That cannot show a window that fits any effect, or that should not exist. So the windows themselves
+are checked too, also with the faults moved to a follower.
 """
 
 from dataclasses import replace
@@ -49,6 +51,9 @@ def excuses_in(story):
 
 
 EXCUSED = [story for story in STORIES if excuses_in(story)]
+ACCEPTED = {cause for rules in TABLE for rule in rules.rows for cause in rule.after} - NO_WINDOW
+PERMITTING = {c for rules in TABLE for rule in rules.rows if rule.permitted for c in rule.after}
+FOLLOWER = 9
 
 
 @pytest.fixture(scope="module")
@@ -77,9 +82,57 @@ def still_excused(spark, tmp_path_factory):
 
 
 def test_every_event_that_a_rule_accepts_excuses_a_violation_in_some_case():
-    accepted = {cause for rules in TABLE for rule in rules.rows for cause in rule.after}
+    assert {cause for story in EXCUSED for _, cause in excuses_in(story)} == ACCEPTED
 
-    assert accepted - NO_WINDOW == {cause for story in EXCUSED for _, cause in excuses_in(story)}
+
+def permitting_windows(story, folder):
+    windows = loaded_run.load_run(story.write(folder)).windows
+    return [window for window in windows if window.is_certain and window.cause in PERMITTING]
+
+
+def test_only_the_declared_events_permit_any_effect_at_any_offset(tmp_path):
+    unlimited = {
+        window.cause
+        for number, story in enumerate(EXCUSED)
+        for window in permitting_windows(story, tmp_path / str(number))
+        if window.effect is window.lowest_offset is window.end_offset is None
+    }
+
+    assert unlimited == reach.declared(reach.WITHOUT_EFFECT)
+
+
+def with_follower(story, faults):
+    """Give every partition one more replica, which never leads."""
+    files = {**story.files, "faults.jsonl": faults}
+    for name in files.keys() & {"timeline.jsonl", "internal-timeline.jsonl"}:
+        files[name] = [
+            line | {key: [*line.get(key, ()), FOLLOWER] for key in ("replicas", "isr")}
+            for line in files[name]
+        ]
+    return replace(story, files=files)
+
+
+def test_only_the_declared_events_follow_from_a_fault_on_a_follower(tmp_path):
+    causes = set()
+    for number, story in enumerate(EXCUSED):
+        lines = story.files.get("faults.jsonl", ())
+        on_nodes = {
+            line["id"]
+            for line in lines
+            if line.get("victims") and not (line.get("traits") or {}).get("hits_requests")
+        }
+        if not on_nodes:
+            continue
+        moved = [e | {"victims": [FOLLOWER]} if e["id"] in on_nodes else e for e in lines]
+        dropped = [line for line in lines if line["id"] not in on_nodes]
+        hit, healthy = (
+            permitting_windows(with_follower(story, faults), tmp_path / f"{number}-{name}")
+            for name, faults in (("hit", moved), ("healthy", dropped))
+        )
+        # A window with a node explains only the failures of that follower.
+        causes |= {w.cause for w in hit if w.node is None} - {w.cause for w in healthy}
+
+    assert causes == reach.declared(reach.WITHOUT_ROLE)
 
 
 @pytest.mark.nightly

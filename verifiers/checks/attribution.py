@@ -13,6 +13,7 @@ from verifiers.facts.causes.matching import (
     affects,
     best,
     cause_details,
+    cover,
     meets,
     with_windows,
 )
@@ -20,11 +21,11 @@ from verifiers.facts.causes.time_limits import with_machine_delay
 from verifiers.oracle.circumstances import Circumstances
 from verifiers.run_folder.shared_job import JobRun, number_by_process, number_column
 from verifiers.spark.arrow import frame_of
-from verifiers.spark.columns import INT, LONG, TEXT, struct
+from verifiers.spark.columns import BOOL, INT, LONG, TEXT, struct
 
 _NEEDS_SCHEMA = struct(
     of_run=INT, of_anomaly=TEXT, of_kind=TEXT, prefix=TEXT,
-    needs=MapType(TEXT, struct(rank=INT, within_ns=LONG)),
+    needs=MapType(TEXT, struct(rank=INT, within_ns=LONG, is_lasting=BOOL)),
 )  # fmt: skip
 """By run, anomaly and kind: the causes that permit it, with the position of their rule."""
 
@@ -61,6 +62,9 @@ def attributed(
     others = F.map_filter("detail", lambda name, _: ~F.map_contains_key("named", name))
     return (
         with_windows(with_machine_delay(rows, cause_windows), cause_windows, topic)
+        .withColumns(
+            {"is_covered": _is_covered(F.lit(True)), "may_be_covered": _is_covered(F.lit(False))}
+        )
         .withColumn("event", F.coalesce(event, "machine_delay"))
         .withColumn("named", named)
         .withColumn("detail", F.map_concat(others, "named"))
@@ -78,7 +82,8 @@ def _needs(
             for rank, rule in enumerate(rules.needing_events(kind, at)):
                 within_ns = None if rule.within_s is None else round(rule.within_s * 1e9)
                 for cause in rule.after:
-                    needs.setdefault(cause.value, {"rank": rank, "within_ns": within_ns})
+                    need = {"rank": rank, "within_ns": within_ns, "is_lasting": rule.is_lasting}
+                    needs.setdefault(cause.value, need)
             if needs:
                 yield member.number, anomaly, kind, member.named(""), list(needs.items())
 
@@ -87,11 +92,25 @@ def _need(window: Column) -> Column:
     return F.try_element_at("needs", window["cause"])
 
 
+def _is_covered(needs_certainty: Column) -> Column:
+    def counts(window: Column) -> Column:
+        is_own = _need(window)["is_lasting"] & affects("process")(window)
+        return is_own & (window["is_certain"] | ~needs_certainty)
+
+    lasted = F.col(SPAN)["lasted"]
+    is_covered = cover(F.filter("windows", counts), lasted["from_ns"], lasted["to_ns"])
+    return lasted["from_ns"].isNotNull() & is_covered
+
+
 def _explains(window: Column) -> Column:
     end_ns = F.coalesce(window["settled_ns"] + _need(window)["within_ns"], window["to_ns"])
     node, log, effect = (F.try_element_at("detail", F.lit(k)) for k in ("node", "log", "effect"))
+    is_covered = F.when(window["is_certain"], F.col("is_covered")).otherwise(
+        F.col("may_be_covered")
+    )
     return (
         _need(window).isNotNull()
+        & (~_need(window)["is_lasting"] | is_covered)
         & meets(window, F.col(SPAN), end_ns)
         & affects("process")(window)
         & (window["node"].isNull() | window["node"].cast("string").eqNullSafe(node))

@@ -97,8 +97,9 @@ _EXCEPTIONS = """
 ## Excuses without a limit
 
 An event excuses a violation only until its window ends, only on its node, in its partition or for
-its client, and only for the kinds that its rule names. These are the exceptions. Events are listed
-by their `cause_code`.
+its client, only for the kinds that its rule names, and only for the records or exceptions that are
+its effect. A fault must hit a broker with a role other than follower. These are the exceptions.
+Events are listed by their `cause_code`.
 
 | it has no | excuse | reason |
 |---|---|---|"""
@@ -121,7 +122,10 @@ def markdown_page() -> str:
 
 
 def _exceptions() -> Iterator[str]:
-    tables = {"end": reach.WITHOUT_END, "place": reach.WITHOUT_PLACE, "kind": reach.WITHOUT_KIND}
+    tables = {
+        "end": reach.WITHOUT_END, "place": reach.WITHOUT_PLACE, "kind": reach.WITHOUT_KIND,
+        "effect": reach.WITHOUT_EFFECT, "role": reach.WITHOUT_ROLE,
+    }  # fmt: skip
     for lack, table in tables.items():
         for excuses, why in table.items():
             names = (

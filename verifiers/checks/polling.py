@@ -9,6 +9,7 @@ from verifiers.facts.history.consumption import last_rebalance, with_rebalances
 from verifiers.facts.history.recorded import History, with_ends
 from verifiers.facts.history.removals import in_topics
 from verifiers.facts.scanning.block_digests import BLOCK_BITS
+from verifiers.oracle.causes import Effect
 from verifiers.spark.columns import BOOL, INT, LONG, TEXT, struct
 
 TURNS_SCHEMA = struct(
@@ -17,6 +18,7 @@ TURNS_SCHEMA = struct(
     due=LONG, skipped=LONG, kind=TEXT, is_kept=BOOL,
 )  # fmt: skip
 """The schema of `turns` as checkers receive it."""
+JUMPS_SCHEMA = struct(TURNS_SCHEMA, reset_to=LONG)
 
 RESETS = ("start", "assign", "subscribe", "seek", "crash")
 """Events after which a consumer may resume at any offset, or at the offset that a seek names."""
@@ -32,11 +34,14 @@ def jumps(turns: DataFrame, values: DataFrame, history: History) -> DataFrame:
     - kind: "lost" if the final read lacks either record at its offset, or did not reach it.
     - is_kept: a member of a group is known to have kept the partition between the two records, or
       a consumer that uses assign was reset from a position that the final log has.
+    - reset_to: if `is_kept`, the target of the consumer's offset reset: that of its seek, or 0 for
+      the start of the log. Null for a member that resets to the end.
     """
     placed, events = _with_final_position(turns, values), history.events
     within = _without_rebalance(placed.where("internal"), events)
     between = _without_reset(placed.where(~F.col("internal")), events)
     added = {"due": F.col("prev_offset") + 1, "is_kept": F.lit(False)}
+    added["reset_to"] = F.lit(None).cast("long")
     between = _with_needless_resets(_with_kept(between, history), history)
     return between.unionByName(within.withColumns(added))
 
@@ -59,11 +64,22 @@ def unexplained_jumps(jumps: DataFrame, log: DataFrame) -> DataFrame:
     """Return the `jumps` that went backwards or skipped known records.
 
     The added column `skipped` is the number of known records from `due` up to the later record.
-    Only the final log counts if it has both records where they were read.
+    Only the final log counts if it has both records where they were read. `reset_to` stays
+    only if the later record is the first known one from there.
     """
     back = jumps.where(F.col("offset") < F.col("due")).withColumn("skipped", F.lit(0).cast("long"))
     forward = _skipping_records(jumps.where(F.col("offset") > F.col("due")), log)
-    return back.unionByName(forward).drop("lasting")
+    rows, key = back.unionByName(forward), ["process", "topic", "partition", "op", "offset"]
+    from_target = jumps.where(F.col("offset") > F.col("reset_to")).withColumn(
+        "due", F.col("reset_to")
+    )
+    beyond = _skipping_records(from_target, log).groupBy(*key).agg(F.lit(True).alias("is_beyond"))
+    is_reached = F.col("is_beyond").isNull() & (F.col("offset") >= F.col("reset_to"))
+    return (
+        rows.join(beyond, key, "left")
+        .withColumn("reset_to", F.when(is_reached, F.col("reset_to")))
+        .select(*(name for name in rows.columns if name != "lasting"))
+    )
 
 
 def _with_final_position(turns: DataFrame, values: DataFrame) -> DataFrame:
@@ -126,8 +142,10 @@ def _with_needless_resets(turns: DataFrame, history: History) -> DataFrame:
     is_valid = F.col("lasting") & ~in_topics(history.removals.topics)
     is_forced = F.col("is_forced") & (F.col("mode") == "assign")
     is_needless = F.coalesce(is_forced & is_valid, F.lit(False))
+    from_start = F.col("is_kept") & ~F.col("process").isin(*sorted(history.resetting_to_end), -1)
     return turns.withColumns(
         {
+            "reset_to": F.when(is_needless, F.col("due")).when(from_start, 0),
             "due": F.when(is_needless, F.col("prev_offset") + 1).otherwise(F.col("due")),
             "is_kept": F.col("is_kept") | is_needless,
         }
@@ -197,6 +215,12 @@ def jump_span() -> Column:
         .when(F.col("skipped") > 0, written(None, "time_ns"))
         .otherwise(seen(None))
     )
+
+
+def jump_details() -> dict[str, Column]:
+    """Return the details of a jump between two polls."""
+    effect = F.when(F.col("reset_to").isNotNull(), Effect.OFFSET_RESET.value)
+    return poll_details() | {"effect": effect}
 
 
 def poll_details() -> dict[str, Column]:

@@ -58,6 +58,7 @@ class Cause(StrEnum):
 
     PRODUCE_HIT = "produce-hit", "a request fault on the producer's connection or on replication"
     RECONNECT = "reconnect", "a closed connection between the producer and the leader"
+    EPOCH_BUMP = "epoch-bump", "a rejected or expired batch of the run's own producer"
     SHARE_HIT = "share-hit", "a request fault that cost a member its connection"
     GROUP_HIT = "group-hit", "a request fault on one of the member's requests to its coordinator"
 
@@ -65,6 +66,7 @@ class Cause(StrEnum):
         "coordinator-fault",
         "a fault that delays the group's coordinator, or hides an election from it",
     )
+    COORDINATOR_LOSS = "coordinator-loss", "the crash or replacement of the group's coordinator"
     GROUP_OUTAGE = "group-outage", "a fault or state change in the group's offsets partition"
     MEMBER_FREEZE = "member-freeze", "a freeze of the member"
     MEMBER_EXIT = "member-exit", "a member that exited or lost the partition"
@@ -94,11 +96,13 @@ class Cause(StrEnum):
 
 
 class Effect(StrEnum):
-    """What the exception of a node's failure shows. It is stored as `effect` in the detail."""
+    """What a violation shows of its cause. It is stored as `effect` in the detail."""
 
     STORAGE_ERROR = "storage-error"
     PROGRAMMING_ERROR = "programming-error"
     OTHER_ERROR = "other-error"
+    OFFSET_RESET = "offset-reset"
+    NEW_EPOCH = "new-epoch"
 
 
 MACHINE_DELAYS = (Cause.MACHINE_STALL, Cause.CPU_PRESSURE, Cause.CLOCK_STEP, Cause.THREAD_DELAY)

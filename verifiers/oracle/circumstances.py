@@ -61,6 +61,7 @@ class Circumstances:
             not count a retry after an error that refreshes metadata, such as
             NOT_LEADER_OR_FOLLOWER, or of a request that it had not sent yet.
         clients_log_disconnects: the run shows when a client closed a connection.
+        clients_check_leader_epochs: the consumers have KIP-320; None if that is unknown.
         late_requests: a fault held a client's request, and delivered it later.
         resets_to_latest: the workload's consumer group has auto.offset.reset=latest.
         guarantee: that of the user's application; None if the run has none.
@@ -77,6 +78,7 @@ class Circumstances:
     clients_renew_epochs: bool = False
     clients_obey_retries: bool = False
     clients_log_disconnects: bool = True
+    clients_check_leader_epochs: bool | None = True
     late_requests: bool = False
     resets_to_latest: bool = False
     offsets_topic: InternalTopic = InternalTopic()
@@ -190,3 +192,9 @@ SHARES_TXN_EPOCHS = Condition(
     "Kafka before 4.0, or a client that is neither Java's since 4.0 nor franz-go",
     lambda at: at.protocol_is_before(*FIRST_RENEWED_EPOCHS) or not at.clients_renew_epochs,
 )
+WITHOUT_LEADER_EPOCHS = Condition(
+    "Kafka before 2.3, or a consumer without KIP-320",
+    lambda at: at.protocol_is_before(2, 3) or at.clients_check_leader_epochs is False,
+)
+UNKNOWN_LEADER_EPOCHS = Condition("--client-cmd", lambda at: at.clients_check_leader_epochs is None)
+HAS_APP = Condition("--app", lambda at: at.guarantee is not None)

@@ -91,11 +91,12 @@ GROUPS = (
             by="at-least-once processing",
         ),
         permitted(
-            "A member that its group has removed keeps fetching until it learns of that.",
+            "A member that its group has removed keeps fetching until it learns of that. Such "
+            "events must last from the reassignment until the repeat.",
             "former-owner",
             source=_SEMANTICS,
             by="an expired session",
-        ).only_after(*DELAYS, Cause.GROUP_OUTAGE),
+        ).only_throughout(*DELAYS, Cause.COORDINATOR_LOSS),
         stalled_session("former-owner"),
         _LATE_COMMIT,
         # A consumer whose position is beyond the end of a truncated log restarts earlier.

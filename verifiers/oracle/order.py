@@ -4,14 +4,17 @@ from verifiers.oracle import reasons
 from verifiers.oracle.causes import Cause
 from verifiers.oracle.circumstances import (
     ACKS_0,
+    HAS_APP,
     LATE_PRODUCE,
     MAY_REORDER,
     MAY_REPEAT,
     UNCLEAN,
     UNCOUNTED_RETRY_REORDERS,
     UNCOUNTED_RETRY_REPEATS,
+    UNKNOWN_LEADER_EPOCHS,
+    WITHOUT_LEADER_EPOCHS,
 )
-from verifiers.oracle.rules import ContractRule, Reason, forbidden, permitted, rule_set
+from verifiers.oracle.rules import ContractRule, Reason, forbidden, permitted, rule_set, undecided
 
 _RETRYING = "retrying without idempotence"
 _LATER_PASS = Reason(
@@ -41,7 +44,7 @@ _RESTARTED = Reason(
 )
 _RESET_BY_OLD_LEADER = Reason(
     "A consumer that knows no leader epoch may fetch from a deposed leader whose log is shorter, "
-    "and then applies auto.offset.reset.",
+    "and then applies auto.offset.reset. That explains only a jump to the reset's target.",
     "KIP-320",
 )
 _IN_ORDER = Reason(
@@ -64,11 +67,18 @@ _MOVED: tuple[ContractRule, ...] = (
     permitted(_RESTARTED, given=UNCLEAN, by="unclean election").only_after(
         Cause.UNCLEAN_ELECTION, within_s=reasons.CLIENT_S
     ),
-    permitted(_RESET_BY_OLD_LEADER, "kept", "reset", by="auto.offset.reset").only_after(
-        Cause.ISOLATED_LEADER
-    ),
+    permitted(
+        _RESET_BY_OLD_LEADER, "kept", "reset", given=WITHOUT_LEADER_EPOCHS, by="auto.offset.reset"
+    ).only_after(Cause.ISOLATED_LEADER),
     reasons.copies_destroyed(),
     reasons.served_below_min_isr(),
+    undecided(
+        "A deposed leader may reset the offset of a consumer that knows no leader epoch, and the "
+        "run cannot tell whether this one does.",
+        *("kept", "reset"),
+        source="KIP-320",
+        given=UNKNOWN_LEADER_EPOCHS,
+    ).only_after(Cause.ISOLATED_LEADER),
     forbidden(_IN_ORDER),
 )
 
@@ -129,6 +139,14 @@ ORDER = (
         reasons.unclean_election("moved"),
         reasons.copies_destroyed("moved"),
         reasons.served_below_min_isr("moved"),
+        permitted(
+            "The run's own producer bumped its epoch, and wrote these inputs again. The program is "
+            "not to blame.",
+            "log",
+            source="KIP-360; librdkafka issue 4953",
+            given=HAS_APP,
+            by="--app",
+        ).only_after(Cause.EPOCH_BUMP),
         *reasons.retrying(
             permitted(reasons.WRITTEN_AGAIN, given=MAY_REPEAT, by=_RETRYING),
             permitted(_UNCOUNTED_REPEAT, given=UNCOUNTED_RETRY_REPEATS, by=_RETRYING),

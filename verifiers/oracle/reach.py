@@ -10,6 +10,10 @@ from verifiers.oracle.causes import INTERNAL_LOSSES, MACHINE_CAUSES, Cause
 
 _INTERNAL = tuple(cause for causes in INTERNAL_LOSSES.values() for cause in causes)
 _LOSSES = (Cause.UNCLEAN_ELECTION, Cause.COPIES_DESTROYED, Cause.BELOW_MIN_ISR)
+_RETRIES = (
+    *(Cause.PRODUCE_HIT, Cause.ELECTION, Cause.DEPOSED_LEADER),
+    *(Cause.REPLICA_FAULT, Cause.ISR_SHRINK, Cause.PARTITION_START),
+)
 
 Excuse = Cause | tuple[str, Cause]
 """An event, for all anomalies or for the named one."""
@@ -30,7 +34,8 @@ WITHOUT_PLACE: Mapping[tuple[Excuse, ...], str] = {
     ),
     (("share-undelivered", Cause.SHARE_HIT),): "Any member may have acquired the record.",
     _INTERNAL: "One partition of an internal topic holds state for every partition under test.",
-    (Cause.COORDINATOR_FAULT, Cause.GROUP_OUTAGE): (
+    (Cause.EPOCH_BUMP,): "A bump for one partition restarts the sequence numbers of all others.",
+    (Cause.COORDINATOR_FAULT, Cause.COORDINATOR_LOSS): (
         "One coordinator serves all members and partitions of the group."
     ),
     (Cause.KAFKA_LOSS, Cause.SERVICE_KILL, Cause.STORE_LOSS, Cause.SERVICE_RESTART): (
@@ -46,12 +51,34 @@ WITHOUT_KIND: Mapping[tuple[Excuse, ...], str] = {
     (*_LOSSES, *_INTERNAL): (
         "The kinds of these anomalies only say how a loss of committed data became visible."
     ),
-    (
-        *(Cause.PRODUCE_HIT, Cause.ELECTION, Cause.DEPOSED_LEADER),
-        *(Cause.REPLICA_FAULT, Cause.ISR_SHRINK, Cause.PARTITION_START),
-    ): "They permit only duplicates and reordered sends, all kinds of which a retry can cause.",
+    _RETRIES: (
+        "They permit only duplicates and reordered sends, all kinds of which a retry can cause."
+    ),
 }
 """The events after which a rule may permit every kind of its anomaly, with any exception."""
+
+WITHOUT_EFFECT: Mapping[tuple[Excuse, ...], str] = {
+    (Cause.LOSS, *_LOSSES, Cause.NO_COMMIT): (
+        "The window has offsets only if the run shows where the log continued, or a first commit."
+    ),
+    (*_INTERNAL, Cause.KAFKA_LOSS, Cause.STORE_LOSS): "The lost state may concern any record.",
+    (*_RETRIES, Cause.RECONNECT): "A client may repeat any request that is in flight.",
+    (Cause.LEADER_FAULT, Cause.SHARE_HIT, Cause.MEMBER_EXIT): (
+        "A member may have held any record at that time."
+    ),
+    (Cause.GROUP_HIT, Cause.COORDINATOR_FAULT, Cause.COORDINATOR_LOSS, Cause.MEMBER_FREEZE): (
+        "A member that does not know of its eviction may fetch any record, while the event lasts."
+    ),
+    (Cause.REPLICA_CRASH, Cause.COORDINATOR_MOVE): "It affects the whole log of that replica.",
+}
+"""The events whose windows limit neither the offsets nor the `effect` of a violation."""
+
+WITHOUT_ROLE: Mapping[tuple[Excuse, ...], str] = {
+    (Cause.REPLICA_FAULT,): "A send waits for the followers, so it can time out and be retried.",
+    (Cause.REPLICA_CRASH,): "A follower that has lost a deletion may become the leader.",
+    (Cause.ISOLATED_LEADER,): "If the run does not show the active controller, any node may be it.",
+}
+"""The events for which a fault on a broker that only follows is enough."""
 
 WITHOUT_EVENT: Mapping[str, Mapping[str, tuple[str, ...]]] = {
     "The checker matches each record with an event in its partition, by offset and time. A record "

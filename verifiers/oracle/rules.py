@@ -34,6 +34,7 @@ class ContractRule:
             explains; empty if it needs no event.
         within_s: the violation is a later consequence of the event, and may show this long after
             the event has settled. None if it must meet the event's own window.
+        is_lasting: the windows of those events must together cover the span's `lasted`.
     """
 
     kinds: frozenset[str] = frozenset()
@@ -44,6 +45,7 @@ class ContractRule:
     undecided: bool = False
     after: tuple[Cause, ...] = ()
     within_s: float | None = None
+    is_lasting: bool = False
 
     @property
     def ruling(self) -> str:
@@ -56,6 +58,10 @@ class ContractRule:
     def only_after(self, *causes: Cause, within_s: float | None = None) -> "ContractRule":
         """Return the rule for just the violations that one of these events explains."""
         return replace(self, after=causes, within_s=within_s)
+
+    def only_throughout(self, *causes: Cause) -> "ContractRule":
+        """Return the rule for a state that lasts only while these events do."""
+        return replace(self, after=causes, is_lasting=True)
 
     @property
     def event_words(self) -> str:

@@ -135,6 +135,13 @@ class RunInput:
         return self.subscribed if is_told else frozenset()
 
     @property
+    def resetting_to_end(self) -> frozenset[int]:
+        """Those of `subscribed` whose library has auto.offset.reset=latest."""
+        if self.info.group is None or self.info.group.reset != "latest":
+            return frozenset()
+        return self.subscribed
+
+    @property
     def sharing(self) -> frozenset[int]:
         """The members of a share group."""
         return frozenset(c.process for c in self.info.clients if c.mode == "share")

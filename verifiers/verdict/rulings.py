@@ -29,6 +29,7 @@ def circumstances_of(
         clients_renew_epochs=run.clients_renew_epochs,
         clients_obey_retries=run.clients_obey_retries,
         clients_log_disconnects=run.clients_log_disconnects,
+        clients_check_leader_epochs=run.client.checks_leader_epochs if run.client else True,
         late_requests=any(map(delivered_late, run.decided_faults)),
         resets_to_latest=run.info.group is not None and run.info.group.reset == "latest",
         offsets_topic=internal.get(OFFSETS_TOPIC, InternalTopic()),

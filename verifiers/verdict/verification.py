@@ -74,7 +74,6 @@ from verifiers.verdict.error_table import error_table
 from verifiers.verdict.failure_keys import with_every_failure
 from verifiers.verdict.fingerprint import fingerprint_ids
 from verifiers.verdict.loaded_run import LoadedRun
-from verifiers.verdict.own_producer import with_repeated_inputs
 
 
 class Stopwatch(dict[str, float]):
@@ -207,6 +206,7 @@ class Verification:
             else frame_of(self.context.spark, [], ABORTED_READS_SCHEMA),
             subscribed=self._processes(lambda run: run.subscribed),
             notified=self._processes(lambda run: run.notified),
+            resetting_to_end=self._processes(lambda run: run.resetting_to_end),
             sharing=self._processes(lambda run: run.sharing),
             span=next(iter(self.members)).span,
             transactional=any(loaded.history.files["txn"] for loaded in self.members.values()),
@@ -453,7 +453,6 @@ class Verification:
             | {"outages": lanes.outages_during(by_decision(run.journal))},
         )
         report = with_defects(with_every_failure(report, run.path), events)
-        report = with_repeated_inputs(report) if run.app else report
         return replace(
             report,
             fingerprints=fingerprint_ids(report, run),

@@ -46,6 +46,8 @@ class Adapter:
         reports_losses: a rebalance callback distinguishes lost partitions from revoked ones.
         awaits_revocation: a member rejoins only after its revocation callback has returned.
         renews_epochs: each transaction gets a new epoch if the brokers support it (KIP-890).
+        checks_leader_epochs_since: the first release whose consumer validates its position with
+            leader epochs (KIP-320).
     """
 
     name: str
@@ -65,6 +67,7 @@ class Adapter:
     reports_losses: bool = False
     awaits_revocation: bool = True
     renews_epochs: bool = False
+    checks_leader_epochs_since: Version | None = None
     codecs: tuple[str, ...] = ALL_CODECS
     tls: bool = True
     sasl: tuple[str, ...] = ("PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512")
@@ -82,6 +85,7 @@ _ADAPTERS = (
         idempotent=replace(IDEMPOTENT, max_in_flight=1),
         any_in_flight_since=(3, 0),
         static_members_since=(2, 3),
+        checks_leader_epochs_since=(3, 0),
         keys=(
             *_COMMON_KEYS, "retries", _IN_FLIGHT, "linger.ms", "batch.size", "delivery.timeout.ms",
             "max.request.size", "max.block.ms", "fetch.max.bytes", "connections.max.idle.ms",
@@ -140,6 +144,7 @@ _ADAPTERS = (
         offsets_in_transactions=False,
         reports_losses=True,
         renews_epochs=True,
+        checks_leader_epochs_since=_ALWAYS,
     ),
     Adapter(
         name="kafkajs",

@@ -103,6 +103,14 @@ class ClientLibrary:
             return self.adapter.renews_epochs
         return self.kind == "java" and numbers(self.version) >= FIRST_RENEWED_EPOCHS
 
+    @property
+    def checks_leader_epochs(self) -> bool | None:
+        """Whether its consumer has KIP-320, as librdkafka does since 2.1; None for a command."""
+        if self.kind == "command":
+            return None
+        since = self.adapter.checks_leader_epochs_since if self.adapter else (2, 1)
+        return since is not None and (bool(self.checkout) or numbers(self.version) >= since)
+
     def __str__(self) -> str:
         return f"{self.kind}:{self.command or self.checkout or self.version}"
 

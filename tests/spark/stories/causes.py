@@ -2,10 +2,13 @@
 
 from dataclasses import replace
 
+from tests.batches import idempotent, value_of
+from tests.spark import app_runs
 from tests.spark import ownership_reference as owning
 from tests.spark import share_reference as sharing
+from tests.spark.disks import Disk, alike
 from tests.spark.group_story import at as member_event
-from tests.spark.ops import TOPIC, Rec, end, event, final, info, ok, poll, txn
+from tests.spark.ops import TOPIC, Op, Rec, end, event, fail, final, info, ok, poll, txn
 from tests.spark.removal_runs import (
     at,
     compacted,
@@ -26,6 +29,7 @@ FORBIDDEN = [("forbidden", "")]
 UNDECIDED = [("unknown", "")]
 LEADERS_UNKNOWN = [("unknown", "leaders-unknown")]
 UNCLEAN_ON = under(unclean_election=True)
+NO_EPOCHS = {"client": "aiokafka:0.15.0"}
 OLD_KAFKA = {"kafka": "3.6.2"}
 
 
@@ -125,12 +129,43 @@ def resets_of_members():
     ):  # fmt: skip
         yield case(
             f"a member goes back without a rebalance, and the leader {name}", "nonmonotonic-poll",
-            ruling, ops, journals(*faults, leaders=leaders), subscribed=[9],
+            ruling, ops, journals(*faults, leaders=leaders), NO_EPOCHS, subscribed=[9],
         )  # fmt: skip
         yield case(
             f"a consumer is reset from a valid position, and the leader {name}",
             "nonmonotonic-poll", ruling, [*assigning, read(0, 1)],
-            journals(*faults, leaders=leaders),
+            journals(*faults, leaders=leaders), NO_EPOCHS,
+        )  # fmt: skip
+
+
+def targets_of_resets():
+    """A consumer reads `before` at 202 s, and `after` once a partitioned leader is replaced."""
+    assigned = event(9, "rebalance", op=0, topic=TOPIC, partition=0, detail="assigned")
+    files = journals(Fault("partition", 204, 207), leaders=CLEAN_ELECTION, watermarks=[(203, 3)])
+    to_end = NO_EPOCHS | {"group": {"name": "g one", "topic": TOPIC, "reset": "latest"}}
+    reset, unsure = permitted("isolated-leader"), [("unknown", "isolated-leader")]
+    for name, ruling, before, after, sought, meta in (
+        ("a member skips records", FORBIDDEN, 0, 3, None, NO_EPOCHS),
+        ("a member goes back, but not to the start", FORBIDDEN, 2, 1, None, NO_EPOCHS),
+        ("a member with leader epochs starts over", FORBIDDEN, 2, 0, None, {}),
+        ("a member starts over on old brokers", reset, 2, 0, None, {"kafka": "2.0.1"}),
+        ("a member that resets to latest skips to the end", reset, 0, 3, None, to_end),
+        ("a member that resets to latest skips to the middle", FORBIDDEN, 0, 2, None, to_end),
+        ("a member that resets to latest starts over", FORBIDDEN, 2, 0, None, to_end),
+        ("a consumer is reset to the end", reset, 0, 3, 3, NO_EPOCHS),
+        ("a consumer passes the target of its reset", FORBIDDEN, 0, 3, 2, NO_EPOCHS),
+        ("a consumer with leader epochs is reset", FORBIDDEN, 2, 0, 0, {}),
+        ("a custom client is reset", unsure, 2, 0, 0, {"client": "command:./client"}),
+    ):
+        seek = event(9, "seek", topic=TOPIC, partition=0, offset=sought, detail="reset")
+        ops = [
+            at(100, assigned) if sought is None else at(206, seek), *sent(0, 1, 2, 3, from_s=190),
+            at(202, given(9, 1, *range(before + 1))), at(210, given(9, 2, after)), read(0, 1, 2, 3),
+        ]  # fmt: skip
+        yield case(
+            f"after a leader was cut off, {name}",
+            "poll-skip" if after > before else "nonmonotonic-poll", ruling, ops, files, meta,
+            subscribed=[9] if sought is None else [],
         )  # fmt: skip
 
 
@@ -144,11 +179,23 @@ def former_owners():
         at(211, processes(FIRST, 0, op=1)), read(0),
     ]  # fmt: skip
     moved = [told(100, FIRST), told(190, SECOND)]
-    cut = Fault("client_link", 170, 209, (3,))
-    for name, ruling, changes, fault in (
+    cut = Fault("client_link", 170, 211, (3,))
+    for name, ruling, changes, *faults in (
         ("before it learns of its eviction", permitted("coordinator-fault"), moved, cut),
-        ("while its coordinator lacks a follower", permitted("group-outage"), moved,
-         Fault("broker_kill", 170, 209)),
+        ("while its coordinator lacks a follower", FORBIDDEN, moved,
+         Fault("broker_kill", 170, 211)),
+        ("while its coordinator is down", permitted("coordinator-loss"), moved,
+         Fault("broker_kill", 170, 211, (3,))),
+        ("while only threads are delayed", FORBIDDEN, moved,
+         Fault("thread_delay", 170, 220, FULL, {"delays_threads": True})),
+        ("in a fault that began after its eviction", FORBIDDEN, moved,
+         Fault("client_link", 205, 220, (3,))),
+        ("after a fault that ended too early", FORBIDDEN, moved,
+         Fault("client_link", 170, 204, (3,))),
+        ("after two faults in a row", permitted("coordinator-fault"), moved,
+         Fault("client_link", 170, 195, (3,)), Fault("client_link", 195, 211, (3,))),
+        ("after two faults with a gap", FORBIDDEN, moved,
+         Fault("client_link", 170, 195, (3,)), Fault("client_link", 205, 211, (3,))),
         ("long after its eviction", FORBIDDEN, moved, Fault("client_link", 101, 110, (3,))),
         ("after it was told", FORBIDDEN, [*moved, told(205, FIRST, "lost")], cut),
         ("after it got the partition back", FORBIDDEN, [*moved, told(205, FIRST)], cut),
@@ -156,7 +203,28 @@ def former_owners():
     ):  # fmt: skip
         title = f"a member processes a committed record {name}"
         meta = {"group": {"name": "g one", "topic": TOPIC}}
-        yield case(title, "consume-repeat", ruling, [*ops, *changes], journals(fault), meta)
+        yield case(title, "consume-repeat", ruling, [*ops, *changes], journals(*faults), meta)
+
+
+def repeated_inputs():
+    """The log has one input at offsets 0 and 1. Another send of its producer may have expired."""
+    expired = Op("send", (fail(1, 1).rows[0] | {"error": "_MSG_TIMED_OUT"},))
+    for name, ruling, epoch, expired_s, meta in (
+        ("after an epoch bump", permitted("epoch-bump"), 1, 199, app_runs.spec()),
+        ("in one epoch", FORBIDDEN, 0, 199, app_runs.spec()),
+        ("long after a send expired", FORBIDDEN, 1, 100, app_runs.spec()),
+        ("before a send expired", FORBIDDEN, 1, 300, app_runs.spec()),
+        ("in a run without a program", FORBIDDEN, 1, 199, {}),
+    ):
+        ops = [
+            at(200, ok(1, 0, 1)), at(expired_s, expired), at(900, final(Rec(1, 0, 0), Rec(1, 0, 1)))
+        ]  # fmt: skip
+        copies = (idempotent(n, [value_of(1, 0)], producer_epoch=n * epoch) for n in (0, 1))
+        yield case(
+            f"an input is written again {name}", "duplicate", ruling, ops,
+            app_runs.app_journal() if meta else {}, meta,
+            disks=alike(Disk(content=b"".join(copies))),
+        )  # fmt: skip
 
 
 def concurrent_commits():
@@ -399,6 +467,16 @@ def owners():
             finds=None, files=journals(fault),
             rulings={"double-owner": ruling, "static-reassignment": ruling},
         )  # fmt: skip
+    for name, ruling, until_s in (
+        ("ended", FORBIDDEN, 107),
+        ("lasted", permitted("client-report"), 399),
+    ):
+        yield owning.ownership_story(
+            f"two owners for five minutes, and the pause of the coordinator {name}",
+            owning.Tenure(200, 90, 400, "lost"), owning.Tenure(201, 105, 410), finds=None,
+            files=journals(Fault("broker_pause", 101, until_s, victims=(3,))),
+            rulings={"double-owner": ruling},
+        )  # fmt: skip
     yield owning.ownership_story(
         "a hit on a third member does not explain two owners", old, new, finds=None,
         files=journals(request_fault("hold", "Heartbeat", "member-207", 106)),
@@ -549,7 +627,9 @@ def deletions():
 STORIES = (
     *unclean_elections(),
     *resets_of_members(),
+    *targets_of_resets(),
     *former_owners(),
+    *repeated_inputs(),
     *concurrent_commits(),
     *destroyed_copies(),
     *other_losses(),

@@ -88,6 +88,7 @@ STORIES = (
                     "nonmonotonic-poll", kind, offset=0, value=(1, 0), process=9,
                     at_s=6 + len(within) + len(between), after_offset="1", after_poll="1",
                     after_ns=f"{5 + len(within)}000000000", after_value=of(1, 1), poll="3",
+                    **({"effect": "offset-reset"} if kind == "kept" else {}),
                 )
             ],
         )
@@ -114,6 +115,7 @@ STORIES = (
         finds=[
             row(
                 "nonmonotonic-poll", "reset", offset=0, value=(1, 0), process=9, at_s=6,
+                effect="offset-reset",
                 after_ns="4000000000", after_offset="1", after_poll="0", after_value=of(1, 1),
                 poll="1",
             )
@@ -126,6 +128,7 @@ STORIES = (
         finds=[
             row(
                 "poll-skip", "reset", offset=3, value=(1, 3), process=9, at_s=6,
+                effect="offset-reset",
                 after_ns="4000000000", after_offset="0", after_poll="0", after_value=of(1, 0),
                 poll="1", skipped="2",
             )

@@ -7,7 +7,7 @@ from harness.journals.verdict import CAUSE
 from verifiers.checks.checker import Severity, checker, offences
 from verifiers.checks.details import columns
 from verifiers.checks.frame import shared_frame
-from verifiers.facts.causes.matching import seen
+from verifiers.facts.causes.matching import lasting, seen
 from verifiers.facts.history.consumption import (
     AT_MOST_ONCE,
     EXACTLY_ONCE,
@@ -146,6 +146,10 @@ def consume_repeat(
     return offences(
         with_destruction,
         kind=kind,
-        span=seen(F.least("committed_ns", "after_ns")),
+        span=lasting(
+            seen(F.least("committed_ns", "after_ns")),
+            F.when(is_former, F.col("successor_ns")),
+            "given_ns",
+        ),
         detail=detail | {CAUSE: F.col("late.cause")},
     )

@@ -8,7 +8,9 @@ from verifiers.checks.details import columns
 from verifiers.facts.causes.matching import (
     affects,
     cause_details,
+    cover,
     explaining,
+    matching,
     reported,
     seen,
     with_windows,
@@ -16,6 +18,9 @@ from verifiers.facts.causes.matching import (
 from verifiers.facts.features.ownership import GROUP_PARTITION
 from verifiers.oracle.causes import Cause
 from verifiers.oracle.ownership import DELAYS
+
+_CALL_NS = 60 * 10**9
+"""How long a call that a fault has blocked may keep a member from its callbacks."""
 
 
 @checker(
@@ -36,7 +41,7 @@ def double_owner(
       It did so within a session timeout, unless a fault or freeze may have kept it from knowing.
     - delayed: either member was frozen, one of its requests to the coordinator was hit, or a fault
       other than a crash affected the coordinator. That may have delayed a response or callback.
-    - in-session: neither.
+    - in-session: neither, or the overlap outlasted those events by a session timeout and a minute.
 
     Source: KIP-429 and KIP-848: a partition is assigned only after its owner has revoked it or has
     been removed from the group.
@@ -61,10 +66,14 @@ def double_owner(
         return F.when((ended_by != "revoked") & is_in_time, reported(text))
 
     span, either = seen(now_ns, now_ns), affects("process", "before.process")
-    outage = explaining((*DELAYS, Cause.GROUP_OUTAGE), span, where=either)
+    causes, until_ns = (*DELAYS, Cause.GROUP_OUTAGE), F.least("to_ns", "before.to_ns")
+    due_ns = until_ns - F.col("session_ns") - _CALL_NS
+    is_covered = cover(matching(causes, seen(None, None), where=either), now_ns, due_ns)
+    outage = F.when(is_covered, explaining(causes, span, where=either))
+    delay = F.when(is_covered, explaining(DELAYS, span, where=either))
     rows = (
         with_windows(overlaps, cause_windows)
-        .withColumns({"outage": outage, "delay": explaining(DELAYS, span, where=either)})
+        .withColumns({"outage": outage, "delay": delay})
         # The later assignment can be the stale one, if its callback was delayed.
         .withColumn("report", F.coalesce(fenced("earlier", "before."), fenced("later", "")))
     )
@@ -84,5 +93,5 @@ def double_owner(
         kind=kind,
         time_ns=now_ns,
         span=seen("before.from_ns", now_ns),
-        detail=detail | {"until_ns": F.least("to_ns", "before.to_ns")},
+        detail=detail | {"until_ns": until_ns},
     )

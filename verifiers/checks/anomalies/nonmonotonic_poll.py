@@ -4,7 +4,7 @@ from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from verifiers.checks.checker import Severity, checker, offences
-from verifiers.checks.polling import jump_kind, jump_span, poll_details
+from verifiers.checks.polling import jump_details, jump_kind, jump_span
 
 
 @checker(
@@ -25,4 +25,4 @@ def nonmonotonic_poll(poll_jumps: DataFrame) -> DataFrame:
     Source: the nonmonotonic-poll analysis of jepsen.tests.kafka.
     """
     rows = poll_jumps.where(~F.col("internal") & (F.col("offset") < F.col("due")))
-    return offences(rows, kind=jump_kind(), span=jump_span(), detail=poll_details())
+    return offences(rows, kind=jump_kind(), span=jump_span(), detail=jump_details())

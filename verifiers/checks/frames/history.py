@@ -6,7 +6,7 @@ from pyspark.sql.types import ArrayType, StructType
 
 from verifiers.checks import absences
 from verifiers.checks.frame import Input, declare
-from verifiers.checks.polling import TURNS_SCHEMA
+from verifiers.checks.polling import JUMPS_SCHEMA
 from verifiers.facts.cycles.transactions import TXN_CYCLES_SCHEMA
 from verifiers.facts.history import order, records, transactions
 from verifiers.facts.history.error_responses import answers
@@ -103,15 +103,16 @@ _declare(
     "One row each time a consumer went back or skipped records, without a seek or rebalance. `due` "
     "is the expected offset, and `skipped` the number of known records that it left out. "
     "`is_kept`: no rebalance touched the partition of a subscribed consumer, or an assigned one "
-    "was reset from a valid position.",
-    TURNS_SCHEMA, old_name="turns", described_by=order.turns, **_SCREENED,
+    "was reset from a valid position. `reset_to`: the target of its offset reset, if it resumed "
+    "there.",
+    JUMPS_SCHEMA, old_name="turns", described_by=order.turns, **_SCREENED,
 )
 _declare(
     "jumps",
     "Like `poll_jumps`, but including jumps over removed records. It has rows only if a topic is "
     "compacted or deletes records. `may_be_reset`: the expected offset was deleted during the run.",
     struct(
-        StructType([each for each in TURNS_SCHEMA if each.name != "skipped"]),
+        StructType([each for each in JUMPS_SCHEMA if each.name != "skipped"]),
         lasting=BOOL, may_be_reset=BOOL,
     ),
 )

@@ -35,6 +35,14 @@ _declare(
     BATCH_SCHEMA,
     old_name="disordered",
 )
+declare(
+    "bumped_batches",
+    "The batches of all replicas that an idempotent producer wrote after bumping its epoch.",
+    BATCH_SCHEMA,
+    build=lambda sources: sources.replicas.batches.where(
+        "producer_epoch > 0 AND NOT is_transactional AND problem IS NULL"
+    ),
+)
 _declare(
     "gap_suspects",
     "All batches of the partitions in which a replica has a gap or an overlap.",

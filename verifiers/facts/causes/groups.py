@@ -79,17 +79,30 @@ def coordinator_faults(events: RunEvents) -> Iterator[CauseWindow]:
         window = fault_window(events, Cause.GROUP_OUTAGE, fault, SESSIONS * session)
         window = replace(window, is_certain=bool(states))
         yield window
+        if fault.traits.delays_threads:
+            continue
         if not fault.traits.is_crash and led_by_victims(states, fault):
             is_cut = fault.traits.cuts_links or fault.traits.cuts_clients
             sessions = _RETRANSMITTED_SESSIONS if is_cut else SESSIONS
             settled_ns = later(fault.end_ns, sessions * session)
             yield replace(window, cause=Cause.COORDINATOR_FAULT, settled_ns=settled_ns, attempts=1)
-    for change in (*elections(events, tp), *isr_changes(events, tp)) if states else ():
+        # A member may still be connected to a coordinator that has just been replaced.
+        elif led_by_victims(states, replace(fault, decided_ns=fault.decided_ns - session)):
+            yield replace(window, cause=Cause.COORDINATOR_LOSS)
+    yield from _coordinator_changes(events, tp, session) if states else ()
+
+
+def _coordinator_changes(
+    events: RunEvents, tp: TopicPartition, session: int
+) -> Iterator[CauseWindow]:
+    for change in (*elections(events, tp), *isr_changes(events, tp)):
         window = replace(change, tp=None, to_ns=later(change.to_ns, session))
         if change.cause is Cause.DEPOSED_LEADER:
             yield replace(window, cause=Cause.COORDINATOR_FAULT)
         elif change.cause is not Cause.PARTITION_START:
             yield replace(window, cause=Cause.GROUP_OUTAGE)
+        if change.cause is Cause.ELECTION:
+            yield replace(window, cause=Cause.COORDINATOR_LOSS)
 
 
 def resets_to_end(events: RunEvents) -> Iterator[CauseWindow]:

@@ -20,7 +20,7 @@ from verifiers.facts.causes.window import (
     node_faults,
 )
 from verifiers.facts.timeline.partition_states import CommittedState
-from verifiers.oracle.causes import Cause
+from verifiers.oracle.causes import Cause, Effect
 from verifiers.run_folder.folder import TopicPartition, partition_name
 
 
@@ -58,7 +58,21 @@ def elections(events: RunEvents, tp: TopicPartition) -> Iterator[CauseWindow]:
             )
 
 
-def isolated_leaders(events: RunEvents, tp: TopicPartition) -> Iterator[CauseWindow]:
+def offset_resets(events: RunEvents, tp: TopicPartition) -> Iterator[CauseWindow]:
+    """Yield the windows in which an isolated leader can send a consumer to its reset's target.
+
+    The checker recognises the log's start and a recorded target. The end of the log is at least the
+    high watermark from before the election.
+    """
+    for window in _isolated_leaders(events, tp):
+        yield replace(window, effect=Effect.OFFSET_RESET)
+        for process in events.run.resetting_to_end:
+            samples = events.watermarks.get(tp, ())
+            earlier = (each.offset for each in samples if each.answered_ns <= window.from_ns)
+            yield replace(window, process=process, lowest_offset=max(earlier, default=1))
+
+
+def _isolated_leaders(events: RunEvents, tp: TopicPartition) -> Iterator[CauseWindow]:
     """Yield a window for each deposed leader whose log a fault let fall behind its successor's."""
     states = events.timeline.states.get(tp)
     for fault in () if states else node_faults(events):

@@ -34,6 +34,8 @@ SPAN = "span"
 """The column of a checker's result that says when a violation's cause must have happened."""
 WAIT = struct(from_ns=LONG, to_ns=LONG, needed_ns=LONG)
 """A span's `wait`: the interval of a missed time limit, and the delay that would explain it."""
+_LASTED = struct(from_ns=LONG, to_ns=LONG)
+"""A span's `lasted`: the interval of a state that needs its cause all the time."""
 
 MARKER_NS = round(TRANSACTION_S * 1e9)
 """How long after a send has completed the marker of its transaction may be written."""
@@ -112,7 +114,29 @@ def written(begin: Time, end: Time) -> Column:
 def _span(since: Time, until: Time, seen_at: Time) -> Column:
     times = {"since_ns": since, "until_ns": until, "seen_ns": seen_at}
     fields = (_column(time).cast("long").alias(name) for name, time in times.items())
-    return F.struct(*fields, F.lit(None).cast(WAIT).alias("wait"))
+    return F.struct(
+        *fields, F.lit(None).cast(WAIT).alias("wait"), F.lit(None).cast(_LASTED).alias("lasted")
+    )
+
+
+def lasting(span: Column, from_ns: Time, to_ns: Time) -> Column:
+    """Add to a span the interval that the events of a rule with `only_throughout` must cover."""
+    return span.withField("lasted", F.struct(_column(from_ns), _column(to_ns)).cast(_LASTED))
+
+
+def cover(windows: Column, from_ns: Column, to_ns: Column) -> Column:
+    """Return whether windows together cover an interval without a gap."""
+
+    def extended(end_ns: Column, window: Column) -> Column:
+        is_adjacent = window["from_ns"] <= end_ns
+        return F.when(is_adjacent, F.greatest(end_ns, window["to_ns"])).otherwise(end_ns)
+
+    in_order = F.array_sort(
+        F.transform(
+            windows, lambda w: F.struct(w["from_ns"].alias("from_ns"), w["to_ns"].alias("to_ns"))
+        )
+    )
+    return F.aggregate(in_order, from_ns, extended) >= to_ns
 
 
 def _column(value: Time) -> Column:

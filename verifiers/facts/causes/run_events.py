@@ -325,6 +325,13 @@ class RunEvents:
         sampled = samples_of(WatermarkSample, self.timeline.samples)
         return by_key(sampled, attrgetter("topic_partition"))
 
+    def send_timeouts(self) -> Iterator[int]:
+        """Yield when each send ended with a timeout."""
+        for file in self._files("send"):
+            sends = storage.read_parquet(file, ["error", "complete_ns"])
+            is_expired = pc.match_substring(sends["error"].cast("string"), "_TIMED_OUT")
+            yield from sends.filter(is_expired)["complete_ns"].drop_null().to_pylist()
+
     @cached_property
     def transactions(self) -> list[dict[str, Any]]:
         """The transactions whose commit was tried: process, number and times."""

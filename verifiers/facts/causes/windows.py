@@ -5,13 +5,14 @@ from typing import Any
 
 from verifiers.facts.causes.app import kafka_losses, killed_services
 from verifiers.facts.causes.closed_connections import reconnects
+from verifiers.facts.causes.epoch_bumps import epoch_bumps
 from verifiers.facts.causes.groups import (
     coordinator_faults,
     member_changes,
     resets_to_end,
     session_ns,
 )
-from verifiers.facts.causes.leaders import elections, isolated_leaders, isr_changes, long_absences
+from verifiers.facts.causes.leaders import elections, isr_changes, long_absences, offset_resets
 from verifiers.facts.causes.lost_records import lost_records, lost_state
 from verifiers.facts.causes.machine import machine_windows
 from verifiers.facts.causes.nodes import coordinator_moves, disk_faults
@@ -28,7 +29,7 @@ def cause_windows(
     of_partitions = (
         window
         for tp in tested_partitions(events)
-        for windows_of in (elections, isolated_leaders, isr_changes, long_absences, replica_faults)
+        for windows_of in (elections, offset_resets, isr_changes, long_absences, replica_faults)
         for window in windows_of(events, tp)
     )
     windows = (
@@ -44,5 +45,6 @@ def cause_windows(
         *coordinator_moves(events),
         *machine_windows(events),
         *killed_services(events),
+        *epoch_bumps(events),
     )
     return tuple(dict.fromkeys((*windows, *kafka_losses(events, windows))))

@@ -29,6 +29,7 @@ class History:
         aborted_reads: read_uncommitted reads of aborted transactions, which `polls` omits.
         subscribed: the consumer processes whose partitions a group assigned.
         notified: those of them that report every rebalance.
+        resetting_to_end: those of them with auto.offset.reset=latest.
         sharing: the members of share groups, which receive only some records, in any order.
         span: when several runs are verified together, an exclusive upper bound on each run's
             process numbers (run_folder/shared_job.py); 0 for a single run.
@@ -48,6 +49,7 @@ class History:
     aborted_reads: DataFrame
     subscribed: frozenset[int] = frozenset()
     notified: frozenset[int] = frozenset()
+    resetting_to_end: frozenset[int] = frozenset()
     sharing: frozenset[int] = frozenset()
     span: int = 0
     transactional: bool = True

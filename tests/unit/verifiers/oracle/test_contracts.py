@@ -122,7 +122,8 @@ def test_every_row_is_reached(chapter: RuleSet) -> None:
     late = Circumstances(contract=Contract(idempotence=False), kafka="4.3.1", late_requests=True)
     apps = [replace(late, guarantee=guarantee) for guarantee in ("at-least-once", "at-most-once")]
     silent = replace(late, contract=Contract(acks="0"), clients_log_disconnects=False)
-    special = (late, silent, replace(late, resets_to_latest=True), *apps)
+    custom = replace(late, clients_check_leader_epochs=None)
+    special = (late, silent, custom, replace(late, resets_to_latest=True), *apps)
     for kind in (None, *chapter.kinds):
         for at in (*WEAK_INTERNAL_TOPICS, *special, *list(everywhere().values())[::7]):
             # Each rule that needs an event is reached by that event, and the next one without any.
