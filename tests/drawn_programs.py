@@ -64,7 +64,7 @@ def draw(seed):
         bug=bug, commit_s=logarithmic(0.1, 180), speed=logarithmic(5, 2000),
         instances=random.randint(1 + (bug == "hangs-in-rebalance"), 3),
         deduplicates=random.random() < 0.3, scales_down=random.random() < 0.3,
-        stalls=random.choice(["", "", "observer", "producer"]), 
+        stalls=random.choice(["", "", "observer", "producer"]),
         stalls_after_s=random.uniform(0, 10),
         cases=(BUGS.get(bug) or random.choice(OTHER_CASES), "sigterm"),
     )  # fmt: skip

@@ -61,7 +61,7 @@ from harness.configuration.versions import reject_misspelt_versions
 from harness.core.app.queries import Queries
 from harness.core.errors import KafkaChaosError, UsageError
 from harness.core.scenario import Scenario
-from harness.core.schedule import Checklist
+from harness.core.schedule import CHECKLIST_S, Checklist
 from harness.core.secrets.passwords import without_passwords
 from harness.core.support.progress import Progress
 from harness.core.support.registry import Registry, first_sentence
@@ -179,8 +179,10 @@ def plan(scenario: Scenario, seed: int, as_json: Json = False) -> None:
         typer.echo(plan_json(scenario, seed), nl=False)
         return
     schedule = scenario.schedule
-    limit = "at most " if isinstance(schedule, Checklist) and not schedule.rest else ""
-    console.say(f"scenario {scenario.name} · seed {seed} · {limit}{scenario.duration_s:g} s")
+    length = f"{scenario.duration_s:g} s"
+    if isinstance(schedule, Checklist) and not schedule.rest:
+        length = f"at most {length}" if scenario.duration_s < CHECKLIST_S else "until the last case"
+    console.say(f"scenario {scenario.name} · seed {seed} · {length}")
     heads = ["", "when", "fault", "target", "for"]
     steps = enumerate(steps_of(scenario, seed), start=1)
     console.print_table(

@@ -103,7 +103,11 @@ def matrix(
             dimensions, lambda choice: make({**common, **choice}, None), seed=seed
         )
         say = session.progress.say
-        notes = (line for each in scenarios for line in (*source_lines(each), *gap_lines(each)))
+        notes = (
+            line
+            for each in scenarios
+            for line in (*source_lines(each), *gap_lines(each, in_campaign=True))
+        )
         for line in dict.fromkeys(notes):
             say(line)
         for choice, why in left_out.items():

@@ -87,7 +87,7 @@ def describe_night(night: NightMatrix) -> tuple[int, list[str], bool]:
 
     runnable, left_out = replace(night, make=make).combinations()
     lines = [line for s in scenarios for line in (*reject_misspelt_versions(s), *source_lines(s))]
-    gaps = [line for each in scenarios for line in gap_lines(each)]
+    gaps = [line for each in scenarios for line in gap_lines(each, in_campaign=True)]
     skipped = night.left_out_lines() if left_out else ()
     return len(runnable), [*skipped, *dict.fromkeys([*lines, *gaps])], bool(gaps)
 

@@ -116,7 +116,10 @@ def search(
         reject_unknown_versions(first.cluster, first.client, say=session.progress.say)
         given_flags = {name: value for name, value in flags.items() if name != "seed"}
         stated = stated_flags(first)
-        for line in (*source_lines(first, sampled=settings == "drawn"), *gap_lines(first)):
+        for line in (
+            *source_lines(first, sampled=settings == "drawn"),
+            *gap_lines(first, in_campaign=True),
+        ):
             session.progress.say(line)
         campaign = Search(
             make=make,

@@ -17,7 +17,7 @@ from harness.cli.scenario_file import is_scenario_file
 from harness.cli.sources import ConfiguredCommand
 from harness.cluster.docker.compose_files.nodes import ServiceNode
 from harness.cluster.docker.compose_files.read import ComposeFile, read_compose_cluster
-from harness.configuration.gaps import gap_lines, known_gaps
+from harness.configuration.gaps import gap_lines, known_gaps, untried_cases
 from harness.configuration.stated_contract import source_lines
 from harness.configuration.versions import reject_misspelt_versions
 from harness.core.app.formats import AppFormats
@@ -110,7 +110,7 @@ def validate(scenario: Scenario, seed: int, as_json: Json = False) -> None:
             console.say(warning)
     if app := workload_hooks(scenario.workload).application:
         document |= _print_expected(app, setup.formats if setup else AppFormats())
-        document["untried_cases"] = _print_untried(scenario, app, seed)
+        document["untried_cases"] = _print_untried(scenario, app)
     if spec.client_config:
         summary = summarize_client_properties(Path(spec.client_config))
         document["client_config"] = asdict(summary)
@@ -131,17 +131,13 @@ def validate(scenario: Scenario, seed: int, as_json: Json = False) -> None:
         raise typer.Exit(UsageError.exit_code)
 
 
-def _print_untried(scenario: Scenario, app: AppSpec, seed: int) -> dict[str, str]:
-    """Print the cases of the plan that the settings rule out, and return the reasons by name."""
-    from harness.run.app.applicability import why_untried
-
-    cases = [step.case for step in scenario.schedule.steps(seed, scenario.duration_s) if step.case]
-    reasons = {case.name: why[1] for case in cases if (why := why_untried(case, scenario, app))}
-    if reasons:
-        console.say(f"{len(reasons)} of {len(cases)} cases cannot be tried:")
-    for reason, names in by_key(reasons, reasons.__getitem__).items():
-        console.say(f"- {', '.join(names)}: {reason}")
-    return reasons
+def _print_untried(scenario: Scenario, app: AppSpec) -> dict[str, str]:
+    """Return why the settings rule cases out, by name. Print those that the run does not need."""
+    untried = untried_cases(scenario, app)
+    needless = (name for name, (outcome, _) in untried.items() if outcome != "not tried")
+    for (outcome, reason), names in by_key(needless, untried.__getitem__).items():
+        console.say(f"- {outcome} ({reason}): {', '.join(names)}")
+    return {name: reason for name, (_, reason) in untried.items()}
 
 
 def _print_expected(app: AppSpec, formats: AppFormats) -> dict[str, list[str]]:

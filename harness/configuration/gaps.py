@@ -2,7 +2,18 @@
 
 from dataclasses import dataclass
 
+from harness.core.app.case import CASES, Case
+from harness.core.app.model import AppSpec
+from harness.core.fault import fault_traits
 from harness.core.scenario import Scenario
+from harness.core.schedule import Checklist, with_all_cases
+from harness.core.support.grouping import by_key
+from harness.core.workload_hooks import workload_hooks
+from harness.security.access import why_requests_are_unseen
+
+_LEAST_CASE_S = 3.0
+"""Beside its hold, no case takes less, even with the fastest program."""
+_EVERY_PROGRAM = (None, "Metadata", "Produce")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -31,12 +42,55 @@ def known_gaps(scenario: Scenario) -> list[Gap]:
     ):
         reason = "the brokers' JVMs are out of reach"
         gaps.append(Gap(names=names, reason=reason, remedy="give --agent-image"))
-    return gaps
+    app = workload_hooks(scenario.workload).application
+    return gaps + (_gaps_of_cases(scenario, app) if app else [])
 
 
-def gap_lines(scenario: Scenario) -> list[str]:
+def untried_cases(scenario: Scenario, app: AppSpec) -> dict[str, tuple[str, str]]:
+    """Return the outcome and the reason of each case that the settings rule out, by name."""
+    # Imported here because a run's modules are slow to load.
+    from harness.run.app.applicability import why_untried
+
+    steps = scenario.schedule.cases if isinstance(scenario.schedule, Checklist) else ()
+    cases = (step.case for step in steps if step.case)
+    return {case.name: why for case in cases if (why := why_untried(case, scenario, app))}
+
+
+def _gaps_of_cases(scenario: Scenario, app: AppSpec) -> list[Gap]:
+    from harness.run.app.applicability import limit_s
+
+    untried = untried_cases(scenario, app)
+    names = (name for name, (outcome, _) in untried.items() if outcome == "not tried")
+    gaps = [
+        Gap(names=tuple(own), reason=reason, remedy=_remedy(scenario, CASES[own[0]]))
+        for reason, own in by_key(names, lambda name: untried[name][1]).items()
+    ]
+    steps = scenario.schedule.cases if isinstance(scenario.schedule, Checklist) else ()
+    used_s, late = 0.0, []
+    for step, case in ((step, step.case) for step in steps if step.case):
+        if case.name not in untried and not case.is_first:
+            late += [case.name] * (used_s > limit_s(scenario))
+            is_certain = case.api in _EVERY_PROGRAM and case.family != "dependency"
+            hold_s = min(step.hold_s, app.outage_s or step.hold_s)
+            used_s += (_LEAST_CASE_S + hold_s * (case.need != "errors")) * is_certain
+    reason = f"--duration {scenario.duration_s:g}s is too short"
+    return gaps + [Gap(names=tuple(late), reason=reason, remedy="leave out --duration")] * bool(
+        late
+    )
+
+
+def _remedy(scenario: Scenario, case: Case) -> str:
+    cluster, traits = scenario.cluster, fault_traits(case.fault)
+    if not cluster.backend.owns_cluster:
+        return "run the program on a cluster in Docker"
+    if why_requests_are_unseen(cluster) and (case.api or case.is_first or traits.reads_requests):
+        return "use a listener without TLS"
+    return "use --brokers 3 with replicated topics" if traits.takes_roles else "use a newer --kafka"
+
+
+def gap_lines(scenario: Scenario, *, in_campaign: bool = False) -> list[str]:
     """Return a paragraph that says why the run cannot be VALID; nothing if it can."""
-    if not (gaps := known_gaps(scenario)):
+    if not (gaps := known_gaps(with_all_cases(scenario) if in_campaign else scenario)):
         return []
     causes = "; ".join(
         f"{', '.join(gap.names) or 'some checkers'} cannot be tried, because {gap.reason}"

@@ -20,7 +20,7 @@ from harness.core.fault import (
 )
 from harness.core.fault_hooks import fault_hooks
 from harness.core.pattern import FAR_ENOUGH, Alone, Deck, Pattern, fitting, lot
-from harness.core.scenario import Schedule, Step, check_dense
+from harness.core.scenario import Scenario, Schedule, Step, check_dense
 from harness.core.support.input_limits import MAX_STEPS
 from harness.core.support.rotation import cycled
 from harness.deprecated.members import renamed_field
@@ -58,11 +58,13 @@ class Checklist:
     Attributes:
         rest: planned for the whole duration. Its steps that are due after the last case are run.
         is_short: the duration may not suffice, so one case of each family comes first.
+        is_limited: False if every case is tried even after a short duration, as in a campaign.
     """
 
     cases: tuple[Step, ...]
     rest: "Mix | Script | None" = None
     is_short: bool = False
+    is_limited: bool = True
 
     @property
     def faults(self) -> tuple[Fault, ...]:
@@ -72,6 +74,13 @@ class Checklist:
         is_too_short = isinstance(self.rest, Mix) and duration_s < _SHORTEST_REST_S
         rest = () if self.rest is None or is_too_short else self.rest.steps(seed, duration_s)
         return (*self.cases, *rest)
+
+
+def with_all_cases(scenario: Scenario) -> Scenario:
+    """Return a scenario whose duration does not limit its checklist, if it has one."""
+    if not isinstance(scenario.schedule, Checklist):
+        return scenario
+    return replace(scenario, schedule=replace(scenario.schedule, is_limited=False))
 
 
 def schedule_of(steps: Sequence[Step]) -> Script | Checklist:

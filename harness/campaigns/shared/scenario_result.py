@@ -16,7 +16,7 @@ from harness.core.contract import Contract
 from harness.core.errors import HistoryUnreadable, UsageError
 from harness.core.fault import fault_traits
 from harness.core.scenario import Scenario
-from harness.core.schedule import Checklist
+from harness.core.schedule import Checklist, with_all_cases
 from harness.core.verdict import Verdict
 from harness.core.workload import WORKLOADS
 from harness.journals.faults import read_faults
@@ -306,6 +306,7 @@ def scenario_cell(
     again: Callable[[int], Cell[ScenarioResult]] | None = None,
 ) -> Cell[ScenarioResult]:
     """Return the campaign cell that runs a scenario."""
+    scenario = with_all_cases(scenario)
     return Cell(
         settings=settings,
         title=title,

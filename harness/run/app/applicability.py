@@ -8,7 +8,7 @@ from harness.core.app.traffic import AppProfile
 from harness.core.fault import fault_traits, unmet_requirement
 from harness.core.kafka.apis import API_NAMES
 from harness.core.scenario import Scenario
-from harness.core.schedule import CHECKLIST_S
+from harness.core.schedule import CHECKLIST_S, Checklist
 from harness.journals.app import CaseOutcome
 from harness.security.access import why_requests_are_unseen
 
@@ -47,12 +47,13 @@ def why_untried(
 
 def limit_s(scenario: Scenario) -> float:
     """Return the time that the cases may take. Only a short duration limits them."""
-    return scenario.duration_s if scenario.duration_s < CHECKLIST_S else math.inf
+    is_limited = isinstance(scenario.schedule, Checklist) and scenario.schedule.is_limited
+    return scenario.duration_s if is_limited and scenario.duration_s < CHECKLIST_S else math.inf
 
 
 def _why_no_failover(scenario: Scenario) -> str:
     if not scenario.cluster.backend.sees_nodes:
         return "the brokers are outside Docker"
     if scenario.cluster.brokers < _FAILOVER_BROKERS:
-        return "a failover needs three brokers: use --brokers 3"
+        return "a failover needs three brokers"
     return "" if scenario.contract.replication_factor > 1 else "a failover needs replicated topics"
