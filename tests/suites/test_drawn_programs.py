@@ -58,7 +58,9 @@ def exit_code_of(switches, store):
 
 
 def test_a_program_is_invalid_if_it_has_a_bug_and_otherwise_valid(tmp_path):
-    drawn = {f"{seed}-{draw(seed)}": draw(seed) for seed in map(int, SEEDS.split(","))}
+    # The longest runs begin first.
+    seeds = sorted(map(int, SEEDS.split(",")), key=lambda seed: -draw(seed).commit_s)
+    drawn = {f"{seed}-{draw(seed)}": draw(seed) for seed in seeds}
 
     with ThreadPoolExecutor(AT_ONCE) as executor:
         codes = list(executor.map(exit_code_of, drawn.values(), map(tmp_path.joinpath, drawn)))

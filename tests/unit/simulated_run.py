@@ -140,7 +140,7 @@ class SimulatedRun:
         self._proxy, self.clients, self.sent_ns = Proxy(), [], {}
         self._read = [0] * PARTITIONS
         self.relay = self._proxy.relay = Relay(switches, lambda: self.now_s, self._proxy.request)
-        self.app, self._stall_s = None, math.inf
+        self.app, self._stall_s, self.cases_ended_s = None, math.inf, math.inf
         self.scenario = scenario_of({
             "app": "./relay", "app_input": INPUT, "app_output": OUTPUT, "rate": 20,
             "app_instances": switches.instances,
@@ -153,12 +153,14 @@ class SimulatedRun:
     def verdict(self):
         """Run the checklist. Return the verdict, for which a few lines stand in for Spark."""
         run_of(self.scenario)._apply_load(self.context)
+        self.cases_ended_s = self.now_s
         self.context.await_working()
         self.clients[0].rate_per_s = None
         for step in (*self.context.after_load, *self.context.at_end):
             step()
         app = self.record = read_app(self._path, self.app.spec)
-        run = Fake(app=app, journal=read_faults(self._path), info=Fake(skip=self.scenario.skip))
+        self.faults = read_faults(self._path)
+        run = Fake(app=app, journal=self.faults, info=Fake(skip=self.scenario.skip))
         self.reasons += app_cases_reached(Fake(run=run)).reasons if app.cases else ()
         due = (
             v
@@ -288,5 +290,6 @@ class SimulatedRun:
             progress=Fake(say=lambda line: self.console.append(f"{self.now_s - 1000:.0f} {line}")),
             note=self.reasons.extend, note_failures=bool, reasons=self.reasons, ended_early=False,
             deadline_s=math.inf, start_clients=start_clients, resume_client=resume_client,
-            stop_clients=lambda *_, **__: None, await_working=lambda: True, after_load=[], at_end=[],
+            stop_clients=lambda *_, **__: None, await_working=lambda: True, after_load=[],
+            at_end=[],
         )  # fmt: skip

@@ -14,7 +14,8 @@ RECORD_S = SWITCHES["instances"] / SWITCHES["speed"]
 CLUSTER = {"bootstrap.servers": os.environ["KAFKA_BOOTSTRAP_SERVERS"]}
 SCALED_DOWN_AFTER_S = 25
 REFUSALS = (
-    KafkaError.TOPIC_AUTHORIZATION_FAILED, KafkaError.GROUP_AUTHORIZATION_FAILED, KafkaError.UNKNOWN,
+    KafkaError.TOPIC_AUTHORIZATION_FAILED, KafkaError.GROUP_AUTHORIZATION_FAILED,
+    KafkaError.UNKNOWN,
 )  # fmt: skip
 ADDED = os.path.join(os.environ["APP_STATE_ROOT"], "added")
 """The added instance keeps this file fresh."""

@@ -42,7 +42,7 @@ def start(tmp_path):
         instances.watcher.start()
         app = SimpleNamespace(
             spec=AppSpec(input="in", outputs=("out",), partitions=1), instances=instances,
-            startup_s=0.0, stop=threading.Event(), tally=Counter(),
+            startup_s=0.0, commit_s=None, stop=threading.Event(), tally=Counter(),
             has_processed_since=lambda _: True, processed_since=lambda _: [False],
             routes=ProgramRoutes(ports=((1, 9094),)), hold_inputs=lambda: None,
         )  # fmt: skip
@@ -171,21 +171,20 @@ def test_a_fault_without_a_program_is_not_injected():
         KILL.inject(SimpleNamespace(fault_state={}), ())
 
 
-def test_a_kill_before_produce_holds_the_inputs_as_soon_as_a_write_is_held_back(start, monkeypatch):
+@pytest.mark.parametrize(("commit_s", "held_s"), [(None, 7), (0.1, 7), (30, 37)])
+def test_a_kill_before_produce_holds_the_inputs_and_then_the_writes_for_a_commit_interval(
+    start, monkeypatch, commit_s, held_s
+):
     cluster, steps = start(), []
-    cluster.brokers, cluster.app.await_members = (), lambda: None
+    cluster.brokers, cluster.app.await_members, cluster.app.commit_s = (), lambda: None, commit_s
     cluster.app.hold_inputs = lambda: steps.append("hold")
     for name in ("inject", "release"):
         monkeypatch.setattr(ProgramRule, name, lambda *_: None)
-
-    def occurs(_app, _condition, _timeout_s, what):
-        steps.append(what)
-        return what.endswith("Produce")
-
-    monkeypatch.setattr(app_kill, "occurs", occurs)
+    monkeypatch.setattr(app_kill, "occurs", lambda *given: steps.append(given[-1]) or True)
+    monkeypatch.setattr(app_kill, "pause", lambda seconds, _: steps.append(seconds))
 
     assert AppKill(before="Produce").inject(cluster, ()).observed
-    assert steps[:3] == ["the program's Produce", "hold", "the program's OffsetCommit or EndTxn"]
+    assert steps[:3] == ["a write", "hold", held_s]
 
 
 def test_a_kill_with_delayed_writes_first_lets_a_restarted_instance_join(start, monkeypatch):
@@ -195,7 +194,8 @@ def test_a_kill_with_delayed_writes_first_lets_a_restarted_instance_join(start, 
         ProgramRule, "inject", lambda r, *_: steps.append(r.settings["blocked_keys"])
     )
     monkeypatch.setattr(ProgramRule, "release", lambda *_: None)
-    monkeypatch.setattr(app_kill, "occurs", lambda *_: False)
+    monkeypatch.setattr(app_kill, "occurs", lambda *_: True)
+    monkeypatch.setattr(app_kill, "pause", lambda *_: None)
 
     evidence = AppKill().inject(cluster, ())
 

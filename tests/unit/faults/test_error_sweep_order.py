@@ -1,4 +1,4 @@
-"""Which errors `error_sweep` arms, and when it restarts a program."""
+"""Which errors `error_sweep` arms."""
 
 import threading
 from collections import defaultdict
@@ -74,18 +74,21 @@ def test_a_sweep_that_returns_nothing_is_not_confirmed():
     assert not Proxied(0).sweep(ErrorSweep()).observed
 
 
-@pytest.mark.parametrize(
-    ("errors", "works", "is_restarted"),
-    [("fatal", False, True), ("fatal", True, False), ("sequence", False, False),
-     ("retriable", False, False), ("fatal", "in one instance", True)],
-)  # fmt: skip
-def test_a_program_may_stand_still_only_after_a_fatal_error(errors, works, is_restarted):
-    app, cluster = program(works=works), Proxied(1)
+def test_a_program_that_stands_still_after_a_fatal_error_is_not_restarted():
+    app, cluster = program(), Proxied(1)
 
-    cluster.sweep(ErrorSweep(errors), app)
+    cluster.sweep(ErrorSweep("fatal"), app)
 
-    assert app.instances.restart.called is is_restarted
+    assert app.instances.mock_calls == []
     assert MESSAGE_TOO_LARGE not in dict(cluster.armed[0])
+
+
+def test_errors_can_be_left_out_by_name():
+    cluster, names = Proxied(1), "NOT_LEADER_OR_FOLLOWER-after NOT_ENOUGH_REPLICAS"
+
+    cluster.sweep(ErrorSweep("retriable", api="Produce", without=names))
+
+    assert [cell for cell in cluster.armed[0] if cell[0] in (6, 19)] == [(6, [])]
 
 
 def test_an_api_without_errors_is_rejected():

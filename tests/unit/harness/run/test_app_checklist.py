@@ -4,8 +4,9 @@ import json
 import math
 import threading
 from collections import Counter
+from contextlib import nullcontext, suppress
 from dataclasses import replace
-from itertools import count
+from itertools import chain, count, repeat
 from types import SimpleNamespace
 from unittest.mock import MagicMock, Mock
 
@@ -20,15 +21,18 @@ from harness.configuration.overrides import repeated
 from harness.core.app.advice import Symptom, advice_lines
 from harness.core.app.case import CASES
 from harness.core.app.model import APP, DUMP, FEED
-from harness.core.app.traffic import AppProfile, Traffic
+from harness.core.app.traffic import AppProfile, Membership, Traffic
 from harness.core.errors import UsageError
 from harness.core.fault import Evidence
-from harness.core.schedule import schedule_of
+from harness.core.schedule import schedule_of, with_all_cases
 from harness.journals.app import AppCase
 from harness.journals.records import as_json
-from harness.run.app import checklist
+from harness.run.app import actions
 from harness.run.app.app_run import AppRun, run_of
-from harness.run.app.applicability import why_untried
+from harness.run.app.applicability import limit_s, why_untried
+from harness.run.app.by_queries import ByQueries
+from harness.run.app.checklist import ChecklistRun
+from harness.run.app.matching import Settled
 from harness.run.nemesis import plan, plan_json
 from harness.run.scenario_run import settings_of
 from tests.documented import ROOT
@@ -36,7 +40,9 @@ from verifiers.verdict.app_cases import with_cases
 from verifiers.verdict.attempts import counted_faults
 
 FLAGS = {"app": "./billing", "app_input": "orders", "app_output": "invoices"}
-PLAIN = AppProfile(acks=("all",), groups=("g",), apis=("JoinGroup", "OffsetCommit", "Produce"))
+PLAIN = AppProfile(
+    acks=("all",), groups=("g",), apis=("JoinGroup", "Metadata", "OffsetCommit", "Produce")
+)
 BROKERS = tuple(Mock(node_id=node) for node in (1, 2, 3))
 FOR_COMMANDS = {name for name in CASES if not name.startswith(("dependency-", "endpoint-"))}
 ON_REQUEST = {
@@ -134,44 +140,58 @@ def test_a_short_duration_begins_with_one_case_of_each_family():
 def run_cases(
     *, profile=PLAIN, confirmed=None, once=(), recovers=True, missing=0, change=None, **settings
 ):
-    """Return the journal's lines and the console's, given which injections are confirmed.
+    """Return the journal's lines, the console's and the actions, given which faults are confirmed.
 
-    The number of each request grows, except for those in `once`. `change` gets the session.
+    The program keeps sending each request, except for those in `once`. `change` gets the session.
     """
-    scenario, lines, console = scenario_of(FLAGS | settings), [], []
-    answers, sent = iter(confirmed or [True] * 99), count(1)
-    injector = Mock(heal=lambda _: Evidence("heal", observed=True))
-    injector.inject.side_effect = lambda *_: Mock(evidence=Evidence("inject", next(answers)))
-    lost = [Mock(route=0)] * missing
-    app = Mock(
-        stop=threading.Event(), startup_s=1, control_failure="", record=lines.append, results=None,
-        traffic=lambda: Traffic(
-            profile=profile, writes={1: 1 if "Produce" in once else next(sent)},
-            requests={api: 1 if api in once else next(sent) for api in profile.apis},
-        ),
-        await_caught_up=lambda _: recovers or not injector.inject.called, vanished=lambda: 0,
-        recovery=Mock(hangs=[]), instances=Mock(crashes=0),
-        dependencies=lambda: ["db"], may_be_launcher=lambda: False,
-        ledger=Mock(
-            overtaken=lambda _: [], unreached=lambda _: 0, oddities=Counter(),
-            missing=lambda *_: lost, read_from_start=set(),
-        ),
+    scenario, answers = scenario_of(FLAGS | settings), iter(confirmed or [True] * 99)
+    app = MagicMock(
+        stop=threading.Event(), startup_s=1, commit_s=1, measured_commit_s=1,
+        traffic=lambda: Traffic(profile=profile),
+        regular_apis=[api for api in profile.apis if api not in once], dependencies=lambda: ["db"],
+        recovery=Mock(hangs=[], boundary_ns=0), membership=Membership, clients=Mock(dump={}),
+        instances=Mock(crashes=0, since_start_s=lambda: 60),
+        ledger=Mock(oddities=Counter(), read_from_start=set()),
     )  # fmt: skip
     app.spec = scenario.workload.application
+    app.matching.in_attempt = nullcontext
+    app.matching.failures = lambda *_: Counter({("app-missing", ""): missing})
+    app.matching.explained = lambda symptom, *_: (symptom, [])
     if change:
-        change(app, injector)
-    context = Mock(deadline_s=math.inf, progress=Mock(say=console.append), note=console.extend)
+        change(app)
+    context, taken, result = Mock(deadline_s=math.inf), [], None
     context.cluster.brokers = BROKERS
-    steps = [replace(step, hold_s=0) for step in plan(scenario, 1)]
-    run = checklist.ChecklistRun(scenario, scenario.schedule, steps, app, context, injector)
-    run.start_program()
-    run.try_all()
-    return lines, console
+    clock = count(step=10**9).__next__
+    steps = ChecklistRun(
+        scenario, scenario.schedule, plan(scenario, 1), app, context, clock
+    ).try_all()
+    with suppress(StopIteration):
+        while True:
+            taken.append(action := steps.send(result))
+            match action:
+                case actions.Inject(header, _):
+                    evidence = Evidence("inject", next(answers), {"held_s": 7})
+                    result = Mock(header=header, evidence=evidence)
+                case actions.Wait():
+                    result = bool(action.until())
+                case actions.Settle():
+                    is_hit = any(isinstance(each, actions.Inject) for each in taken)
+                    result = Settled(is_stuck=is_hit and not recovers)
+                case _:
+                    is_heal = isinstance(action, actions.Heal)
+                    result = Evidence("heal", observed=True) if is_heal else Settled()
+    reports = [each for each in taken if isinstance(each, actions.Report)]
+    console = [line for each in reports for line in (*each.lines, each.reason) if line]
+    return [each.case for each in reports if each.case], console, taken
 
 
 def tried(cases, **given):
     """Return the outcome and the fault ids of each case."""
     return [(line.outcome, *line.faults) for line in run_cases(app_cases=cases, **given)[0]]
+
+
+def commits_every(seconds):
+    return lambda app: setattr(app, "measured_commit_s", seconds)
 
 
 SPRING = replace(PLAIN, apis=(*PLAIN.apis, "TxnOffsetCommit", "EndTxn"))
@@ -200,67 +220,57 @@ SILENT = AppProfile(unseen="no request could be read", groups=("g",))
         ("writes-refused", {"profile": SILENT}, ("not reached",)),
         ("leader-deposed", {"brokers": 1, "replication_factor": 1, "min_isr": 1}, ("not tried",)),
         ("frozen", {"duration": "30s"}, ("not reached",)),
+        ("sigterm", {"skip": "sigterm"}, ("left out",)),
+        ("instance-joins", {}, ("not reached", "1", "2", "3")),
+        ("kill-before-produce", {}, ("reached", "1")),
+        ("kill-before-produce", {"change": commits_every(30)}, ("not reached", "1", "2", "3")),
+        ("kill-before-produce", {"change": commits_every(None)}, ("not reached",)),
+        (
+            "kill-after-commit", {"change": commits_every(None), "once": ["OffsetCommit"]},
+            ("not reached",),
+        ),
     ],
-)
-def test_a_case_is_reached_only_with_evidence(monkeypatch, case, given, expected):
-    monkeypatch.setattr(checklist, "_AUTO_COMMIT_S", 0)
-
+)  # fmt: skip
+def test_a_case_is_reached_only_with_evidence(case, given, expected):
     assert tried(case, **given) == [expected]
 
 
-def test_a_case_that_the_user_did_not_name_is_not_tried_once_a_given_duration_is_over(monkeypatch):
-    clock = SimpleNamespace(monotonic=count().__next__, monotonic_ns=count().__next__)
-    monkeypatch.setattr(checklist, "time", clock)
-
-    lines, _ = run_cases(duration="1ms", profile=AppProfile(unseen="TLS"), security="ssl")
+def test_a_case_is_not_tried_once_a_short_duration_is_over():
+    lines = run_cases(duration="1ms", profile=AppProfile(unseen="TLS"), security="ssl")[0]
 
     assert {line.outcome for line in lines if line.name == "sigterm"} == {"not tried"}
 
 
-@pytest.mark.parametrize(("is_cured", "expected"), [(True, "reached"), (False, "not reached")])
-def test_a_program_that_does_not_commit_because_it_has_stalled_is_not_exempt_from_the_case(
-    monkeypatch, is_cured, expected
-):
-    monkeypatch.setattr(checklist, "_AUTO_COMMIT_S", 0)
-    once, waits = ["OffsetCommit"], count()
+def test_a_campaign_tries_every_case_whatever_the_duration():
+    scenario = scenario_of(FLAGS | {"duration": "5s"})
 
-    def stall(app, _):
-        def await_caught_up(_):
-            # The first two waits follow its start.
-            if next(waits) >= 2 and once:
-                app.recovery.hangs = [Mock(is_uncommitted=None, left=None)]
-                once[:] = [] if is_cured else once
-                return is_cured
-            return True
+    assert (limit_s(scenario), limit_s(with_all_cases(scenario))) == (5, math.inf)
+    assert limit_s(scenario_of(FLAGS)) == math.inf
 
-        app.await_caught_up = await_caught_up
 
-    (line,), _ = run_cases(app_cases="kill-after-commit", once=once, change=stall)
+def test_the_progress_is_checked_before_an_added_instance_is_removed_again():
+    def change(app):
+        grown = (
+            Membership(members=dict.fromkeys(ids, frozenset())) for ids in chain("aa", repeat("ab"))
+        )
+        app.membership = grown.__next__
 
-    assert (line.outcome, bool(line.faults)) == (expected, is_cured)
+    (line,), _, taken = run_cases(app_cases="instance-joins", change=change)
+
+    kinds = (actions.Inject, actions.Heal, actions.Settle)
+    order = [type(each).__name__ for each in taken if isinstance(each, kinds)]
+    assert (line.outcome, order[1:]) == ("reached", ["Inject", "Settle", "Heal", "Settle"])
 
 
 def test_with_queries_a_case_is_compared_before_any_further_input_and_again_afterwards():
-    calls = []
+    calls, results = [], Mock(is_held=True)
+    results.compared.problems, results.latest.error = (), ""
+    results.compare = lambda: calls.append("compare")
+    results.recovery.catch_up = lambda **_: calls.append("catch up") or True
+    matching = ByQueries(results=results, follow_reads=list, check_placement=list)
 
-    def with_queries(app, injector):
-        results = app.results = MagicMock(is_held=False, last_wrong=None)
-        results.compared.problems, results.latest.error = (), ""
-
-        def note(name, is_held=None):
-            calls.append(name)
-            results.is_held = results.is_held if is_held is None else is_held
-            return Evidence("heal", observed=True)
-
-        app.hold_inputs = lambda: note("hold", is_held=True)
-        app.await_caught_up = lambda _: note("catch up")
-        results.compare = lambda: note("compare", is_held=False)
-        injector.heal = lambda _: note("heal")
-        injector.inject.side_effect = lambda *_: Mock(evidence=note("inject"))
-
-    run_cases(app_cases="sigterm", change=with_queries)
-
-    assert calls[1:] == ["inject", "hold", "heal", "compare", "catch up", "compare", "catch up"]
+    assert [matching.settle(1), matching.end_case()] == [Settled()] * 2
+    assert calls == ["compare", "catch up"] * 2
 
 
 def test_the_cases_after_a_program_has_stopped_are_not_reached():
@@ -269,7 +279,7 @@ def test_the_cases_after_a_program_has_stopped_are_not_reached():
 
 @pytest.mark.parametrize(("fail_fast", "second"), [(None, "reached"), (True, "not tried")])
 def test_a_suspected_failure_is_printed_at_once_with_its_advice(fail_fast, second):
-    lines, console = run_cases(
+    lines, console, _ = run_cases(
         app_cases="kill-before-produce,sigterm", missing=3, fail_fast=fail_fast,
         app_stuck_after="1ms",
     )  # fmt: skip
@@ -453,7 +463,9 @@ def test_a_case_fails_by_each_forbidden_violation_in_it(anomaly, kind, forbidden
     cause = {"anomaly": anomaly, "kind": kind, "count": 1, "fault_id": "1"}
     finding = Mock(by_ruling=lambda: [Mock(ruling="forbidden", kinds={forbidden_kind: 1})])
 
-    section = with_cases({"causes": [cause]}, Mock(app=Mock(cases=[case])), {anomaly: finding})
+    run = Mock(app=Mock(cases=[case]), info=Mock(skip=()))
+
+    section = with_cases({"causes": [cause]}, run, {anomaly: finding})
 
     assert [each["state"] for each in section["cases"]] == [state]
 
@@ -485,18 +497,16 @@ def test_an_unconfirmed_attempt_is_excused_only_if_it_missed_a_reached_case(
 
 @pytest.mark.parametrize(("kafka", "outcome"), [("2.4.1", "reached"), ("2.3.1", "not tried")])
 def test_a_burst_is_tried_only_where_kafka_can_move_leaders(kafka, outcome):
-    (line,), _ = run_cases(app_cases="burst", kafka=kafka)
+    (line,), *_ = run_cases(app_cases="burst", kafka=kafka)
 
     assert line.outcome == outcome
 
 
 def test_a_rolling_restart_stops_each_broker_in_turn():
-    injectors = []
-
-    (line,), _ = run_cases(app_cases="rolling-restart", change=lambda _, i: injectors.append(i))
+    (line,), _, taken = run_cases(app_cases="rolling-restart")
 
     assert (line.outcome, len(line.faults)) == ("reached", 3)
-    assert [call.args[1] for call in injectors[0].inject.call_args_list] == [(b,) for b in BROKERS]
+    assert [a.victims for a in taken if isinstance(a, actions.Inject)] == [(b,) for b in BROKERS]
 
 
 @pytest.mark.parametrize(
@@ -504,7 +514,7 @@ def test_a_rolling_restart_stops_each_broker_in_turn():
     [((("g", "m"),), 1, "reached"), ((("g", "m"),), 0, "not reached"), ((), 0, "not applicable")],
 )
 def test_a_rebalance_in_an_outage_needs_a_member_to_leave(monkeypatch, members, removed, outcome):
-    def change(app, _):
+    def change(app):
         app.traffic = lambda: Traffic(profile=PLAIN, members=members)
         app.remove_members = lambda **_: removed
         app.instances = Mock(running=lambda: [0, 1], since_start_s=lambda: 60, crashes=0)

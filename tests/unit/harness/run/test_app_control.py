@@ -145,7 +145,7 @@ def recovered(monkeypatch, is_working, *, exits_every_s=math.inf, can_judge=True
 
     `is_working` takes the seconds since the fault, the number of restarts and an input's value.
     """
-    restarts, backlog, fault_s = [], [], 11
+    restarts, backlog, fault_s, is_read = [], [], 11, settings.pop("is_read", True)
 
     def program(values, now_s):
         backlog.extend(values)
@@ -167,10 +167,11 @@ def recovered(monkeypatch, is_working, *, exits_every_s=math.inf, can_judge=True
     recovery = Recovery(
         app=app, instances=instances, ledger=run.ledger, throttle=run.throttle,
         rhythm=CommitRhythm(), can_judge=lambda _: can_judge, record=hangs.append,
-        members=MemberWatch(list, list, int, 1), say=lambda _: None,
+        members=MemberWatch(list, list, int, 1, bool), say=lambda _: None,
+        clients=SimpleNamespace(replaced_ns=0, confirm_silence=lambda: {} if is_read else None),
     )  # fmt: skip
     run.wait(fault_s - 1)
-    has_recovered = recovery.wait(lambda: all(run.ledger.processed_since((fault_s + 1) * 1e9)))
+    has_recovered = recovery.catch_up((fault_s + 1) * 10**9)
     assert len(hangs) == len(restarts) == len(recovery.hangs)
     return has_recovered, [round(each, -1) for each in restarts]
 
@@ -192,6 +193,10 @@ def after_a_restart(_since_s, restarts, _value):
         nightly(pytest.param(lambda *_: False, {}, (False, [90]), id="a restart does not help")),
         pytest.param(lambda *_: False, {"exits_every_s": 2}, (False, []), id="it keeps exiting"),
         pytest.param(after_a_restart, {"can_judge": False}, (False, []), id="the dump fails"),
+        nightly(pytest.param(
+            after_a_restart, {"is_read": False, "stuck_after_s": 5}, (False, []),
+            id="the observer is behind the logs",
+        )),
     ],
 )  # fmt: skip
 def test_a_program_is_restarted_only_if_it_stays_up_and_does_no_work(

@@ -118,7 +118,7 @@ def test_a_silent_output_partition_is_a_stall_only_with_a_difference_and_without
 
 
 def test_the_order_to_close_windows_sends_one_input_for_each_use_of_a_key(clock):
-    pace, sent = Pace.ordered({"clock": {}}, 25, 200), 0
+    pace, sent = Pace.ordered({"clock": {}}, 200), 0
     for _ in range(20):
         pace.sent(due := pace.due()[0])
         sent += due

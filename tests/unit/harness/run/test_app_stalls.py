@@ -10,10 +10,10 @@ from harness.core.app.model import key_of
 from harness.core.app.traffic import AppProfile, Traffic
 from harness.core.errors import ClusterBroken, WaitTimeout
 from harness.core.op import sequence_of
+from harness.journals.app import AppCommits
 from harness.run.app.commits import CommitRhythm
 from harness.run.app.members import MemberWatch
 from harness.run.app.recovery import Recovery
-from harness.run.app.session import AppSession
 from tests.tiers import in_gate
 from tests.unit.harness.run.test_app_waits import FIRST, Simulation
 
@@ -34,7 +34,7 @@ def sticky(value):
     return Random(sequence_of(value) // 160).randrange(6)
 
 
-class Session(AppSession):
+class Session:
     """The waits of a session, around a program that writes each input to `partition_of` it.
 
     From the fault until a restart, `delay_s` gives the delay of an input; None loses it.
@@ -44,7 +44,7 @@ class Session(AppSession):
         self.journal, queue, self._commits = [], [], SimpleNamespace(rhythm=CommitRhythm())
         commits = settings.pop("commits", lambda *_: False)
         members, group = settings.pop("members", lambda _: "ab"), settings.pop("group", "relay")
-        joined = settings.pop("joined", 2)
+        joined, is_silent = settings.pop("joined", 2), settings.pop("is_silent", True)
 
         def program(values, now_s):
             is_well = now_s < FAULT_S or (self.journal and restart_helps)
@@ -62,20 +62,22 @@ class Session(AppSession):
 
         run = self.stop = Simulation(monkeypatch, program, **settings)
         self.spec, self.ledger, self.startup_s = run.spec, run.ledger, 1
-        self.is_stalled, self._has_been_idle, self._has_baseline = False, False, True
         self.instances = SimpleNamespace(
             unexpected_exits=[], exited_s=0, signalled_ns=0, restart=lambda **_: None,
             since_start_s=lambda: 600,
         )  # fmt: skip
         self._members = MemberWatch(
             lambda _: "wxyz" if self.journal else members(run.now_s), lambda: [group],
-            lambda: joined, 2,
+            lambda: joined, 2, lambda: is_silent,
         )  # fmt: skip
         self.recovery = Recovery(
             app=self, instances=self.instances, ledger=run.ledger, throttle=run.throttle,
             rhythm=self._commits.rhythm, can_judge=lambda _: True, record=self.journal.append,
-            members=self._members, say=lambda _: None,
+            members=self._members, say=lambda _: None, has_baseline=True,
+            clients=SimpleNamespace(replaced_ns=0, confirm_silence=dict),
         )  # fmt: skip
+        self.await_caught_up = self.recovery.catch_up
+        self.await_processing = self.recovery.await_processing
         self._members.begin_baseline([group])
         run.wait(FAULT_S - 1)
         self._members.end_baseline()
@@ -146,6 +148,7 @@ def abandons_a_partition(value):
 )  # fmt: skip
 def test_a_program_that_keeps_working_is_not_restarted(monkeypatch, partition_of, delay_s):
     app = Session(monkeypatch, partition_of, delay_s)
+    app.ledger.note(AppCommits(time_ns=0, group="relay", offsets={0: 2**62, 1: 2**62}))
 
     assert app.await_caught_up(time.monotonic_ns())
     app.await_processing(600)
@@ -197,7 +200,7 @@ def two_threads_leave(at_s):
     ("wait", "members"),
     [
         ("after a case", one_leaves), ("before a random fault", one_leaves),
-        ("at the end", one_leaves), ("after a case", with_a_failed_request),
+        ("after a case", with_a_failed_request),
         ("after a case", two_threads_leave),
     ],
 )  # fmt: skip
@@ -206,8 +209,6 @@ def test_an_instance_that_stays_out_of_its_group_has_hung(monkeypatch, wait, mem
 
     if wait == "after a case":
         assert app.await_caught_up(time.monotonic_ns())
-    elif wait == "at the end":
-        assert app.recovery.await_rejoin()
     else:
         app.await_processing(600)
 
@@ -223,6 +224,7 @@ def test_an_instance_that_stays_out_of_its_group_has_hung(monkeypatch, wait, mem
         pytest.param({"members": lambda at_s: "ab" if at_s < 5 else "a"}, id="a dead member"),
         pytest.param({"members": lambda at_s: "abcd" if at_s < 12.5 else "abc"}, id="one thread"),
         pytest.param({"members": lambda at_s: "ab" if at_s < 12.5 else ""}, id="a private group"),
+        pytest.param({"members": two_threads_leave, "is_silent": False}, id="both scale down"),
         pytest.param({"members": not_described}, id="no description"),
         pytest.param({"members": one_leaves, "joined": 1}, id="one is starting"),
         pytest.param({"members": one_leaves, "group": "connect-sink"}, id="tasks of Connect"),
@@ -254,6 +256,14 @@ def test_a_stalled_key_is_a_hang_even_if_other_inputs_were_late_in_the_control(m
 
     assert app.await_caught_up(time.monotonic_ns())
     assert len(app.journal) == 1
+
+
+def test_no_random_fault_begins_while_a_restart_would_replay_a_loss(monkeypatch):
+    app = Session(monkeypatch, by_key, lambda _, at_s: 0 if at_s > FAULT_S + 1 else None)
+    app.stop.wait(5)
+
+    with pytest.raises(WaitTimeout, match="neither written nor committed"):
+        app.await_processing(600)
 
 
 def test_no_random_fault_begins_while_the_program_is_stalled(monkeypatch):

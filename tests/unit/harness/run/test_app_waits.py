@@ -20,6 +20,7 @@ from harness.run.app.throttle import Throttle
 from workloads.clients.producer import Pace
 
 STEP_S = 0.2
+RATES = {"first_rate_per_s": 25, "rate_per_s": 200}
 FIRST, SECOND = 1, 2
 """The two outputs as bit sets."""
 
@@ -32,13 +33,14 @@ class Simulation:
 
     def __init__(self, monkeypatch, program, **settings):
         self.now_s, self.sent, self.rate, self.program = 1.0, 0, 25, program
+        self.due = 0.0
         monkeypatch.setattr(time, "monotonic", lambda: self.now_s)
         monkeypatch.setattr(time, "monotonic_ns", lambda: round(self.now_s * 1e9))
         self.spec = AppSpec(**{"input": "in", "outputs": ("a",), "partitions": 2, **settings})
         self.ledger = Ledger(self.spec)
         producer = SimpleNamespace(
-            spec=SimpleNamespace(settings={"rate_per_s": 200}),
-            order=lambda order: setattr(self, "rate", 25 if order["is_slow"] else 200),
+            spec=SimpleNamespace(settings=RATES),
+            order=lambda order: setattr(self, "rate", order["rate_per_s"] or 0),
         )
         self.throttle = Throttle(self.spec, self.ledger)
         self.throttle.take([producer])
@@ -47,7 +49,8 @@ class Simulation:
     def wait(self, seconds):
         for _ in range(math.ceil(seconds / STEP_S)):
             self.now_s += STEP_S
-            values = [value_of(1, self.sent + n) for n in range(round(self.rate * STEP_S))]
+            count, self.due = divmod(self.due + self.rate * STEP_S + 1e-9, 1)
+            values = [value_of(1, self.sent + n) for n in range(int(count))]
             self.sent += len(values)
             for value in values:
                 now_ns = time.monotonic_ns()
@@ -136,7 +139,7 @@ def test_a_backlog_of_one_batch_is_not_throttled_once_such_a_batch_was_seen(monk
 
 def test_the_backlog_does_not_end_a_pause_of_the_input(monkeypatch):
     run, orders = Simulation(monkeypatch, outbox(0)), []
-    spec = SimpleNamespace(settings={"rate_per_s": 200})
+    spec = SimpleNamespace(settings=RATES)
     run.throttle.take([SimpleNamespace(order=orders.append, spec=spec)])
 
     run.throttle.pause(is_paused=True)
@@ -145,8 +148,26 @@ def test_the_backlog_does_not_end_a_pause_of_the_input(monkeypatch):
     run.throttle.pause(is_paused=False)
     run.throttle.lift()
 
-    assert [Pace.ordered(order, 25, 200).due()[0] for order in orders] == [0, 1, 1]
-    assert [order["is_slow"] for order in orders] == [True, True, False]
+    assert [Pace.ordered(order, 200).due()[0] for order in orders[1:]] == [0, 1]
+
+
+@pytest.mark.parametrize(("speed", "lowest"), [(2, 1), (5, 1.25), (19, 4.75)])
+def test_the_rate_follows_a_slow_program(monkeypatch, speed, lowest):
+    queue, rates, backlogs = deque(), set(), []
+
+    def program(values, now_s):
+        queue.extend(values)
+        rates.add(run.rate)
+        backlogs.append(len(queue))
+        due = int(now_s * speed) - int((now_s - STEP_S) * speed)
+        return [(queue.popleft(), FIRST) for _ in range(min(due, len(queue)))]
+
+    run = Simulation(monkeypatch, program)
+    run.wait(300)
+
+    assert min(rates) >= 1
+    assert any(rate == pytest.approx(lowest, rel=0.3) for rate in rates)
+    assert max(backlogs[len(backlogs) // 2 :]) < 10 * speed
 
 
 def test_a_program_is_stalled_only_after_the_whole_limit_at_the_full_rate(monkeypatch):
