@@ -50,12 +50,8 @@ class Proxied:
         return fault.heal(there, self.brokers)
 
 
-def program(*, works):
-    return SimpleNamespace(
-        routes=ProgramRoutes(ports=((1, 9092),)), stop=threading.Event(), startup_s=0,
-        has_processed_since=lambda _: works, spec=Mock(queries=None), instances=Mock(),
-        has_all_members=lambda: works is True,
-    )  # fmt: skip
+def program():
+    return SimpleNamespace(routes=ProgramRoutes(ports=((1, 9092),)), instances=Mock())
 
 
 def test_a_later_injection_continues_and_the_seed_chooses_the_start():

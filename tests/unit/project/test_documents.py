@@ -53,8 +53,8 @@ def test_the_readme_is_short() -> None:
     assert len((ROOT / "README.md").read_text(encoding="utf-8").splitlines()) <= 110
 
 
-def test_the_guides_have_at_most_12000_words() -> None:
-    assert sum(len(page.read_text().split()) for page in ROOT.glob("docs/guides/*.md")) <= 12_000
+def test_each_guide_has_at_most_1800_words() -> None:
+    assert max(len(page.read_text().split()) for page in ROOT.glob("docs/guides/*.md")) <= 1800
 
 
 def test_the_index_lists_every_page() -> None:
