@@ -11,9 +11,10 @@ from harness.core.support.grouping import by_key
 from harness.core.workload_hooks import workload_hooks
 from harness.security.access import why_requests_are_unseen
 
-_LEAST_CASE_S = 3.0
-"""Beside its hold, no case takes less, even with the fastest program."""
-_EVERY_PROGRAM = (None, "Metadata", "Produce")
+_LEAST_ATTEMPT_S = 6.0
+"""Beside its hold, an attempt at a case takes at least about this long."""
+_LEAST_ERROR_ATTEMPTS = 3
+_NAMED = 3
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -24,11 +25,13 @@ class Gap:
         names: as `--skip` takes them. Empty if the gap cannot be skipped.
         reason: a clause that can follow "because".
         remedy: an instruction that would close the gap, such as "give --agent-image".
+        what: stands for the names in a sentence, if there are none or many.
     """
 
     names: tuple[str, ...]
     reason: str
     remedy: str
+    what: str = "some checkers"
 
 
 def known_gaps(scenario: Scenario) -> list[Gap]:
@@ -62,21 +65,30 @@ def _gaps_of_cases(scenario: Scenario, app: AppSpec) -> list[Gap]:
     untried = untried_cases(scenario, app)
     names = (name for name, (outcome, _) in untried.items() if outcome == "not tried")
     gaps = [
-        Gap(names=tuple(own), reason=reason, remedy=_remedy(scenario, CASES[own[0]]))
+        Gap(
+            names=tuple(own),
+            what=f"{len(own)} cases",
+            reason=reason,
+            remedy=_remedy(scenario, CASES[own[0]]),
+        )
         for reason, own in by_key(names, lambda name: untried[name][1]).items()
     ]
+    # The others apply only to some programs.
+    usual = (None, "Metadata", *(["Produce"] * bool(app.output_topics)))
     steps = scenario.schedule.cases if isinstance(scenario.schedule, Checklist) else ()
-    used_s, late = 0.0, []
-    for step, case in ((step, step.case) for step in steps if step.case):
-        if case.name not in untried and not case.is_first:
-            late += [case.name] * (used_s > limit_s(scenario))
-            is_certain = case.api in _EVERY_PROGRAM and case.family != "dependency"
-            hold_s = min(step.hold_s, app.outage_s or step.hold_s)
-            used_s += (_LEAST_CASE_S + hold_s * (case.need != "errors")) * is_certain
-    reason = f"--duration {scenario.duration_s:g}s is too short"
-    return gaps + [Gap(names=tuple(late), reason=reason, remedy="leave out --duration")] * bool(
-        late
+    needed_s = sum(
+        _LEAST_ATTEMPT_S * _LEAST_ERROR_ATTEMPTS
+        if case.need == "errors"
+        else _LEAST_ATTEMPT_S + min(step.hold_s, app.outage_s or step.hold_s)
+        for step in steps
+        if (case := step.case) and case.name not in untried and not case.is_first
+        if case.api in usual and case.family != "dependency"
     )
+    if needed_s > limit_s(scenario) and len(steps) > 1:
+        reason = f"they need at least {needed_s:.0f} s, and --duration is {scenario.duration_s:g} s"
+        remedy = "leave out --duration, or choose fewer cases with --app-cases"
+        gaps.append(Gap(names=(), what="some cases", reason=reason, remedy=remedy))
+    return gaps
 
 
 def _remedy(scenario: Scenario, case: Case) -> str:
@@ -93,7 +105,8 @@ def gap_lines(scenario: Scenario, *, in_campaign: bool = False) -> list[str]:
     if not (gaps := known_gaps(with_all_cases(scenario) if in_campaign else scenario)):
         return []
     causes = "; ".join(
-        f"{', '.join(gap.names) or 'some checkers'} cannot be tried, because {gap.reason}"
+        f"{', '.join(gap.names) if 0 < len(gap.names) <= _NAMED else gap.what} cannot be tried, "
+        f"because {gap.reason}"
         for gap in gaps
     )
     remedies = " and ".join(dict.fromkeys(gap.remedy for gap in gaps))

@@ -139,7 +139,8 @@ def test_a_program_is_tested(user):
 
     done, verdict = user.run("--app", program, *topics)
 
-    assert verdict["verdict"] == "VALID"
+    assert verdict["verdict"] == "UNKNOWN"
+    assert all("not try" in each or "--skip" in each for each in verdict["reasons"])
     assert "not tried (partition needs privileged agent pods" in done.stderr
     assert "× partition" not in done.stderr
     assert "broker_kill" in confirmed(verdict)

@@ -11,6 +11,7 @@ import pytest
 from harness.journals.faults import read_faults
 from harness.journals.run_dir import RunDir
 from harness.journals.verdict import read_verdict
+from harness.scenarios.checklist import case_steps
 from tests.bench.checklist import PROGRAMS
 from tests.suites.console import console_of
 from tests.suites.test_applications import BILLING, CLI, TOPICS, execute, verdict_of
@@ -115,10 +116,10 @@ def test_a_program_that_stops_when_it_loses_its_connections_has_hung(
 
 
 def test_the_mix_fills_a_duration_after_the_cases(tmp_path):
-    # Few cases apply to one instance that only stores its inputs.
+    others = ",".join(name for name in case_steps() if name != "sigterm")
     done = execute(
         *CLI, "run", *PROGRAMS["recreates_table"].arguments("right"), "--app-instances", "1",
-        "--duration", "70s", "--seed", "1", "--store", tmp_path,
+        "--duration", "70s", "--skip", others, "--seed", "1", "--store", tmp_path,
     )  # fmt: skip
 
     report = verdict_of(done, tmp_path)

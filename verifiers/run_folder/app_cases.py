@@ -2,7 +2,7 @@
 
 from dataclasses import replace
 
-from harness.core.app.needs import CaseEvidence, lacking
+from harness.core.app.needs import CaseEvidence, lacking, uses_offsets
 from harness.journals.app import AppCase
 from verifiers.run_folder.folder import RunInput
 
@@ -30,7 +30,9 @@ def _checked(case: AppCase, run: RunInput) -> AppCase:
             if fault.id in observed
         ],
         commit_s=run.app.measured and run.app.measured.commit_s,
-        has_committed=bool(run.app.commits),
+        uses_offsets=uses_offsets(
+            run.app.spec, run.app.profile, has_committed=bool(run.app.commits)
+        ),
     )
     lacks = [each for part in case.parts or [""] for each in lacking(case.need, evidence, part)]
     return replace(case, outcome="not reached", reason=lacks[0]) if lacks else case

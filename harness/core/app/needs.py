@@ -7,6 +7,8 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Literal
 
+from harness.core.app.model import FEED, AppSpec
+from harness.core.app.traffic import AppProfile
 from harness.core.hit import HITS, UNREACHED
 
 Facts = Mapping[str, Any]
@@ -36,12 +38,12 @@ class CaseEvidence:
 
     Attributes:
         commit_s: the program's commit interval, if it was measured.
-        has_committed: it has committed an offset of its input at some time.
+        uses_offsets: it has committed or fetched the offsets of a group, so it may commit again.
     """
 
     attempts: Sequence[Facts] = ()
     commit_s: float | None = None
-    has_committed: bool = False
+    uses_offsets: bool = False
 
 
 def lacking(need: Need | None, evidence: CaseEvidence, part: str = "") -> list[str]:
@@ -61,11 +63,16 @@ def lacking(need: Need | None, evidence: CaseEvidence, part: str = "") -> list[s
     return [] if "" in reasons else reasons[-1:] or ["it was not attempted"]
 
 
+def uses_offsets(spec: AppSpec, profile: AppProfile, *, has_committed: bool) -> bool:
+    """A program that keeps its offsets elsewhere has no need to fetch those of its group."""
+    return has_committed or (spec.input != FEED and "OffsetFetch" in profile.apis)
+
+
 def why_no_interval(evidence: CaseEvidence) -> str:
-    if evidence.commit_s is None and evidence.has_committed:
+    if evidence.commit_s is None and evidence.uses_offsets:
         return (
-            "the program commits too rarely to measure its interval; let it commit more often, or "
-            "raise --app-stuck-after above that interval"
+            "the program committed too rarely to measure the interval; let it commit more often, "
+            "raise --app-stuck-after above its interval, or use --skip if it never commits"
         )
     return ""
 

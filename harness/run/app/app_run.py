@@ -1,6 +1,5 @@
 """The run that tests a user's program."""
 
-import time
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
@@ -74,4 +73,3 @@ class AppRun(ScenarioRun):
         app.has_other_lanes = lanes not in ({"faults"}, {"operations"})
         await_load = app.recovery.await_processing
         self._inject_faults(context, app=app, await_load=await_load, from_s=used_s)
-        app.recovery.disturbed_ns = time.monotonic_ns()

@@ -29,7 +29,7 @@ def why_untried(
     # TLS rules a case out, but a proxy that has seen nothing is missing evidence.
     unseen: Untried = (
         "not tried" if hidden else "not reached",
-        f"its requests are not seen ({profile.unseen})",
+        f"the program's requests are not seen ({profile.unseen})",
     )
     if case.is_first and profile.unseen and spec.input != FEED:
         return unseen

@@ -78,10 +78,10 @@ class Attempts:
     obstacle: str = ""
 
     def evidence(self, tried: Tried) -> CaseEvidence:
+        app = self.app
         return CaseEvidence(
-            attempts=tried.facts, commit_s=self.app.measured_commit_s,
-            has_committed=bool(self.app.commits.committing),
-        )  # fmt: skip
+            attempts=tried.facts, commit_s=app.measured_commit_s, uses_offsets=app.uses_offsets()
+        )
 
     def reach(self, tried: Tried, part: str, broker: Broker | None, *, is_last: bool) -> Steps[str]:
         """Repeat the attempt while it gets closer to the need; return what is lacking, or ""."""

@@ -27,11 +27,12 @@ def schedule_ending(app: AppSession, context: RunContext, control: Control) -> N
 
 
 def _await_program(app: AppSession) -> None:
-    """Wait as after a case, and for a commit after the last fault even from a new instance."""
+    """Wait as after a case, and for one more commit, even from a new instance."""
     # The nemesis has set it to end its threads.
     app.stop.clear()
     app.has_other_lanes = False
-    app.recovery.catch_up(began_ns=time.monotonic_ns(), limit_s=app.catch_up.left_s())
+    app.recovery.disturbed_ns = now_ns = time.monotonic_ns()
+    app.recovery.catch_up(began_ns=now_ns, limit_s=app.catch_up.left_s())
     app.matching.end_load()
 
 

@@ -33,7 +33,7 @@ class _Wait:
 
     Attributes:
         has_worked: whether the outputs show what is awaited.
-        began_ns: an instance from before this time owes a commit after the latest fault.
+        began_ns: an instance from before this time owes a commit.
         may_lag: the work may show only in the commits.
         acknowledged_ns, acknowledged: the time of the last awaited input, and the count by then.
         first_acknowledged, exits: the counts when the wait began.
@@ -58,7 +58,7 @@ class Recovery:
         hangs: those that it has ended by a restart.
         has_baseline: until then, the program may leave keys or outputs out on purpose.
         boundary_ns: the latest `catch_up` waited for the inputs up to this time.
-        disturbed_ns: when the latest fault was injected or healed.
+        disturbed_ns: a wait for commits needs one after this time, such as that of a heal.
         is_stalled: the program did not catch up, so later calls of `catch_up` do not wait.
     """
 
@@ -85,7 +85,7 @@ class Recovery:
         """Wait until it processes later inputs in every partition, and none stalls.
 
         Without `since_ns`, the boundary moves to now. With `began_ns`, the program must also commit
-        every partition after the latest fault, unless all its instances have started since then.
+        every partition after `disturbed_ns`, unless all its instances have started since then.
         Return whether it has caught up.
         """
         if not since_ns:

@@ -10,6 +10,7 @@ from harness.app_records.finder import IdFinder
 from harness.app_records.render import Renderer
 from harness.cluster.kafka_cluster import for_faults
 from harness.cluster.protocol.admin import Admin
+from harness.core.app import needs
 from harness.core.app.dependencies import Dependency
 from harness.core.app.formats import AppSetup
 from harness.core.app.model import DUMP, FEED, AppSpec, BadInput
@@ -161,6 +162,10 @@ class AppSession:
             return False
         self.connections.sample()
         return not self.connections.has_connected
+
+    def uses_offsets(self) -> bool:
+        has_committed = bool(self.commits.committing)
+        return needs.uses_offsets(self.spec, self.traffic().profile, has_committed=has_committed)
 
     def have_joined(self) -> bool:
         """Return whether every instance has had the time to join its group."""

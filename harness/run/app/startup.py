@@ -131,8 +131,7 @@ class Startup:
         """
         app, rhythm, begin_ns = self.app, self.app.commits.rhythm, time.monotonic_ns()
         before, calm = app.traffic(), self._calm or app.traffic()
-        is_shared = "ShareFetch" in before.requests
-        may_commit = bool(app.commits.committing) or (before.profile.is_member and not is_shared)
+        may_commit = app.uses_offsets() or bool(before.profile.unseen and before.profile.groups)
         # A transactional listener may send OffsetCommit only when it gets a partition.
         sends_both = {"OffsetCommit", "TxnOffsetCommit"} <= set(before.requests)
         limit_s = max(_RAREST_COMMIT_S, app.spec.stuck_after_s)

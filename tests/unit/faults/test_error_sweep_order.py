@@ -1,6 +1,5 @@
 """Which errors `error_sweep` arms."""
 
-import threading
 from collections import defaultdict
 from copy import copy
 from types import SimpleNamespace

@@ -71,3 +71,39 @@ def test_a_night_file_with_a_gap_is_not_called_valid(tmp_path):
 
     (tmp_path / "night.yaml").write_text(f"{night}skip: [corrupt-batch, deadlock]\n")
     assert "is a valid night file" in validate("night.yaml")[0]
+
+
+PROGRAM = ("--app", "./relay", "--app-input", "in", "--app-output", "out")
+ONE_BROKER = ("--brokers", "1", "--replication-factor", "1", "--min-isr", "1")
+
+
+@pytest.mark.parametrize(
+    ("flags", "case", "remedy"),
+    [
+        (("--security", "ssl"), "kill-before-produce", "use a listener without TLS"),
+        (("--security", "ssl"), "rebalance-in-outage", "use a listener without TLS"),
+        (ONE_BROKER, "leader-deposed", "use --brokers 3"),
+        (PODS, "writes-refused", "a cluster in Docker"),
+    ],
+)
+def test_the_cases_that_cannot_be_tried_are_named_until_they_are_skipped(flags, case, remedy):
+    text, document = validate(*PROGRAM, *flags)
+    names = [name for gap in document["gaps"] for name in gap["names"]]
+
+    assert case in names
+    assert remedy in text
+    assert f"--skip {','.join(names)}" in text
+    assert "is valid" in validate(*PROGRAM, *flags, "--skip", ",".join(names))[0]
+
+
+@pytest.mark.parametrize("duration", ["5s", "2m"])
+def test_a_duration_that_is_too_short_is_named(duration):
+    text, _ = validate(*PROGRAM, "--duration", duration)
+
+    assert "cannot be VALID" in text
+    assert "leave out --duration" in text
+
+
+@pytest.mark.parametrize("flags", [(), ("--duration", "20m"), ("--app-instances", "1")])
+def test_a_checklist_that_can_be_tried_has_no_gap(flags):
+    assert validate(*PROGRAM, *flags)[1]["gaps"] == []

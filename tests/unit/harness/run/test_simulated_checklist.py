@@ -102,7 +102,8 @@ def test_a_program_that_stops_after_the_last_case_has_hung(simulate, change, aft
     on_step = when(lambda run: run.now_s >= run.cases_ended_s + after_s, stop)
     run = simulate(Switches(), on_step=on_step)
 
-    assert (run.result, len(run.record.hangs)) == (Verdict.INVALID, 1)
+    assert run.result is Verdict.INVALID
+    assert run.record.hangs or run.record.awaited.outcome == "stalled"
 
 
 @pytest.mark.parametrize(
