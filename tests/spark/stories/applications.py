@@ -438,6 +438,18 @@ def hangs():
         "its liveness probe ends a hang", done, ("app-stuck", "probed", PERMITTED), more=[hang],
         meta=spec(liveness_s=90),
     )  # fmt: skip
+    hung, unconfirmed = ("app-stuck", "hung", FORBIDDEN), ("app-stuck", "unconfirmed", UNDECIDED)
+    with_ends = hang | {"ends": {OUTPUT: {"0": 4}}}
+    commit = {"event": "committed", "time_ns": ns(280), "group": "g", "offsets": {"0": 4}}
+    for title, count, seen_s, lines, expected in (
+        ("had read the output to its end", 4, 200, [with_ends], hung),
+        ("had stopped", 2, 200, [with_ends], unconfirmed),
+        ("caught up only later", 4, 295, [with_ends], unconfirmed),
+        ("was not checked, but commits went on", 1, 200, [commit, hang], unconfirmed),
+        ("had read it all, and commits went on", 4, 200, [commit, with_ends], hung),
+    ):
+        ops = [*done, outputs(*range(count), seen_s=seen_s)]
+        yield case(f"it seems to hang, and the observer {title}", ops, expected, more=lines)
     exited = {"event": "exited", "time_ns": ns(202), "instance": 1, "is_expected": False}
     yield case("it exits after an error", done, more=[exited | {"exit_code": 1}], finds=[])
     yield case(
