@@ -11,7 +11,9 @@ from dataclasses import dataclass, field
 import pyarrow as pa
 import pyarrow.compute as pc
 
+from harness.app_records.columns import nesting
 from harness.app_records.rows import Decoded
+from harness.core.support.input_limits import MAX_NESTING
 
 _MAX_SHAPES = 32
 _MAX_PATTERN_CHARS = 20_000
@@ -56,7 +58,7 @@ def json_lines(text: str, read_line: Callable[[str], Decoded]) -> Bulk:
         if not len(rest):
             return bulk
         sample = read_line(lines[rest[0].as_py()].as_py().strip())
-        shape = _shape(sample[1]) if sample[1] else None
+        shape = _shape(sample[1]) if sample[1] and nesting(sample[1]) <= MAX_NESTING else None
         if shape is None or len(shape) > _MAX_PATTERN_CHARS:
             break
         is_alike = matches(lines if len(rest) == len(lines) else lines.take(rest), shape)

@@ -9,8 +9,10 @@ from datetime import date, datetime
 from decimal import Decimal
 from typing import Any
 
+from harness.core.support.input_limits import MAX_NESTING
+
 MAX_FIELDS = 300
-"""An object with more is a map, and stays JSON text."""
+"""An object with more is a map, and stays JSON text. So does what is nested too deeply."""
 _TYPES: Mapping[type, str] = {
     type(None): "null", bool: "boolean", int: "long", float: "double", Decimal: "double",
     bytes: "binary", datetime: "timestamp", date: "date",
@@ -87,16 +89,27 @@ def _has_layout(key: bytes, encoding: str, window: str) -> bool:
     return end >= 0 and has_times and bool(_ENCODINGS[encoding](key[:end]))
 
 
-def _merged(known: Any, value: object) -> Any:  # noqa: ANN401 (a type, as in `Columns`)
+def nesting(value: object) -> int:
+    """Return the levels of objects and arrays in a decoded value."""
+    levels, level = 0, [value]
+    while nested := [each for each in level if isinstance(each, dict | list)]:
+        levels += 1
+        level = [v for each in nested for v in (each.values() if isinstance(each, dict) else each)]
+    return levels
+
+
+def _merged(known: Any, value: object, levels: int = MAX_NESTING) -> Any:  # noqa: ANN401 (a type, as in `Columns`)
     """Return the type that fits a value too. Spark reads any JSON as a string."""
-    if isinstance(value, dict) and (known == "null" or isinstance(known, dict)):
+    if levels and isinstance(value, dict) and (known == "null" or isinstance(known, dict)):
         own = {} if known == "null" else known
-        own = own | {str(k): _merged(own.get(str(k), "null"), v) for k, v in value.items()}
+        own = own | {
+            str(k): _merged(own.get(str(k), "null"), v, levels - 1) for k, v in value.items()
+        }
         return own if len(own) <= MAX_FIELDS else "string"
-    if isinstance(value, list) and (known == "null" or isinstance(known, list)):
+    if levels and isinstance(value, list) and (known == "null" or isinstance(known, list)):
         element = "null" if known == "null" else known[0]
         for each in value:
-            element = _merged(element, each)
+            element = _merged(element, each, levels - 1)
         return [element]
     is_huge = isinstance(value, int) and value.bit_length() > 63
     name = "string" if is_huge else _TYPES.get(type(value), "string")

@@ -9,7 +9,7 @@ from itertools import islice
 from typing import NoReturn
 
 from harness.app_records.bulk_dumps import Bulk
-from harness.app_records.columns import MAX_FIELDS
+from harness.app_records.columns import MAX_FIELDS, nesting
 from harness.app_records.json_dumps import JsonFormat, is_json, unique_names
 from harness.app_records.rows import Decoded
 from harness.app_records.text_dumps import FOOTER, TextFormat, is_number_text, rows_of
@@ -18,6 +18,7 @@ from harness.core.app.model import values_of_ids
 from harness.core.app.queries import Queries
 from harness.core.errors import UsageError
 from harness.core.secrets.masking import MASKS
+from harness.core.support.input_limits import MAX_NESTING
 
 _SAMPLE_ROWS = 10_000
 _ADVICE = (
@@ -84,9 +85,7 @@ class DumpReader:
         if not bulk or len(bulk.values) < 2:
             return None
         is_decided = self._is_settled and self.format
-        if not is_decided and (
-            _unread(bulk.samples) is not None or _width(bulk.samples) > MAX_FIELDS
-        ):
+        if not is_decided and (_unread(bulk.samples) is not None or _excess(bulk.samples)):
             return None
         self.format, self._is_settled, self._doubt = chosen, True, None
         return bulk
@@ -104,11 +103,8 @@ class DumpReader:
             _refuse("This line of the dump is not JSON, or is not an object", line)
         if line is not None:
             _refuse("This line of the dump does not fit its other rows", line)
-        if (width := _width(rows)) > MAX_FIELDS:
-            raise UsageError(
-                f"The dump has {width} columns, and the limit is {MAX_FIELDS}. Print only those "
-                "that the queries read."
-            )
+        if excess := _excess(rows):
+            raise UsageError(f"The dump has {excess}. Print only those that the queries read.")
         self.format = chosen
         return rows
 
@@ -159,8 +155,14 @@ def _filled(lines: Iterable[str]) -> list[str]:
     return [line for line in lines if line.strip("\r ")]
 
 
-def _width(rows: Iterable[Decoded]) -> int:
-    return max((len(each) for _, each in rows if isinstance(each, dict)), default=0)
+def _excess(rows: Iterable[Decoded]) -> str:
+    """Return what the first row that is over a limit has too many of, or ""."""
+    for _, row in rows:
+        if isinstance(row, dict) and len(row) > MAX_FIELDS:
+            return f"{len(row)} columns, and the limit is {MAX_FIELDS}"
+        if (levels := nesting(row)) > MAX_NESTING:
+            return f"{levels} levels of nested values, and the limit is {MAX_NESTING}"
+    return ""
 
 
 def _dialect(text: str, usual: Dialect | None) -> tuple[Dialect, int]:

@@ -20,7 +20,6 @@ Tables of a raw file:
     poll, final, event, output   as sealed, without the process
 """
 
-import mmap
 import zlib
 from collections.abc import Iterator
 from pathlib import Path
@@ -173,24 +172,21 @@ def read_frames(path: Path, position: int = 0) -> Iterator[tuple[int, pa.RecordB
 
     An unfinished last frame is ignored. Any other damage raises HistoryUnreadable.
     """
-    with path.open("rb") as file, mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ) as data:
-        size = len(data)
-        while size - position >= HEADER.size:
-            header = data[position : position + HEADER.size]
+    with path.open("rb") as file:
+        file.seek(position)
+        while len(header := file.read(HEADER.size)) == HEADER.size:
             magic, length, body_crc, header_crc = HEADER.unpack(header)
             if magic != MAGIC or zlib.crc32(header[:-4]) != header_crc:
                 raise _damaged(path, position, "no frame starts there")
-            start, end = position + HEADER.size, position + HEADER.size + length
-            if end > size:
+            if len(body := file.read(length)) < length:
                 return
-            body = data[start:end]
             if zlib.crc32(body) != body_crc:
-                raise _damaged(path, start, "the checksum does not match")
+                raise _damaged(path, position + HEADER.size, "the checksum does not match")
+            position += HEADER.size + length
             with pa.ipc.open_stream(body) as stream:
                 for batch in stream:
-                    yield end, batch
-            position = end
-        if not MAGIC.startswith(data[position : position + len(MAGIC)]):
+                    yield position, batch
+        if not MAGIC.startswith(header[: len(MAGIC)]):
             raise _damaged(path, position, "no frame starts there")
 
 

@@ -24,6 +24,7 @@ from harness.history.format import (
     read_frames,
 )
 from harness.history.pending import Int64s
+from harness.history.row_groups import RowGroupWriter
 from harness.journals.run_dir import canonical_json, write_atomically
 
 Dataset = Literal["send", "txn", "poll", "final", "event", "output"]
@@ -40,7 +41,6 @@ SCHEMAS: dict[Dataset, pa.Schema] = {
 INVENTORY = "sealed.json"
 """In `history/`: the sealed raw files, with their row counts by dataset."""
 
-ROW_GROUP_ROWS = 1_000_000
 _INFO_ROWS = 65_536
 _MAX_INVOKED = 65_536
 """Completed invocations are dropped from memory when there are more than this many."""
@@ -300,7 +300,7 @@ class _Sealing:
             writer = self._writers[dataset] = _Writer(path, dataset)
         columns["process"] = self._process
         values = ((columns.get(field.name), field.type) for field in SCHEMAS[dataset])
-        writer.add(
+        writer.add_columns(
             [
                 value if isinstance(value, pa.Array) else pa.repeat(pa.scalar(value, kind), rows)
                 for value, kind in values
@@ -367,47 +367,20 @@ class _Completed:
             self._base += complete_up_to
 
 
-class _Writer:
-    """A Parquet file that is moved into place only when it is complete."""
+class _Writer(RowGroupWriter):
+    """Counts the rows of a dataset, with and without those that sealing adds."""
 
     def __init__(self, path: Path, dataset: Dataset) -> None:
+        texts = [field.name for field in SCHEMAS[dataset] if field.type == pa.string()]
+        super().__init__(path, SCHEMAS[dataset], compression_level=1, use_dictionary=texts)
         self._dataset = dataset
-        self._path = path
-        # Spark and pyarrow ignore names that begin with a dot.
-        self._draft = path.with_name(f".{path.name}.draft")
-        self._schema = schema = SCHEMAS[dataset]
-        self._batches: list[pa.RecordBatch] = []
-        self._waiting = 0
         self.rows = self.recorded_rows = 0
-        texts = [field.name for field in schema if field.type == pa.string()]
-        self._writer = pq.ParquetWriter(
-            self._draft, schema, compression="zstd", compression_level=1, use_dictionary=texts
-        )
 
-    def add(self, columns: list[pa.Array]) -> None:
-        batch = pa.RecordBatch.from_arrays(columns, schema=self._schema)
-        self._batches.append(batch)
-        self._waiting += batch.num_rows
+    def add_columns(self, columns: list[pa.Array]) -> None:
+        batch = pa.RecordBatch.from_arrays(columns, schema=SCHEMAS[self._dataset])
         self.rows += batch.num_rows
         self.recorded_rows += _recorded_rows(batch, self._dataset)
-        if self._waiting >= ROW_GROUP_ROWS:
-            self._spill()
-
-    def publish(self) -> None:
-        self._spill()
-        self._writer.close()
-        os.replace(self._draft, self._path)
-
-    def discard(self) -> None:
-        self._writer.close()
-        self._draft.unlink(missing_ok=True)
-
-    def _spill(self) -> None:
-        if self._batches:
-            table = pa.Table.from_batches(self._batches, schema=self._schema)
-            self._writer.write_table(table, row_group_size=ROW_GROUP_ROWS)
-            self._batches.clear()
-            self._waiting = 0
+        self.add(batch)
 
 
 def _recorded_rows(rows: pa.RecordBatch, dataset: Dataset) -> int:

@@ -1,12 +1,19 @@
 """history/tables: the inputs and outputs that a user's queries read, in one Parquet file each."""
 
-import os
+import weakref
+from collections.abc import Iterable, Iterator
+from itertools import pairwise
 from pathlib import Path
+from tempfile import TemporaryFile
 from typing import NamedTuple
 
 import numpy as np
 import pyarrow as pa
-import pyarrow.parquet as pq
+
+from harness.history.row_groups import BATCH_BYTES, RowGroupWriter
+
+_BATCH_ROWS = 50_000
+_COMPRESSED = pa.ipc.IpcWriteOptions(compression="lz4")
 
 TABLE_SCHEMA = pa.schema(
     [
@@ -56,11 +63,45 @@ def state_batches(partition: int, values: pa.Array, ids: pa.Array) -> list[pa.Re
     return batches
 
 
-def write_table(file: Path, batches: list[pa.RecordBatch]) -> None:
-    file.parent.mkdir(parents=True, exist_ok=True)
-    draft, table = (
-        file.with_name(f".{file.name}.draft"),
-        pa.Table.from_batches(batches, TABLE_SCHEMA),
-    )
-    pq.write_table(table, draft, compression="zstd", row_group_size=500_000)
-    os.replace(draft, file)
+def batches_of(rows: Iterable[TableRow]) -> Iterator[pa.RecordBatch]:
+    """Return batches that are bounded in rows and in bytes."""
+    some, size = [], 0
+    for row in rows:
+        some.append(row)
+        size += len(row.key or b"") + len(row.value or b"")
+        if size >= BATCH_BYTES or len(some) >= _BATCH_ROWS:
+            yield batch_of(some)
+            some, size = [], 0
+    if some:
+        yield batch_of(some)
+
+
+class TableFile:
+    """A table that grows. Its batches wait in a temporary file, since they may exceed memory."""
+
+    def __init__(self, file: Path) -> None:
+        file.parent.mkdir(parents=True, exist_ok=True)
+        self._file, self._frames = file, TemporaryFile(dir=file.parent)  # noqa: SIM115
+        weakref.finalize(self, self._frames.close)
+        self._ends = [0]
+
+    def __len__(self) -> int:
+        """Return the number of batches."""
+        return len(self._ends) - 1
+
+    def append(self, batch: pa.RecordBatch) -> None:
+        self._frames.seek(self._ends[-1])
+        with pa.ipc.new_stream(self._frames, TABLE_SCHEMA, options=_COMPRESSED) as stream:
+            stream.write_batch(batch)
+        self._ends.append(self._frames.tell())
+
+    def truncate(self, batches: int) -> None:
+        del self._ends[batches + 1 :]
+
+    def write(self) -> None:
+        """Replace the Parquet file."""
+        writer = RowGroupWriter(self._file, TABLE_SCHEMA)
+        for start, end in pairwise(self._ends):
+            self._frames.seek(start)
+            writer.add(pa.ipc.open_stream(self._frames.read(end - start)).read_next_batch())
+        writer.publish()

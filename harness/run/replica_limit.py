@@ -3,6 +3,7 @@
 import shutil
 from pathlib import Path
 
+from harness.app_records.check import sample_records
 from harness.core.scenario import Scenario
 from harness.core.workload_hooks import workload_hooks
 from harness.journals.topic_cleanup import TopicCleanup
@@ -26,7 +27,12 @@ def expected_replica_bytes(scenario: Scenario) -> int:
         return 0
     records = (load.rate_per_s or 0) * scenario.duration_s
     copies = records * scenario.contract.replication_factor
-    return round(copies * (load.record_size_bytes + _RECORD_OVERHEAD_BYTES))
+    size = load.record_size_bytes
+    if load.app_setup_plan:
+        # An output is taken to be as large as its input.
+        samples = sample_records(load.app_setup_plan.formats).values()
+        size = 2 * max((len(each.value) + len(each.key or b"") for each in samples), default=size)
+    return round(copies * (size + _RECORD_OVERHEAD_BYTES))
 
 
 def limit_warning(expected_bytes: int, limit_bytes: int) -> str | None:

@@ -8,11 +8,13 @@ JVMs on this machine map instead.
 import hashlib
 import logging
 import os
+import signal
+import subprocess
 import sys
 import tempfile
 import zipfile
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import IO, Any
 
@@ -29,6 +31,9 @@ from harness.host.java import find_java
 from verifiers.spark import storage
 from verifiers.spark.errors import first_line
 from verifiers.spark.hadoop import hadoop_files
+
+_OUT_OF_MEMORY, _EXIT_S = 52, 10.0
+"""Spark's exit status after an OutOfMemoryError in a task, and the time that it takes."""
 
 _LOG = logging.getLogger(__name__)
 
@@ -236,6 +241,14 @@ def in_service(session: SparkSession) -> Iterator[None]:
         raise session_error()
 
 
+def has_run_out_of_memory() -> bool:
+    """Return whether that is why the JVM of a local session has ended, or is about to."""
+    gateway = SparkContext._gateway
+    with suppress(subprocess.TimeoutExpired):
+        return gateway is not None and gateway.proc.wait(_EXIT_S) == _OUT_OF_MEMORY
+    return False
+
+
 def _exit_status() -> str:
     gateway = SparkContext._gateway
     status = None if gateway is None else gateway.proc.poll()
@@ -352,7 +365,12 @@ def _start(conf: SparkConf, log: IO[bytes]) -> SparkContext:
     gateway = launch_gateway(  # type: ignore[no-untyped-call]  # the library has no types
         conf, popen_kwargs={"stdout": log, "stderr": log}
     )
-    return SparkContext(gateway=gateway, conf=conf)
+    handler = signal.getsignal(signal.SIGINT)
+    context = SparkContext(gateway=gateway, conf=conf)
+    if signal.getsignal(signal.SIGINT) is not handler:
+        # PySpark's own handler calls the JVM over the connection that it has interrupted.
+        signal.signal(signal.SIGINT, handler)
+    return context
 
 
 def _startup_error(log: IO[bytes]) -> str:

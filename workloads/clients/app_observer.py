@@ -22,11 +22,13 @@ from typing import IO, Any
 import pyarrow as pa
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaException, TopicPartition
 
-from harness.core.app.model import VANISHED
+from harness.core.app.model import ENDPOINT, VANISHED
 from harness.core.secrets.commands import with_passwords
+from harness.core.support.input_limits import MAX_DUMP_BYTES, MIB
 from harness.core.wait import occurs
 from harness.history.format import read_frames
 from harness.history.recorder import Delivered, RawRecorder
+from harness.history.row_groups import BATCH_BYTES
 from harness.processes.command import ShellCommand
 from workloads.clients.client_config import Config
 from workloads.clients.consumer import POLL_RECORDS
@@ -77,6 +79,7 @@ class OutputRecorder(RawRecorder):
     def __init__(self, settings: ObserverSettings) -> None:
         self._is_final, self.finder = settings.is_final, settings.id_finder()
         self.positions: dict[tuple[str, int], int] = {}
+        self._content_bytes = 0
         role = settings.identity("reader" if settings.is_final else "observer")
         super().__init__(Path(settings.history), role, flush_s=settings.interval_s / 4)
 
@@ -95,6 +98,10 @@ class OutputRecorder(RawRecorder):
         content = (key, payload) if self._is_final or not ids else (None, None)
         self._add("output", self._is_final, *place, ids, *content, time.monotonic_ns())
         self.polled_count += 1
+        self._content_bytes += len(content[0] or b"") + len(content[1] or b"")
+        if self._content_bytes >= BATCH_BYTES:
+            self._content_bytes = 0
+            self.flush(early=True)
 
     def progress(self) -> dict[str, Any]:
         positions = [(*place, offset) for place, offset in self.positions.items()]
@@ -221,6 +228,8 @@ class Dump:
         self, file: Path, lines: IO[bytes], errors: bytes, began_ns: int, control: Control
     ) -> str:
         """Store a dump, and record a change. Its offset is when the dump before it began."""
+        if lines.seek(0, os.SEEK_END) > MAX_DUMP_BYTES:
+            return f"The dump is larger than the limit of {MAX_DUMP_BYTES // MIB} MiB."
         lines.seek(0)
         content = lines.read()
         if len(content) < self._size and (
@@ -289,13 +298,15 @@ class Dump:
         ids = self._recorder.finder.in_text(line)
         printed.update(ids)
         place = self._settings.outputs[0], 0, number
+        # A row of a database that has no id of the run may be someone else's.
+        content = line if ids or place[0] == ENDPOINT else None
         if self._settings.is_final:
-            self._recorder.output(place, ids, None, line)
+            self._recorder.output(place, ids, None, content)
         elif new := [value for value in ids if printed[value] > self._seen[value]]:
             self._seen.update(new)
             self._recorder.output(place, new, None, line)
         elif line and not self._seen and number >= self._recorder.polled_count:
-            self._recorder.output(place, [], None, line)
+            self._recorder.output(place, [], None, content)
         self._recorder.flush_if_due()
 
 

@@ -123,6 +123,8 @@ def producer_config(
         "retry.backoff.ms": 50,
         "retry.backoff.max.ms": 500,
         "compression.type": compression,
+        # The default is 1 GiB, which large records fill while a broker is down.
+        "queue.buffering.max.kbytes": 131_072,
     }
     if contract.retries is not None:
         config["retries"] = contract.retries

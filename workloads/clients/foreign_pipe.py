@@ -42,6 +42,7 @@ _JAVA_NAMES = {
     "topic.metadata.refresh.interval.ms": "metadata.max.age.ms",
     "topic.metadata.refresh.fast.interval.ms": None,
     "fetch.error.backoff.ms": None,
+    "queue.buffering.max.kbytes": None,
     "queued.max.messages.kbytes": None,
     "queued.min.messages": None,
     "enable.auto.offset.store": None,

@@ -13,6 +13,7 @@ from confluent_kafka import KafkaError, KafkaException, Message, Producer
 
 from harness.core.app.event_clock import CLOSING_INPUTS, EventClock
 from harness.core.op import sequence_of
+from harness.history.row_groups import BATCH_BYTES
 from harness.history.sends import SendRecorder
 from workloads.clients.app_inputs import AppInputs
 from workloads.clients.client_config import PRODUCER_NICENESS
@@ -208,7 +209,8 @@ class SendingProducer:
     def _encode_more(self) -> None:
         if not self._block:
             self._block = self.recorder.reserve()
-        self._chunk, self._block = self._block[:_ENCODE_CHUNK], self._block[_ENCODE_CHUNK:]
+        count = min(_ENCODE_CHUNK, BATCH_BYTES // self._settings.record_size_bytes)
+        self._chunk, self._block = self._block[:count], self._block[count:]
         self._encoded_from = self._chunk.start
         self._payloads = self._encode(self._chunk)
 

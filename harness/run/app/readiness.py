@@ -40,11 +40,11 @@ def observations(
     if not ledger.outputs:
         yield f"Nothing was written to {spec.output_names}."
     elif not ledger.with_ids:
+        last = f" The last one was: {_printable(ledger.without_id)}" * bool(ledger.without_id)
         yield (
             f"The output has {ledger.outputs:,} records, but without ids. An output must contain "
             "its input's id, unencoded, in its key, value or a header. A number in Avro or "
-            "Protobuf needs --app-registry or --app-topic-schema. The last one was: "
-            f"{_printable(ledger.without_id)}"
+            f"Protobuf needs --app-registry or --app-topic-schema.{last}"
         )
     if ENDPOINT in spec.outputs and not ledger.with_ids:
         yield (

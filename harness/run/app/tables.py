@@ -2,7 +2,6 @@
 
 import json
 from collections.abc import Collection, Iterable, Iterator
-from itertools import islice
 from pathlib import Path
 from typing import Any
 
@@ -18,12 +17,11 @@ from harness.app_records.requests import request_rows
 from harness.app_records.templates import ID_FORMS, id_as, placeholders_in
 from harness.core.app.formats import AppFormats
 from harness.core.app.model import BAD_INPUT_HEADER
-from harness.history.tables import TableRow, batch_of, state_batches, write_table
+from harness.history.tables import TableFile, TableRow, batches_of, state_batches
 from harness.journals.app import TableCut
 from harness.run.app.topic_reader import TopicReader
 from harness.run.context import RunContext
 
-_BATCH_ROWS = 50_000
 _ID_MARK = r"(?i)kc[0-9a-f]{8}p|6b63-?4c05|\x05"
 _MAY_BE_ID = rf"{_ID_MARK}|\d{{10,}}"
 """Each id has one match, or else a {number} may have one more."""
@@ -38,12 +36,11 @@ class Table:
     def __init__(
         self, file: Path, formats: AppFormats, run_id: str, dumps: DumpReader | None = None
     ) -> None:
-        self._file, self._formats, self._run_id = file, formats, run_id
+        self._file, self._formats, self._run_id = TableFile(file), formats, run_id
         self._dumps = dumps or DumpReader()
         used = placeholders_in(*next(iter(formats.inputs.values())).templates)
         self._id_form = next((form for form in ID_FORMS if form in used), "id")
         self.finder, self.columns = IdFinder(formats, run_id), Columns()
-        self._batches: list[pa.RecordBatch] = []
         self._kept = self._state = self._rows = self._unknown = 0
         self._ends: dict[int, int] = {}
 
@@ -68,14 +65,14 @@ class Table:
 
     def replace(self, rows: Iterable[TableRow]) -> None:
         """Store the current state of a dump, the feed or the endpoint."""
-        del self._batches[self._kept :]
+        self._file.truncate(self._kept)
         self._rows = self._unknown = 0
         self._append(row._replace(partition=self._state, offset=n) for n, row in enumerate(rows))
         self._write_state()
 
     def _write_state(self) -> None:
         self._ends = {self._state: self._rows}
-        write_table(self._file, self._batches)
+        self._file.write()
 
     def keep(self) -> None:
         """Never replace the current rows, because the journal refers to them.
@@ -83,13 +80,13 @@ class Table:
         The first call ends the baseline, and raises UsageError if its dump could not be read.
         """
         self._dumps.settle()
-        self._kept, self._state = len(self._batches), self._state + 1
+        self._kept, self._state = len(self._file), self._state + 1
 
     def _append(self, rows: Iterator[TableRow]) -> None:
-        while some := list(islice(rows, _BATCH_ROWS)):
-            self._batches.append(batch_of(some))
-            self._rows += len(some)
-            self._unknown += sum(row.is_unknown for row in some)
+        for batch in batches_of(rows):
+            self._file.append(batch)
+            self._rows += batch.num_rows
+            self._unknown += batch["is_unknown"].true_count
 
     def take_dump(self, content: bytes) -> None:
         """Raises UsageError in the baseline, if the dump has no format that can be read."""
@@ -100,9 +97,9 @@ class Table:
             return
         for value, decoded in bulk.samples:
             self.columns.add(None, value, decoded)
-        self._batches[self._kept :] = state_batches(
-            self._state, bulk.values, self._ids(bulk.values)
-        )
+        self._file.truncate(self._kept)
+        for batch in state_batches(self._state, bulk.values, self._ids(bulk.values)):
+            self._file.append(batch)
         self._rows, self._unknown = len(bulk.values), 0
         self._write_state()
 
@@ -157,7 +154,7 @@ class TopicTable(Table):
         )
         self._ends = dict(reader.positions)
         if self._rows > before or not self._rows:
-            write_table(self._file, self._batches)
+            self._file.write()
         if not ends or len(ends) < cluster.partition_count(topic):
             return f"The end of {topic} is not known."
         return " ".join(

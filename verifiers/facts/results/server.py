@@ -7,7 +7,7 @@ from pathlib import Path
 
 from pyspark.sql import DataFrame, SparkSession
 
-from harness.core.errors import UsageError
+from harness.core.errors import SparkEnded, UsageError
 from harness.history.tables import table_file
 from harness.host.niceness import VERIFIER_NICENESS, lower_priority
 from harness.journals.app import AppCompared
@@ -19,9 +19,13 @@ from verifiers.facts.results.damage import check_outputs
 from verifiers.facts.results.parsed import ParsedTopics
 from verifiers.facts.results.queries import Outcome, ResultQueries, first_rows, summary
 from verifiers.facts.results.samples import compare_samples, warnings
-from verifiers.spark.session import open_session, tuned
+from verifiers.spark.session import has_run_out_of_memory, in_service, open_session, tuned
 
 _HEAP_MIB = 1024
+_NO_MEMORY = (
+    f"The queries need more than the {_HEAP_MIB:,} MiB of memory that Spark has during a run. "
+    "Check the conditions of their joins, and what they collect into arrays."
+)
 
 
 class Server:
@@ -75,8 +79,15 @@ def main() -> None:
     spark, server = open_session(heap_mib=_HEAP_MIB), None
     for line in sys.stdin:
         request = parse(Request, json.loads(line))
-        server = server or Server(spark, request)
-        sys.stdout.write(json.dumps(as_json(server.respond(request))) + "\n")
+        try:
+            with in_service(spark):
+                server = server or Server(spark, request)
+                response = server.respond(request)
+        except SparkEnded:
+            if not has_run_out_of_memory():
+                raise
+            response = Response(error=_NO_MEMORY)
+        sys.stdout.write(json.dumps(as_json(response)) + "\n")
         sys.stdout.flush()
     spark.stop()
 
