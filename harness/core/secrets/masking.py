@@ -25,7 +25,7 @@ class Masks:
     def __init__(self) -> None:
         self._names: dict[str, str] = {}
         self._ordinary: set[str] = set()
-        self._compiled: tuple[list[str], re.Pattern[str]] | None = None
+        self._compiled: tuple[list[str], re.Pattern[str], list[list[str]]] | None = None
 
     def __bool__(self) -> bool:
         return bool(self._names)
@@ -75,8 +75,12 @@ class Masks:
         if self._compiled is None or len(self._compiled[0]) != len(self._names):
             values = sorted(self._names, key=len, reverse=True)
             # The empty group after each value shows which one has matched.
-            self._compiled = values, re.compile("|".join(f"{_pattern(v)}()" for v in values))
-        values, pattern = self._compiled
+            pattern = re.compile("|".join(f"{_pattern(v)}()" for v in values))
+            self._compiled = values, pattern, [re.findall(r"[0-9A-Za-z]+", v) for v in values]
+        values, pattern, words = self._compiled
+        # Every spelling of a value has its letters and digits, which are far faster to look for.
+        if not any(all(word in text for word in of_value) for of_value in words):
+            return text
         return pattern.sub(
             lambda match: f"{{hidden:{self._names[values[(match.lastindex or 0) - 1]]}}}", text
         )
