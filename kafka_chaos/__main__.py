@@ -1,6 +1,7 @@
 """The entry point of `kafka-chaos` and `python -m kafka_chaos`."""
 
 import json
+import signal
 import sys
 from typing import NoReturn
 
@@ -18,9 +19,16 @@ def main() -> NoReturn:
             document = {"error": str(error), "error_type": "UsageError", "exit_code": 2}
             sys.stdout.write(json.dumps({**document, "verdict": None}) + "\n")
         sys.exit(2)
-    from harness.cli.main import main as run_command
+    try:
+        from harness.cli.main import main as run_command
 
-    run_command()
+        run_command()
+    except KeyboardInterrupt:
+        # It came during the imports, or while the first one was reported.
+        sys.exit(130)
+    finally:
+        # Python would print a traceback while it waits for threads, or runs its exit handlers.
+        signal.signal(signal.SIGINT, signal.SIG_DFL)
 
 
 if __name__ == "__main__":

@@ -4,7 +4,8 @@ import logging
 import os
 import time
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager, nullcontext
+from contextlib import contextmanager, nullcontext, suppress
+from typing import Any
 
 from rich.console import Console
 from rich.live import Live
@@ -35,7 +36,16 @@ _TIME_WIDTH = 9
 _STYLES = {"FORBIDDEN": "red", "INVALID": "red", "UNKNOWN": "yellow", "VALID": "green"}
 """A table cell takes the colour of the first of these words that it contains."""
 
-err = Console(stderr=True, highlight=False, soft_wrap=True)
+
+class _Messages(Console):
+    """Clean-up goes on if stderr is a file on a full disk."""
+
+    def print(self, *objects: Any, **options: Any) -> None:  # noqa: ANN401 (as in rich)
+        with suppress(OSError):
+            super().print(*objects, **options)
+
+
+err = _Messages(stderr=True, highlight=False, soft_wrap=True)
 """Messages go to stderr; stdout is reserved for the requested document."""
 
 

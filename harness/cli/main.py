@@ -2,6 +2,7 @@
 
 import json
 import os
+import signal
 import sys
 import traceback
 from collections.abc import Callable
@@ -45,7 +46,14 @@ from harness.cli.options import (
     WwDeps,
     experiment,
 )
-from harness.cli.process import INTERRUPTED, error_document, is_wrong_usage, stoppable
+from harness.cli.process import (
+    INTERRUPTED,
+    error_document,
+    interrupt,
+    is_wrong_usage,
+    stoppable,
+    was_interrupted,
+)
 from harness.cli.prune import prune
 from harness.cli.report import report
 from harness.cli.search import search
@@ -59,7 +67,7 @@ from harness.configuration.skip import skipped_names
 from harness.configuration.stated_contract import source_lines
 from harness.configuration.versions import reject_misspelt_versions
 from harness.core.app.queries import Queries
-from harness.core.errors import KafkaChaosError, UsageError
+from harness.core.errors import DiskFull, HealFailed, KafkaChaosError, UsageError, is_disk_full
 from harness.core.scenario import Scenario
 from harness.core.schedule import CHECKLIST_S, Checklist
 from harness.core.secrets.passwords import without_passwords
@@ -406,6 +414,8 @@ def main() -> NoReturn:
     """Run the command line and map errors to exit codes. With --json, an error is a document."""
     args = with_flag_spellings(sys.argv[1:])
     try:
+        if signal.getsignal(signal.SIGINT) is signal.default_int_handler:
+            signal.signal(signal.SIGINT, interrupt)
         console.configure_logging(os.environ.get("KAFKA_CHAOS_LOG") or "WARNING")
         code = app(args, prog_name="kafka-chaos", standalone_mode=False) or 0
     except typer.Exit as exit_:
@@ -419,6 +429,12 @@ def main() -> NoReturn:
 
 def _report(error: BaseException) -> tuple[int, str, str]:
     """Print an error, and return its exit code, its kind and its message."""
+    if was_interrupted.is_set() and not isinstance(error, HealFailed):
+        # Py4J and other libraries turn the interruption into errors of their own.
+        error = KeyboardInterrupt()
+    elif is_disk_full(error) and not isinstance(error, KafkaChaosError):
+        where = f" at {name}" if (name := getattr(error, "filename", None)) else ""
+        error = DiskFull(f"A disk is full{where}: free some space, and repeat the command.")
     if isinstance(error, KafkaChaosError):
         # A message about a malformed file or flag quotes it.
         message = without_passwords(str(error))

@@ -1,15 +1,28 @@
 """Signal handling and errors of the command-line process."""
 
+import logging
 import signal
+import sys
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
+from typing import NoReturn
 
 from harness.cli import console
 from harness.core.verdict import Verdict
 from harness.journals.run_dir import SCHEMA
 
 INTERRUPTED = 130
+
+was_interrupted = threading.Event()
+
+
+def interrupt(*_: object) -> NoReturn:
+    """Raise KeyboardInterrupt, and silence the errors with which libraries and threads react."""
+    was_interrupted.set()
+    logging.disable(logging.CRITICAL)
+    threading.excepthook = sys.unraisablehook = lambda _: None
+    raise KeyboardInterrupt
 
 
 @contextmanager
@@ -25,7 +38,7 @@ def stoppable(
 
     def handle(number: int, _: object) -> None:
         if stop.is_set():
-            raise KeyboardInterrupt
+            interrupt()
         stop.set()
         console.say(message.replace("SIGNAL", signal.Signals(number).name))
 

@@ -11,6 +11,7 @@ KafkaChaosError            70   any other harness error
 └── HealFailed              5   a fault could not be healed and may still be active
 """
 
+import errno
 from typing import ClassVar
 
 
@@ -42,6 +43,10 @@ class ClusterBroken(EnvironmentBroken):
     """The cluster did not start, failed outside any fault, or ignored its configuration."""
 
 
+class DiskFull(EnvironmentBroken):
+    """A disk that the command writes to is full, or nearly so."""
+
+
 class SparkEnded(EnvironmentBroken):
     """The JVM of a local Spark session exited. The process cannot start another."""
 
@@ -68,3 +73,10 @@ class HealFailed(KafkaChaosError):
     """A fault could not be healed. `kafka-chaos heal` retries it."""
 
     exit_code = 5
+
+
+def is_disk_full(error: BaseException | None) -> bool:
+    """Return whether an error, or one that led to it, is a write to a full disk or quota."""
+    if isinstance(error, OSError) and error.errno in (errno.ENOSPC, errno.EDQUOT):
+        return True
+    return error is not None and is_disk_full(error.__cause__ or error.__context__)
